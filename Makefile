@@ -13,7 +13,7 @@ DURATION_S ?= 60
 .DEFAULT_GOAL := help
 .PHONY: help
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: verify fmt-check shellcheck deny lint doc test
 verify: fmt-check shellcheck deny lint doc test ## everything that must be green; changes nothing
@@ -51,6 +51,10 @@ sim: ## simulated clusters under faults, COUNT=n seeds; SEED=n runs one again an
 .PHONY: soak
 soak: ## minutes of full load with snapshots on three logs of a real disk, under which the core must live
 	$(CARGO) test --release --locked -p raft --test in_process sustained -- --ignored --nocapture
+
+.PHONY: monitoring-test
+monitoring-test: ## metrics, alert rules and dashboard under a real Prometheus
+	scripts/monitoring-test.sh
 
 .PHONY: interop
 interop: ## real brokers, Java and Go clients and mqadmin around three nodes

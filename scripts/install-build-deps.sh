@@ -4,6 +4,7 @@
 # Groups: build       a C compiler, linker and make, for cargo build (the image's builder stage and CI)
 #         lint        shellcheck, for make verify
 #         recordings  Python 3, for the player of the recordings
+#         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
 #         interop     JDK 17, Maven, Go, for scripts/interop.sh
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
 #         dead-host   ip and network namespaces, for scripts/dead-host-test.sh
@@ -31,6 +32,12 @@ for group in "$@"; do
       ;;
     lint) need shellcheck shellcheck ;;
     recordings) need python3 python3 ;;
+    monitoring)
+      need prometheus prometheus
+      need promtool prometheus
+      need curl curl
+      need jq jq
+      ;;
     interop)
       need javac openjdk-17-jdk-headless
       need mvn maven

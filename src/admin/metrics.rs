@@ -1,7 +1,13 @@
 //! Metrics, in the text format that Prometheus reads. Each scrape reads the counters of the parts. No label takes a
 //! value from outside (topic, address).
 
+mod consensus;
+mod disk;
 mod out;
+mod process;
+
+pub(super) use disk::DiskUsage;
+pub(super) use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
 use super::api::{CountsView, Readiness};
 use super::places::Places;
@@ -9,27 +15,38 @@ use crate::budget::{Budget, Budgets};
 use crate::liveness::Totals;
 use crate::logging;
 use crate::node::RunningNode;
+use crate::server::ResponseTimes;
 use out::Out;
+use process::ProcessMetrics;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
-use prometheus_client::encoding::text::encode;
+use prometheus_client::encoding::prometheus_text::encode;
 use prometheus_client::registry::{Registry, Unit};
 use raft::Status;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-
-/// All metrics of a node.
-pub(super) fn text(running: RunningNode, places: Arc<Places>) -> Result<String, fmt::Error> {
-    let mut registry = Registry::with_prefix("rocketmq_namesrv");
-    registry.register_collector(Box::new(NodeMetrics(running, places)));
-    let mut text = String::new();
-    encode(&mut text, &registry)?;
-    Ok(text)
+/// What the metrics of a node are read from. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct NodeMetrics {
+    pub(super) running: RunningNode,
+    pub(super) places: Arc<Places>,
+    pub(super) disk: Arc<DiskUsage>,
+    pub(super) state_bytes_max: usize,
 }
 
-struct NodeMetrics(RunningNode, Arc<Places>);
+impl NodeMetrics {
+    /// All metrics. Counts the open files, which takes milliseconds with many clients.
+    pub(super) fn text(self) -> Result<String, fmt::Error> {
+        let mut registry = Registry::default();
+        registry.sub_registry_with_prefix("rocketmq_namesrv").register_collector(Box::new(self));
+        registry.sub_registry_with_prefix("process").register_collector(Box::new(ProcessMetrics));
+        let mut text = String::new();
+        encode(&mut text, &registry)?;
+        Ok(text)
+    }
+}
 
 impl fmt::Debug for NodeMetrics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -40,15 +57,19 @@ impl fmt::Debug for NodeMetrics {
 impl Collector for NodeMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = Out(encoder);
-        let status = self.0.node.status();
-        node(&mut out, &status, &Readiness::of(&self.0))?;
+        let running = &self.running;
+        let status = running.node.status();
+        node(&mut out, &status, &Readiness::of(running))?;
+        consensus::write(&mut out, &running.node, &status)?;
         versions(&mut out, &status)?;
-        tables(&mut out, &self.0)?;
-        port(&mut out, &self.0)?;
-        budgets(&mut out, self.0.service.budgets())?;
-        http(&mut out, &self.1)?;
-        registrations(&mut out, &self.0)?;
-        liveness(&mut out, &self.0)
+        self.disk.write(&mut out)?;
+        tables(&mut out, running, self.state_bytes_max)?;
+        port(&mut out, running)?;
+        responses(&mut out, &running.server.counters().responses)?;
+        budgets(&mut out, running.service.budgets())?;
+        http(&mut out, &self.places)?;
+        registrations(&mut out, running)?;
+        liveness(&mut out, running)
     }
 }
 
@@ -113,10 +134,13 @@ fn node(out: &mut Out<'_>, status: &Status, readiness: &Readiness) -> fmt::Resul
     if let Some(since) = status.since_leader_contact {
         out.seconds("since_leader", "Time since the last message from a leader", since)?;
     }
-    out.tick_lateness(&status.tick_lateness)
+    out.seconds("lag", "For how long this node has lacked a committed entry", status.lag.age)
 }
 
 fn versions(out: &mut Out<'_>, status: &Status) -> fmt::Result {
+    let build = [(env!("CARGO_PKG_VERSION").to_owned(), 1)];
+    out.gauges("build_info", "Always 1; the label has the version of the program", None, "version", build)?;
+    out.gauge("node_id", "Id of this node", None, status.node_id)?;
     out.gauge(
         "cluster_version",
         "Version of the cluster: the leader raises it once all members know a later one",
@@ -131,13 +155,22 @@ fn versions(out: &mut Out<'_>, status: &Status) -> fmt::Result {
     )
 }
 
-fn tables(out: &mut Out<'_>, running: &RunningNode) -> fmt::Result {
-    let counts = CountsView::new(&running.node.table());
+fn tables(out: &mut Out<'_>, running: &RunningNode, bytes_max: usize) -> fmt::Result {
+    let table = running.node.table();
+    let counts = CountsView::new(&table);
     out.gauge(
         "state",
         "About what the tables take in memory; the leader refuses growth beyond stateBytesMax",
         Some(&Unit::Bytes),
-        running.node.table().state_bytes() as u64,
+        table.state_bytes() as u64,
+    )?;
+    out.gauge("state_limit", "stateBytesMax of this node", Some(&Unit::Bytes), bytes_max as u64)?;
+    let without_master = table.groups().filter(|(_, group)| group.master().is_none()).count();
+    out.gauge(
+        "broker_names_without_master",
+        "Broker names that have only slaves",
+        None,
+        without_master as u64,
     )?;
     out.gauge("topics", "Topics in the table", None, counts.topics as u64)?;
     out.gauge("brokers", "Registered broker processes", None, counts.brokers as u64)?;
@@ -190,6 +223,23 @@ fn port(out: &mut Out<'_>, running: &RunningNode) -> fmt::Result {
     out.counted("route_cache_lookups", "Look-ups in the route cache", "result", lookups)?;
     out.counter("received", "Bytes received", Some(&Unit::Bytes), c.received_bytes.get())?;
     out.counter("sent", "Bytes sent", Some(&Unit::Bytes), c.sent_bytes.get())
+}
+
+fn responses(out: &mut Out<'_>, responses: &ResponseTimes) -> fmt::Result {
+    let label = |code: Option<i32>| code.map_or_else(|| "other".to_owned(), |code| code.to_string());
+    // Each result is there from the start, so that a rate sees its first occurrence.
+    let mut by_result = BTreeMap::<String, u64>::new();
+    for (_, result, times) in responses.iter() {
+        *by_result.entry(label(result)).or_default() += times.count();
+    }
+    out.counters("responses", "Responses, by result code", "result", by_result)?;
+    // Most pairs never occur.
+    let occurred = responses.iter().filter(|(_, _, times)| times.count() > 0);
+    out.histograms(
+        "request_duration",
+        "Time from reading a request until its response was ready, by request code and result code",
+        occurred.map(|(code, result, times)| ([("code", label(code)), ("result", label(result))], times)),
+    )
 }
 
 fn budgets(out: &mut Out<'_>, budgets: &Budgets) -> fmt::Result {

@@ -10,13 +10,20 @@ mod places;
 mod routes;
 mod server;
 
-use crate::node::RunningNode;
+use crate::node::{NodeConfig, RunningNode};
+use metrics::{DiskUsage, NodeMetrics};
 use places::Places;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
-/// Serves HTTP to so many connections at one time, until the task is dropped.
-pub(crate) async fn serve(listener: TcpListener, running: RunningNode, connections_max: usize) {
-    let places = Places::new(connections_max);
-    server::run(listener, routes::router(running, Arc::clone(&places)), places).await;
+/// Serves HTTP until the task is dropped.
+pub(crate) async fn serve(listener: TcpListener, running: RunningNode, config: NodeConfig) {
+    let (places, disk) = (Places::new(config.http_connections_max), Arc::new(DiskUsage::default()));
+    let metrics = NodeMetrics {
+        running: running.clone(),
+        places: Arc::clone(&places),
+        disk: Arc::clone(&disk),
+        state_bytes_max: config.state_bytes_max,
+    };
+    tokio::join!(disk.follow(config.data), server::run(listener, routes::router(running, metrics), places));
 }

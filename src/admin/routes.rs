@@ -2,8 +2,7 @@
 
 use super::api::{self, MemberChangeRequest, MemberView, Readiness, StatusView};
 use super::history::HistoryView;
-use super::metrics;
-use super::places::Places;
+use super::metrics::{self, NodeMetrics};
 use crate::node::RunningNode;
 use axum::Json;
 use axum::Router;
@@ -15,7 +14,6 @@ use raft::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 use storage::RouteInfo;
 use tokio::time::Instant;
@@ -29,7 +27,7 @@ const MEMBERS_TIMEOUT: Duration = Duration::from_secs(110);
 #[derive(Clone)]
 struct HttpPort {
     running: RunningNode,
-    places: Arc<Places>,
+    metrics: NodeMetrics,
 }
 
 impl FromRef<HttpPort> for RunningNode {
@@ -38,7 +36,7 @@ impl FromRef<HttpPort> for RunningNode {
     }
 }
 
-pub(super) fn router(running: RunningNode, places: Arc<Places>) -> Router {
+pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router {
     Router::new()
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
@@ -49,7 +47,7 @@ pub(super) fn router(running: RunningNode, places: Arc<Places>) -> Router {
         .route("/api/v1/kv", get(kv))
         .route("/api/v1/members", post(members))
         .route("/api/v1/transfer", post(transfer))
-        .with_state(HttpPort { running, places })
+        .with_state(HttpPort { running, metrics: node_metrics })
 }
 
 /// The process runs. The check does not depend on a leader: restarting the survivors of a lost majority would heal
@@ -73,7 +71,8 @@ fn not_ready(readiness: &Readiness) -> Response {
 }
 
 async fn metrics(State(port): State<HttpPort>) -> Response {
-    match metrics::text(port.running, port.places) {
+    let text = tokio::task::spawn_blocking(move || port.metrics.text()).await;
+    match text.unwrap_or(Err(std::fmt::Error)) {
         Ok(text) => ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }

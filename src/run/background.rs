@@ -38,7 +38,7 @@ impl BackgroundTasks {
             )),
         ];
         if let Some(http) = http {
-            tasks.push(tokio::spawn(admin::serve(http, running.clone(), config.http_connections_max)));
+            tasks.push(tokio::spawn(admin::serve(http, running.clone(), config.clone())));
         }
         Self { _tasks: tasks.into_iter().map(AbortOnDropHandle::new).collect() }
     }

@@ -1,5 +1,6 @@
 //! What happened on the RocketMQ port, for metrics.
 
+use super::response_times::ResponseTimes;
 use crate::counter::Counter;
 
 /// Counters of a server. All but those that say "now" only grow.
@@ -29,6 +30,8 @@ pub struct Counters {
     pub closed_not_ready: Counter,
     /// Requests received, by request code.
     pub requests: PerCode,
+    /// Responses, and how long they took.
+    pub responses: ResponseTimes,
     /// Requests answered SYSTEM_BUSY: `Limits::in_flight_per_connection`.
     pub busy_connection: Counter,
     /// Requests answered SYSTEM_BUSY: `Limits::in_flight` or `Limits::in_flight_bytes`.

@@ -13,6 +13,7 @@ mod options;
 mod port;
 mod registry;
 mod repeated_heartbeat;
+mod response_times;
 mod shared;
 mod socket;
 mod worker;
@@ -22,6 +23,7 @@ pub use limits::{DeadPeer, Limits};
 pub use options::ServerOptions;
 pub(crate) use port::ACCEPT_QUEUE;
 pub use port::Port;
+pub use response_times::ResponseTimes;
 pub use shared::Listening;
 pub use socket::ClientStream;
 

@@ -1,6 +1,7 @@
 //! Carries out the requests of one connection that need more than the tables of this node.
 
 use super::admission::RequestPermit;
+use super::counters::Counters;
 use super::message::{Response, ToConnection};
 use crate::budget::{Budgets, Charge, SMALL_BYTES};
 use crate::protocol::Reply;
@@ -25,6 +26,9 @@ pub(super) struct RequestContext {
     /// The request's opaque; `None` for a oneway request, which gets no response.
     pub(super) opaque: Option<i32>,
     pub(super) permit: RequestPermit,
+    /// The request's code and when it was read, for metrics.
+    pub(super) code: i32,
+    pub(super) received: Instant,
 }
 
 /// A request that a connection hands to its worker.
@@ -58,6 +62,7 @@ struct Channels {
     concurrent: FuturesUnordered<InProgress>,
     connection: mpsc::UnboundedSender<ToConnection>,
     budgets: Arc<Budgets>,
+    counters: Arc<Counters>,
 }
 
 impl Channels {
@@ -70,8 +75,11 @@ impl Channels {
             }
             Progress::Concurrent(work) => self.concurrent.push(InProgress { work, begin_by: None, context }),
             Progress::Done(reply) => {
-                let Some(RequestContext { opaque: Some(opaque), permit }) = context else { return };
+                let Some(RequestContext { opaque: Some(opaque), permit, code, received }) = context else {
+                    return;
+                };
                 let (reply, charge) = self.charge(reply);
+                self.counters.responses.record(code, reply.code, received, 1);
                 // A connection that has ended receives nothing.
                 let response = Box::new(Response { opaque, reply, permit, charge });
                 let _ = self.connection.send(ToConnection::Respond(response));
@@ -121,9 +129,10 @@ pub(super) async fn run(
     mut tasks: mpsc::UnboundedReceiver<Task>,
     connection: mpsc::UnboundedSender<ToConnection>,
     budgets: Arc<Budgets>,
+    counters: Arc<Counters>,
 ) {
     let (ordered, concurrent) = (VecDeque::new(), FuturesUnordered::new());
-    let mut channels = Channels { ordered, concurrent, connection, budgets };
+    let mut channels = Channels { ordered, concurrent, connection, budgets, counters };
     let mut open = true;
     loop {
         if !open {

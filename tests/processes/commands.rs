@@ -169,7 +169,7 @@ fn probes_and_metrics_answer_on_the_http_port() {
     let metrics = get(&http, "/metrics");
     assert!(metrics.starts_with("HTTP/1.1 200"), "{metrics}");
     for line in
-        ["rocketmq_namesrv_ready 1", "rocketmq_namesrv_leading 1", "# HELP rocketmq_namesrv_requests "]
+        ["rocketmq_namesrv_ready 1", "rocketmq_namesrv_leading 1", "# HELP rocketmq_namesrv_requests_total "]
     {
         assert!(metrics.lines().any(|l| l.starts_with(line)), "{line} in {metrics}");
     }

@@ -20,6 +20,7 @@ mod logging;
 mod lost_broker_connections;
 mod mass_eviction_guard;
 mod member_addresses;
+mod metrics;
 mod open_files;
 mod partitions;
 mod paused_nodes;

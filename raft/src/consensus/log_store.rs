@@ -2,6 +2,7 @@
 
 use super::conversions::{entry, raft_entry};
 use super::types::{RaftEntry, RaftLogId, RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
+use crate::api::Metrics;
 use crate::local::blocking;
 use futures_util::Stream;
 use futures_util::stream;
@@ -14,19 +15,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use storage::limits::APPEND_BYTES_MAX;
 use storage::log::{Done, Entry, Log, Payload};
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// The log, as openraft calls it. Clones are the same log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     log: Arc<dyn Log>,
     appended_bytes: Arc<AtomicU64>,
+    metrics: Arc<Metrics>,
 }
 
 impl LogStore {
     /// Adapts a log.
-    pub(crate) fn new(log: Arc<dyn Log>) -> Self {
+    pub(crate) fn new(log: Arc<dyn Log>, metrics: Arc<Metrics>) -> Self {
         let appended_bytes = Arc::new(AtomicU64::new(log.state().bytes));
-        Self { log, appended_bytes }
+        Self { log, appended_bytes, metrics }
     }
 
     /// Payload bytes appended so far, with those of the log at the start.
@@ -152,7 +155,12 @@ impl RaftLogStorage<Types> for LogStore {
         let entries = entries.into_iter().map(entry).collect::<io::Result<Vec<_>>>()?;
         let bytes: usize = entries.iter().map(payload_bytes).sum();
         self.appended_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        self.log.append(entries, Box::new(move |result| callback.io_completed(result)));
+        let (metrics, begun) = (Arc::clone(&self.metrics), Instant::now());
+        let done: Done = Box::new(move |result| {
+            metrics.log_sync.record(begun.elapsed());
+            callback.io_completed(result);
+        });
+        self.log.append(entries, done);
         Ok(())
     }
 

@@ -127,7 +127,7 @@ impl PeerClient {
 
     /// Sends the parts of a snapshot. The peer replies to each with its vote; a higher vote ends the transfer.
     async fn send_snapshot(&self, leader: RaftVote, meta: SnapshotMeta) -> Result<RaftVote, RpcError> {
-        let last = meta.last;
+        let (last, begun) = (meta.last, Instant::now());
         let stored = self.snapshots.open(last).map_err(|e| self.unreadable(last, &e))?;
         let begin = Request::SnapshotBegin { vote: vote(&leader), meta };
         let mut theirs = self.snapshot_part(begin).await?;
@@ -136,7 +136,8 @@ impl PeerClient {
             let chunks = read_chunks(&stored, first).await.map_err(|e| self.unreadable(last, &e))?;
             let Ok(count) = u32::try_from(chunks.len()) else { break };
             if count == 0 {
-                return self.snapshot_part(Request::SnapshotEnd { chunks: first }).await;
+                let installed = self.snapshot_part(Request::SnapshotEnd { chunks: first }).await;
+                return installed.inspect(|_| self.local.metrics.snapshot_send.record(begun.elapsed()));
             }
             theirs = self.snapshot_part(Request::SnapshotChunks { first, chunks }).await?;
             first += count;
@@ -189,7 +190,12 @@ impl RaftNetworkV2<Types> for PeerClient {
         let append = conversions::append(request).map_err(|e| unreachable(e.to_string()))?;
         let request = Request::Append(append);
         let Answered { reply, process } = match self.append_channel {
-            ChannelKind::Control => self.control(request, &option, RPCTypes::AppendEntries).await?,
+            ChannelKind::Control => {
+                let sent = Instant::now();
+                let answered = self.control(request, &option, RPCTypes::AppendEntries).await?;
+                self.peer.round_trips.record(sent.elapsed());
+                answered
+            }
             channel => self.long(channel, request).await?,
         };
         match reply {

@@ -5,6 +5,7 @@ use super::snapshot::{self, SnapshotData, Staged};
 use super::types::{
     EntryOutcomes, Membership, RaftLogId, RaftSnapshotMeta, StoredMembership, Types, log_id, raft_log_id,
 };
+use crate::api::Metrics;
 use crate::local::{background, blocking};
 use futures_util::{Stream, TryStreamExt};
 use openraft::EntryPayload;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use storage::runtime::Runtime;
 use storage::snapshots::{SnapshotMeta, Snapshots};
 use storage::{ClusterVersion, Command, LogId, RouteInfo, entry};
+use tokio::time::Instant;
 
 /// Entries are applied in slices of about so many bytes.
 const SLICE_BYTES: usize = 256 << 10;
@@ -34,6 +36,7 @@ pub(crate) struct StateMachine {
     runtime: Arc<dyn Runtime>,
     /// The newest cluster version that this node knows.
     known: ClusterVersion,
+    metrics: Arc<Metrics>,
 }
 
 /// What entries change.
@@ -50,13 +53,15 @@ impl StateMachine {
         snapshots: Arc<dyn Snapshots>,
         runtime: Arc<dyn Runtime>,
         known: ClusterVersion,
+        metrics: Arc<Metrics>,
     ) -> Self {
-        Self { tables: Tables::default(), publisher, snapshots, runtime, known }
+        Self { tables: Tables::default(), publisher, snapshots, runtime, known, metrics }
     }
 
     /// Applies entries in order. What takes long runs on a thread that may block: openraft's core and its heartbeats share
     /// the thread of this call.
     async fn apply_slice(&mut self, slice: Slice) -> io::Result<()> {
+        let begun = Instant::now();
         let (bytes, known, publisher) = (slice.bytes, self.known, Arc::clone(&self.publisher));
         let decode = move || slice.entries.into_iter().map(|entry| Decoded::new(entry, known)).collect();
         let entries: Vec<Decoded> =
@@ -71,6 +76,7 @@ impl StateMachine {
         };
         let takes_long = bytes > INLINE_BYTES_MAX || rows > INLINE_ROWS_MAX;
         self.tables = if takes_long { blocking(move || Ok(apply())).await? } else { apply() };
+        self.metrics.apply.record(begun.elapsed());
         Ok(())
     }
 }

@@ -1,9 +1,8 @@
 //! The leader, this node's last contact with it, and whether this node may act as the leader.
 
 use super::contact::Contact;
-use super::lateness::LatenessCounter;
 use super::running_time::RunningTime;
-use crate::api::{LeaderState, NodeId, TickLateness};
+use crate::api::{LeaderState, NodeId};
 use crate::consensus::raft::Raft;
 use crate::local::LocalNode;
 use openraft::ServerState;
@@ -32,7 +31,6 @@ pub(crate) struct Leadership {
     /// The term of the leader of the last contact since this process started.
     contact_term: watch::Sender<u64>,
     leaderless: watch::Sender<bool>,
-    lateness: LatenessCounter,
 }
 
 impl Leadership {
@@ -46,7 +44,6 @@ impl Leadership {
             contact: Contact::new(),
             contact_term: watch::Sender::default(),
             leaderless: watch::Sender::default(),
-            lateness: LatenessCounter::default(),
         }
     }
 
@@ -62,6 +59,9 @@ impl Leadership {
 
     /// Takes the leader that openraft reports.
     pub(crate) fn update(&self, now: LeaderState) {
+        if now.leader.is_some() {
+            self.local.metrics.note_leader(now.term);
+        }
         let mut led = false;
         let changed = self.state.send_if_modified(|state| {
             let changed = *state != now;
@@ -95,7 +95,7 @@ impl Leadership {
             let (mut without, mut running) = (Duration::ZERO, RunningTime::begin(LEADERLESS_LOOK));
             loop {
                 sleep(LEADERLESS_LOOK).await;
-                self.lateness.record(running.late());
+                self.local.metrics.tick_lateness.record(running.late());
                 let gap = running.look();
                 without = if self.leader_to_ask().is_some() { Duration::ZERO } else { without + gap };
                 let is_leaderless = without >= LEADERLESS_AFTER;
@@ -104,11 +104,6 @@ impl Leadership {
             }
         };
         stop.run_until_cancelled(watch).await;
-    }
-
-    /// How late the ticks of this runtime have been, which openraft's timers share.
-    pub(crate) fn lateness(&self) -> TickLateness {
-        self.lateness.get()
     }
 
     /// Resolves once this node has known no leader for a second. A request that waits longer does harm: brokers register

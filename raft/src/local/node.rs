@@ -1,7 +1,7 @@
 //! This node's identity, and what it stands on.
 
 use super::{Alerts, DiskState, Lifecycle, MemberView, Start, Starts};
-use crate::api::{Directory, Member, NodeId, Options, check_peer_address};
+use crate::api::{Directory, Member, Metrics, NodeId, Options, check_peer_address};
 use std::sync::Arc;
 use storage::log::Log;
 use storage::runtime::Runtime;
@@ -15,6 +15,7 @@ pub(crate) struct LocalNode {
     pub(crate) runtime: Arc<dyn Runtime>,
     pub(crate) members: MemberView,
     pub(crate) alerts: Alerts,
+    pub(crate) metrics: Arc<Metrics>,
     pub(crate) disk: DiskState,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) starts: Starts,
@@ -40,6 +41,7 @@ impl LocalNode {
             runtime,
             members: MemberView::default(),
             alerts: Alerts::default(),
+            metrics: Arc::default(),
             lifecycle,
             starts,
         }

@@ -198,7 +198,7 @@ impl Base {
         truncated_tail::report(&local);
         start_rules::report(&local);
         let applied = Arc::new(AppliedStatePublisher::default());
-        let log = LogStore::new(log);
+        let log = LogStore::new(log, local.metrics.clone());
         let peers = Arc::new(Peers::new(Dialer::new(Connector::new(local.clone(), network))));
         let addresses = Arc::new(AddressProof::new(local.clone(), peers.clone()));
         let network = Network {
@@ -207,7 +207,13 @@ impl Base {
             snapshots: snapshots.clone(),
             snapshot_due,
         };
-        let machine = StateMachine::new(applied.clone(), snapshots.clone(), runtime.clone(), known);
+        let machine = StateMachine::new(
+            applied.clone(),
+            snapshots.clone(),
+            runtime.clone(),
+            known,
+            local.metrics.clone(),
+        );
         let build = Raft::build(local.id(), config, network, log.clone(), machine);
         let raft = with_randomness(runtime, build)
             .await

@@ -3,8 +3,8 @@
 mod assemble;
 
 use crate::api::{
-    AppliedEntry, Directory, LeaderState, MemberChange, MessageError, NodeId, OpenError, Options,
-    PeerMessages, ProposeError, Proposed, ReadError, Status,
+    AppliedEntry, Directory, Histogram, LeaderState, MemberChange, MessageError, Metrics, NodeId, OpenError,
+    Options, PeerMessages, ProposeError, Proposed, ReadError, Status,
 };
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::Raft;
@@ -100,7 +100,8 @@ impl Node {
     /// # Errors
     /// [`ProposeError`]: refused or unknown, by the deadline at the latest.
     pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Proposed, ProposeError> {
-        self.owners.proposer.propose(command, deadline).await
+        let pending = self.metrics().begin_proposal();
+        pending.end(self.owners.proposer.propose(command, deadline).await)
     }
 
     /// Carries out what the leader of a term decided by itself (expiry, disconnect). Never forwarded; refused
@@ -114,7 +115,8 @@ impl Node {
         command: Command,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        self.owners.proposer.propose_in_term(term, command, deadline).await
+        let pending = self.metrics().begin_proposal();
+        pending.end(self.owners.proposer.propose_in_term(term, command, deadline).await)
     }
 
     /// Resolves once no leader has been known for a second: until there is one, proposals and read barriers are refused.
@@ -151,6 +153,24 @@ impl Node {
     #[must_use]
     pub fn entries(&self) -> broadcast::Receiver<Arc<AppliedEntry>> {
         self.owners.applied.subscribe_events()
+    }
+
+    /// What consensus has measured since the start.
+    #[must_use]
+    pub fn metrics(&self) -> &Metrics {
+        &self.owners.local.metrics
+    }
+
+    /// How long each peer took to answer heartbeats, while this node led.
+    #[must_use]
+    pub fn round_trips(&self) -> Vec<(NodeId, Arc<Histogram>)> {
+        self.owners.peers.round_trips()
+    }
+
+    /// At the leader: commands that wait for a place in an entry.
+    #[must_use]
+    pub fn proposals_queued(&self) -> usize {
+        self.owners.proposer.queued()
     }
 
     /// The leader, as it changes.
@@ -240,7 +260,7 @@ impl Node {
             tracing::info!("leadership transfer before the stop: {outcome:?}");
         }
         let drained_by = Instant::now() + STOP_DRAIN_MAX;
-        while !proposer.is_idle() && Instant::now() < drained_by {
+        while proposer.queued() > 0 && Instant::now() < drained_by {
             sleep(Duration::from_millis(5)).await;
         }
         // A step that does not end in time ends with the process.

@@ -6,7 +6,7 @@ use super::dialer::Dialer;
 use super::handshake::ChannelKind;
 use super::message::{Reply, Request};
 use super::node_info::NodeInfo;
-use crate::api::NodeId;
+use crate::api::{Histogram, NodeId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use storage::ClusterVersion;
@@ -15,6 +15,8 @@ use storage::ClusterVersion;
 pub(crate) struct Peer {
     /// Its id.
     pub(crate) id: NodeId,
+    /// How long it took to answer the heartbeats of this node.
+    pub(crate) round_trips: Arc<Histogram>,
     directory: Arc<Mutex<Option<u128>>>,
     channels: BTreeMap<u8, PeerChannel>,
 }
@@ -102,7 +104,7 @@ impl Peers {
             let channel = PeerChannel::new(id, kind, Arc::clone(&self.dialer), Arc::clone(&directory));
             (key(kind), channel)
         });
-        Peer { id, directory, channels: BTreeMap::from(channels) }
+        Peer { id, round_trips: Arc::default(), directory, channels: BTreeMap::from(channels) }
     }
 
     /// Connects to a node at an address that may not be recorded yet, and must lead to it.
@@ -125,6 +127,12 @@ impl Peers {
     pub(crate) fn known_version(&self, id: NodeId) -> Option<ClusterVersion> {
         let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         peers.get(&id).and_then(|peer| peer.known_version())
+    }
+
+    /// The round trips of heartbeats, by peer.
+    pub(crate) fn round_trips(&self) -> Vec<(NodeId, Arc<Histogram>)> {
+        let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        peers.values().map(|peer| (peer.id, Arc::clone(&peer.round_trips))).collect()
     }
 
     /// Forgets a node that is no member any more; its connections end.

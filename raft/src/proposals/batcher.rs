@@ -26,7 +26,7 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// Entries that may be in flight at once.
 const IN_FLIGHT_MAX: usize = 2;
@@ -75,7 +75,7 @@ impl Batcher {
         let lifecycle = &self.local.lifecycle;
         let stop = lifecycle.stop.clone();
         let (proposed, entries) = mpsc::unbounded_channel();
-        lifecycle.tasks.spawn(finish_in_order(self.in_flight.clone(), entries));
+        lifecycle.tasks.spawn(finish_in_order(self.in_flight.clone(), entries, self.local.metrics.clone()));
         tokio::select! {
             biased;
             () = self.propose_queued(&proposed) => {}
@@ -159,7 +159,7 @@ impl Batcher {
         if let Err(e) = write.with_leader(CommittedLeaderId::new(term)).await {
             return self.finish(&hashes, &ProposalOutcome::Refused(e.to_string()));
         }
-        let entry = ProposedEntry { done, hashes, permit };
+        let entry = ProposedEntry { done, hashes, permit, begun: Instant::now() };
         if let Err(mpsc::error::SendError(entry)) = proposed.send(entry) {
             let unknown = ProposalOutcome::Unknown("the node stopped while it was under way".into());
             self.finish(&entry.hashes, &unknown);

@@ -2,7 +2,7 @@
 
 use super::outcome::ProposalOutcome;
 use super::queue::Waiter;
-use crate::api::Proposed;
+use crate::api::{Metrics, Proposed};
 use crate::consensus::types::{EntryOutcomes, Types};
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
@@ -14,6 +14,7 @@ use storage::command::Name;
 use storage::removed::RemovedBrokers;
 use storage::{Change, Position};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::time::Instant;
 
 /// Commands that are proposed and not applied. Clones are the same.
 #[derive(Default, Clone)]
@@ -116,6 +117,8 @@ pub(crate) struct ProposedEntry {
     pub(crate) hashes: Vec<u128>,
     /// Limits the entries in flight.
     pub(crate) permit: OwnedSemaphorePermit,
+    /// When openraft got it.
+    pub(crate) begun: Instant,
 }
 
 /// Finishes entry after entry, in the order of the log.
@@ -125,9 +128,14 @@ pub(crate) struct ProposedEntry {
 pub(crate) async fn finish_in_order(
     in_flight: InFlight,
     mut proposed: mpsc::UnboundedReceiver<ProposedEntry>,
+    metrics: Arc<Metrics>,
 ) {
-    while let Some(ProposedEntry { done, hashes, permit }) = proposed.recv().await {
-        let outcomes = outcomes(done.await.ok(), hashes.len());
+    while let Some(ProposedEntry { done, hashes, permit, begun }) = proposed.recv().await {
+        let result = done.await.ok();
+        if matches!(result, Some(Ok(_))) {
+            metrics.commit.record(begun.elapsed());
+        }
+        let outcomes = outcomes(result, hashes.len());
         in_flight.finish(hashes.into_iter().zip(outcomes));
         drop(permit);
     }
@@ -181,11 +189,12 @@ mod tests {
             let (waiter, outcome) = oneshot::channel();
             in_flight.lock().waiters.insert(hash, vec![waiter]);
             let permit = Arc::clone(&permits).acquire_owned().await.unwrap();
-            assert!(sender.send(ProposedEntry { done, hashes: vec![hash], permit }).is_ok());
+            let entry = ProposedEntry { done, hashes: vec![hash], permit, begun: Instant::now() };
+            assert!(sender.send(entry).is_ok());
             responders.push(responder);
             outcomes.push(outcome);
         }
-        let task = tokio::spawn(finish_in_order(in_flight.clone(), proposed));
+        let task = tokio::spawn(finish_in_order(in_flight.clone(), proposed, Arc::default()));
         // The second entry is done first, the first one last.
         drop(responders.pop());
         tokio::task::yield_now().await;

@@ -144,9 +144,9 @@ impl Proposer {
         }
     }
 
-    /// Whether no command waits in the queue.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.queue.capacity() >= QUEUE_MAX
+    /// Commands that wait in the queue.
+    pub(crate) fn queued(&self) -> usize {
+        QUEUE_MAX.saturating_sub(self.queue.capacity())
     }
 
     async fn wait_applied(

@@ -112,7 +112,7 @@ impl SnapshotDriver {
     }
 
     async fn make(&mut self) {
-        let log_bytes = self.log.appended_bytes();
+        let (log_bytes, begun) = (self.log.appended_bytes(), Instant::now());
         let (state, snapshots) = (self.applied.state(), Arc::clone(&self.snapshots));
         let unix_ms = self.local.runtime.unix_ms();
         match blocking(move || snapshot::build(&state, &snapshots, unix_ms)).await {
@@ -122,6 +122,7 @@ impl SnapshotDriver {
                 self.last.log_bytes = log_bytes;
                 self.last.bytes = bytes;
                 self.last.made = Instant::now();
+                self.local.metrics.snapshot_build.record(begun.elapsed());
                 if let Err(e) = self.raft.trigger().snapshot().await {
                     tracing::debug!("snapshot: {e}");
                 }

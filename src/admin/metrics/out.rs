@@ -6,7 +6,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Unit;
-use raft::TickLateness;
+use raft::Histogram;
 use std::fmt;
 use std::time::Duration;
 
@@ -28,23 +28,27 @@ impl Out<'_> {
         ConstGauge::new(value.as_secs_f64()).encode(encoder)
     }
 
-    pub(super) fn tick_lateness(&mut self, late: &TickLateness) -> fmt::Result {
-        let help = "How late the timers of consensus were; later than an election timeout means an election";
-        let bounds = TickLateness::BOUNDS_MS.map(|ms| Duration::from_millis(ms).as_secs_f64());
-        let buckets: Vec<(f64, u64)> =
-            bounds.into_iter().chain([f64::INFINITY]).zip(late.counts.iter().copied()).collect();
-        let mut histogram = self.0.encode_descriptor(
-            "raft_tick_lateness",
-            help,
-            Some(&Unit::Seconds),
-            MetricType::Histogram,
-        )?;
-        histogram.encode_histogram::<NoLabelSet>(
-            late.sum.as_secs_f64(),
-            late.counts.iter().sum(),
-            &buckets,
-            None,
+    pub(super) fn total_seconds(&mut self, name: &str, help: &str, value: Duration) -> fmt::Result {
+        let encoder = self.0.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Counter)?;
+        ConstCounter::new(value.as_secs_f64()).encode(encoder)
+    }
+
+    pub(super) fn histogram(&mut self, name: &str, help: &str, times: &Histogram) -> fmt::Result {
+        write_histogram(
+            self.0.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Histogram)?,
+            times,
         )
+    }
+
+    /// Writes histograms, each with its labels, as one family.
+    pub(super) fn histograms<'h, const N: usize>(
+        &mut self,
+        name: &str,
+        help: &str,
+        all: impl IntoIterator<Item = ([(&'static str, String); N], &'h Histogram)>,
+    ) -> fmt::Result {
+        let mut family = self.0.encode_descriptor(name, help, Some(&Unit::Seconds), MetricType::Histogram)?;
+        all.into_iter().try_for_each(|(labels, times)| write_histogram(family.encode_family(&labels)?, times))
     }
 
     /// Writes counters of the parts as one family.
@@ -83,6 +87,13 @@ impl Out<'_> {
         let family = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
         write_family(family, label, values, ConstCounter::new)
     }
+}
+
+fn write_histogram(mut encoder: MetricEncoder<'_>, times: &Histogram) -> fmt::Result {
+    // One reading for buckets and count: they must agree while other threads record.
+    let buckets: Vec<(f64, u64)> = times.buckets().collect();
+    let count = buckets.iter().map(|(_, count)| count).sum();
+    encoder.encode_histogram::<NoLabelSet>(times.sum().as_secs_f64(), count, &buckets, None)
 }
 
 fn write_family<M: EncodeMetric>(

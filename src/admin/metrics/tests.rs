@@ -1,8 +1,7 @@
 use super::*;
 use crate::admin::api::StatusView;
 use crate::liveness::GuardStatus;
-use raft::{LeaderState, Phase, TickLateness};
-use std::time::Duration;
+use raft::{LeaderState, Phase};
 
 /// A node whose tables differ from those of nodes 2 and 3.
 fn diverged() -> (Status, Readiness) {
@@ -25,7 +24,6 @@ fn diverged() -> (Status, Readiness) {
         log_bytes: 0,
         state_hash: None,
         diverged: vec![2, 3],
-        tick_lateness: TickLateness::default(),
         alerts: String::new(),
     };
     (status, Readiness { ready: true, reason: String::new(), stale: false })
@@ -43,10 +41,8 @@ impl Collector for OfANode {
 }
 
 #[test]
-fn tables_that_differ_versions_and_late_ticks_are_metrics() {
-    let (mut status, readiness) = diverged();
-    status.tick_lateness =
-        TickLateness { counts: [5, 0, 0, 0, 2, 0, 0, 0, 1], sum: Duration::from_millis(2_160) };
+fn tables_that_differ_and_versions_are_metrics() {
+    let (status, readiness) = diverged();
     let view = StatusView::new(&status, &readiness, GuardStatus::default(), &storage::RouteInfo::default());
     let view = serde_json::to_value(view).unwrap();
     assert_eq!(view["divergedFrom"], serde_json::json!([2, 3]));
@@ -58,13 +54,5 @@ fn tables_that_differ_versions_and_late_ticks_are_metrics() {
     encode(&mut text, &registry).unwrap();
     for line in ["state_diverged 2", "cluster_version 1", "known_version 2"] {
         assert!(text.contains(&format!("\nrocketmq_namesrv_{line}\n")), "{line}: {text}");
-    }
-    for line in
-        ["bucket{le=\"0.05\"} 5", "bucket{le=\"0.1\"} 7", "bucket{le=\"+Inf\"} 8", "sum 2.16", "count 8"]
-    {
-        assert!(
-            text.contains(&format!("\nrocketmq_namesrv_raft_tick_lateness_seconds_{line}\n")),
-            "{line}: {text}"
-        );
     }
 }

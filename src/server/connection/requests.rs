@@ -3,6 +3,7 @@
 use super::Connection;
 use crate::handlers::is_from_broker;
 use crate::protocol::Reply;
+use crate::server::response_times::ResponseRun;
 use crate::server::socket::ClientStream;
 use crate::server::worker::{self, RequestContext, Task};
 use crate::service::{Progress, Session};
@@ -19,6 +20,13 @@ const FLUSH_BYTES: usize = 256 << 10;
 impl<S: ClientStream> Connection<S> {
     /// Decodes the received bytes into requests and begins each.
     pub(super) fn take_requests(&mut self) -> Result<(), WireError> {
+        let mut run = ResponseRun::new(self.stream.last_moved);
+        let taken = self.take_frames(&mut run);
+        run.end(&self.shared.counters.responses);
+        taken
+    }
+
+    fn take_frames(&mut self, run: &mut ResponseRun) -> Result<(), WireError> {
         let (mut table, mut taken) = (None, false);
         while self.may_take_more() {
             if self.take_repeated_heartbeat(&mut table) {
@@ -43,7 +51,7 @@ impl<S: ClientStream> Connection<S> {
             }
             // One clone per buffer: all connections share the reference count.
             let table = table.get_or_insert_with(|| self.shared.service.table());
-            self.begin(command, bytes, table);
+            self.begin(command, bytes, table, run);
             if self.stream.outbound.len() >= FLUSH_BYTES && self.stream.flush().is_err() {
                 break; // the next read or write reports the error
             }
@@ -87,7 +95,7 @@ impl<S: ClientStream> Connection<S> {
     }
 
     /// Begins a request that came in a frame of `bytes`.
-    fn begin(&mut self, command: RemotingCommand, bytes: usize, table: &RouteInfo) {
+    fn begin(&mut self, command: RemotingCommand, bytes: usize, table: &RouteInfo, run: &mut ResponseRun) {
         self.shared.counters.requests.add_one(command.code);
         let session = self.session();
         if !self.of_broker && is_from_broker(command.code) {
@@ -97,15 +105,21 @@ impl<S: ClientStream> Connection<S> {
             }
         }
         let opaque = (!command.is_oneway()).then_some(command.opaque);
-        match self.shared.service.begin(&session, command, table) {
-            Progress::Done(reply) => self.respond(opaque, &reply),
+        let code = command.code;
+        let reply = match self.shared.service.begin(&session, command, table) {
+            Progress::Done(reply) => reply,
             progress => match self.shared.admission.request(&self.permit, bytes) {
                 Some(permit) => {
-                    self.send_to_worker(Task { context: RequestContext { opaque, permit }, progress });
+                    let context = RequestContext { opaque, permit, code, received: run.received };
+                    return self.send_to_worker(Task { context, progress });
                 }
-                None => self.respond_busy(opaque),
+                None => self.busy(),
             },
+        };
+        if opaque.is_some() {
+            run.add(code, reply.code, &self.shared.counters.responses);
         }
+        self.respond(opaque, &reply);
     }
 
     fn session(&mut self) -> Arc<Session> {
@@ -122,18 +136,19 @@ impl<S: ClientStream> Connection<S> {
         }
     }
 
-    fn respond_busy(&mut self, opaque: Option<i32>) {
+    fn busy(&self) -> Reply {
         if let Some(held_back) = self.shared.warnings.busy.allow() {
             tracing::warn!(peer = %self.peer, held_back, "too many requests in flight: answered SYSTEM_BUSY");
         }
-        self.respond(opaque, &Reply::busy());
+        Reply::busy()
     }
 
     fn send_to_worker(&mut self, task: Task) {
         let (tasks, _) = self.worker.get_or_insert_with(|| {
             let (tasks, from_connection) = mpsc::unbounded_channel();
             let (connection, budgets) = (self.to_self.clone(), Arc::clone(self.shared.service.budgets()));
-            (tasks, tokio::spawn(worker::run(from_connection, connection, budgets)))
+            let counters = Arc::clone(&self.shared.counters);
+            (tasks, tokio::spawn(worker::run(from_connection, connection, budgets, counters)))
         });
         // The permits bound the channel. The worker lives as long as this sender.
         let _ = tasks.send(task);

@@ -1,5 +1,5 @@
 use super::*;
-use raft::{Lag, LeaderState, Member, MemberStatus, TickLateness};
+use raft::{Lag, LeaderState, Member, MemberStatus};
 use storage::LogId;
 
 fn status(phase: Phase, leader: Option<u64>, voter: bool) -> Status {
@@ -23,7 +23,6 @@ fn status(phase: Phase, leader: Option<u64>, voter: bool) -> Status {
         log_bytes: 0,
         state_hash: None,
         diverged: Vec::new(),
-        tick_lateness: TickLateness::default(),
         alerts: String::new(),
     }
 }

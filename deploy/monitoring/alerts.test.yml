@@ -1,0 +1,243 @@
+# promtool test rules alerts.test.yml
+# In each test "a" has the fault and "b" comes close. The alert fires for "a" alone, and not before its time.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: NamesrvDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="namesrv-a",instance="1"}', values: 0x30}
+      - {series: 'up{job="namesrv-b",instance="1"}', values: 1 1 0 1x27}
+    alert_rule_test: [{alertname: NamesrvDown, eval_time: 1m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvDown",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvAllDown
+    interval: 1m
+    input_series:
+      - {series: 'up{job="namesrv-a",instance="1"}', values: 0x30}
+      - {series: 'up{job="namesrv-b",instance="1"}', values: 0x30}
+      - {series: 'up{job="namesrv-b",instance="2"}', values: 1x30}
+    alert_rule_test: [{alertname: NamesrvAllDown, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvAllDown",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvInsufficientMembers
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_raft_is_voter{job="namesrv-a",instance="1"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_raft_voters{job="namesrv-a",instance="1"}', values: 3x30}
+      - {series: 'rocketmq_namesrv_raft_is_voter{job="namesrv-a",instance="2"}', values: 0x30}
+      - {series: 'rocketmq_namesrv_raft_voters{job="namesrv-a",instance="2"}', values: 3x30}
+      - {series: 'rocketmq_namesrv_raft_is_voter{job="namesrv-b",instance="1"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_raft_voters{job="namesrv-b",instance="1"}', values: 3x30}
+      - {series: 'rocketmq_namesrv_raft_is_voter{job="namesrv-b",instance="2"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_raft_voters{job="namesrv-b",instance="2"}', values: 3x30}
+    alert_rule_test: [{alertname: NamesrvInsufficientMembers, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvInsufficientMembers",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvNoLeader
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_raft_has_leader{job="namesrv-a",instance="1"}', values: 0x30}
+      - {series: 'rocketmq_namesrv_raft_has_leader{job="namesrv-b",instance="1"}', values: 0x30}
+      - {series: 'rocketmq_namesrv_raft_is_voter{job="namesrv-a",instance="1"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_raft_is_voter{job="namesrv-b",instance="1"}', values: 0x30}
+    alert_rule_test: [{alertname: NamesrvNoLeader, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvNoLeader",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvFrequentLeaderChanges
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_raft_leader_changes_total{job="namesrv-a",instance="1"}', values: 1+1x30}
+      - {series: 'rocketmq_namesrv_raft_leader_changes_total{job="namesrv-b",instance="1"}', values: 1x8 2 3 1 2x20}
+    alert_rule_test: [{alertname: NamesrvFrequentLeaderChanges, eval_time: 4m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvFrequentLeaderChanges",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvNotReady
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_ready{job="namesrv-a",instance="1"}', values: 0x30}
+      - {series: 'rocketmq_namesrv_ready{job="namesrv-b",instance="1"}', values: 1x16 0 0 0 0 1x9}
+    alert_rule_test: [{alertname: NamesrvNotReady, eval_time: 4m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvNotReady",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvMemberBehind
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_lag_seconds{job="namesrv-a",instance="1"}', values: 4+60x30}
+      - {series: 'rocketmq_namesrv_lag_seconds{job="namesrv-b",instance="1"}', values: 1x30}
+    alert_rule_test: [{alertname: NamesrvMemberBehind, eval_time: 1m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvMemberBehind",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvStateDiverged
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_state_diverged{job="namesrv-a",instance="1"}', values: 0 1x29}
+      - {series: 'rocketmq_namesrv_state_diverged{job="namesrv-b",instance="1"}', values: 0x30}
+    alert_rule_test: [{alertname: NamesrvStateDiverged, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvStateDiverged",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvProposalsFailing
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_raft_proposals_failed_total{job="namesrv-a",instance="1"}', values: 0+2x30}
+      - {series: 'rocketmq_namesrv_raft_proposals_failed_total{job="namesrv-b",instance="1"}', values: 0x17 9x12}
+    alert_rule_test: [{alertname: NamesrvProposalsFailing, eval_time: 9m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvProposalsFailing",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvSlowLogSync
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_raft_log_sync_duration_seconds_bucket{job="namesrv-a",instance="1",le="0.1"}', values: 0+90x30}
+      - {series: 'rocketmq_namesrv_raft_log_sync_duration_seconds_bucket{job="namesrv-a",instance="1",le="0.25"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_raft_log_sync_duration_seconds_bucket{job="namesrv-a",instance="1",le="+Inf"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_raft_log_sync_duration_seconds_bucket{job="namesrv-b",instance="1",le="0.1"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_raft_log_sync_duration_seconds_bucket{job="namesrv-b",instance="1",le="0.25"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_raft_log_sync_duration_seconds_bucket{job="namesrv-b",instance="1",le="+Inf"}', values: 0+100x30}
+    alert_rule_test: [{alertname: NamesrvSlowLogSync, eval_time: 9m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvSlowLogSync",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvSlowPeer
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_peer_round_trip_seconds_bucket{job="namesrv-a",instance="1",peer="2",le="0.05"}', values: 0+90x30}
+      - {series: 'rocketmq_namesrv_peer_round_trip_seconds_bucket{job="namesrv-a",instance="1",peer="2",le="0.1"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_peer_round_trip_seconds_bucket{job="namesrv-a",instance="1",peer="2",le="+Inf"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_peer_round_trip_seconds_bucket{job="namesrv-b",instance="1",peer="2",le="0.05"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_peer_round_trip_seconds_bucket{job="namesrv-b",instance="1",peer="2",le="0.1"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_peer_round_trip_seconds_bucket{job="namesrv-b",instance="1",peer="2",le="+Inf"}', values: 0+100x30}
+    alert_rule_test: [{alertname: NamesrvSlowPeer, eval_time: 9m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvSlowPeer",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvLateTimers
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_raft_tick_lateness_seconds_bucket{job="namesrv-a",instance="1",le="0.1"}', values: 0+90x30}
+      - {series: 'rocketmq_namesrv_raft_tick_lateness_seconds_bucket{job="namesrv-a",instance="1",le="0.25"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_raft_tick_lateness_seconds_bucket{job="namesrv-a",instance="1",le="+Inf"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_raft_tick_lateness_seconds_bucket{job="namesrv-b",instance="1",le="0.1"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_raft_tick_lateness_seconds_bucket{job="namesrv-b",instance="1",le="0.25"}', values: 0+100x30}
+      - {series: 'rocketmq_namesrv_raft_tick_lateness_seconds_bucket{job="namesrv-b",instance="1",le="+Inf"}', values: 0+100x30}
+    alert_rule_test: [{alertname: NamesrvLateTimers, eval_time: 9m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvLateTimers",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvDiskSpaceLow
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_disk_free_bytes{job="namesrv-a",instance="1"}', values: 900000000x30}
+      - {series: 'rocketmq_namesrv_disk_free_bytes{job="namesrv-b",instance="1"}', values: 900000000x30}
+      - {series: 'rocketmq_namesrv_disk_size_bytes{job="namesrv-a",instance="1"}', values: 9000000000x30}
+      - {series: 'rocketmq_namesrv_disk_size_bytes{job="namesrv-b",instance="1"}', values: 1000000000x30}
+    alert_rule_test: [{alertname: NamesrvDiskSpaceLow, eval_time: 4m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvDiskSpaceLow",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvStateNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_state_bytes{job="namesrv-a",instance="1"}', values: 81x30}
+      - {series: 'rocketmq_namesrv_state_bytes{job="namesrv-b",instance="1"}', values: 79x30}
+      - {series: 'rocketmq_namesrv_state_limit_bytes{job="namesrv-a",instance="1"}', values: 100x30}
+      - {series: 'rocketmq_namesrv_state_limit_bytes{job="namesrv-b",instance="1"}', values: 100x30}
+    alert_rule_test: [{alertname: NamesrvStateNearLimit, eval_time: 4m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvStateNearLimit",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvConnectionsNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_connections_open{job="namesrv-a",instance="1"}', values: 81x30}
+      - {series: 'rocketmq_namesrv_connections_open{job="namesrv-b",instance="1"}', values: 79x30}
+      - {series: 'rocketmq_namesrv_connections_max{job="namesrv-a",instance="1"}', values: 100x30}
+      - {series: 'rocketmq_namesrv_connections_max{job="namesrv-b",instance="1"}', values: 100x30}
+    alert_rule_test: [{alertname: NamesrvConnectionsNearLimit, eval_time: 4m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvConnectionsNearLimit",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvRequestsFailing
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_responses_total{job="namesrv-a",instance="1",result="2"}', values: 0+2x30}
+      - {series: 'rocketmq_namesrv_responses_total{job="namesrv-b",instance="1",result="2"}', values: 0x30}
+      - {series: 'rocketmq_namesrv_responses_total{job="namesrv-a",instance="1",result="17"}', values: 0+90x30}
+      - {series: 'rocketmq_namesrv_responses_total{job="namesrv-b",instance="1",result="17"}', values: 0+90x30}
+    alert_rule_test: [{alertname: NamesrvRequestsFailing, eval_time: 9m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvRequestsFailing",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvBrokersKept
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_eviction_guard_held{job="namesrv-a",instance="1"}', values: 4x30}
+      - {series: 'rocketmq_namesrv_eviction_guard_held{job="namesrv-b",instance="1"}', values: 0x30}
+    alert_rule_test: [{alertname: NamesrvBrokersKept, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvBrokersKept",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvBrokersExpiring
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_brokers_removed_total{job="namesrv-a",instance="1",cause="expired"}', values: 0+1x30}
+      - {series: 'rocketmq_namesrv_brokers_removed_total{job="namesrv-b",instance="1",cause="disconnected"}', values: 0+1x30}
+    alert_rule_test: [{alertname: NamesrvBrokersExpiring, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvBrokersExpiring",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvBrokerWithoutMaster
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_broker_names_without_master{job="namesrv-a",instance="1"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_broker_names_without_master{job="namesrv-b",instance="1"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_broker_names_without_master{job="namesrv-b",instance="2"}', values: 0x30}
+    alert_rule_test: [{alertname: NamesrvBrokerWithoutMaster, eval_time: 1m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvBrokerWithoutMaster",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]

@@ -1,0 +1,50 @@
+//! Metrics of the disk. A task of their own samples them: a scrape must answer while the disk hangs.
+
+use super::out::Out;
+use arc_swap::ArcSwapOption;
+use prometheus_client::registry::Unit;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, fs};
+use storage::disk::{FileSystemSpace, Space, SpaceSource};
+
+/// Between two samples.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
+/// The unit in which the system counts what a file takes.
+const BLOCK_BYTES: u64 = 512;
+
+/// The last sample: the room on the file system, and the bytes of the data directory.
+#[derive(Debug, Default)]
+pub(in crate::admin) struct DiskUsage(ArcSwapOption<(Space, u64)>);
+
+impl DiskUsage {
+    /// Samples until the task is dropped.
+    pub(in crate::admin) async fn follow(&self, data: PathBuf) {
+        loop {
+            let data = data.clone();
+            let sample = move || Some((FileSystemSpace::new(data.clone()).space().ok()?, bytes_below(&data)));
+            self.0.store(tokio::task::spawn_blocking(sample).await.ok().flatten().map(Arc::new));
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+        }
+    }
+
+    pub(super) fn write(&self, out: &mut Out<'_>) -> fmt::Result {
+        let Some((space, used)) = self.0.load().as_deref().copied() else { return Ok(()) };
+        let bytes = Some(&Unit::Bytes);
+        out.gauge("disk_free", "Room on the file system of the data directory", bytes, space.free_bytes)?;
+        out.gauge("disk_size", "Size of the file system of the data directory", bytes, space.total_bytes)?;
+        out.gauge("data_directory", "What log, snapshots and reserve take on the disk", bytes, used)
+    }
+}
+
+/// Follows no link. A file that is purged meanwhile counts nothing.
+fn bytes_below(directory: &Path) -> u64 {
+    let bytes = |entry: fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => bytes_below(&entry.path()),
+        Ok(metadata) => metadata.blocks() * BLOCK_BYTES,
+        Err(_) => 0,
+    };
+    fs::read_dir(directory).into_iter().flatten().flatten().map(bytes).sum()
+}

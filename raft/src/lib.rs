@@ -1,6 +1,6 @@
 //! Consensus for raft-namesrv: one Raft group over the log and the tables of `storage`.
 //!
-//! The only crate that names openraft, and it does not show it: [`Node`] is the whole surface. It knows no
+//! The only crate that names openraft, and it does not show it: [`Node`] is the surface of a running node. It knows no
 //! RocketMQ: commands and outcomes are data to it.
 //!
 //! The rooms, from top to bottom; each uses only rooms below it:
@@ -8,6 +8,7 @@
 //! | room | what it holds |
 //! | --- | --- |
 //! | [`node`] | the façade; makes the owners and starts the tasks |
+//! | [`offline`] | the state in the files of a stopped node; the first state of a restored cluster |
 //! | [`rpc_handlers`] | requests from other nodes |
 //! | [`observer`] | follows openraft's metrics and tells the owners |
 //! | [`health`] | status, disk watch, state check, truncated tail |
@@ -31,6 +32,7 @@ mod local;
 mod membership;
 mod node;
 mod observer;
+mod offline;
 mod peer;
 mod proposals;
 mod rpc_handlers;
@@ -39,4 +41,5 @@ mod snapshots;
 pub use api::*;
 pub use local::{background, niceness, set_niceness};
 pub use node::{Node, Parts};
+pub use offline::{NewCluster, StoredState};
 pub use peer::{BoxedStream, NetworkFuture, PeerNetwork, PeerStream, TcpPeers};

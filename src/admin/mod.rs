@@ -4,6 +4,7 @@
 //! [`server`] takes connections within the [`places`] that there are, [`routes`] answers their requests.
 
 pub mod api;
+mod backup;
 pub mod history;
 mod metrics;
 mod places;

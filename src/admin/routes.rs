@@ -44,6 +44,7 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .route("/api/v1/status", get(status))
         .route("/api/v1/brokers", get(brokers))
         .route("/api/v1/history", get(history))
+        .route("/api/v1/backup", get(super::backup::get))
         .route("/api/v1/kv", get(kv))
         .route("/api/v1/members", post(members))
         .route("/api/v1/transfer", post(transfer))

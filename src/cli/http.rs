@@ -4,12 +4,13 @@ use super::client::Client;
 use super::{Failure, advice};
 use crate::config::HTTP_PORT_DISTANCE;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::Bytes;
-use hyper::{Method, Request, StatusCode};
+use hyper::body::{Bytes, Incoming};
+use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio_util::task::AbortOnDropHandle;
 
 /// Largest answer that is read.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
@@ -34,16 +35,24 @@ pub(crate) async fn send(
     timeout: Duration,
 ) -> Result<Answer, Failure> {
     let what = format!("{method} http://{address}{path}");
-    match tokio::time::timeout(timeout, exchange(address, method, path, body)).await {
-        Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(error)) => Err(Failure::refused(format!("{what}: {error}"))),
-        Err(_) => Err(Failure::refused(format!("{what}: no answer in {} ms", timeout.as_millis()))),
-    }
+    let answer = within(timeout, exchange(address, method, path, body)).await;
+    answer.map_err(|why| Failure::refused(format!("{what}: {why}")))
 }
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
 async fn exchange(address: &str, method: Method, path: &str, body: String) -> Result<Answer, Error> {
+    let (response, _connection) = request(address, method, path, body).await?;
+    collect(response).await
+}
+
+/// The head of the answer. Its body can be read while the handle of the connection lives.
+async fn request(
+    address: &str,
+    method: Method,
+    path: &str,
+    body: String,
+) -> Result<(Response<Incoming>, AbortOnDropHandle<hyper::Result<()>>), Error> {
     let stream = TcpStream::connect(address).await?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let request = Request::builder()
@@ -52,11 +61,13 @@ async fn exchange(address: &str, method: Method, path: &str, body: String) -> Re
         .header("host", address)
         .header("content-type", "application/json")
         .body(Full::new(Bytes::from(body)))?;
-    let driver = tokio::spawn(connection);
-    let response = sender.send_request(request).await?;
+    let connection = AbortOnDropHandle::new(tokio::spawn(connection));
+    Ok((sender.send_request(request).await?, connection))
+}
+
+async fn collect(response: Response<Incoming>) -> Result<Answer, Error> {
     let status = response.status();
     let bytes = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await?.to_bytes();
-    driver.abort();
     Ok(Answer { status, body: String::from_utf8_lossy(&bytes).into_owned() })
 }
 
@@ -113,4 +124,35 @@ pub(crate) async fn api_at<T: DeserializeOwned>(
     }
     serde_json::from_str(&answer.body)
         .map_err(|e| Failure::refused(format!("{what}: unexpected answer: {e}")))
+}
+
+/// Gives an answer of any length to `take`, part by part. `timeout` holds for each part.
+///
+/// # Errors
+/// No answer, another status than 200, an answer that breaks off, or `take` fails.
+pub(crate) async fn download(
+    address: &str,
+    path: &str,
+    timeout: Duration,
+    mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let http = http_address(address, timeout).await?;
+    let failed = |why: String| Failure::refused(format!("GET http://{http}{path}: {why}"));
+    let asked = within(timeout, request(&http, Method::GET, path, String::new())).await;
+    let (mut response, _connection) = asked.map_err(|why| failed(why).with(Some(advice::IS_IT_READY)))?;
+    if response.status() != StatusCode::OK {
+        let Answer { status, body } = within(timeout, collect(response)).await.map_err(failed)?;
+        return Err(failed(format!("{status} {}", body.trim())).with(advice::about(&body)));
+    }
+    while let Some(frame) =
+        within(timeout, async { Ok(response.frame().await.transpose()?) }).await.map_err(failed)?
+    {
+        frame.data_ref().map_or(Ok(()), |bytes| take(bytes))?;
+    }
+    Ok(())
+}
+
+async fn within<T>(timeout: Duration, step: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
+    let done = tokio::time::timeout(timeout, step).await;
+    done.map_err(|_| format!("no answer in {} ms", timeout.as_millis()))?.map_err(|error| error.to_string())
 }

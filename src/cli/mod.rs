@@ -1,9 +1,10 @@
 //! The command line: one file per sub-command. It checks what was typed and turns it into typed options.
-//! `serve` hands them to [`crate::run()`]; every other command is a client of running nodes.
+//! `serve` hands them to [`crate::run()`]; those of `data` work on files; all others are clients of running nodes.
 
 mod advice;
 mod brokers;
 pub(crate) mod client;
+mod data;
 mod dev;
 mod http;
 mod kv;
@@ -21,6 +22,7 @@ mod transfer;
 mod why;
 
 use crate::logging;
+use crate::node::RunError;
 use crate::printable::{Keep, printable};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::io::{self, Write};
@@ -62,6 +64,14 @@ enum Command {
     Transfer(transfer::Args),
     /// Check the health of one node: exit code 0 when it is ready (for containers)
     Probe(probe::Args),
+    /// Save routes, KV entries, settings and history of a running cluster to a file, or show such a file
+    Backup(data::backup::Args),
+    /// Make an empty data directory the first node of a new cluster, from a backup
+    Restore(data::restore::Args),
+    /// Make a stopped survivor a new cluster when the majority is lost for good; a dry run without --yes
+    Recover(data::recover::Args),
+    /// Check all of the data directory of a stopped node, and show what it holds
+    Verify(data::verify::Args),
     /// Print completions for a shell
     Completions {
         /// bash, zsh, fish, elvish or powershell
@@ -104,6 +114,17 @@ impl Failure {
     pub(crate) fn with(mut self, advice: Option<&'static str>) -> Self {
         self.advice = self.advice.or(advice);
         self
+    }
+}
+
+impl From<RunError> for Failure {
+    fn from(error: RunError) -> Self {
+        let text = error.to_string();
+        match error {
+            RunError::Refused(_) => Self::refused(text),
+            RunError::Listen(_) => Self::listen(text),
+            RunError::Failed(_) => Self::dead(text),
+        }
     }
 }
 
@@ -159,6 +180,10 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Members(args) => members::run(&args).await,
         Command::Transfer(args) => transfer::run(&args).await,
         Command::Probe(args) => probe::run(&args).await,
+        Command::Backup(args) => data::backup::run(&args).await,
+        Command::Restore(args) => data::restore::run(&args),
+        Command::Recover(args) => data::recover::run(&args),
+        Command::Verify(args) => data::verify::run(&args),
         Command::Completions { shell } => {
             clap_complete::generate(shell, &mut Cli::command(), "raft-namesrv", &mut io::stdout());
             Ok(())

@@ -1,6 +1,7 @@
 //! `serve`: a node.
 
 use super::{Failure, output};
+use crate::Listeners;
 use crate::config::{
     Config, Flags, Members, PropertiesFile, parse_listen, parse_node_id, parse_serialization, settings_help,
 };
@@ -8,7 +9,6 @@ use crate::logging::{self, LogFormat};
 use crate::node::{fit_open_files, raise_open_files};
 use crate::server::Listening;
 use crate::wire::Serialization;
-use crate::{Listeners, RunError};
 use raft::NodeId;
 use rustix::fs::Mode;
 use std::io;
@@ -78,11 +78,10 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         tracing::warn!("{warning}");
     }
     log_settings(&config)?;
-    let listeners =
-        Listeners::bind(config.listen, config.peer_listen, config.http_listen).map_err(failure)?;
+    let listeners = Listeners::bind(config.listen, config.peer_listen, config.http_listen)?;
     let serialization = config.node.server.serialization;
-    let mut node = config.into_node(&listeners).map_err(failure)?;
-    if let Some(warning) = fit_open_files(&mut node, raise_open_files()).map_err(failure)? {
+    let mut node = config.into_node(&listeners)?;
+    if let Some(warning) = fit_open_files(&mut node, raise_open_files())? {
         tracing::warn!("{warning}");
     }
     crate::run(node, listeners, super::stop_signal(), |running| {
@@ -91,7 +90,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         tokio::spawn(print_boot_line(running.server.listening(), serialization));
     })
     .await
-    .map_err(failure)
+    .map_err(Failure::from)
 }
 
 /// Scripts wait for this line of Java's, and connect: it comes when the node listens for the first time.
@@ -114,15 +113,6 @@ fn log_settings(config: &Config) -> Result<(), Failure> {
         }
     }
     Ok(())
-}
-
-fn failure(error: RunError) -> Failure {
-    let text = error.to_string();
-    match error {
-        RunError::Refused(_) => Failure::refused(text),
-        RunError::Listen(_) => Failure::listen(text),
-        RunError::Failed(_) => Failure::dead(text),
-    }
 }
 
 /// A terminal that closes, and scripts that mean "read your file again", send SIGHUP; the default would end the node.

@@ -2,9 +2,13 @@
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
+use crate::protocol::properties;
 use crate::wire::codes::request;
 use clap::Subcommand;
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use storage::settings::{SettingKind, Settings};
 
 /// Flags of `settings`.
 #[derive(Debug, clap::Args)]
@@ -33,6 +37,20 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
+    /// Write the replicated settings as a properties file
+    Export {
+        /// The file, or - for stdout
+        file: PathBuf,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Set the replicated settings that a properties file names: all in one log entry, or none
+    Import {
+        /// The file
+        file: PathBuf,
+        #[command(flatten)]
+        target: Target,
+    },
 }
 
 type Pairs = BTreeMap<String, String>;
@@ -46,6 +64,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         None => get(None, &args.target).await,
         Some(Action::Get { key, target }) => get(key.as_deref(), target).await,
         Some(Action::Set { key, value, target }) => set(key, value, target).await,
+        Some(Action::Export { file, target }) => export(file, target).await,
+        Some(Action::Import { file, target }) => import(file, target).await,
     }
 }
 
@@ -119,4 +139,68 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
             "{key} is still {held}: '{value}' is not taken (a node setting, or no such value)"
         ))),
     }
+}
+
+async fn export(file: &Path, target: &Target) -> Result<(), Failure> {
+    let mut all = target.first(async |address| settings(address, None, target).await).await?;
+    all.retain(|key, _| Settings::kind(key) != SettingKind::Unknown);
+    let (text, to_stdout) = (properties_text(&all), file.as_os_str() == "-");
+    if !to_stdout {
+        std::fs::write(file, &text)
+            .map_err(|e| Failure::refused(format!("cannot write {}: {e}", file.display())))?;
+    }
+    match target.format() {
+        Format::Json => output::json(&all)?,
+        Format::Text if to_stdout => output::text(text.trim_end())?,
+        Format::Text => {}
+    }
+    Ok(())
+}
+
+async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
+    let wanted = read_settings(file)
+        .map_err(|why| Failure::refused(format!("nothing was imported from {}: {why}", file.display())))?;
+    let update = async |address: &str| {
+        // A node refuses the whole request for one key of its black list, even with the value that it has.
+        let (now, mut sent) = (settings(address, None, target).await?, wanted.clone());
+        let listed = now.get("configBlackList").map_or("", String::as_str);
+        sent.retain(|key, value| {
+            now.get(key) != Some(value) || !listed.split(';').any(|listed| listed == key)
+        });
+        let mut client = Client::connect(address, target.timeout()).await?;
+        let command = client.request(request::UPDATE_NAMESRV_CONFIG);
+        client.must(&command.with_body(properties_text(&sent).into_bytes())).await
+    };
+    target.first(update).await?;
+    match target.format() {
+        Format::Json => output::json(&json!({ "set": wanted.len() }))?,
+        Format::Text => output::line(&format!("{} settings set", wanted.len()))?,
+    }
+    Ok(())
+}
+
+/// The settings of a file. A node ignores unknown keys and bad values, as Java does, so this refuses them.
+fn read_settings(file: &Path) -> Result<Pairs, String> {
+    let text = std::fs::read(file).map_err(|error| error.to_string())?;
+    let given = properties::parse(&text).map_err(|_| "it has a broken \\u escape")?;
+    let mut wanted = Pairs::new();
+    for (key, value) in given {
+        let (settings, _) = Settings::default().updated(&[(key.clone(), value.clone())]);
+        match settings.properties().remove(&*key) {
+            Some(taken) if taken.eq_ignore_ascii_case(&value) => wanted.insert(key.to_string(), taken),
+            Some(_) => return Err(format!("'{value}' is not a value of {key}")),
+            None => return Err(format!("{key} is not a replicated setting (docs/settings.md lists them)")),
+        };
+    }
+    if wanted.is_empty() { Err("it names no setting".to_owned()) } else { Ok(wanted) }
+}
+
+/// All but plain ASCII is escaped, so that any value reads back as it is.
+fn properties_text(settings: &Pairs) -> String {
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    let escaped = |value: &str| value.encode_utf16().map(escape).collect::<String>();
+    settings.iter().map(|(key, value)| format!("{key}={}\n", escaped(value))).collect()
 }

@@ -70,7 +70,7 @@ fn print(view: &HistoryView) -> Result<(), Failure> {
 }
 
 /// The time in UTC; from the year 10000 on the bare number of milliseconds.
-fn time(unix_ms: u64) -> String {
+pub(super) fn time(unix_ms: u64) -> String {
     if unix_ms >= YEAR_10000_UNIX_MS {
         return format!("{unix_ms} ms");
     }

@@ -3,7 +3,7 @@
 use crate::node::RunError;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::Path;
 
 /// Rights of all users but the owner.
@@ -37,6 +37,19 @@ fn restrict(path: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// Gives what root has made, and all in it, to the owner of `model`: operators run `restore` and `recover` with sudo, and
+/// the node runs as a user of its own.
+pub(super) fn give_to_owner_of(model: &Path, path: &Path) -> io::Result<()> {
+    let owner = fs::metadata(model)?;
+    if !rustix::process::geteuid().is_root() || owner.uid() == 0 {
+        return Ok(());
+    }
+    if fs::symlink_metadata(path)?.is_dir() {
+        fs::read_dir(path)?.try_for_each(|entry| give_to_owner_of(model, &entry?.path()))?;
+    }
+    lchown(path, Some(owner.uid()), Some(owner.gid()))
 }
 
 /// An error of the file system: the operator must act when the directory is not this user's, everything else is the disk.

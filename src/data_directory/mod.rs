@@ -1,9 +1,14 @@
-//! Opens a node's data directory: log, snapshots, marker and disk guard.
+//! Opens a node's data directory: log, snapshots, marker and disk guard. For a node that is stopped, `inspection` checks
+//! it and `new_cluster` replaces what it holds.
 
 mod access;
 mod disk_space;
+mod inspection;
 mod marked_snapshots;
+mod new_cluster;
 mod raft_directory;
+
+pub(crate) use inspection::{Inspection, LockedDirectory};
 
 use crate::node::RunError;
 use disk_space::SharedLevel;
@@ -143,9 +148,26 @@ fn snapshots_refused(path: &Path, error: SnapshotError) -> RunError {
 fn check_snapshot(opened: &Opened, snapshots: &SledSnapshots) -> Result<(), RunError> {
     let newest = snapshots.latest().map(|meta| meta.last);
     let (log, marked) = (opened.log.state(), opened.directory.marker().get().snapshot);
-    let show = |id: Option<LogId>| id.map_or("none".to_owned(), |id| id.to_string());
     let directory = opened.directory.snapshots();
-    if !is_complete(newest, &log, marked) {
+    check_complete(&directory, newest, &log, marked)?;
+    if newest < marked {
+        tracing::warn!(
+            directory = %directory.display(),
+            newest = %show(newest),
+            expected = %show(marked),
+            "the newest snapshot is not there any more: this node goes on from an older state and the log behind it"
+        );
+    }
+    Ok(())
+}
+
+fn check_complete(
+    directory: &Path,
+    newest: Option<LogId>,
+    log: &LogState,
+    marked: Option<LogId>,
+) -> Result<(), RunError> {
+    if !is_complete(newest, log, marked) {
         return Err(RunError::Refused(format!(
             "the snapshots in {} and the log do not meet: the newest snapshot stands at {}, the log begins after {} and ends \
              at {}, this node has had everything up to {}, and what is between them is lost here; nothing was changed; \
@@ -157,15 +179,11 @@ fn check_snapshot(opened: &Opened, snapshots: &SledSnapshots) -> Result<(), RunE
             show(marked.max(log.purged)),
         )));
     }
-    if newest < marked {
-        tracing::warn!(
-            directory = %directory.display(),
-            newest = %show(newest),
-            expected = %show(marked),
-            "the newest snapshot is not there any more: this node goes on from an older state and the log behind it"
-        );
-    }
     Ok(())
+}
+
+fn show(id: Option<LogId>) -> String {
+    id.map_or("none".to_owned(), |id| id.to_string())
 }
 
 /// Whether a snapshot and the log hold every entry that this node has ever had. `marked`: the newest snapshot that was

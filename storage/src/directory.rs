@@ -27,7 +27,10 @@ pub const LOG_DIR: &str = "log";
 pub const SNAPSHOTS_DIR: &str = "snapshots";
 /// File that keeps space for the day that the disk is full.
 pub const RESERVE_FILE: &str = "reserve";
-const LOCK_FILE: &str = "lock";
+/// File that a process locks while it has the directory open.
+pub const LOCK_FILE: &str = "lock";
+/// Folder in which `restore` and `recover` write a new cluster before they rename it into place.
+pub const STAGING_DIR: &str = "new-cluster";
 
 /// A data directory that is open. It stays locked until this and the log are dropped.
 #[derive(Debug, Clone)]
@@ -112,6 +115,39 @@ impl Directory {
         }
     }
 
+    /// The marker of a directory; `None` if nothing is there yet. Changes nothing.
+    ///
+    /// # Errors
+    /// The marker is missing beside other files, damaged, of a later format, or cannot be read.
+    pub fn read_marker(path: &Path, files: &dyn Files) -> Result<Option<Marker>, OpenError> {
+        let refused =
+            |reason: String, advice: String| OpenError::Refused { path: path.into(), reason, advice };
+        let lost = || {
+            format!(
+                "put the directory back from where it was moved, or give this node a new id and an empty directory and \
+                 run `raft-namesrv members replace` on the cluster (see {RUNBOOK_DIRECTORY})"
+            )
+        };
+        let Some(bytes) = MarkerFile::read(files, path).map_err(OpenError::io("read the marker of", path))?
+        else {
+            let names = files.list(path).map_err(OpenError::io("list", path))?;
+            if names.iter().any(|name| name == STAGING_DIR) {
+                let advice = "run `raft-namesrv recover --yes` on it again, or after a restore empty it and restore again";
+                return Err(refused("a recover or a restore was interrupted".to_owned(), advice.to_owned()));
+            }
+            let foreign = names.iter().find(|name| !is_leftover(name));
+            return match foreign {
+                None => Ok(None),
+                Some(name) => Err(refused(format!("it has {name} but no marker file"), lost())),
+            };
+        };
+        let marker = Marker::decode(&bytes).map_err(|e| match e {
+            MarkerError::Damaged => refused(e.to_string(), lost()),
+            MarkerError::Format(_) => refused(e.to_string(), START_THE_VERSION.to_owned()),
+        })?;
+        Ok(Some(marker))
+    }
+
     /// Where it is.
     #[must_use]
     pub fn path(&self) -> &Path {
@@ -139,33 +175,14 @@ impl Directory {
 
 /// The marker of a directory that is this node's; `None` if nothing is there yet.
 fn find_marker(path: &Path, node_id: u64, files: &dyn Files) -> Result<Option<Marker>, OpenError> {
-    let refused = |reason: String, advice: String| OpenError::Refused { path: path.into(), reason, advice };
-    let lost = || {
-        format!(
-            "put the directory back from where it was moved, or give this node a new id and an empty directory and \
-             run `raft-namesrv members replace` on the cluster (see {RUNBOOK_DIRECTORY})"
-        )
-    };
-    let Some(bytes) = MarkerFile::read(files, path).map_err(OpenError::io("read the marker of", path))?
-    else {
-        let names = files.list(path).map_err(OpenError::io("list", path))?;
-        let foreign = names.iter().find(|name| !is_leftover(name));
-        return match foreign {
-            None => Ok(None),
-            Some(name) => Err(refused(format!("it has {name} but no marker file"), lost())),
-        };
-    };
-    let marker = Marker::decode(&bytes).map_err(|e| match e {
-        MarkerError::Damaged => refused(e.to_string(), lost()),
-        MarkerError::Format(_) => refused(e.to_string(), START_THE_VERSION.to_owned()),
-    })?;
+    let Some(marker) = Directory::read_marker(path, files)? else { return Ok(None) };
     if marker.node_id != node_id {
         let reason = format!("it belongs to node {}, and this is node {node_id}", marker.node_id);
         let owner = marker.node_id;
         let advice = format!(
             "start with `--node-id {owner}`, or give node {node_id} a directory of its own with `--data`"
         );
-        return Err(refused(reason, advice));
+        return Err(OpenError::Refused { path: path.into(), reason, advice });
     }
     Ok(Some(marker))
 }
@@ -181,7 +198,8 @@ fn sync_place(path: &Path, files: &dyn Files) -> io::Result<()> {
 }
 
 /// What may lie in a directory that is new, or whose making was interrupted.
-fn is_leftover(name: &str) -> bool {
+#[must_use]
+pub fn is_leftover(name: &str) -> bool {
     [LOCK_FILE, RESERVE_FILE, "lost+found"].contains(&name) || marker::is_marker_leftover(name)
 }
 
@@ -192,7 +210,7 @@ fn make(
     lock: Lock,
     runtime: &dyn Runtime,
 ) -> Result<MarkerFile, OpenError> {
-    let directory_id = u128::from(runtime.random_u64()) << 64 | u128::from(runtime.random_u64());
+    let directory_id = runtime.random_id();
     let marker = Marker {
         node_id,
         directory_id,

@@ -11,7 +11,7 @@
 //! - [`removed`]: registrations that a removal on its way into the tables concerns.
 //! - [`route_info`]: the tables of a nameserver, with `apply` as the only door to change them.
 //! - [`log`]: entries, vote and bookkeeping, synced before they are acknowledged; [`log_place`]: a place in its files.
-//! - [`snapshots`]: whole states, so that the log can be purged.
+//! - [`snapshots`]: whole states, so that the log can be purged; [`backup`]: a whole state as one file.
 //! - [`directory`]: a node's data directory, locked and checked by its [`marker`].
 //! - [`mod@format`]: how all of this becomes bytes; the only file that names bincode.
 //! - [`limits`]: how large all of this may be, in one table.
@@ -19,6 +19,7 @@
 //!
 //! This crate knows no network and no consensus.
 
+pub mod backup;
 #[cfg(any(test, fuzzing, feature = "test-kit"))]
 #[doc(hidden)]
 pub mod checks;

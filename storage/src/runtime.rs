@@ -8,6 +8,11 @@ pub trait Runtime: Send + Sync + 'static {
     fn unix_ms(&self) -> u64;
     /// A random number: ids, jitter, seeds, salts.
     fn random_u64(&self) -> u64;
+
+    /// A random id of a cluster or a data directory.
+    fn random_id(&self) -> u128 {
+        u128::from(self.random_u64()) << 64 | u128::from(self.random_u64())
+    }
 }
 
 /// The operating system's.

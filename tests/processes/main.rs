@@ -6,6 +6,7 @@
 
 mod acting_master;
 mod addresses;
+mod backup;
 mod budgets;
 mod client;
 mod client_port;
@@ -26,7 +27,9 @@ mod partitions;
 mod paused_nodes;
 mod play;
 mod process;
+mod recover;
 mod registration_load;
+mod runbook_commands;
 mod serving;
 mod settings;
 mod starting;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use std::io;
 use std::sync::Arc;
 use storage::route_info::Loader;
-use storage::snapshots::{SnapshotMeta, SnapshotWriter, Snapshots};
+use storage::snapshots::{SnapshotMeta, SnapshotReader, SnapshotWriter, Snapshots};
 use storage::{ClusterVersion, RouteInfo};
 
 /// A snapshot as openraft passes it on.
@@ -71,10 +71,9 @@ pub(crate) fn build(
 /// Reads the tables of a complete snapshot, and checks them.
 pub(crate) fn load(
     meta: &SnapshotMeta,
-    snapshots: &Arc<dyn Snapshots>,
+    stored: &dyn SnapshotReader,
     known: ClusterVersion,
 ) -> io::Result<RouteInfo> {
-    let stored = snapshots.open(meta.last)?;
     let mut reader = TableReader::knowing(known);
     let mut number = 0;
     while let Some(chunk) = stored.chunk(number)? {

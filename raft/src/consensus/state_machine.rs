@@ -140,7 +140,7 @@ impl Decoded {
 
 /// The commands of an entry. One that does not decode is of a later version, or damaged: skipping it would let this node's
 /// tables differ from the others'.
-fn commands(id: LogId, bytes: &[u8], known: ClusterVersion) -> io::Result<Vec<Command>> {
+pub(crate) fn commands(id: LogId, bytes: &[u8], known: ClusterVersion) -> io::Result<Vec<Command>> {
     let invalid = |reason| io::Error::new(io::ErrorKind::InvalidData, reason);
     let needed = entry::needed_version(bytes);
     if needed > known {
@@ -199,7 +199,7 @@ impl RaftStateMachine<Types> for StateMachine {
         let (membership, known) = (Arc::new(meta.last_membership.clone()), self.known);
         let table = blocking(move || match data {
             SnapshotData::Stored(stored, source) => {
-                let table = Arc::new(snapshot::load(&stored, &source, known)?);
+                let table = Arc::new(snapshot::load(&stored, &*source.open(stored.last)?, known)?);
                 // Does nothing when it is this node's own store. Only openraft's suite has another one.
                 let state = AppliedState { table: Arc::clone(&table), membership };
                 snapshot::build(&state, &snapshots, stored.unix_ms)?;

@@ -228,8 +228,7 @@ impl Bootstrap {
         if let Some(saved) = self.local.directory.cluster_id() {
             return Ok(saved);
         }
-        let random = || u128::from(self.local.runtime.random_u64());
-        let drawn = (random() << 64) | random();
+        let drawn = self.local.runtime.random_id();
         let directory = Arc::clone(&self.local.directory);
         blocking(move || directory.save_cluster_id(drawn)).await?;
         Ok(drawn)

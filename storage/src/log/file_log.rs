@@ -125,15 +125,7 @@ impl FileLog {
 
 impl Log for FileLog {
     fn state(&self) -> LogState {
-        let state = self.shared.lock();
-        let ends = state.log_index.ends;
-        LogState {
-            purged: ends.purged,
-            last: ends.last,
-            committed: ends.committed,
-            vote: ends.vote,
-            bytes: state.log_index.bytes(),
-        }
+        self.shared.lock().log_state()
     }
 
     fn append(&self, entries: Vec<Entry>, done: Done) {

@@ -10,12 +10,13 @@
 //! - `segment_files`: segments made ahead and unlinked after a purge.
 //! - `writer`: the only module that writes; knows no thread. `shared_log_state`: what callers and the writer share.
 //! - `file_log`: the trait, the thread, callbacks.
-//! - `recovery`, `repair`: what survived, and the proof that nothing is missing.
+//! - `recovery`, `repair`: what survived, and the proof that nothing is missing. `read_only`: the same without a repair.
 
 #[cfg(any(test, fuzzing))]
 pub(crate) mod checks;
 mod file_log;
 mod log_index;
+mod read_only;
 mod record;
 mod recovery;
 mod repair;
@@ -25,6 +26,7 @@ mod shared_log_state;
 mod writer;
 
 pub use file_log::{FileLog, LogOptions, WriterMode};
+pub use read_only::ReadOnlyLog;
 pub(crate) use segment_files::LogEnvironment;
 
 use crate::{LogId, Vote};

@@ -3,7 +3,7 @@
 use super::log_index::LogIndex;
 use super::segment::{EntryPlace, Segment};
 use super::writer::Operation;
-use super::{Done, Entry};
+use super::{Done, Entry, LogState};
 use crate::LogId;
 use crate::files::File;
 use std::collections::{BTreeMap, VecDeque};
@@ -79,6 +79,11 @@ impl SharedLogState {
         for segment in opened {
             self.files.insert(segment.number, (segment.file, segment.salt));
         }
+    }
+
+    pub(crate) fn log_state(&self) -> LogState {
+        let (ends, bytes) = (self.log_index.ends, self.log_index.bytes());
+        LogState { purged: ends.purged, last: ends.last, committed: ends.committed, vote: ends.vote, bytes }
     }
 
     pub(crate) fn failure(&self) -> Option<io::Error> {

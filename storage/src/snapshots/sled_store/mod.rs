@@ -87,6 +87,27 @@ impl SledSnapshots {
         Ok(Self { shared: Arc::new(shared) })
     }
 
+    /// The folders of the finished snapshots in a directory that no store has open. Removes nothing.
+    ///
+    /// # Errors
+    /// The directory cannot be read.
+    pub fn list(directory: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
+        match directories::find(directory) {
+            Err(SnapshotError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                Ok(Vec::new())
+            }
+            found => Ok(found?.finished.into_iter().map(|(_, path)| path).collect()),
+        }
+    }
+
+    /// One snapshot of [`Self::list`], compared with its seal.
+    ///
+    /// # Errors
+    /// It is damaged or cannot be read.
+    pub fn read(folder: &Path) -> Result<(SnapshotMeta, impl SnapshotReader), SnapshotError> {
+        SealedSnapshot::open(folder.to_owned(), 0).map(|snapshot| (snapshot.pointer.meta.clone(), snapshot))
+    }
+
     /// Reads every kept snapshot whole.
     ///
     /// # Errors

@@ -1,0 +1,126 @@
+//! `GET /api/v1/backup`: the tables of one revision, streamed while the node serves and applies.
+
+use crate::node::RunningNode;
+use axum::body::Body;
+use axum::extract::{ConnectInfo, Query, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use serde::Deserialize;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use storage::RouteInfo;
+use storage::backup::{self, BackupHead};
+use storage::runtime::{Runtime, SystemRuntime};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
+use tokio::time::Instant;
+
+/// Backups that a process sends at one time: each keeps the tables of its revision in memory.
+const BACKUPS_MAX: usize = 2;
+/// For the leader's confirmation.
+const BARRIER_MAX: Duration = Duration::from_secs(5);
+/// A client that takes no frame for so long loses its backup.
+const STALLED_MAX: Duration = Duration::from_secs(30);
+/// Frames, of 64 KiB at most, that wait in each of the two channels.
+const FRAMES_MAX: usize = 4;
+/// Of the thread that hashes and compresses: look-ups go first.
+const NICENESS: i32 = 10;
+
+static BACKUPS: Semaphore = Semaphore::const_new(BACKUPS_MAX);
+
+#[derive(Debug, Deserialize)]
+pub(super) struct BackupQuery {
+    /// Take what this node has applied, without asking the leader.
+    #[serde(default)]
+    stale: bool,
+}
+
+pub(super) async fn get(
+    State(running): State<RunningNode>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    Query(query): Query<BackupQuery>,
+) -> Response {
+    match begin(&running.node, query.stale, peer).await {
+        Ok(body) => ([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response(),
+        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
+    }
+}
+
+async fn begin(node: &raft::Node, stale: bool, peer: SocketAddr) -> Result<Body, String> {
+    const NO_TABLES: &str = "ask another node: this one has not received the tables of a cluster yet";
+    let status = node.status();
+    let cluster_id = status.cluster_id.ok_or(NO_TABLES)?;
+    let permit = BACKUPS
+        .try_acquire()
+        .map_err(|_| format!("try again later: this node is sending {BACKUPS_MAX} backups already"))?;
+    if !stale {
+        node.read_barrier(Instant::now() + BARRIER_MAX).await.map_err(|error| {
+            format!("this node may lack acknowledged changes (`backup --stale` takes what it has): {error}")
+        })?;
+    }
+    let table = node.table();
+    let head = BackupHead {
+        cluster_id,
+        node_id: status.node_id,
+        revision: table.revision().ok_or(NO_TABLES)?,
+        unix_ms: SystemRuntime.unix_ms(),
+        stale,
+        release: env!("CARGO_PKG_VERSION").to_owned(),
+    };
+    let frames =
+        encode(head, table, peer, permit).map_err(|error| format!("cannot start a backup: {error}"))?;
+    Ok(body(frames))
+}
+
+/// The frames of a backup, from a thread that ends when they are dropped. `None` follows the last of a whole backup.
+fn encode(
+    head: BackupHead,
+    table: Arc<RouteInfo>,
+    peer: SocketAddr,
+    permit: SemaphorePermit<'static>,
+) -> io::Result<mpsc::Receiver<Option<Vec<u8>>>> {
+    let (sender, frames) = mpsc::channel(FRAMES_MAX);
+    std::thread::Builder::new().name("backup".into()).spawn(move || {
+        raft::set_niceness(NICENESS.max(raft::niceness()));
+        let send =
+            |frame| sender.blocking_send(frame).map_err(|_| io::Error::other("the client stopped reading"));
+        let written = backup::write(&head, &table, |frame| send(Some(frame)));
+        drop((table, permit));
+        let revision = head.revision.index;
+        match written.and_then(|()| send(None)) {
+            Ok(()) => tracing::info!(%peer, revision, "backup sent"),
+            Err(error) => tracing::warn!(%peer, revision, "a backup was given up: {error}"),
+        }
+    })?;
+    Ok(frames)
+}
+
+/// A body that fails unless it is whole, so that any HTTP client notices. The server does not poll the body of a client
+/// that reads nothing, so a task between the two watches the time.
+fn body(mut frames: mpsc::Receiver<Option<Vec<u8>>>) -> Body {
+    let (sender, mut passed) = mpsc::channel(FRAMES_MAX);
+    tokio::spawn(async move {
+        while let Some(frame) = frames.recv().await
+            && sender.send_timeout(frame, STALLED_MAX).await.is_ok()
+        {}
+    });
+    Body::from_stream(futures_util::stream::poll_fn(move |context| {
+        passed.poll_recv(context).map(|frame| frame.ok_or("the backup was given up").transpose())
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use http_body_util::BodyExt;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_reads_nothing_frees_the_tables_and_gets_an_error() {
+        let (sender, frames) = mpsc::channel(1);
+        let (unread, begun) = (body(frames), Instant::now());
+        while sender.send(Some(vec![0])).await.is_ok() {}
+        assert_eq!(begun.elapsed(), STALLED_MAX);
+        assert!(unread.collect().await.is_err());
+    }
+}

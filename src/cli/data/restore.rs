@@ -1,0 +1,32 @@
+//! `restore`: a new cluster of one node from a backup.
+
+use super::backup;
+use super::new_cluster::NewClusterArgs;
+use crate::cli::Failure;
+use crate::config::parse_member;
+use crate::data_directory::LockedDirectory;
+use raft::Member;
+use std::path::PathBuf;
+
+/// Flags of `restore`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The backup
+    file: PathBuf,
+    #[command(flatten)]
+    new: NewClusterArgs,
+    /// Id and peer address of the first node; `serve --members` can give it another address later
+    #[arg(long, value_name = "ID=HOST:PEERPORT", default_value = "1=127.0.0.1:9976", value_parser = parse_member)]
+    member: Member,
+}
+
+/// Checks the whole backup, and then writes the directory.
+///
+/// # Errors
+/// The backup is not whole, or the directory is not empty or cannot be written.
+pub(crate) fn run(args: &Args) -> Result<(), Failure> {
+    let (mut report, table) = backup::open(&args.file)?;
+    let cluster = args.new.plan(table, args.member.clone(), &mut report)?;
+    args.new.write(&LockedDirectory::empty(&args.new.data)?, cluster, &mut report)?;
+    report.print(args.new.json)
+}

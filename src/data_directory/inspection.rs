@@ -1,0 +1,110 @@
+//! Reads all of a stopped node's data directory by the rules of a start, and changes nothing.
+
+use super::{check_complete, refused};
+use crate::node::RunError;
+use raft::StoredState;
+use std::io;
+use std::path::{Path, PathBuf};
+use storage::directory::{Directory, LOCK_FILE, LOG_DIR, SNAPSHOTS_DIR};
+use storage::files::{Files, Lock, SystemFiles};
+use storage::log::{LogState, ReadOnlyLog};
+use storage::marker::Marker;
+use storage::snapshots::{RUNBOOK, SledSnapshots};
+use storage::{ClusterVersion, LogId};
+
+/// A data directory that no node can open while this lives.
+pub(crate) struct LockedDirectory {
+    pub(super) path: PathBuf,
+    _lock: Lock,
+}
+
+/// What a data directory holds that is whole.
+pub(crate) struct Inspection {
+    pub(crate) marker: Marker,
+    pub(crate) log: LogState,
+    /// Length of a torn tail of the log; 0 without one.
+    pub(crate) torn_bytes: usize,
+    /// The last entry in each snapshot, oldest first.
+    pub(crate) snapshots: Vec<LogId>,
+    /// With every entry of the log applied, whether the node knew it to be committed or not.
+    pub(crate) state: StoredState,
+}
+
+impl LockedDirectory {
+    /// Locks the directory of a node that does not run.
+    pub(crate) fn existing(path: &Path) -> Result<Self, RunError> {
+        // A mistyped path gets no lock file.
+        if !path.join(LOCK_FILE).exists() {
+            marker(path)?;
+        }
+        Self::lock(path)
+    }
+
+    pub(super) fn lock(path: &Path) -> Result<Self, RunError> {
+        let lock = SystemFiles.lock(&path.join(LOCK_FILE)).map_err(|error| {
+            let path = path.display();
+            RunError::Refused(match error.kind() {
+                io::ErrorKind::WouldBlock => format!("data directory {path} is in use: stop its node first"),
+                _ => format!("cannot lock data directory {path}: {error}"),
+            })
+        })?;
+        Ok(Self { path: path.to_owned(), _lock: lock })
+    }
+
+    /// Checks the marker, each record of the log and each snapshot, and applies the log to the newest snapshot.
+    ///
+    /// # Errors
+    /// One line for the log and for each snapshot that is not whole.
+    pub(crate) fn inspect(&self) -> Result<Inspection, RunError> {
+        let path = &self.path;
+        Directory::check_version(path, &SystemFiles, ClusterVersion::KNOWN).map_err(|e| refused(path, e))?;
+        let marker = marker(path)?;
+        let log = ReadOnlyLog::open(&SystemFiles, &path.join(LOG_DIR), &marker);
+        let log = log.map_err(|error| refused(path, error).to_string());
+        let (log, (snapshots, mut state)) = match (log, load_snapshots(&path.join(SNAPSHOTS_DIR))) {
+            (Ok(log), Ok(loaded)) => (log, loaded),
+            (log, loaded) => {
+                let problems: Vec<String> = log.err().into_iter().chain(loaded.err()).collect();
+                return Err(RunError::Refused(problems.join("\n")));
+            }
+        };
+        let newest = state.table.revision();
+        check_complete(&path.join(SNAPSHOTS_DIR), newest, &log.state(), marker.snapshot)?;
+        let unusable =
+            |why| RunError::Refused(format!("the log in {} cannot be applied: {why}", path.display()));
+        for entry in log.entries_from(newest.map_or(0, |id| id.index + 1)) {
+            entry.and_then(|entry| state.apply(&entry)).map_err(|error| unusable(error.to_string()))?;
+        }
+        state.table.check_invariants().map_err(unusable)?;
+        Ok(Inspection { marker, log: log.state(), torn_bytes: log.torn_bytes(), snapshots, state })
+    }
+}
+
+fn marker(path: &Path) -> Result<Marker, RunError> {
+    let marker = Directory::read_marker(path, &SystemFiles);
+    let marker = marker.map_err(|error| RunError::Refused(error.to_string()))?;
+    marker.ok_or_else(|| {
+        RunError::Refused(format!("{} is not the data directory of a node: it is empty", path.display()))
+    })
+}
+
+/// Loads each snapshot. Gives their last entries and the newest state, or one line for each that is not whole.
+fn load_snapshots(dir: &Path) -> Result<(Vec<LogId>, StoredState), String> {
+    let (mut found, mut newest, mut problems) = (Vec::new(), StoredState::default(), Vec::new());
+    for path in SledSnapshots::list(dir).map_err(|error| error.to_string())? {
+        let opened = SledSnapshots::read(&path).map_err(|error| error.to_string());
+        let loaded = opened.and_then(|(meta, chunks)| {
+            found.push(meta.last);
+            StoredState::load(&meta, &chunks).map_err(|error| {
+                format!("the snapshot in {} cannot be loaded (see {RUNBOOK}): {error}", path.display())
+            })
+        });
+        match loaded {
+            Ok(state) if state.table.revision() >= newest.table.revision() => newest = state,
+            Ok(_) => {}
+            Err(problem) => problems.push(problem),
+        }
+    }
+    found.sort_unstable();
+    if problems.is_empty() { Ok((found, newest)) } else { Err(problems.join("\n")) }
+}

@@ -1,0 +1,186 @@
+//! `backup`, `restore`, and the export and import of settings, by docs/runbooks/backup.md.
+
+use crate::client::{Client, registration};
+use crate::process::{
+    Node, Play, all_ready, failure_of, json_of, run, status, stdout_of, until, until_there_are,
+};
+use crate::runbook_commands::Hosts;
+use std::fs;
+use std::os::unix::fs::{MetadataExt, chown};
+
+/// Made by the first release that had backups, of a cluster after [`fill`].
+pub(crate) const FORMAT_1: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/data/format-1.backup");
+
+/// Runs a write until it is acknowledged: a busy machine causes elections.
+pub(crate) fn write(node: &Node, command: &[&str]) {
+    until("it is written", || run(&[command, &["-n", &node.at()]].concat()).status.success());
+}
+
+/// Gives a cluster a route, a setting and a KV entry. The broker stays while its connection does.
+pub(crate) fn fill(node: &Node) -> Client {
+    let mut broker = Client::connect(node.address).unwrap();
+    let register = registration("kept-broker", "0", "10.0.0.1:1", &["kept", "other"]);
+    let register = register.with("heartbeatTimeoutMillis", "3600000");
+    until("it is registered", || broker.ask(&register).unwrap().code == 0);
+    write(node, &["settings", "set", "orderMessageEnable", "true"]);
+    write(node, &["kv", "put", "NS", "key", "value"]);
+    broker
+}
+
+pub(crate) fn assert_filled(node: &Node) {
+    for (command, expected) in [
+        (&["route", "kept"][..], "10.0.0.1:1"),
+        (&["why", "kept"], "kept new on kept-broker"),
+        (&["settings", "get", "orderMessageEnable"], "=true"),
+        (&["kv", "get", "NS", "key"], "value"),
+    ] {
+        let printed = stdout_of(&[command, &["--timeout-ms", "20000", "-n", &node.at()]].concat());
+        assert!(printed.contains(expected), "{command:?}: {printed}");
+    }
+}
+
+/// Grows a new cluster to three by the runbook; the two that joined then do without the first.
+pub(crate) fn add_the_others(hosts: &Hosts, first: Node) {
+    let mut section = hosts.section("backup.md", "Add the other nodes");
+    let others = [1, 2].map(|host| {
+        fs::remove_dir_all(hosts.data(host)).unwrap();
+        let node = section.serve(host);
+        section.repeat("members add");
+        section.repeat("members promote");
+        node
+    });
+    section.repeat("status");
+    all_ready(&others);
+    drop(first);
+    write(&others[0], &["kv", "put", "NS", "new", "value"]);
+    all_ready(&others);
+    others.iter().for_each(assert_filled);
+}
+
+#[test]
+fn a_backup_of_any_node_under_load_is_restored_as_a_new_cluster_of_three() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = Hosts::new(dir.path());
+    let nodes = [0, 1, 2].map(|host| hosts.member(host));
+    all_ready(&nodes);
+    let _broker = fill(&nodes[0]);
+    let play =
+        Play::start(&nodes[1].at(), &["--brokers", "2", "--topics", "500", "--change-every-ms", "100"]);
+    until_there_are(&nodes, 3);
+    let file = hosts.file("namesrv.backup");
+    for (at, node) in nodes.iter().enumerate() {
+        write(&nodes[(at + 1) % 3], &["kv", "put", "NS", &at.to_string(), "acknowledged by another node"]);
+        write(node, &["backup", &file]);
+        let made = json_of(&["backup", "show", &file, "--json"]);
+        assert!(
+            made["kvEntries"] == at + 2 && made["madeByNode"] == at + 1 && made["stale"] == false,
+            "{made}"
+        );
+    }
+    let mut section = hosts.section("backup.md", "Back up");
+    section.repeat("backup");
+    let shown = section.run("backup show");
+    assert_eq!(fs::metadata(&file).unwrap().mode() & 0o777, 0o600);
+    write(&nodes[0], &["kv", "put", "NS", "key", "after the backup"]);
+    let old = status(&nodes[0]);
+    assert!(
+        shown.contains(old["clusterId"].as_str().unwrap()) && shown.contains("orderMessageEnable=true"),
+        "{shown}"
+    );
+    drop((nodes, play));
+
+    fs::remove_dir_all(hosts.data(0)).unwrap();
+    let mut section = hosts.section("backup.md", "Restore");
+    section.run("restore");
+    let first = section.serve(0);
+    first.boot_line();
+    let new = status(&first);
+    assert_ne!(new["clusterId"], old["clusterId"]);
+    assert!(new["revision"].as_u64().unwrap() > old["revision"].as_u64().unwrap() + 1_000_000, "{new}");
+    assert_filled(&first);
+    add_the_others(&hosts, first);
+}
+
+#[test]
+fn a_backup_of_the_first_format_is_restored_for_the_owner_of_the_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    // Only root can give it away; for other users the owner is the same anyway.
+    let _ = chown(dir.path(), Some(4_711), None);
+    let made = json_of(&[
+        "restore",
+        FORMAT_1,
+        "--json",
+        "--bump-revision",
+        "7",
+        "--data",
+        dir.path().to_str().unwrap(),
+    ]);
+    assert_eq!(made["newRevision"], made["revision"].as_u64().unwrap() + 7);
+    for part in ["marker", "lock", "log", "snapshots/lock"] {
+        assert_eq!(
+            fs::metadata(dir.path().join(part)).unwrap().uid(),
+            fs::metadata(&dir).unwrap().uid(),
+            "{part}"
+        );
+    }
+    let node = Node::start(dir.path(), &[]);
+    write(&node, &["kv", "put", "NS", "new", "written"]);
+    let node = node.kill().start();
+    assert_filled(&node);
+    assert_eq!(stdout_of(&["kv", "get", "NS", "new", "-n", &node.at()]), "written\n");
+}
+
+#[test]
+fn what_is_refused_changes_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = Hosts::new(dir.path());
+    let (file, data, here) = (hosts.file("cut"), hosts.data(0), hosts.file(""));
+    let cut = fs::read(FORMAT_1).unwrap()[..200].to_vec();
+    fs::write(&file, &cut).unwrap();
+    for (command, exit_code, text) in [
+        (&["backup", "show", &file][..], 1, "it ends too early"),
+        (&["backup", "show", "Cargo.toml"], 1, "not a backup"),
+        (&["backup", &file, "-n", "127.0.0.1:1"], 1, "refused"),
+        (&["backup", &here], 2, "regular file"),
+        (&["restore", &file, "--data", &data], 1, "damaged at offset"),
+        (&["restore", FORMAT_1, "--data", &here], 1, "not empty"),
+        (&["restore", FORMAT_1, "--data", &data, "--bump-revision", &u64::MAX.to_string()], 2, "lower"),
+        (&["recover", "--yes", "--data", &data], 1, "No such file"),
+        (&["verify", &here], 1, "no marker"),
+    ] {
+        let (code, message) = failure_of(command);
+        assert!(code == exit_code && message.contains(text), "{command:?}: {code} {message}");
+        assert_eq!(
+            (fs::read_dir(&dir).unwrap().count(), &fs::read(&file).unwrap()),
+            (1, &cut),
+            "{command:?}"
+        );
+    }
+}
+
+#[test]
+fn settings_and_kv_entries_move_to_another_cluster_as_text() {
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = Hosts::new(dir.path());
+    fs::write(hosts.file("node.properties"), "configBlackList=clusterTest\n").unwrap();
+    let nodes = [0, 1].map(|host| hosts.serve(host, "serve --data /var/lib/raft-namesrv -c node.properties"));
+    all_ready(&nodes);
+    let _broker = fill(&nodes[0]);
+    write(&nodes[0], &["settings", "set", "productEnvName", "a\\b ü=🚀"]);
+    let exported = |kind, host: usize| stdout_of(&[kind, "export", "-", "-n", &nodes[host].at()]);
+
+    let (before, file) = (exported("settings", 1), hosts.file("bad"));
+    for bad in ["listenPort=1", "waitSecondsForService=soon", "enableTopicList=yes", "clusterTest=true"] {
+        fs::write(&file, format!("supportActingMaster=true\n{bad}\n")).unwrap();
+        assert_eq!(failure_of(&["settings", "import", &file, "-n", &nodes[1].at()]).0, 1);
+        assert_eq!(exported("settings", 1), before, "{bad}");
+    }
+
+    let mut section = hosts.section("backup.md", "Only settings");
+    for command in ["settings export", "kv export", "settings import", "kv import"] {
+        section.run(command);
+    }
+    assert_ne!(exported("settings", 1), before);
+    assert_eq!([exported("settings", 1), exported("kv", 1)], [exported("settings", 0), exported("kv", 0)]);
+}

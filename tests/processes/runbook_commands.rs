@@ -1,0 +1,99 @@
+//! The commands of a runbook as it prints them, with this test's addresses and files in place of its examples.
+
+use crate::process::{Node, free_address, program, run, stdout_of, until};
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+
+/// The hosts of the examples, each with ports and a data directory.
+pub(crate) struct Hosts {
+    dir: PathBuf,
+    /// RocketMQ port and peer port of a, b and c.
+    addresses: [[String; 2]; 3],
+}
+
+impl Hosts {
+    pub(crate) fn new(dir: &Path) -> Self {
+        Self { dir: dir.to_owned(), addresses: [(); 3].map(|()| [free_address(), free_address()]) }
+    }
+
+    pub(crate) fn file(&self, name: &str) -> String {
+        self.dir.join(name).to_str().unwrap().to_owned()
+    }
+
+    pub(crate) fn data(&self, host: usize) -> String {
+        self.file(&format!("data-{host}"))
+    }
+
+    /// The words of a command at a host.
+    fn words(&self, host: usize, command: &str) -> Vec<String> {
+        let mut command = command.replace("/var/lib/raft-namesrv", &self.data(host));
+        for (name, [clients, peers]) in ["a", "b", "c"].iter().zip(&self.addresses) {
+            command = command.replace(&format!("{name}.example:9876"), clients);
+            command = command.replace(&format!("{name}.example:9976"), peers);
+        }
+        let is_file = |word: &str| [".backup", ".json", ".properties"].iter().any(|end| word.ends_with(end));
+        command.split(' ').map(|word| if is_file(word) { self.file(word) } else { word.to_owned() }).collect()
+    }
+
+    /// Runs a `serve` command on the ports of a host.
+    pub(crate) fn serve(&self, host: usize, command: &str) -> Node {
+        let ([clients, peers], mut serve) = (&self.addresses[host], program());
+        serve.args(self.words(host, command));
+        serve.args(["--listen", clients, "--peer-listen", peers, "--http-listen", "127.0.0.1:0"]);
+        Node::start_as(serve)
+    }
+
+    /// Starts the host's node of a cluster of all three.
+    pub(crate) fn member(&self, host: usize) -> Node {
+        let members = "1=a.example:9976,2=b.example:9976,3=c.example:9976";
+        self.serve(
+            host,
+            &format!("serve --node-id {} --data /var/lib/raft-namesrv --members {members}", host + 1),
+        )
+    }
+
+    /// The commands under a heading of a runbook.
+    pub(crate) fn section(&self, page: &str, heading: &str) -> Section<'_> {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/runbooks").join(page);
+        let text = std::fs::read_to_string(path).unwrap();
+        let section = text.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
+        let commands = section.lines().filter_map(|line| line.trim().strip_prefix("$ raft-namesrv "));
+        Section { hosts: self, commands: commands.map(str::to_owned).collect() }
+    }
+}
+
+/// Commands that a test must run, all of them and in order.
+pub(crate) struct Section<'a> {
+    hosts: &'a Hosts,
+    commands: VecDeque<String>,
+}
+
+impl Section<'_> {
+    fn next(&mut self, begin: &str) -> String {
+        let command = self.commands.pop_front().unwrap();
+        assert!(command.starts_with(begin), "the runbook has `{command}` in place of `{begin}`");
+        command
+    }
+
+    /// Runs the next command at the first host; gives its stdout.
+    pub(crate) fn run(&mut self, begin: &str) -> String {
+        let words = self.hosts.words(0, &self.next(begin));
+        stdout_of(&words.iter().map(String::as_str).collect::<Vec<_>>())
+    }
+
+    /// Repeats the next command until it succeeds.
+    pub(crate) fn repeat(&mut self, begin: &str) {
+        let words = self.hosts.words(0, &self.next(begin));
+        until(begin, || run(&words.iter().map(String::as_str).collect::<Vec<_>>()).status.success());
+    }
+
+    pub(crate) fn serve(&mut self, host: usize) -> Node {
+        self.hosts.serve(host, &self.next("serve"))
+    }
+}
+
+impl Drop for Section<'_> {
+    fn drop(&mut self) {
+        assert!(self.commands.is_empty() || std::thread::panicking(), "not run: {:?}", self.commands);
+    }
+}

@@ -12,8 +12,8 @@ mod limits;
 pub use limits::BudgetLimits;
 
 use crate::counter::Counter;
-use crate::warn_limit::WarnLimit;
 use bytes::Bytes;
+use raft::WarnLimit;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};

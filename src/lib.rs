@@ -7,7 +7,7 @@
 //!
 //! From the bottom up, each module uses only those above it in this list:
 //!
-//! - [`counter`], `warn_limit`: a counter for metrics, a limit for warnings that a peer can cause. [`budget`]: the bytes
+//! - [`counter`]: a counter for metrics. [`budget`]: the bytes
 //!   that all client connections may hold together.
 //! - `printable`: text of others as a log or a terminal may show it. `logging`: the log of a node.
 //! - [`wire`]: bytes ⇄ [`wire::RemotingCommand`].
@@ -43,7 +43,6 @@ pub mod route_cache;
 mod run;
 pub mod server;
 pub mod service;
-mod warn_limit;
 pub mod wire;
 
 pub use node::{Listeners, NodeConfig, RunError, RunningNode};

@@ -39,7 +39,7 @@ mod rpc_handlers;
 mod snapshots;
 
 pub use api::*;
-pub use local::{background, niceness, set_niceness};
+pub use local::{SlowLog, WarnLimit, WarnLimits, background, niceness, set_niceness};
 pub use node::{Node, Parts};
 pub use offline::{NewCluster, StoredState};
 pub use peer::{BoxedStream, NetworkFuture, PeerNetwork, PeerStream, TcpPeers};

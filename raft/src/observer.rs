@@ -101,7 +101,11 @@ impl RaftObserver {
         if *before == members {
             return;
         }
-        tracing::debug!("members: {:?}", members.effective);
+        tracing::debug!(
+            members = members.effective.nodes.len(),
+            voters = members.effective.voters.len(),
+            "a new membership"
+        );
         let me = self.local.id();
         let was = before.committed.nodes.contains_key(&me);
         let is = members.contact(me).is_some();

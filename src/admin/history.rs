@@ -1,4 +1,4 @@
-//! `GET /api/v1/history`: what happened to a topic or a broker, from the audit ring of the tables.
+//! `GET /api/v1/history`: what happened to a topic, a broker, a setting or a KV entry, from the audit ring of the tables.
 
 use super::api::seconds;
 use crate::event_log::describe_conflict;
@@ -56,14 +56,54 @@ impl HistoryView {
     #[must_use]
     pub fn new(table: &RouteInfo, about: &str, limit: usize) -> Self {
         let subject = Subject::new(table, about);
-        let records: Vec<&AuditRecord> =
-            table.audit().filter(|record| subject.concerns(&record.event)).collect();
+        let now =
+            now(table, about).ok_or_else(|| format!("{about} is neither a topic nor a broker in the table"));
+        Self::collect(table, about.to_owned(), now, limit, |event| subject.concerns(event))
+    }
+
+    /// The same about a replicated setting.
+    #[must_use]
+    pub fn of_setting(table: &RouteInfo, name: &str, limit: usize) -> Self {
+        let now = table.settings().properties().get(name).map(|value| format!("setting {name} is {value}"));
+        let now = now.ok_or_else(|| format!("{name} is not a replicated setting"));
+        Self::collect(
+            table,
+            format!("setting {name}"),
+            now,
+            limit,
+            |event| matches!(event, Event::SettingsChanged { changes } if changes.iter().any(|(key, ..)| **key == *name)),
+        )
+    }
+
+    /// The same about a KV entry.
+    #[must_use]
+    pub fn of_kv(table: &RouteInfo, namespace: &str, key: &str, limit: usize) -> Self {
+        let about = format!("KV entry {namespace}/{key}");
+        let now = table.kv(namespace, key).map(|value| format!("{about} is {value}"));
+        let now = now.ok_or_else(|| format!("there is no {about}"));
+        Self::collect(
+            table,
+            about,
+            now,
+            limit,
+            |event| matches!(event, Event::KvChanged { namespace: n, key: k, .. } if **n == *namespace && **k == *key),
+        )
+    }
+
+    /// `now`: the sentence about what the tables hold, or the one that they hold nothing.
+    fn collect(
+        table: &RouteInfo,
+        about: String,
+        now: Result<String, String>,
+        limit: usize,
+        concerns: impl Fn(&Event) -> bool,
+    ) -> Self {
+        let records: Vec<&AuditRecord> = table.audit().filter(|record| concerns(&record.event)).collect();
         let left_out = records.len().saturating_sub(limit);
-        let now = now(table, about);
         Self {
-            about: about.to_owned(),
-            known: now.is_some(),
-            now: now.unwrap_or_else(|| format!("{about} is neither a topic nor a broker in the table")),
+            about,
+            known: now.is_ok(),
+            now: now.unwrap_or_else(|nothing| nothing),
             records: records.into_iter().skip(left_out).filter_map(RecordView::new).collect(),
             left_out,
             since_unix_ms: table.audit().next().map(|record| record.origin.unix_ms),
@@ -176,7 +216,7 @@ fn names(event: &Event) -> (Option<&Name>, Option<&Name>) {
     }
 }
 
-/// The kind of an event and what happened, in a sentence; `None` for an event that is about neither topics nor brokers.
+/// The kind of an event and what happened, in a sentence; `None` for an event that no history shows.
 fn describe(event: &Event) -> Option<(&'static str, String)> {
     Some(match event {
         Event::BrokerRegistered { cluster, broker, id, address, .. } => {
@@ -221,11 +261,16 @@ fn describe(event: &Event) -> Option<(&'static str, String)> {
                 describe_conflict(*kind)
             ),
         ),
-        Event::ClusterGone { .. }
-        | Event::MinBrokerIdChanged { .. }
-        | Event::KvChanged { .. }
-        | Event::SettingsChanged { .. }
-        | Event::EvictionGuardChanged { .. } => return None,
+        Event::KvChanged { namespace, key, deleted } => {
+            ("kvChanged", format!("KV entry {namespace}/{key} {}", if *deleted { "deleted" } else { "put" }))
+        }
+        Event::SettingsChanged { changes } => {
+            let texts = changes.iter().map(|(name, old, new)| format!("{name} changed from {old} to {new}"));
+            ("settingsChanged", texts.collect::<Vec<_>>().join(", "))
+        }
+        Event::ClusterGone { .. } | Event::MinBrokerIdChanged { .. } | Event::EvictionGuardChanged { .. } => {
+            return None;
+        }
     })
 }
 

@@ -114,7 +114,12 @@ const HISTORY_LIMIT: usize = 100;
 #[derive(Debug, Deserialize)]
 struct HistoryQuery {
     /// A topic, a broker name, or a broker's `ip:port`.
-    about: String,
+    about: Option<String>,
+    /// Or a replicated setting.
+    setting: Option<String>,
+    /// Or a KV entry.
+    namespace: Option<String>,
+    key: Option<String>,
     limit: Option<usize>,
 }
 
@@ -125,7 +130,17 @@ async fn history(State(running): State<RunningNode>, Query(query): Query<History
         return not_ready(&readiness);
     }
     let limit = query.limit.unwrap_or(HISTORY_LIMIT);
-    Json(HistoryView::new(&running.node.table(), &query.about, limit)).into_response()
+    let table = running.node.table();
+    let view = match (query.about, query.setting, query.namespace, query.key) {
+        (Some(about), None, None, None) => HistoryView::new(&table, &about, limit),
+        (None, Some(name), None, None) => HistoryView::of_setting(&table, &name, limit),
+        (None, None, Some(namespace), Some(key)) => HistoryView::of_kv(&table, &namespace, &key, limit),
+        _ => {
+            return (StatusCode::BAD_REQUEST, "give about, or setting, or namespace and key\n")
+                .into_response();
+        }
+    };
+    Json(view).into_response()
 }
 
 /// Namespaces with their entries; null values are left out, as in every other list.
@@ -148,8 +163,9 @@ async fn members(
     Json(request): Json<MemberChangeRequest>,
 ) -> Response {
     // The leader logs the outcome.
-    tracing::info!(%peer, ?request, "asked to change the members");
-    match running.node.change_members(request.into(), Instant::now() + MEMBERS_TIMEOUT).await {
+    let change = raft::MemberChange::from(request);
+    tracing::info!(%peer, "asked to change the members: {change}");
+    match running.node.change_members(change, Instant::now() + MEMBERS_TIMEOUT).await {
         Ok(()) => Json(running.node.status().members.iter().map(MemberView::new).collect::<Vec<_>>())
             .into_response(),
         Err(error) => {
@@ -173,7 +189,7 @@ async fn transfer(
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
     Json(request): Json<TransferRequest>,
 ) -> Response {
-    tracing::info!(%peer, to = ?request.to, "asked to transfer leadership");
+    tracing::info!(%peer, to = request.to, "asked to transfer leadership");
     match running.node.transfer(request.to, Instant::now() + TRANSFER_TIMEOUT).await {
         Ok(leader) => Json(TransferResponse { leader }).into_response(),
         Err(error) => {

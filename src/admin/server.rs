@@ -1,7 +1,6 @@
 //! Connections of the HTTP port: who may have one, and how long head and body of a request may take.
 
 use super::places::{Place, Places};
-use crate::warn_limit::WarnLimit;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
@@ -13,6 +12,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use raft::WarnLimit;
 use std::convert::Infallible;
 use std::io::Write;
 use std::net::SocketAddr;

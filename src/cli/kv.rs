@@ -133,7 +133,13 @@ async fn get(namespace: &str, key: &str, target: &Target) -> Result<(), Failure>
     let Some((_, first)) = all.answers.first() else { return all.result(None) };
     let differs = all.answers.iter().find(|(_, value)| value != first);
     let wrong = match (differs, first) {
-        (Some((address, _)), _) => Some(format!("{namespace}/{key} differs at {address}: {:?}", all.answers)),
+        (Some((address, _)), _) => {
+            let has = |(at, value): &(&str, Option<String>)| {
+                format!("{at} has {}", value.as_deref().unwrap_or("no entry"))
+            };
+            let values: Vec<String> = all.answers.iter().map(has).collect();
+            Some(format!("{namespace}/{key} differs at {address}: {}", values.join(", ")))
+        }
         (None, None) => Some(format!("no entry {namespace}/{key}")),
         (None, Some(value)) => {
             match target.format() {

@@ -21,7 +21,7 @@ mod topics;
 mod transfer;
 mod why;
 
-use crate::logging;
+use crate::logging::{self, LogFormat};
 use crate::node::RunError;
 use crate::printable::{Keep, printable};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -52,7 +52,7 @@ enum Command {
     Topics(topics::Args),
     /// List the brokers with their idle time: the seconds since their last sign of life
     Brokers(brokers::Args),
-    /// Show what happened to a topic or a broker: when, why, and which address asked for it
+    /// Show what happened to a topic, a broker, a setting or a KV entry: when, why, and which address asked for it
     Why(why::Args),
     /// Read and change the KV configuration
     Kv(kv::Args),
@@ -87,27 +87,29 @@ pub(crate) struct Failure {
     exit_code: u8,
     /// What an operator can do about it.
     advice: Option<&'static str>,
+    /// The failure of a node is the last line of its log.
+    log_format: LogFormat,
 }
 
 impl Failure {
     /// Refused data or settings, or an answer that is not what was asked for: exit code 1.
     pub(crate) fn refused(message: String) -> Self {
-        Self { message, exit_code: 1, advice: None }
+        Self { message, exit_code: 1, advice: None, log_format: LogFormat::Text }
     }
 
     /// Wrong arguments: exit code 2.
     pub(crate) fn arguments(message: String) -> Self {
-        Self { message, exit_code: 2, advice: None }
+        Self { message, exit_code: 2, advice: None, log_format: LogFormat::Text }
     }
 
     /// Cannot listen: exit code 3.
     pub(crate) fn listen(message: String) -> Self {
-        Self { message, exit_code: 3, advice: None }
+        Self { message, exit_code: 3, advice: None, log_format: LogFormat::Text }
     }
 
     /// Raft or the disk is dead: exit code 4.
     pub(crate) fn dead(message: String) -> Self {
-        Self { message, exit_code: 4, advice: None }
+        Self { message, exit_code: 4, advice: None, log_format: LogFormat::Text }
     }
 
     /// The same with advice, unless it has some.
@@ -132,7 +134,12 @@ impl From<io::Error> for Failure {
     /// For printing only: every other failure says what was attempted.
     fn from(error: io::Error) -> Self {
         let exit_code = if error.kind() == io::ErrorKind::BrokenPipe { 0 } else { 1 };
-        Self { message: format!("cannot print: {error}"), exit_code, advice: None }
+        Self {
+            message: format!("cannot print: {error}"),
+            exit_code,
+            advice: None,
+            log_format: LogFormat::Text,
+        }
     }
 }
 
@@ -195,7 +202,10 @@ fn end(failure: &Failure) -> ExitCode {
     if failure.exit_code != 0 {
         let advice = failure.advice.map_or_else(String::new, |advice| format!("\n  {advice}"));
         let text = format!("raft-namesrv: {}{advice}\n", failure.message);
-        let text = printable(&text, Keep::LineBreaks).into_owned();
+        let text = match failure.log_format {
+            LogFormat::Text => printable(&text, Keep::LineBreaks).into_owned(),
+            LogFormat::Json => logging::json_line(tracing::Level::ERROR, text.trim_end()) + "\n",
+        };
         // A supervisor starts a node again when it has ended, so that must not wait for a pipe that is not read.
         logging::briefly(move || drop(io::stderr().write_all(text.as_bytes())));
     }
@@ -210,8 +220,8 @@ pub(crate) async fn stop_signal() {
         return;
     };
     tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        _ = terminate.recv() => {}
+        _ = tokio::signal::ctrl_c() => tracing::info!("stopping: SIGINT (Ctrl-C)"),
+        _ = terminate.recv() => tracing::info!("stopping: SIGTERM"),
     }
 }
 

@@ -59,6 +59,11 @@ pub(crate) struct Args {
 /// # Errors
 /// The data or the settings are refused, a port cannot be used, or Raft or the disk has died: each has its exit code.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    let log_format = args.log_format;
+    serve(args).await.map_err(|failure| Failure { log_format, ..failure })
+}
+
+async fn serve(args: Args) -> Result<(), Failure> {
     let file = match &args.config {
         Some(path) => PropertiesFile::read(path).map_err(Failure::refused)?,
         None => PropertiesFile::default(),
@@ -70,7 +75,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         return Ok(output::text(&lines.join("\n"))?);
     }
-    let _logging = logging::start(log_format);
+    let _logging = logging::start(log_format, config.node.node_id).map_err(Failure::arguments)?;
     // What this process makes from here on is for its own user: the log has all that brokers and operators wrote.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let _ignoring = ignore_hangups().map_err(|e| Failure::refused(format!("cannot ignore SIGHUP: {e}")))?;
@@ -87,16 +92,24 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     crate::run(node, listeners, super::stop_signal(), |running| {
         let http = running.http_address.map_or_else(|| "-".to_owned(), |a| a.to_string());
         tracing::info!(address = %running.address, peers = %running.peer_address, %http, "running");
-        tokio::spawn(print_boot_line(running.server.listening(), serialization));
+        tokio::spawn(print_boot_line(running.server.listening(), serialization, log_format));
     })
-    .await
-    .map_err(Failure::from)
+    .await?;
+    tracing::info!("stopped");
+    Ok(())
 }
 
 /// Scripts wait for this line of Java's, and connect: it comes when the node listens for the first time.
-async fn print_boot_line(mut listening: watch::Receiver<Listening>, serialization: Serialization) {
+async fn print_boot_line(
+    mut listening: watch::Receiver<Listening>,
+    serialization: Serialization,
+    format: LogFormat,
+) {
     if listening.wait_for(|now| *now == Listening::Yes).await.is_ok() {
         let line = format!("The Name Server boot success. serializeType={serialization}");
+        // Containers and systemd collect both outputs as one log.
+        let line =
+            if format == LogFormat::Json { logging::json_line(tracing::Level::INFO, &line) } else { line };
         // A stdout that is closed or full is no reason to end or to wait.
         tokio::task::spawn_blocking(move || drop(output::line(&line)));
     }
@@ -105,13 +118,13 @@ async fn print_boot_line(mut listening: watch::Receiver<Listening>, serializatio
 /// At info those that differ from their default, at debug the others: `-p` prints all.
 fn log_settings(config: &Config) -> Result<(), Failure> {
     let defaults = Config::new(Flags::default(), PropertiesFile::default()).map_err(Failure::refused)?;
-    for ((key, value), (_, default)) in config.shown().into_iter().zip(defaults.shown()) {
-        if value == default {
-            tracing::debug!("setting {key}={value}");
-        } else {
-            tracing::info!("setting {key}={value}");
-        }
-    }
+    let (defaults, shown) = (defaults.shown(), config.shown());
+    let listed = |is_default: bool| {
+        let settings = shown.iter().filter(|setting| defaults.contains(setting) == is_default);
+        settings.map(|(key, value)| format!(" {key}={value}")).collect::<String>()
+    };
+    tracing::info!("starting raft-namesrv {}{}", env!("CARGO_PKG_VERSION"), listed(false));
+    tracing::debug!("settings at their defaults:{}", listed(true));
     Ok(())
 }
 

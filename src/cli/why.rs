@@ -1,4 +1,4 @@
-//! `why`: what happened to a topic or a broker, from the history of the cluster.
+//! `why`: what happened to a topic, a broker, a setting or a KV entry, from the history of the cluster.
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::history::HistoryView;
@@ -11,8 +11,9 @@ const YEAR_10000_UNIX_MS: u64 = 253_402_300_800_000;
 /// Flags of `why`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// A topic, a broker name, or a broker's ip:port
-    name: String,
+    /// A topic, a broker name, or a broker's ip:port; or `setting NAME`; or `kv NAMESPACE KEY`
+    #[arg(required = true)]
+    subject: Vec<String>,
     /// How many records at most; the newest are shown
     #[arg(long, value_name = "N", default_value_t = 50)]
     limit: usize,
@@ -26,7 +27,7 @@ pub(crate) struct Args {
 /// No node answers, or the cluster knows nothing of that name.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let timeout = args.target.timeout();
-    let path = path(&args.name, args.limit);
+    let path = path(&args.subject.iter().map(String::as_str).collect::<Vec<_>>(), args.limit)?;
     let ask = async |address: &str| http::api(address, Method::GET, &path, String::new(), timeout).await;
     let view: HistoryView = args.target.first(ask).await?;
     match args.target.format() {
@@ -36,20 +37,36 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     if view.known || !view.records.is_empty() {
         return Ok(());
     }
-    let since =
-        view.since_unix_ms.map_or_else(|| "is empty".to_owned(), |ms| format!("begins at {}", time(ms)));
-    Err(Failure::refused(format!("nothing is known of {}; the history {since}", view.about)))
+    Err(Failure::refused(format!("nothing is known of {}; {}", view.about, reach(&view))))
 }
 
-fn path(name: &str, limit: usize) -> String {
+fn reach(view: &HistoryView) -> String {
+    view.since_unix_ms
+        .map_or_else(|| "the history is empty".to_owned(), |ms| format!("the history begins at {}", time(ms)))
+}
+
+/// One word is always a name: a topic may be called `kv`.
+fn path(subject: &[&str], limit: usize) -> Result<String, Failure> {
     let mut query = form_urlencoded::Serializer::new(String::new());
-    let query = query.append_pair("about", name).append_pair("limit", &limit.to_string()).finish();
-    format!("/api/v1/history?{query}")
+    match subject {
+        [name] => query.append_pair("about", name),
+        ["setting", name] => query.append_pair("setting", name),
+        ["kv", namespace, key] => query.append_pair("namespace", namespace).append_pair("key", key),
+        _ => {
+            return Err(Failure::arguments(
+                "expected `why NAME`, `why setting NAME` or `why kv NAMESPACE KEY`".to_owned(),
+            ));
+        }
+    };
+    Ok(format!("/api/v1/history?{}", query.append_pair("limit", &limit.to_string()).finish()))
 }
 
 fn print(view: &HistoryView) -> Result<(), Failure> {
     output::line(&view.now)?;
     if view.records.is_empty() {
+        if view.known && view.left_out == 0 {
+            output::line(&format!("no change is recorded; {}", reach(view)))?;
+        }
         return Ok(());
     }
     let rows = view.records.iter().map(|record| {
@@ -71,6 +88,10 @@ fn print(view: &HistoryView) -> Result<(), Failure> {
 
 /// The time in UTC; from the year 10000 on the bare number of milliseconds.
 pub(super) fn time(unix_ms: u64) -> String {
+    // The first settings of a cluster are the same bytes at each node, so they carry no time.
+    if unix_ms == 0 {
+        return "bootstrap".to_owned();
+    }
     if unix_ms >= YEAR_10000_UNIX_MS {
         return format!("{unix_ms} ms");
     }
@@ -83,7 +104,8 @@ mod tests {
 
     #[test]
     fn names_with_marks_of_a_query_string_pass() {
-        let about = |name| path(name, 1).strip_prefix("/api/v1/history?about=").unwrap().to_owned();
+        let about =
+            |name| path(&[name], 1).unwrap().strip_prefix("/api/v1/history?about=").unwrap().to_owned();
         assert_eq!(about("%RETRY%g"), "%25RETRY%25g&limit=1");
         assert_eq!(about("10.0.0.1:10911"), "10.0.0.1%3A10911&limit=1");
         assert_eq!(about("a&limit=1 ü"), "a%26limit%3D1+%C3%BC&limit=1");

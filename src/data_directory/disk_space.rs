@@ -46,7 +46,14 @@ pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel) {
         match sampled {
             Ok(status) => {
                 if level.set(status.level) {
-                    tracing::warn!(level = %status.level, free_bytes = status.free_bytes, "room on the disk");
+                    let free_bytes = status.free_bytes;
+                    match status.level {
+                        SpaceLevel::Ok => tracing::info!(free_bytes, "the disk has enough space again"),
+                        SpaceLevel::Low => tracing::warn!(free_bytes, "the disk is low on space"),
+                        SpaceLevel::Min => {
+                            tracing::warn!(free_bytes, "the disk has no space for more entries")
+                        }
+                    }
                 }
             }
             Err(error) => tracing::warn!(%error, "the free space cannot be looked at"),

@@ -1,9 +1,9 @@
 //! One log line per event of an applied entry.
 
 use super::conflicts::{ConflictCounters, describe_conflict};
-use crate::warn_limit::WarnLimits;
 use raft::AppliedEntry;
-use storage::command::Cause;
+use raft::WarnLimits;
+use storage::command::{Cause, Origin};
 use storage::outcome::{Event, PermissionCause, RemovedBy};
 
 /// Logs at info on the leader, at debug on other nodes.
@@ -15,6 +15,8 @@ macro_rules! log_at {
 
 /// Lines about single topics per entry; the topics beyond are counted in one line.
 const TOPIC_LINES_MAX: usize = 20;
+/// The same for KV entries.
+const KV_LINES_MAX: usize = 20;
 
 pub(super) fn log_entry(
     entry: &AppliedEntry,
@@ -23,7 +25,7 @@ pub(super) fn log_entry(
     counters: &ConflictCounters,
 ) {
     let revision = entry.id.index;
-    let mut topic_lines = 0;
+    let (mut topic_lines, mut kv_lines, mut origins) = (0, 0, entry.origins.iter());
     for event in &entry.events {
         match event {
             Event::TopicNew { .. } | Event::TopicChanged { .. } | Event::TopicGone { .. } => {
@@ -32,12 +34,29 @@ pub(super) fn log_entry(
                     log_topic(revision, event, leading);
                 }
             }
+            Event::KvChanged { namespace, key, deleted } => {
+                kv_lines += 1;
+                if let Some(Origin { peer, node, .. }) = origins.next().filter(|_| kv_lines <= KV_LINES_MAX) {
+                    let what = if *deleted { "deleted" } else { "put" };
+                    log_at!(leading, revision, %namespace, %key, asked_by = %peer, asked_at = node, "KV entry {what}");
+                }
+            }
+            Event::SettingsChanged { changes } => {
+                let Some(Origin { peer, node, .. }) = origins.next() else { continue };
+                // At each node: it answers differently from here on.
+                for (key, old, new) in changes {
+                    tracing::info!(revision, %key, %old, %new, asked_by = %peer, asked_at = node, "setting changed");
+                }
+            }
             Event::Conflict { kind, .. } => {
                 counters.count(*kind);
                 log_conflict(revision, event, leading, conflicts);
             }
             _ => log_other(revision, event, leading),
         }
+    }
+    if kv_lines > KV_LINES_MAX {
+        log_at!(leading, revision, more = kv_lines - KV_LINES_MAX, "more KV entries changed in this entry");
     }
     if topic_lines > TOPIC_LINES_MAX {
         log_at!(leading, revision, more = topic_lines - TOPIC_LINES_MAX, "more topics changed in this entry");
@@ -58,7 +77,7 @@ fn log_topic(revision: u64, event: &Event, leading: bool) {
             "topic new"
         ),
         Event::TopicChanged { topic, broker, old, new } => {
-            log_at!(leading, revision, %topic, %broker, ?old, ?new, "topic changed");
+            log_at!(leading, revision, %topic, %broker, %old, %new, "topic changed");
         }
         Event::TopicGone { topic, broker: Some(broker) } => {
             log_at!(leading, revision, %topic, %broker, "topic gone from a broker name");
@@ -106,14 +125,6 @@ fn log_other(revision: u64, event: &Event, leading: bool) {
         }
         Event::MinBrokerIdChanged { broker, min_id, min_address, .. } => {
             log_at!(leading, revision, %broker, min_id, %min_address, "lowest broker id changed");
-        }
-        Event::KvChanged { namespace, key, deleted } => {
-            tracing::debug!(revision, %namespace, %key, deleted, "KV changed");
-        }
-        Event::SettingsChanged { changes } => {
-            for (key, old, new) in changes {
-                log_at!(leading, revision, %key, %old, %new, "setting changed");
-            }
         }
         Event::EvictionGuardChanged { active } => log_eviction_guard(revision, *active, leading),
         _ => {}

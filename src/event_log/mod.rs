@@ -6,12 +6,11 @@ mod lines;
 pub use conflicts::ConflictCounters;
 pub(crate) use conflicts::describe_conflict;
 
-use crate::warn_limit::WarnLimits;
+use raft::WarnLimits;
 use raft::{AppliedEntry, Node};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::RouteInfo;
-use storage::command::Name;
 use storage::outcome::Event;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -72,9 +71,11 @@ pub(crate) async fn log_kv_sizes(node: Node) {
     loop {
         tokio::time::sleep(KV_SIZES_INTERVAL).await;
         let table = node.table();
-        let sizes: Vec<(&Name, usize)> =
-            table.kv_namespaces().map(|(name, entries)| (name, entries.len())).collect();
-        tracing::info!(?sizes, "KV namespaces");
+        let sizes: Vec<String> =
+            table.kv_namespaces().map(|(name, entries)| format!("{} in {name}", entries.len())).collect();
+        if !sizes.is_empty() {
+            tracing::info!("KV entries: {}", sizes.join(", "));
+        }
     }
 }
 
@@ -99,7 +100,7 @@ mod tests {
             let id = LogId { term: 1, index };
             let address = if index.is_multiple_of(2) { "even" } else { "odd" };
             let events = table.apply_entry(id, &[registered(address)]).events;
-            (AppliedEntry { id, events, replay, replaced: false }, table.clone())
+            (AppliedEntry { id, events, origins: Vec::new(), replay, replaced: false }, table.clone())
         };
         // Every entry but the first is a conflict. Conflicts of a replay are not counted, missed or not.
         for index in 1..=4 {

@@ -3,7 +3,7 @@
 
 use super::{Plan, ReadContext, ReplyShape};
 use crate::protocol::{GetMemberGroup, QueryDataVersion, Reply, UnregisterBroker, body, remarks};
-use crate::warn_limit::WarnLimit;
+use raft::WarnLimit;
 use storage::RouteInfo;
 use storage::command::{Cause, Change, Name, Removal, RemoveBrokers, SetWritePermission};
 use storage::limits::KV_REPLY_BYTES_MAX;

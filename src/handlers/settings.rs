@@ -2,8 +2,8 @@
 
 use super::{Plan, ReplyShape};
 use crate::protocol::{Reply, properties, remarks};
-use crate::warn_limit::WarnLimit;
 use crate::wire::codes::result::NO_PERMISSION;
+use raft::WarnLimit;
 use std::collections::BTreeMap;
 use storage::RouteInfo;
 use storage::command::{Change, Name, UpdateSettings};
@@ -82,7 +82,7 @@ pub fn update(properties: Vec<(Name, Name)>, node: &NodeSettings) -> Plan<'stati
     {
         let keys: Vec<&str> = of_node.iter().map(|(key, _)| &**key).collect();
         tracing::warn!(
-            ?keys,
+            keys = keys.join(","),
             held_back,
             "settings of a node are not changed by request: set them on the node itself"
         );

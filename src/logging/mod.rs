@@ -13,9 +13,13 @@ use std::sync::OnceLock;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 use stderr::Stderr;
+use tracing::Level;
+use tracing::level_filters::LevelFilter;
 use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
 /// The environment variable that says how much is logged.
 pub(crate) const LOG_VARIABLE: &str = "RAFT_NAMESRV_LOG";
@@ -32,6 +36,11 @@ const END_MAX: Duration = Duration::from_millis(1_500);
 /// end of openraft's core with the reason.
 const OPENRAFT: &str = "openraft=off";
 
+/// The crates that log.
+const CRATES: [&str; 5] = ["raft_namesrv", "raft", "storage", "openraft", "sled"];
+
+/// The node that this process is.
+static NODE: OnceLock<u64> = OnceLock::new();
 /// Lines dropped by this process.
 static DROPPED: OnceLock<ErrorCounter> = OnceLock::new();
 
@@ -54,7 +63,12 @@ pub(crate) fn dropped_lines() -> u64 {
 }
 
 /// Starts to log what `RAFT_NAMESRV_LOG` asks for; by default all but details.
-pub(crate) fn start(format: LogFormat) -> Logging {
+///
+/// # Errors
+/// The variable cannot be understood.
+pub(crate) fn start(format: LogFormat, node_id: u64) -> Result<Logging, String> {
+    NODE.get_or_init(|| node_id);
+    let filter = filter(&std::env::var_os(LOG_VARIABLE).unwrap_or_default().to_string_lossy())?;
     let (lines, guard) = NonBlockingBuilder::default()
         .buffered_lines_limit(LINES_MAX)
         .lossy(true)
@@ -62,23 +76,59 @@ pub(crate) fn start(format: LogFormat) -> Logging {
         .finish(Stderr::new(io::stderr(), dropped_lines));
     // A process starts its log once.
     let _ = DROPPED.set(lines.error_counter());
-    let asked = std::env::var(LOG_VARIABLE).unwrap_or_default();
-    let log = tracing_subscriber::fmt().with_env_filter(filter(&asked)).with_writer(Lines { format, lines });
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Lines { format, lines });
     match format {
         LogFormat::Text => log.with_ansi(false).init(),
         LogFormat::Json => log.json().init(),
     }
     // The hook of the standard library would wait for stderr.
     panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
-    Logging(Some(guard))
+    Ok(Logging(Some(guard)))
 }
 
-/// What to log. A text that cannot be read counts as none; openraft speaks only when the text names it.
-fn filter(asked: &str) -> EnvFilter {
-    let directives = |levels: &str| EnvFilter::try_new(format!("{OPENRAFT},{levels}"));
-    let asked = Some(asked).filter(|asked| !asked.trim().is_empty());
-    let read = asked.and_then(|asked| directives(asked).ok());
-    read.unwrap_or_else(|| directives("info").unwrap_or_default())
+/// What to log: info, unless the text says otherwise; openraft speaks only when the text names it.
+///
+/// The library takes any word for the name of a module, so a mistyped level would silence the node.
+fn filter(asked: &str) -> Result<EnvFilter, String> {
+    let wrong = |why: String| {
+        format!(
+            "set {LOG_VARIABLE} to off, error, warn, info, debug or trace, or to a list like info,raft::leader=debug: {why}"
+        )
+    };
+    let mut directives = vec![OPENRAFT, "info"];
+    for directive in asked.split(',').map(str::trim).filter(|directive| !directive.is_empty()) {
+        let (module, level) =
+            directive.split_once('=').map_or((None, directive), |(module, level)| (Some(module), level));
+        if level.is_empty() || level.parse::<LevelFilter>().is_err() {
+            return Err(wrong(format!("'{level}' is not a level")));
+        }
+        if let Some(name) =
+            module.and_then(|module| module.split("::").next()).filter(|name| !CRATES.contains(name))
+        {
+            return Err(wrong(format!("'{name}' is none of {}", CRATES.join(", "))));
+        }
+        directives.push(directive);
+    }
+    EnvFilter::try_new(directives.join(",")).map_err(|error| wrong(error.to_string()))
+}
+
+/// A message in the form of the JSON lines, for what must be said whatever the level is.
+pub(crate) fn json_line(level: Level, message: &str) -> String {
+    let mut timestamp = String::new();
+    // A string takes every write.
+    let _ = SystemTime.format_time(&mut Writer::new(&mut timestamp));
+    let event =
+        serde_json::json!({"timestamp": timestamp, "level": level.as_str(), "fields": {"message": message}});
+    printable_json(&with_node(&event.to_string(), LogFormat::Json)).into_owned()
+}
+
+/// Adds the node id. A span would do that only for the tasks and threads that enter it.
+fn with_node(event: &str, format: LogFormat) -> Cow<'_, str> {
+    match (NODE.get(), format) {
+        (None, _) => event.into(),
+        (Some(id), LogFormat::Text) => event.replacen(' ', &format!(" node={id} "), 1).into(),
+        (Some(id), LogFormat::Json) => event.replacen('{', &format!("{{\"node\":{id},"), 1).into(),
+    }
 }
 
 /// Runs something that may wait for a terminal or a pipe, and goes on without its end after a while.
@@ -132,7 +182,7 @@ impl Write for Line<'_> {
 
 /// An event as one line of limited length, without anything that a terminal would obey.
 fn line(event: &str, format: LogFormat) -> String {
-    let event = event.trim_end_matches('\n');
+    let event = &*with_node(event.trim_end_matches('\n'), format);
     let bytes = event.len();
     let line = match format {
         LogFormat::Text if bytes > LINE_BYTES_MAX => {
@@ -142,7 +192,7 @@ fn line(event: &str, format: LogFormat) -> String {
         LogFormat::Text => printable(event, Keep::Nothing),
         // A part of a document is none.
         LogFormat::Json if bytes > LINE_BYTES_MAX => {
-            Cow::Owned(serde_json::json!({"level": "WARN", "fields": {"message": format!("a line of {bytes} bytes is left out")}}).to_string())
+            Cow::Owned(json_line(Level::WARN, &format!("a line of {bytes} bytes is left out")))
         }
         LogFormat::Json => printable_json(event),
     };

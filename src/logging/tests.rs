@@ -25,9 +25,9 @@ fn openraft_logs_only_when_it_is_named() {
         ("", "openraft=off,info"),
         ("debug", "openraft=off,debug"),
         ("info,openraft=warn", "openraft=warn,info"),
-        ("not=a=filter", "openraft=off,info"),
+        (" openraft=warn, ", "openraft=warn,info"),
     ] {
-        assert_eq!(filter(asked).to_string(), expected, "{asked}");
+        assert_eq!(filter(asked).unwrap().to_string(), expected, "{asked}");
     }
 }
 
@@ -39,4 +39,17 @@ fn work_that_hangs_is_left_behind() {
         let _ = waits.recv();
     });
     assert!(begun.elapsed() >= END_MAX);
+}
+
+#[test]
+fn a_mistyped_level_or_module_is_refused() {
+    for asked in ["inof", "not=a=filter", "info,raft=loud", "raft=", "rfat=debug", "=info", "info debug"] {
+        assert!(filter(asked).is_err_and(|why| why.contains(LOG_VARIABLE)), "{asked}");
+    }
+}
+
+/// A connection makes spans only when the highest level of the process is debug or more.
+#[test]
+fn the_default_keeps_spans_off_the_way_of_a_look_up() {
+    assert_eq!(filter("").unwrap().max_level_hint(), Some(LevelFilter::INFO));
 }

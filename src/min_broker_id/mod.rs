@@ -9,9 +9,9 @@ mod sender;
 pub use sender::send_all;
 
 use crate::counter::Counter;
-use crate::warn_limit::WarnLimit;
 use due::DueNotices;
 use raft::Node;
+use raft::WarnLimit;
 use std::future::Future;
 use std::sync::Arc;
 use storage::Position;

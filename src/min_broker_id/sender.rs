@@ -2,9 +2,9 @@
 
 use super::{MinBrokerIdNotice, NoticeCounters};
 use crate::protocol::notice::min_broker_id_changed;
-use crate::warn_limit::WarnLimit;
 use crate::wire::{Serialization, encode};
 use bytes::{Bytes, BytesMut};
+use raft::WarnLimit;
 use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -5,7 +5,7 @@ use super::counters::Counters;
 use super::options::ServerOptions;
 use super::registry::Registry;
 use crate::service::Service;
-use crate::warn_limit::WarnLimit;
+use raft::WarnLimit;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tokio::sync::watch;

@@ -9,13 +9,16 @@ use crate::service::{Progress, Work};
 use crate::wire::ExtFields;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use raft::SlowLog;
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use storage::command::Name;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use tracing::Span;
 
 /// A response of no more bytes is not charged: the requests in flight are counted.
 const FREE_RESPONSE_BYTES: usize = 1 << 10;
@@ -29,6 +32,19 @@ pub(super) struct RequestContext {
     /// The request's code and when it was read, for metrics.
     pub(super) code: i32,
     pub(super) received: Instant,
+    /// When its turn came, who sent it, and its span, for the log.
+    pub(super) begun: Option<Instant>,
+    pub(super) peer: Name,
+    pub(super) span: Span,
+}
+
+impl RequestContext {
+    fn log_end(&self, result: i32) {
+        static REQUESTS: SlowLog = SlowLog::new("request");
+        let _entered = self.span.enter();
+        let parts = [("queue", self.received), ("work", self.begun.unwrap_or_else(Instant::now))];
+        REQUESTS.note(format_args!("code {} from {}, result {result}", self.code, self.peer), &parts);
+    }
 }
 
 /// A request that a connection hands to its worker.
@@ -49,6 +65,10 @@ impl Future for InProgress {
     type Output = (Option<RequestContext>, Progress);
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let _entered = self.context.as_mut().map(|context| {
+            context.begun.get_or_insert_with(Instant::now);
+            context.span.clone().entered()
+        });
         let progress = std::task::ready!(self.work.as_mut().poll(cx));
         Poll::Ready((self.context.take(), progress))
     }
@@ -75,7 +95,11 @@ impl Channels {
             }
             Progress::Concurrent(work) => self.concurrent.push(InProgress { work, begin_by: None, context }),
             Progress::Done(reply) => {
-                let Some(RequestContext { opaque: Some(opaque), permit, code, received }) = context else {
+                if let Some(context) = &context {
+                    context.log_end(reply.code);
+                }
+                let Some(RequestContext { opaque: Some(opaque), permit, code, received, .. }) = context
+                else {
                     return;
                 };
                 let (reply, charge) = self.charge(reply);

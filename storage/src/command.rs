@@ -6,6 +6,7 @@
 use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 
 /// A name or address as RocketMQ writes it: topic, broker name, cluster, `ip:port`. Shared, never changed.
@@ -199,6 +200,12 @@ pub struct QueueConfig {
     pub perm: i32,
     /// `topicSysFlag`: bit 0 unit, bit 1 unit subscription.
     pub sys_flag: i32,
+}
+
+impl fmt::Display for QueueConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "read:{},write:{},perm:{},flags:{}", self.read, self.write, self.perm, self.sys_flag)
+    }
 }
 
 /// Broker id of a master.

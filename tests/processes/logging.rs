@@ -126,7 +126,7 @@ fn a_node_whose_log_is_not_read_ends_when_its_disk_fails() {
 
 #[test]
 fn a_member_that_dies_is_a_few_lines_at_the_others() {
-    const LINES_MAX: usize = 6;
+    const LINES_MAX: usize = 16;
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     for victim_leads in [false, true] {

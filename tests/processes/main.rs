@@ -17,6 +17,7 @@ mod graceful_stop;
 mod identity;
 mod joining_nodes;
 mod leader_changes;
+mod log_lines;
 mod logging;
 mod lost_broker_connections;
 mod mass_eviction_guard;

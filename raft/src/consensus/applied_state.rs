@@ -5,6 +5,7 @@ use crate::api::{AppliedEntry, ReadError};
 use arc_swap::ArcSwap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use storage::command::Origin;
 use storage::outcome::Event;
 use storage::{LogId, RouteInfo};
 use tokio::sync::{broadcast, watch};
@@ -121,19 +122,21 @@ impl AppliedStatePublisher {
         state: AppliedState,
         id: LogId,
         events: Vec<Event>,
+        origins: Vec<Origin>,
         is_of_commands: bool,
     ) {
         let replay = self.replaying.load(Ordering::Acquire);
         self.publish(state, id, is_of_commands);
         // An error means that there is no subscriber.
-        let _ = self.events.send(Arc::new(AppliedEntry { id, events, replay, replaced: false }));
+        let _ = self.events.send(Arc::new(AppliedEntry { id, events, origins, replay, replaced: false }));
     }
 
     /// Publishes the state of a snapshot, then the event that the tables were replaced.
     pub(crate) fn publish_snapshot(&self, state: AppliedState, id: LogId) {
         // No snapshot is made before an entry of commands.
         self.publish(state, id, true);
-        let entry = AppliedEntry { id, events: Vec::new(), replay: true, replaced: true };
+        let entry =
+            AppliedEntry { id, events: Vec::new(), origins: Vec::new(), replay: true, replaced: true };
         let _ = self.events.send(Arc::new(entry));
     }
 

@@ -3,7 +3,7 @@
 use super::conversions::{entry, raft_entry};
 use super::types::{RaftEntry, RaftLogId, RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
 use crate::api::Metrics;
-use crate::local::blocking;
+use crate::local::{SlowLog, blocking};
 use futures_util::Stream;
 use futures_util::stream;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -16,6 +16,8 @@ use storage::limits::APPEND_BYTES_MAX;
 use storage::log::{Done, Entry, Log, Payload};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+
+static WRITES: SlowLog = SlowLog::new("log write");
 
 /// The log, as openraft calls it. Clones are the same log.
 #[derive(Clone)]
@@ -159,6 +161,7 @@ impl RaftLogStorage<Types> for LogStore {
         let done: Done = Box::new(move |result| {
             metrics.log_sync.record(begun.elapsed());
             callback.io_completed(result);
+            WRITES.note(format_args!("{bytes} bytes"), &[("write and sync", begun)]);
         });
         self.log.append(entries, done);
         Ok(())
@@ -208,7 +211,7 @@ fn advance(part: &[RaftEntry], range: &Range<u64>) -> io::Result<u64> {
     if first == Some(range.start) {
         return u64::try_from(part.len()).map_err(io::Error::other);
     }
-    let wrong = format!("the log gave entries from {first:?} when asked for {range:?}");
+    let wrong = format!("the log did not give entry {} when asked for it", range.start);
     Err(io::Error::new(io::ErrorKind::InvalidData, wrong))
 }
 

@@ -267,6 +267,6 @@ fn unreachable(reason: String) -> RpcError {
 fn unexpected(reply: Reply) -> RpcError {
     match reply {
         Reply::Unavailable(reason) => unreachable(reason),
-        other => unreachable(format!("unexpected reply {other:?}")),
+        _ => unreachable("a reply to something else".to_owned()),
     }
 }

@@ -110,7 +110,11 @@ impl TableReader {
         let invalid = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
         let table = self.loader.finish().map_err(|e| invalid(e.to_string()))?;
         if table.revision() != Some(meta.last) {
-            return Err(invalid(format!("snapshot {} holds revision {:?}", meta.last, table.revision())));
+            return Err(invalid(format!(
+                "snapshot {} holds the tables of entry {}",
+                meta.last,
+                table.revision().unwrap_or_default()
+            )));
         }
         Ok(table)
     }

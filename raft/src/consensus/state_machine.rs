@@ -6,7 +6,7 @@ use super::types::{
     EntryOutcomes, Membership, RaftLogId, RaftSnapshotMeta, StoredMembership, Types, log_id, raft_log_id,
 };
 use crate::api::Metrics;
-use crate::local::{background, blocking};
+use crate::local::{SlowLog, background, blocking};
 use futures_util::{Stream, TryStreamExt};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
@@ -24,6 +24,8 @@ const SLICE_ENTRIES: usize = 512;
 /// A slice of no more bytes, whose commands look at no more rows of the tables, is applied at once.
 const INLINE_BYTES_MAX: usize = 16 << 10;
 const INLINE_ROWS_MAX: usize = 1_000;
+
+static APPLIES: SlowLog = SlowLog::new("apply");
 
 /// openraft's snapshot.
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Types, SnapshotData>;
@@ -66,7 +68,7 @@ impl StateMachine {
         let decode = move || slice.entries.into_iter().map(|entry| Decoded::new(entry, known)).collect();
         let entries: Vec<Decoded> =
             if bytes > INLINE_BYTES_MAX { blocking(decode).await? } else { decode()? };
-        let table = &self.tables.table;
+        let (table, decoded) = (&self.tables.table, Instant::now());
         let commands = entries.iter().flat_map(|entry| &entry.commands);
         let rows: usize = commands.map(|command| table.rows_touched(&command.change)).sum();
         let mut tables = std::mem::take(&mut self.tables);
@@ -77,6 +79,7 @@ impl StateMachine {
         let takes_long = bytes > INLINE_BYTES_MAX || rows > INLINE_ROWS_MAX;
         self.tables = if takes_long { blocking(move || Ok(apply())).await? } else { apply() };
         self.metrics.apply.record(begun.elapsed());
+        APPLIES.note(format_args!("{bytes} bytes, {rows} rows"), &[("decode", begun), ("apply", decoded)]);
         Ok(())
     }
 }
@@ -110,7 +113,7 @@ impl Tables {
         }
         let id = log_id(&raft_id);
         let applied = self.table.apply_entry(id, &commands);
-        publisher.publish_entry(self.state(), id, applied.events, is_of_commands);
+        publisher.publish_entry(self.state(), id, applied.events, applied.origins, is_of_commands);
         if let Some(responder) = responder {
             responder.send(EntryOutcomes(applied.outcomes));
         }
@@ -214,7 +217,10 @@ impl RaftStateMachine<Types> for StateMachine {
         })
         .await?;
         if !snapshot::describes(meta, &table) {
-            return Err(io::Error::other(format!("snapshot {meta} holds revision {:?}", table.revision())));
+            return Err(io::Error::other(format!(
+                "snapshot {meta} holds the tables of entry {}",
+                table.revision().unwrap_or_default()
+            )));
         }
         let Some(id) = table.revision() else {
             return Err(io::Error::other("snapshot of an empty state"));

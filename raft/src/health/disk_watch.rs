@@ -99,6 +99,9 @@ impl DiskWatch {
             self.slow = slow;
             // This node could not write its own vote: a candidacy would only disturb the others.
             self.raft.runtime_config().elect(!slow);
+            if !slow {
+                tracing::info!("the disk answers again");
+            }
         }
         match slow {
             true => {

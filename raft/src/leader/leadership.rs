@@ -1,6 +1,7 @@
 //! The leader, this node's last contact with it, and whether this node may act as the leader.
 
 use super::contact::Contact;
+use super::outages::Outages;
 use super::running_time::RunningTime;
 use crate::api::{LeaderState, NodeId};
 use crate::consensus::raft::Raft;
@@ -62,20 +63,18 @@ impl Leadership {
         if now.leader.is_some() {
             self.local.metrics.note_leader(now.term);
         }
-        let mut led = false;
-        let changed = self.state.send_if_modified(|state| {
-            let changed = *state != now;
-            led = state.leading;
-            *state = now;
-            changed
+        let mut before = now;
+        self.state.send_if_modified(|state| {
+            before = std::mem::replace(state, now);
+            before != now
         });
-        let LeaderState { term, leader, leading } = now;
-        // At the leader for operators; at the other nodes for debugging.
-        match changed {
-            true if leading => tracing::info!("term {term}: this node leads"),
-            true if led => tracing::info!("term {term}: this node leads no more; leader {leader:?}"),
-            true => tracing::debug!("term {term}, leader {leader:?}"),
-            false => {}
+        let term = now.term;
+        match now.leader.filter(|leader| *leader != self.local.id()) {
+            _ if before == now => {}
+            _ if now.leading => tracing::info!("term {term}: this node leads"),
+            Some(leader) => tracing::info!("term {term}: node {leader} leads"),
+            None if before.leading => tracing::info!("term {term}: this node leads no more"),
+            None => tracing::debug!("term {term}: no leader yet"),
         }
     }
 
@@ -93,10 +92,12 @@ impl Leadership {
         let stop = self.local.lifecycle.stop.clone();
         let watch = async {
             let (mut without, mut running) = (Duration::ZERO, RunningTime::begin(LEADERLESS_LOOK));
+            let mut outages = Outages::default();
             loop {
                 sleep(LEADERLESS_LOOK).await;
                 self.local.metrics.tick_lateness.record(running.late());
                 let gap = running.look();
+                self.log_outage(&mut outages, gap);
                 without = if self.leader_to_ask().is_some() { Duration::ZERO } else { without + gap };
                 let is_leaderless = without >= LEADERLESS_AFTER;
                 self.leaderless
@@ -104,6 +105,23 @@ impl Leadership {
             }
         };
         stop.run_until_cancelled(watch).await;
+    }
+
+    fn log_outage(&self, outages: &mut Outages, gap: Duration) {
+        let (me, members, timeout) = (self.local.id(), &self.local.members, self.election_timeout_max());
+        // Such a node expects no leader.
+        if members.is_removed() || members.load().contact(me).is_none() || self.local.lifecycle.is_stopping()
+        {
+            return;
+        }
+        let leader = match (self.since_contact().is_some_and(|since| since < timeout), self.state().leader) {
+            // A transfer of leadership is under way.
+            (true, None) => return,
+            (in_contact, leader) => leader.filter(|_| in_contact),
+        };
+        if let Some(change) = outages.look(leader, gap, timeout) {
+            change.log(me);
+        }
     }
 
     /// Resolves once this node has known no leader for a second. A request that waits longer does harm: brokers register

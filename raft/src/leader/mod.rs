@@ -4,5 +4,6 @@
 mod contact;
 pub(crate) mod lag;
 pub(crate) mod leadership;
+mod outages;
 pub(crate) mod recovery;
 mod running_time;

@@ -85,7 +85,10 @@ impl Recovery {
         self.leadership.caught_up(contact);
         self.applied.end_replay();
         self.recovered.send_replace(true);
-        tracing::info!("recovered: applied what was committed, up to {applied:?}");
+        tracing::info!(
+            revision = applied.map(|id| id.index),
+            "caught up with what the cluster had committed"
+        );
         true
     }
 

@@ -31,7 +31,7 @@ impl Lifecycle {
 
     /// The process must exit. The first reason counts.
     pub(crate) fn fail(&self, why: String) {
-        tracing::error!("{why}");
+        tracing::error!("stopping: {why}");
         self.fatal.send_if_modified(|fatal| {
             let first = fatal.is_none();
             if first {

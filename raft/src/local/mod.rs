@@ -9,7 +9,9 @@ mod lifecycle;
 mod members;
 mod niceness;
 mod node;
+mod slow_log;
 mod starts;
+mod warn_limit;
 
 pub(crate) use alerts::Alerts;
 pub use background::background;
@@ -19,4 +21,6 @@ pub(crate) use lifecycle::Lifecycle;
 pub(crate) use members::{Contact, MemberSet, MemberView, Members};
 pub use niceness::{niceness, set_niceness};
 pub(crate) use node::LocalNode;
+pub use slow_log::SlowLog;
 pub(crate) use starts::{Start, StartRefusal, Starts, StatedStart};
+pub use warn_limit::{WarnLimit, WarnLimits};

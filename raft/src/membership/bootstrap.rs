@@ -214,9 +214,10 @@ impl Bootstrap {
                 return;
             }
         };
-        let ids: Vec<NodeId> = members.keys().copied().collect();
         match self.raft.initialize(members).await {
-            Ok(()) => tracing::info!("cluster {cluster_id:032x} is bootstrapped, members {ids:?}"),
+            Ok(()) => {
+                tracing::info!("cluster {cluster_id:032x} is bootstrapped, members {}", listed(&self.info()))
+            }
             Err(e) => {
                 self.local.alerts.set(ALERT, format!("the first membership cannot be written: {e}"));
             }
@@ -264,8 +265,9 @@ fn check_agreement(mine: &BootstrapInfo, answer: &Answer, me: NodeId) -> Result<
     }
     if info.members != mine.members {
         return Err(format!(
-            "node {other} was given other --members than this node ({:?} there, {:?} here): give all nodes the same",
-            info.members, mine.members
+            "node {other} was given other --members than this node ({} there, {} here): give all nodes the same",
+            listed(info),
+            listed(mine)
         ));
     }
     if info.fingerprint != mine.fingerprint {
@@ -274,4 +276,9 @@ fn check_agreement(mine: &BootstrapInfo, answer: &Answer, me: NodeId) -> Result<
         ));
     }
     Ok(*directory_id)
+}
+
+/// The members as `--members` takes them.
+fn listed(info: &BootstrapInfo) -> String {
+    info.members.iter().map(|(id, address)| format!("{id}={address}")).collect::<Vec<_>>().join(",")
 }

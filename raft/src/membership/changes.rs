@@ -44,6 +44,12 @@ impl From<MemberChange> for WireMemberChange {
     }
 }
 
+impl fmt::Display for MemberChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        WireMemberChange::from(self.clone()).fmt(f)
+    }
+}
+
 impl fmt::Display for WireMemberChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -235,7 +235,8 @@ impl Node {
         let limit = Limit::Deadline(deadline);
         match peer.call(ChannelKind::Message(channel), &Request::Message(message), limit).await {
             Ok(Reply::Message(answer)) => Ok(answer),
-            Ok(other) => Err(MessageError { to, reason: format!("unexpected reply {other:?}") }),
+            Ok(Reply::Unavailable(reason)) => Err(MessageError { to, reason }),
+            Ok(_) => Err(MessageError { to, reason: "a reply to something else".into() }),
             Err(e) => Err(MessageError { to, reason: e.to_string() }),
         }
     }
@@ -256,8 +257,10 @@ impl Node {
         }
         let leads = leadership.state().leader == Some(local.id());
         if leads && local.members.load().effective.voters.len() > 1 {
-            let outcome = transfer.transfer_own(None, Instant::now() + STOP_TRANSFER_MAX).await;
-            tracing::info!("leadership transfer before the stop: {outcome:?}");
+            match transfer.transfer_own(None, Instant::now() + STOP_TRANSFER_MAX).await.into_result() {
+                Ok(leader) => tracing::info!("leadership went to node {leader} before the stop"),
+                Err(error) => tracing::info!("this node stops without a known successor: {error}"),
+            }
         }
         let drained_by = Instant::now() + STOP_DRAIN_MAX;
         while proposer.queued() > 0 && Instant::now() < drained_by {

@@ -47,7 +47,7 @@ impl Frame {
             [0] => Kind::Request,
             [1] => Kind::Reply,
             [2] => Kind::Working,
-            other => return Err(invalid(format!("frame of unknown kind {other:?}"))),
+            _ => return Err(invalid("frame of unknown kind".to_owned())),
         };
         let number =
             number.try_into().map(u64::from_be_bytes).map_err(|_| invalid("no number".to_owned()))?;

@@ -7,7 +7,7 @@ use super::queue::{QUEUE_MAX, QueuedCommand};
 use crate::api::{ProposeError, Proposed};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::leader::lag::LagWatch;
-use crate::local::{LocalNode, background};
+use crate::local::{LocalNode, SlowLog, background};
 use crate::peer::message::{Reply, Request};
 use std::sync::Arc;
 use storage::Command;
@@ -21,6 +21,10 @@ const ORIGIN_BYTES: usize = 32;
 
 /// A command of no more parts is encoded at once.
 const INLINE_PARTS_MAX: usize = 500;
+
+static PROPOSALS: SlowLog = SlowLog::new("proposal");
+/// Those that other nodes forward, and those that the leader decides by itself.
+static AT_LEADER: SlowLog = SlowLog::new("commit");
 
 /// What the queue knows of a command beside the command.
 #[derive(Clone, Copy)]
@@ -58,6 +62,7 @@ impl Proposer {
     }
 
     /// Carries a command out through the leader, and waits until this node has applied it.
+    #[tracing::instrument(name = "proposal", level = "debug", skip_all, fields(asked_by = %command.origin.peer, asked_at = command.origin.node))]
     pub(crate) async fn propose(
         &self,
         command: Command,
@@ -65,8 +70,10 @@ impl Proposer {
     ) -> Result<Proposed, ProposeError> {
         // The leader may be of a build that cannot read the command.
         self.applied.table().check_version(&command.change).map_err(ProposeError::Refused)?;
+        let encode = ("encode", Instant::now());
         // Before it goes to the leader: no message to a peer has room for a command that is too large.
         let (command, measured) = self.measure(command).await.map_err(ProposeError::Refused)?;
+        let admission = ("admission", Instant::now());
         let _room = self.admission.admit(measured.bytes, deadline).await.map_err(ProposeError::Refused)?;
         let here = || self.enqueue(command.clone(), measured, None, deadline);
         let request = |time_left_ms| Request::Propose { command: Box::new(command.clone()), time_left_ms };
@@ -74,8 +81,12 @@ impl Proposer {
             Reply::Proposed { position, outcome } => Ok(Proposed { position, outcome }),
             other => Err(other),
         };
+        let commit = ("commit", Instant::now());
         let outcome = self.leader.ask(deadline, here, request, done).await;
-        self.wait_applied(outcome, deadline).await.into_result()
+        let apply = ("apply", Instant::now());
+        let outcome = self.wait_applied(outcome, deadline).await;
+        PROPOSALS.note(format_args!("{} bytes", measured.bytes), &[encode, admission, commit, apply]);
+        outcome.into_result()
     }
 
     /// Carries out what the leader of a term decided by itself. Never forwarded.
@@ -94,20 +105,27 @@ impl Proposer {
 
     /// Puts a command into this node's queue; done only if this node leads. `term`: the only term in which it may be
     /// proposed.
+    #[tracing::instrument(name = "proposal", level = "debug", skip_all, fields(asked_by = %command.origin.peer, asked_at = command.origin.node))]
     pub(crate) async fn submit(
         &self,
         command: Command,
         term: Option<u64>,
         deadline: Instant,
     ) -> ProposalOutcome<Proposed> {
+        let encode = ("encode", Instant::now());
         let (command, measured) = match self.measure(command).await {
             Ok(measured) => measured,
             Err(reason) => return ProposalOutcome::Refused(reason),
         };
-        match self.admission.admit(measured.bytes, deadline).await {
+        let admission = ("admission", Instant::now());
+        let admitted = self.admission.admit(measured.bytes, deadline).await;
+        let commit = ("commit", Instant::now());
+        let outcome = match admitted {
             Ok(_room) => self.enqueue(command, measured, term, deadline).await,
             Err(reason) => ProposalOutcome::Refused(reason),
-        }
+        };
+        AT_LEADER.note(format_args!("{} bytes", measured.bytes), &[encode, admission, commit]);
+        outcome
     }
 
     /// A command with its size and its hash.

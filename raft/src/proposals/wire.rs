@@ -31,7 +31,7 @@ pub(crate) fn outcome<T>(
         Ok(Reply::Unavailable(reason)) | Err(CallError::NotSent(reason)) => not_reached(reason),
         Ok(reply) => match done(reply) {
             Ok(value) => ProposalOutcome::Done(value),
-            Err(other) => ProposalOutcome::Unknown(format!("node {leader} replied {other:?}")),
+            Err(_) => ProposalOutcome::Unknown(format!("node {leader} replied to something else")),
         },
         Err(CallError::NoReply(reason)) => {
             ProposalOutcome::Unknown(format!("node {leader}, the leader, gave no answer: {reason}"))

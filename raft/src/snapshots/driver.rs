@@ -117,7 +117,8 @@ impl SnapshotDriver {
         let unix_ms = self.local.runtime.unix_ms();
         match blocking(move || snapshot::build(&state, &snapshots, unix_ms)).await {
             Ok((meta, bytes)) => {
-                tracing::info!("made snapshot {}", meta.last);
+                let took_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
+                tracing::info!(revision = meta.last.index, bytes, took_ms, "made a snapshot");
                 self.local.alerts.clear(ALERT);
                 self.last.log_bytes = log_bytes;
                 self.last.bytes = bytes;

@@ -195,8 +195,9 @@ async fn missing_changes(target: &Target, brokers: &[Arc<Broker>]) -> Vec<String
             // A broker that died meanwhile may be gone.
             if found.is_none_or(|queues| queues < wanted) && broker.acknowledged().is_some() {
                 missing.push(format!(
-                    "{address}: {} has change {found:?}, {wanted} was acknowledged",
-                    broker.name
+                    "{address}: {} has change {}, {wanted} was acknowledged",
+                    broker.name,
+                    found.map_or("none".to_owned(), |found| found.to_string())
                 ));
             }
         }

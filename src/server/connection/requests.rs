@@ -13,6 +13,8 @@ use bytes::Buf;
 use std::sync::Arc;
 use storage::RouteInfo;
 use tokio::sync::mpsc;
+use tracing::level_filters::LevelFilter;
+use tracing::span::{EnteredSpan, Span};
 
 /// Size of the outbound buffer at which it is written at the latest, bytes.
 const FLUSH_BYTES: usize = 256 << 10;
@@ -106,16 +108,29 @@ impl<S: ClientStream> Connection<S> {
         }
         let opaque = (!command.is_oneway()).then_some(command.opaque);
         let code = command.code;
+        // At the default level a look-up pays for this comparison, and for no span.
+        let span = (LevelFilter::current() >= LevelFilter::DEBUG).then(|| enter_span(&session, &command));
         let reply = match self.shared.service.begin(&session, command, table) {
             Progress::Done(reply) => reply,
             progress => match self.shared.admission.request(&self.permit, bytes) {
                 Some(permit) => {
-                    let context = RequestContext { opaque, permit, code, received: run.received };
+                    let context = RequestContext {
+                        opaque,
+                        permit,
+                        code,
+                        received: run.received,
+                        begun: None,
+                        peer: Arc::clone(&session.peer),
+                        span: span.map_or_else(Span::none, EnteredSpan::exit),
+                    };
                     return self.send_to_worker(Task { context, progress });
                 }
                 None => self.busy(),
             },
         };
+        if span.is_some() {
+            tracing::debug!(result = reply.code, "request answered at once");
+        }
         if opaque.is_some() {
             run.add(code, reply.code, &self.shared.counters.responses);
         }
@@ -153,4 +168,10 @@ impl<S: ClientStream> Connection<S> {
         // The permits bound the channel. The worker lives as long as this sender.
         let _ = tasks.send(task);
     }
+}
+
+#[cold]
+fn enter_span(session: &Session, command: &RemotingCommand) -> EnteredSpan {
+    tracing::debug_span!("request", peer = %session.peer, code = command.code, opaque = command.opaque)
+        .entered()
 }

@@ -2,7 +2,7 @@
 //! registration removes the topics that it lacks, as in Java; if a broker also sends its topics in several
 //! registrations (`enableSplitRegistration`), each of these removes the topics of the others.
 
-use crate::warn_limit::WarnLimit;
+use raft::WarnLimit;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Mutex, PoisonError};
 use storage::command::{Basis, Name, Registration};

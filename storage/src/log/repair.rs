@@ -29,7 +29,7 @@ pub(crate) fn truncate_tail(
         segment = segment.number,
         offset = scan.end,
         bytes = torn.len(),
-        last = ?scan.log_index.ends.last,
+        last = scan.log_index.ends.last.map(tracing::field::display),
         copy,
         "the log ends in a write that was never finished ({error}): it is cut off there",
     );

@@ -98,7 +98,10 @@ impl RouteInfo {
     fn check_rest(&self) -> Result<(), String> {
         for (key, list) in &self.filter_servers {
             if list.is_empty() || !self.live.contains_key(key) {
-                return Err(format!("filter servers of {key:?}: none, or their broker is not live"));
+                return Err(format!(
+                    "filter servers of {:?}: none, or their broker is not live",
+                    key.address
+                ));
             }
         }
         for (topic, infos) in &self.static_topics {

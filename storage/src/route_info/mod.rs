@@ -52,7 +52,7 @@ pub use load::{LoadError, Loader};
 pub use queue_lists::QueueList;
 pub use tables::{AuditRecord, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, Topic};
 
-use crate::command::{Change, Command, Registration};
+use crate::command::{Change, Command, Origin, Registration};
 use crate::outcome::{Event, Outcome};
 use crate::{At, LogId};
 
@@ -63,6 +63,8 @@ pub struct Applied {
     pub outcomes: Vec<Outcome>,
     /// What happened, in order.
     pub events: Vec<Event>,
+    /// Who asked for each of the events about KV entries and settings, in their order.
+    pub origins: Vec<Origin>,
 }
 
 /// What a whole registration would do to the applied table: the edge checks it before it proposes anything.
@@ -116,7 +118,13 @@ impl RouteInfo {
         let mut applied = Applied::default();
         for (number, command) in (0u32..).zip(commands) {
             let at = At { term: id.term, index: id.index, number };
+            let before = applied.events.len();
             let outcome = self.apply(at, command, &mut applied.events);
+            // Such an event is the only one of its command.
+            if let Some(Event::KvChanged { .. } | Event::SettingsChanged { .. }) = applied.events.get(before)
+            {
+                applied.origins.push(command.origin.clone());
+            }
             applied.outcomes.push(outcome);
         }
         self.revision = Some(id);

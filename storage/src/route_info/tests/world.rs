@@ -19,7 +19,7 @@ impl World {
     pub(super) fn entry(&mut self, changes: Vec<Change>) -> Vec<Outcome> {
         let commands: Vec<Command> = changes.into_iter().map(command).collect();
         self.next += 1;
-        let Applied { outcomes, events } =
+        let Applied { outcomes, events, .. } =
             self.table.apply_entry(LogId { term: self.term, index: self.next }, &commands);
         self.events = events;
         self.table.check_invariants().unwrap();

@@ -13,7 +13,7 @@ const NAMES_MAX: usize = 1024;
 
 /// Allows one line per 10 s, and counts the lines that it held back.
 #[derive(Debug, Default)]
-pub(crate) struct WarnLimit(Mutex<State>);
+pub struct WarnLimit(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -25,12 +25,13 @@ struct State {
 
 impl WarnLimit {
     /// A limit that has allowed no line yet.
-    pub(crate) const fn new() -> Self {
+    #[must_use]
+    pub const fn new() -> Self {
         Self(Mutex::new(State { last: None, held_back: 0 }))
     }
 
     /// Whether a line may be written now: `Some(lines held back since the last one)`.
-    pub(crate) fn allow(&self) -> Option<u64> {
+    pub fn allow(&self) -> Option<u64> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).allow(Instant::now())
     }
 }
@@ -52,14 +53,14 @@ impl State {
 
 /// A [`WarnLimit`] per name, so that the lines about one name do not hide those about another.
 #[derive(Debug, Default)]
-pub(crate) struct WarnLimits {
+pub struct WarnLimits {
     names: Mutex<HashMap<Name, State>>,
     others: WarnLimit,
 }
 
 impl WarnLimits {
     /// As [`WarnLimit::allow`].
-    pub(crate) fn allow(&self, name: &Name) -> Option<u64> {
+    pub fn allow(&self, name: &Name) -> Option<u64> {
         let now = Instant::now();
         let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
         if names.len() >= NAMES_MAX && !names.contains_key(name) {

@@ -1,0 +1,172 @@
+//! The lines that docs/logs.md promises, and `why` for settings and KV entries.
+
+use crate::backup::write;
+use crate::process::{
+    Node, PATIENCE, cluster, cluster_with, failure_of, follow, free_address, json_of, leader, program, run,
+    send_sigterm, stdout_of, until,
+};
+use serde_json::Value;
+use std::process::Stdio;
+
+/// All that a node has logged.
+struct Lines(Vec<String>);
+
+impl Lines {
+    /// The first line with a text, whenever it was or will be logged.
+    fn find(&mut self, node: &Node, text: &str) -> String {
+        if !self.0.iter().any(|line| line.contains(text)) {
+            self.0.extend(node.logged_until(text));
+        }
+        self.0.iter().find(|line| line.contains(text)).unwrap().clone()
+    }
+}
+
+#[test]
+fn a_follower_tells_of_an_outage_in_plain_words_and_with_its_id() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("namesrv.conf");
+    std::fs::write(&file, "snapshotEntries=1\n").unwrap();
+    let mut others = cluster_with(dir.path(), &["-c", file.to_str().unwrap()]);
+    let leads = leader(&others);
+    let at = (leads + 1) % 3;
+    let node = others.remove(at);
+    let mut lines = Lines(node.begun.clone());
+    let settings = lines.find(&node, "starting");
+    assert!(settings.contains(" snapshotEntries=1") && settings.contains(" listenPort="), "{settings}");
+    lines.find(&node, &format!("node {} leads", leads + 1));
+    assert!(lines.find(&node, "made a snapshot").contains("bytes="));
+
+    others.iter().for_each(|other| other.pause(true));
+    for text in ["leader lost", "majority lost"] {
+        assert!(lines.find(&node, text).contains(" WARN "));
+    }
+    others.iter().for_each(|other| other.pause(false));
+    lines.find(&node, "majority back after");
+    node.send_sigterm();
+    lines.find(&node, "stopping: SIGTERM");
+    lines.find(&node, ": stopped");
+    for line in lines.0 {
+        assert!(line.contains(&format!("Z node={} ", at + 1)), "{line}");
+        assert!(!["Some(", "None", "Ok(", "Err(", " { "].iter().any(|rust| line.contains(rust)), "{line}");
+    }
+}
+
+#[test]
+fn a_write_that_waits_for_a_majority_is_warned_of_with_its_parts() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut others = cluster(dir.path());
+    let node = others.remove(0);
+    let mut lines = Lines(Vec::new());
+    // A node that has missed its leader for a while refuses at once, so a late attempt is repeated.
+    until("a write is slow", || {
+        write(&node, &["kv", "delete", "NS", "key"]);
+        others.iter().for_each(|other| other.pause(true));
+        run(&["kv", "put", "NS", "key", "value", "-n", &node.at()]);
+        others.iter().for_each(|other| other.pause(false));
+        lines.0.extend(node.logged());
+        lines.0.iter().any(|line| line.contains("slow proposal"))
+    });
+    let (proposal, request) = (lines.find(&node, "slow proposal"), lines.find(&node, "slow request"));
+    assert!(
+        [" WARN ", "encode ", "admission ", "commit ", "apply "].iter().all(|part| proposal.contains(part)),
+        "{proposal}"
+    );
+    assert!(
+        ["from 127.0.0.1:", "queue ", "work ", "took_ms="].iter().all(|part| request.contains(part)),
+        "{request}"
+    );
+}
+
+#[test]
+fn the_log_and_the_history_say_who_changed_a_setting_or_a_kv_entry() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &["--node-id", "7"]);
+    let mut lines = Lines(Vec::new());
+    for command in [
+        &["kv", "put", "NS", "key", "confidential"][..],
+        &["kv", "put", "NS", "other", "stays"],
+        &["kv", "put", "OTHER", "key", "stays"],
+        &["kv", "delete", "NS", "key"],
+        &["settings", "set", "orderMessageEnable", "true"],
+        &["settings", "set", "enableTopicList", "false"],
+    ] {
+        write(&node, command);
+    }
+    let logged = ["KV entry put", "KV entry deleted", "setting changed"].map(|text| lines.find(&node, text));
+    assert!(!lines.0.concat().contains("confidential"));
+
+    let node = node.kill().start();
+    let at = node.at();
+    let kv = json_of(&["why", "kv", "NS", "key", "--json", "-n", &at]);
+    let setting = json_of(&["why", "setting", "orderMessageEnable", "--json", "-n", &at]);
+    let records: Vec<&Value> =
+        [&kv, &setting].iter().flat_map(|view| view["records"].as_array().unwrap()).collect();
+    assert!(records.len() == 3 && kv["known"] == false, "{kv} {setting}");
+    for (record, line) in records.iter().zip(logged) {
+        let peer = record["peer"].as_str().unwrap();
+        assert!(
+            peer.starts_with("127.0.0.1:") && line.contains(&format!("asked_by={peer} asked_at=7")),
+            "{record} {line}"
+        );
+    }
+    assert_eq!(setting["now"], "setting orderMessageEnable is true");
+    assert!(stdout_of(&["why", "kv", "NS", "other", "-n", &at]).contains("is stays"));
+    assert!(stdout_of(&["why", "setting", "supportActingMaster", "-n", &at]).contains("no change"));
+    for (words, code) in
+        [(&["setting", "typo"][..], 1), (&["kv", "NS", "never"], 1), (&["kv"], 1), (&["kv", "NS"], 2)]
+    {
+        assert_eq!(failure_of(&[&["why", "-n", &at], words].concat()).0, code, "{words:?}");
+    }
+}
+
+/// Both outputs of a node that answers a write and a look-up, and stops.
+fn json_lines(level: &str) -> Vec<Value> {
+    let (dir, listen, mut serve) = (tempfile::tempdir().unwrap(), free_address(), program());
+    serve
+        .args(["serve", "--log-format", "json", "--node-id", "7", "--listen", &listen, "--data"])
+        .arg(dir.path());
+    serve
+        .args(["--peer-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0"])
+        .env("RAFT_NAMESRV_LOG", level);
+    let mut child = serve.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let (stdout, stderr) = (follow(child.stdout.take().unwrap()), follow(child.stderr.take().unwrap()));
+    let boot = stdout.recv_timeout(PATIENCE);
+    run(&["kv", "put", "NS", "key", "value", "--timeout-ms", "20000", "-n", &listen]);
+    run(&["route", "topic", "--timeout-ms", "20000", "-n", &listen]);
+    send_sigterm(&child);
+    child.wait().unwrap();
+    let lines = [boot.unwrap()].into_iter().chain(stdout).chain(stderr);
+    lines.map(|line| serde_json::from_str(&line).unwrap_or_else(|_| panic!("{line}"))).collect()
+}
+
+#[test]
+fn every_line_is_json_and_spans_come_at_debug_only() {
+    let (info, debug) = (json_lines(""), json_lines("debug"));
+    for line in info.iter().chain(&debug) {
+        assert!(line["node"] == 7 && line["timestamp"].is_string() && line["level"].is_string(), "{line}");
+    }
+    assert!(info[0]["fields"]["message"].as_str().unwrap().contains("boot success"));
+    assert!(info.iter().all(|line| line["span"].is_null()), "{info:#?}");
+    let has = |code: i32, span: &str| {
+        debug.iter().any(|line| line["spans"][0]["code"] == code && line["span"]["name"] == span)
+    };
+    assert!(has(105, "request") && has(100, "request") && has(100, "proposal"), "{debug:#?}");
+}
+
+#[test]
+fn a_bad_level_or_settings_file_ends_the_start_with_a_line_of_json() {
+    let dir = tempfile::tempdir().unwrap();
+    for (variable, code, text) in
+        [("RAFT_NAMESRV_LOG", 2, "RAFT_NAMESRV_LOG"), ("RAFT_NAMESRV_CONFIG", 1, "cannot read")]
+    {
+        let mut serve = program();
+        // No host has this address: a node that took the variable would end too.
+        serve.args(["serve", "--log-format", "json", "--listen", "192.0.2.1:1", "--data"]).arg(dir.path());
+        let output = serve.env(variable, "verbose").output().unwrap();
+        let line: Value = serde_json::from_slice(&output.stderr).unwrap();
+        assert!(
+            output.status.code() == Some(code) && line["level"] == "ERROR" && line.to_string().contains(text),
+            "{output:?}"
+        );
+    }
+}

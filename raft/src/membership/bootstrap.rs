@@ -244,9 +244,11 @@ impl Bootstrap {
             }
             for other in self.local.other_nodes() {
                 let limit = Limit::Deadline(Instant::now() + REPLY_MAX);
-                // Only the handshake matters.
-                let _ =
-                    self.peers.peer(other.id).call(ChannelKind::Call, &Request::BootstrapInfo, limit).await;
+                let peer = self.peers.peer(other.id);
+                // Only the handshake matters, and that of an open connection may be older than this node's removal.
+                if peer.call(ChannelKind::Call, &Request::BootstrapInfo, limit).await.is_ok() {
+                    self.peers.shake_hands(other.id).await;
+                }
             }
         }
     }

@@ -117,6 +117,13 @@ impl Peers {
         self.dialer.probe(id, address).await
     }
 
+    /// Shakes hands with a node over a connection of its own, for what a refusal tells this node.
+    pub(crate) async fn shake_hands(&self, id: NodeId) {
+        let directory = self.dialer.local().members.load().contact(id).map(|contact| contact.directory_id);
+        // The dialer reports a refusal.
+        let _ = self.dialer.connect(id, ChannelKind::Call, directory).await;
+    }
+
     /// Whether any connection to a node is open.
     pub(crate) fn is_reachable(&self, id: NodeId) -> bool {
         let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);

@@ -3,6 +3,7 @@
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::{Member, MemberChange, Node, Phase, ProposeError};
 use std::time::Duration;
+use storage::disk::SpaceLevel;
 
 #[tokio::test]
 async fn a_learner_follows_then_votes_then_goes() {
@@ -46,6 +47,19 @@ async fn a_learner_follows_then_votes_then_goes() {
     cluster.start(new).await;
     eventually("it learns it again", || cluster.node(new).status().phase == Phase::Removed).await;
     assert_eq!(cluster.node(leader).leadership().borrow().term, term);
+    cluster.stop().await;
+}
+
+/// A former leader has connections of every kind, so no new one tells it by the way.
+#[tokio::test]
+async fn a_node_that_misses_the_entry_of_its_removal_learns_of_it_though_its_connections_are_open() {
+    let cluster = Cluster::started(3, |_| ()).await;
+    let old = cluster.leader().await;
+    let new = cluster.node(old).transfer(None, in_secs(10)).await.unwrap();
+    cluster.node(old).propose(put("k", "v"), in_secs(10)).await.unwrap();
+    cluster.disks[old as usize - 1].directory.set_space(SpaceLevel::Min);
+    cluster.node(new).change_members(MemberChange::Remove(old), in_secs(10)).await.unwrap();
+    eventually("it knows that it was removed", || cluster.node(old).status().phase == Phase::Removed).await;
     cluster.stop().await;
 }
 

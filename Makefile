@@ -64,6 +64,10 @@ interop: ## real brokers, Java and Go clients and mqadmin around three nodes
 compose-test: ## the image and docker-compose.yml, with a Docker daemon of their own (as root)
 	scripts/compose-test.sh
 
+.PHONY: upgrade-test
+upgrade-test: ## a cluster of the build before the last cluster version is upgraded to this one
+	scripts/upgrade-test.sh
+
 .PHONY: chaos dead-host power-cut
 chaos: ## kill -9 under load, for DURATION_S seconds
 	scripts/chaos/kill-leader.sh

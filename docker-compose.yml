@@ -12,17 +12,23 @@ x-node: &node
 services:
   node1:
     <<: *node
-    command: serve --data /var/lib/raft-namesrv --node-id 1 --members 1=node1:9976,2=node2:9976,3=node3:9976
+    command: >-
+      serve --data /var/lib/raft-namesrv --node-id 1 --members 1=node1:9976,2=node2:9976,3=node3:9976
+      --advertise-address 127.0.0.1:9876 --advertise-http-address 127.0.0.1:10076
     ports: ["9876:9876", "127.0.0.1:10076:10076"]
     volumes: ["node1:/var/lib/raft-namesrv"]
   node2:
     <<: *node
-    command: serve --data /var/lib/raft-namesrv --node-id 2 --members 1=node1:9976,2=node2:9976,3=node3:9976
+    command: >-
+      serve --data /var/lib/raft-namesrv --node-id 2 --members 1=node1:9976,2=node2:9976,3=node3:9976
+      --advertise-address 127.0.0.1:9877 --advertise-http-address 127.0.0.1:10077
     ports: ["9877:9876", "127.0.0.1:10077:10076"]
     volumes: ["node2:/var/lib/raft-namesrv"]
   node3:
     <<: *node
-    command: serve --data /var/lib/raft-namesrv --node-id 3 --members 1=node1:9976,2=node2:9976,3=node3:9976
+    command: >-
+      serve --data /var/lib/raft-namesrv --node-id 3 --members 1=node1:9976,2=node2:9976,3=node3:9976
+      --advertise-address 127.0.0.1:9878 --advertise-http-address 127.0.0.1:10078
     ports: ["9878:9876", "127.0.0.1:10078:10076"]
     volumes: ["node3:/var/lib/raft-namesrv"]
 

@@ -88,7 +88,10 @@ healthy() {
 
 address() { echo "127.0.0.1:$((9876 + $1 - 1))"; }
 
-leader() { namesrv status --addr "$(address 1),$(address 2),$(address 3)" | leader_in_status; }
+leader() { namesrv status --wait 30s --addr "$(address 2)" | leader_in_status; }
+
+# status_shows NODE TEXT: asked at that node alone.
+status_shows() { { namesrv status --addr "$(address "$1")" || true; } | grep -- "$2"; }
 
 value_at() {
   local node
@@ -132,6 +135,10 @@ check '  and writing' wait_until 10 namesrv kv put --addr "$(address "${survivor
 check 'the restart policy brings it back' wait_until 30 restarted "$victim"
 check '  healthy' wait_until 60 healthy "$victim"
 check '  with what it missed' wait_until 5 value_at second 2 1 2 3
+
+check 'node 1 is stopped' compose stop node1
+check '  and node 3 shows that, with its published address' wait_until 20 status_shows 3 "$(address 1) .* no answer"
+check '  and commands find the HTTP port of node 2' namesrv members list --addr "$(address 2)"
 
 check 'compose takes everything down' compose down --volumes
 check '  and leaves nothing' nothing_left

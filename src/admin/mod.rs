@@ -1,11 +1,15 @@
-//! The HTTP port: health, readiness, metrics and the JSON API. For operators and their tools; clients and brokers never
-//! need it.
+//! The HTTP port: health, readiness, metrics and the JSON API. For operators and their tools; clients and brokers need
+//! it only if they fetch their list of nameservers here.
 //!
 //! [`server`] takes connections within the [`places`] that there are, [`routes`] answers their requests.
 
+mod address_server;
 pub mod api;
 mod backup;
+mod cluster;
+pub(crate) mod drain;
 pub mod history;
+pub(crate) mod member_status;
 mod metrics;
 mod places;
 mod routes;

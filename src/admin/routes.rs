@@ -3,6 +3,7 @@
 use super::api::{self, MemberChangeRequest, MemberView, Readiness, StatusView};
 use super::history::HistoryView;
 use super::metrics::{self, NodeMetrics};
+use super::{address_server, cluster, drain};
 use crate::node::RunningNode;
 use axum::Json;
 use axum::Router;
@@ -42,6 +43,11 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
         .route("/api/v1/status", get(status))
+        .route("/api/v1/cluster", get(cluster::show))
+        .route("/api/v1/alerts", post(cluster::acknowledge))
+        .route("/api/v1/drain", post(drain::begin).delete(drain::end))
+        .route("/rocketmq/", get(address_server::list))
+        .route("/rocketmq/{*subgroup}", get(address_server::list))
         .route("/api/v1/brokers", get(brokers))
         .route("/api/v1/history", get(history))
         .route("/api/v1/backup", get(super::backup::get))
@@ -64,7 +70,9 @@ async fn readyz(State(running): State<RunningNode>) -> Response {
             if readiness.stale { "ready (without a leader: responses may be stale)\n" } else { "ready\n" };
         return text.into_response();
     }
-    not_ready(&readiness)
+    let alerts = running.node.status().alerts;
+    let reason = if alerts.is_empty() { readiness.reason } else { format!("{}: {alerts}", readiness.reason) };
+    not_ready(&Readiness { reason, ..readiness })
 }
 
 fn not_ready(readiness: &Readiness) -> Response {
@@ -86,18 +94,7 @@ struct StatusQuery {
 }
 
 async fn status(State(running): State<RunningNode>, Query(query): Query<StatusQuery>) -> Response {
-    // One table for the whole response, so that hash and revision belong together.
-    let table = running.node.table();
-    let guard = running.liveness.totals().guard;
-    let mut view = StatusView::new(&running.node.status(), &Readiness::of(&running), guard, &table);
-    if query.hash {
-        // Hashing a large table takes long.
-        match tokio::task::spawn_blocking(move || table.state_hash().total).await {
-            Ok(hash) => view.state_hash = Some(format!("{hash:032x}")),
-            Err(error) => return (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
-        }
-    }
-    Json(view).into_response()
+    Json(StatusView::of(&running, query.hash).await).into_response()
 }
 
 /// For the leader's answer to the question for idle times.

@@ -1,7 +1,7 @@
 //! A client of any nameserver, ours or Java's: one connection, one request at a time.
 
+use super::target::HTTP_SCHEME;
 use super::{Failure, advice};
-use crate::config::HTTP_PORT_KEY;
 use crate::wire::codes::{request, result};
 use crate::wire::{Decoder, RemotingCommand, Serialization, encode};
 use bytes::BytesMut;
@@ -27,6 +27,7 @@ impl Client {
     /// # Errors
     /// No connection in time.
     pub(crate) async fn connect(address: &str, timeout: Duration) -> Result<Self, Failure> {
+        Self::check(address)?;
         let (why, advice) = match tokio::time::timeout(timeout, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => return Ok(Self::over(stream, address, timeout)),
             Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
@@ -37,6 +38,16 @@ impl Client {
         };
         let failure = Failure::refused(format!("cannot connect to {address}: {why}"));
         Err(failure.with(Some(advice)))
+    }
+
+    /// Refuses an address that `--http` gave.
+    pub(crate) fn check(address: &str) -> Result<(), Failure> {
+        if address.starts_with(HTTP_SCHEME) {
+            return Err(Failure::arguments(
+                "this command asks the RocketMQ port: use --addr, not --http".to_owned(),
+            ));
+        }
+        Ok(())
     }
 
     fn over(stream: TcpStream, address: &str, timeout: Duration) -> Self {
@@ -68,7 +79,9 @@ impl Client {
         let what = format!("request {} to {}", command.code, self.address);
         match timeout_at(deadline, self.exchange(command)).await {
             Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(reason)) => Err(Failure::refused(format!("{what}: {reason}"))),
+            Ok(Err(reason)) => {
+                Err(Failure::refused(format!("{what}: {reason}")).with(Some(advice::IS_IT_RUNNING)))
+            }
             Err(_) => {
                 let failure = Failure::refused(format!("{what}: no answer in {ms} ms"));
                 Err(failure.with(Some(advice::IS_IT_RUNNING)))
@@ -128,15 +141,5 @@ impl Client {
         let text = String::from_utf8_lossy(&answer.body);
         let pairs = text.lines().filter_map(|line| line.split_once('='));
         Ok(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
-    }
-
-    /// The HTTP port that a node of raft-namesrv shows; `None` for Java's nameserver.
-    ///
-    /// # Errors
-    /// As [`Client::must`].
-    pub(crate) async fn http_port(&mut self) -> Result<Option<u16>, Failure> {
-        let settings = self.settings().await?;
-        let port = settings.iter().find(|(key, _)| key == HTTP_PORT_KEY);
-        Ok(port.and_then(|(_, value)| value.parse().ok()))
     }
 }

@@ -1,13 +1,18 @@
 //! A small client of the nodes' HTTP port: one request, one connection.
 
 use super::client::Client;
+use super::target::{HTTP_SCHEME, Target};
 use super::{Failure, advice};
-use crate::config::HTTP_PORT_DISTANCE;
+use crate::admin::api::StatusView;
+use crate::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
+use crate::node::DIRECTORY_ID_KEY;
+use futures_util::future::select_ok;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
@@ -71,22 +76,97 @@ async fn collect(response: Response<Incoming>) -> Result<Answer, Error> {
     Ok(Answer { status, body: String::from_utf8_lossy(&bytes).into_owned() })
 }
 
-/// Finds the HTTP port of the node that serves RocketMQ at `address`: code 319 shows it.
+/// A node whose HTTP port answers.
+pub(crate) struct Located {
+    /// `host:port` of that port.
+    pub(crate) http: String,
+    /// What it answered.
+    pub(crate) status: StatusView,
+}
+
+/// Finds the HTTP port of the node at an address of a [`Target`], and checks that the same node answers there.
 ///
 /// # Errors
-/// The address is not `host:port`.
-async fn http_address(address: &str, timeout: Duration) -> Result<String, Failure> {
+/// It is not found in time.
+pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, Failure> {
+    if let Some(http) = address.strip_prefix(HTTP_SCHEME) {
+        return status_at(http.to_owned(), timeout).await;
+    }
     let (host, port) = address
         .rsplit_once(':')
         .and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)))
         .ok_or_else(|| Failure::arguments(format!("'{address}' is not host:port")))?;
-    let shown = match Client::connect(address, timeout).await {
-        Ok(mut client) => client.http_port().await.ok().flatten(),
-        // A node that is not ready takes no connection on that port; its HTTP port answers nevertheless.
-        Err(_) => None,
+    let usual = format!("{host}:{}", port.saturating_add(HTTP_PORT_DISTANCE));
+    let begun = tokio::time::Instant::now();
+    let shown = async { Client::connect(address, timeout).await?.settings().await };
+    match shown.await {
+        Ok(shown) => by_settings(address, host, usual, &shown.into_iter().collect(), timeout).await,
+        // A node that is not ready refuses connections; its HTTP port answers nevertheless. A ready one is another node.
+        Err(failure) => match status_at(usual, timeout.saturating_sub(begun.elapsed())).await {
+            Ok(found) if !found.status.ready || found.status.client_address.as_deref() == Some(address) => {
+                Ok(found)
+            }
+            _ => Err(failure.with(Some(advice::IS_IT_READY))),
+        },
+    }
+}
+
+/// Behind published container ports, the port that code 319 shows may lead to another node, or to none.
+async fn by_settings(
+    address: &str,
+    host: &str,
+    usual: String,
+    shown: &BTreeMap<String, String>,
+    timeout: Duration,
+) -> Result<Located, Failure> {
+    let Some(port) = shown.get(HTTP_PORT_KEY) else {
+        return Err(Failure::refused(format!("{address} has no HTTP port: it is no node of raft-namesrv")));
     };
-    let port = shown.or_else(|| port.checked_add(HTTP_PORT_DISTANCE)).unwrap_or(port);
-    Ok(format!("{host}:{port}"))
+    let advertised = shown.get(HTTP_ADDRESS_KEY).cloned();
+    let is_mapped = shown.get("listenPort").is_some_and(|port| format!("{host}:{port}") != address);
+    // Older builds show no ids: then only the port that they show counts.
+    let ids = shown.get(NODE_ID_KEY).zip(shown.get(DIRECTORY_ID_KEY));
+    let guessed = Some(usual).filter(|_| is_mapped && ids.is_some());
+    let candidates: BTreeSet<_> =
+        advertised.into_iter().chain([format!("{host}:{port}")]).chain(guessed).collect();
+    let attempts = candidates.iter().map(|http| {
+        Box::pin(async move {
+            let found = status_at(http.clone(), timeout).await.map_err(drop)?;
+            let answered = (&found.status.node_id.to_string(), &found.status.directory_id);
+            if ids.is_none_or(|ids| ids == answered) { Ok(found) } else { Err(()) }
+        })
+    });
+    let found = select_ok(attempts).await.map(|(found, _)| found);
+    found.map_err(|()| {
+        let tried = Vec::from_iter(candidates).join(" or ");
+        Failure::refused(format!("the node at {address} does not answer HTTP at {tried}"))
+            .with(Some(advice::WHERE_IS_HTTP))
+    })
+}
+
+async fn status_at(http: String, timeout: Duration) -> Result<Located, Failure> {
+    let status = api_at(&http, Method::GET, "/api/v1/status", String::new(), timeout).await?;
+    Ok(Located { http, status })
+}
+
+/// The HTTP address of the node at an address of a [`Target`].
+async fn http_address(address: &str, timeout: Duration) -> Result<String, Failure> {
+    Ok(locate(address, timeout).await?.http)
+}
+
+/// A member that answers. All addresses are asked side by side, so that a node that hangs holds nothing up.
+///
+/// # Errors
+/// No member answers.
+pub(crate) async fn any_member(target: &Target) -> Result<Located, Failure> {
+    let member = async |address: &str| {
+        let found = locate(address, target.timeout()).await?;
+        match found.status.role.as_str() {
+            "voter" | "learner" => Ok(found),
+            role => Err(Failure::refused(format!("the node at {address} is {role}: ask a member"))),
+        }
+    };
+    Ok(target.any(member).await?.1)
 }
 
 /// Sends a request to the JSON API of the node that serves RocketMQ at `address`.

@@ -1,14 +1,14 @@
 //! `members`: the members of the Raft group, and changes of one member at a time.
 
-use super::{Failure, advice, http, output, output::Format, target::Target};
-use crate::admin::api::{MemberChangeRequest, MemberView, StatusView};
+use super::{Failure, http, output, output::Format, target::Target};
+use crate::admin::api::{MemberChangeRequest, MemberView};
 use crate::config::{parse_member, parse_node_id};
 use clap::Subcommand;
 use hyper::Method;
 use indicatif::ProgressBar;
 use raft::{Member, NodeId};
 use std::time::Duration;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 /// A learner has to catch up, and a change of voters takes two log entries.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -104,8 +104,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 async fn request(body: String, target: &Target) -> Result<Vec<MemberView>, Failure> {
     let limit = target.timeout_or(CHANGE_TIMEOUT);
     let deadline = Instant::now() + limit;
-    let (address, _) = reach(target).await?;
-    let changed = http::api(address, Method::POST, "/api/v1/members", body, limit);
+    let address = http::any_member(target).await?.http;
+    let changed = http::api_at(&address, Method::POST, "/api/v1/members", body, limit);
     timeout_at(deadline, changed).await.unwrap_or_else(|_| {
         Err(Failure::refused(format!(
             "{address}: no answer in {} ms; the change may have happened, `raft-namesrv members list` shows it",
@@ -114,20 +114,8 @@ async fn request(body: String, target: &Target) -> Result<Vec<MemberView>, Failu
     })
 }
 
-/// A node that answers, with its status. All are asked side by side, so that one that hangs holds nothing up.
-async fn reach(target: &Target) -> Result<(&str, StatusView), Failure> {
-    let limit = target.timeout();
-    let asked = target
-        .any(async |address| http::api(address, Method::GET, "/api/v1/status", String::new(), limit).await);
-    timeout(limit, asked).await.unwrap_or_else(|_| {
-        let addresses = target.addresses().join(", ");
-        let failure = Failure::refused(format!("no answer from {addresses} in {} ms", limit.as_millis()));
-        Err(failure.with(Some(advice::IS_IT_RUNNING)))
-    })
-}
-
 async fn list(target: &Target) -> Result<(), Failure> {
-    let (_, status) = reach(target).await?;
+    let status = http::any_member(target).await?.status;
     print(&status.members, target)
 }
 

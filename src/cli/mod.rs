@@ -2,10 +2,12 @@
 //! `serve` hands them to [`crate::run()`]; those of `data` work on files; all others are clients of running nodes.
 
 mod advice;
+mod alerts;
 mod brokers;
 pub(crate) mod client;
 mod data;
 mod dev;
+mod drain;
 mod http;
 mod kv;
 mod members;
@@ -16,6 +18,7 @@ mod route;
 mod serve;
 mod settings;
 mod status;
+mod survey;
 pub(crate) mod target;
 mod topics;
 mod transfer;
@@ -44,8 +47,10 @@ enum Command {
     Dev(dev::Args),
     /// Pretend to be brokers: register, send heartbeats, change and leave
     Play(play::Args),
-    /// Show each node: its role, its newest revision, whether it is ready
+    /// Show each node of the cluster and all alerts; exit code 5 unless it is healthy
     Status(status::Args),
+    /// List the alerts of the cluster, or acknowledge one
+    Alerts(alerts::Args),
     /// Show where a topic lives: ask each address and compare the answers
     Route(route::Args),
     /// List the topics: ask each address and compare the answers
@@ -60,6 +65,8 @@ enum Command {
     Settings(settings::Args),
     /// Show and change the members of the Raft group
     Members(members::Args),
+    /// Prepare a node for maintenance: it gives its leadership away and sends its clients to the others
+    Drain(drain::Args),
     /// Transfer the leadership to another node
     Transfer(transfer::Args),
     /// Check the health of one node: exit code 0 when it is ready (for containers)
@@ -112,6 +119,16 @@ impl Failure {
         Self { message, exit_code: 4, advice: None, log_format: LogFormat::Text }
     }
 
+    /// The cluster answers, and has an alert: exit code 5.
+    pub(crate) fn unhealthy(message: String) -> Self {
+        Self { exit_code: 5, ..Self::refused(message) }
+    }
+
+    /// Whether an address gave no answer at all.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        matches!(self.advice, Some(advice::IS_IT_RUNNING | advice::IS_IT_READY | advice::WHERE_IS_HTTP))
+    }
+
     /// The same with advice, unless it has some.
     pub(crate) fn with(mut self, advice: Option<&'static str>) -> Self {
         self.advice = self.advice.or(advice);
@@ -146,10 +163,15 @@ impl From<io::Error> for Failure {
 /// Parses the command line and runs it.
 #[must_use]
 pub fn main() -> ExitCode {
-    let matches = without_empty_variables(Cli::command()).get_matches();
-    let cli = match Cli::from_arg_matches(&matches) {
+    let matches = without_empty_variables(Cli::command()).try_get_matches();
+    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
-        Err(error) => error.exit(),
+        Err(error) => {
+            if error.use_stderr() {
+                output::failure_as_json(error.to_string().trim(), None, 2);
+            }
+            error.exit()
+        }
     };
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -178,6 +200,8 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Dev(args) => dev::run(&args).await,
         Command::Play(args) => play::run(args).await,
         Command::Status(args) => status::run(&args).await,
+        Command::Alerts(args) => alerts::run(&args).await,
+        Command::Drain(args) => drain::run(&args).await,
         Command::Route(args) => route::run(&args).await,
         Command::Topics(args) => topics::run(&args).await,
         Command::Brokers(args) => brokers::run(&args).await,
@@ -200,6 +224,7 @@ async fn run(command: Command) -> Result<(), Failure> {
 
 fn end(failure: &Failure) -> ExitCode {
     if failure.exit_code != 0 {
+        output::failure_as_json(&failure.message, failure.advice, failure.exit_code);
         let advice = failure.advice.map_or_else(String::new, |advice| format!("\n  {advice}"));
         let text = format!("raft-namesrv: {}{advice}\n", failure.message);
         let text = match failure.log_format {

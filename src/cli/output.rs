@@ -4,6 +4,10 @@ use crate::printable::{Keep, printable, printable_json};
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// Whether stdout has its JSON document.
+static HAS_DOCUMENT: AtomicBool = AtomicBool::new(false);
 
 /// How the result of a command is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +55,23 @@ fn write(text: &str) -> io::Result<()> {
 /// # Errors
 /// The pipe is closed or the disk is full.
 pub(crate) fn json<T: Serialize>(value: &T) -> io::Result<()> {
+    HAS_DOCUMENT.store(true, Ordering::Relaxed);
     write(&printable_json(&serde_json::to_string_pretty(value)?))
+}
+
+/// With `--json` a failure is a document too, unless the command has printed one. The flag is looked for here, since the
+/// failure may be that the command line does not parse.
+pub(crate) fn failure_as_json(message: &str, advice: Option<&str>, exit_code: u8) {
+    let is_wanted = std::env::args_os().take_while(|word| word != "--").any(|word| word == "--json");
+    if is_wanted && !HAS_DOCUMENT.load(Ordering::Relaxed) {
+        let document = serde_json::json!({ "error": message, "advice": advice, "exitCode": exit_code });
+        drop(write(&printable_json(&document.to_string())));
+    }
+}
+
+/// Writes a line to stderr about something that does not end the command.
+pub(crate) fn warning(text: &str) {
+    drop(writeln!(io::stderr(), "raft-namesrv: {}", printable(text, Keep::Nothing)));
 }
 
 /// Writes a table without frames: header, then rows.

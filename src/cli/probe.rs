@@ -27,7 +27,8 @@ fn default_address() -> String {
     format!("127.0.0.1:{}", DEFAULT_PORT + HTTP_PORT_DISTANCE)
 }
 
-fn parse_address(text: &str) -> Result<String, String> {
+/// Reads one `host:port`.
+pub(super) fn parse_address(text: &str) -> Result<String, String> {
     check_address(text).map(|()| text.to_owned())
 }
 

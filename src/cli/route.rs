@@ -1,8 +1,9 @@
 //! `route`: where a topic lives. The command asks each address and compares the answers.
 
 use super::client::Client;
-use super::{Failure, output, output::Format, target::Target};
+use super::{Failure, output, output::Format, target::Target, target::pass_over};
 use crate::wire::codes::{request, result};
+use futures_util::future::join_all;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,12 +31,12 @@ struct Answer {
 /// Asks each address and compares the answers.
 ///
 /// # Errors
-/// An address gives no answer, there is no such topic, or the answers differ.
+/// No address answers, there is no such topic, or the answers differ.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    let mut answers = Vec::new();
-    for address in args.target.addresses() {
-        answers.push(ask(address, &args.topic, args.linearizable, args.target.timeout()).await);
-    }
+    let (addresses, timeout) = (args.target.addresses(), args.target.timeout());
+    addresses.iter().try_for_each(|address| Client::check(address))?;
+    let answers =
+        join_all(addresses.iter().map(|address| ask(address, &args.topic, args.linearizable, timeout))).await;
     match args.target.format() {
         Format::Json => output::json(&as_json(&answers))?,
         Format::Text => print(&args.topic, &answers)?,
@@ -152,11 +153,15 @@ fn sorted(value: &Value) -> Value {
 }
 
 fn check(topic: &str, answers: &[Answer]) -> Result<(), Failure> {
-    let failed: Vec<&str> = answers.iter().filter(|a| a.route.is_err()).map(|a| a.address.as_str()).collect();
+    let has_route = answers.iter().any(|a| a.route.is_ok());
+    let counts = |failure: &Failure| !has_route || !failure.is_unanswered();
+    let failed: Vec<&str> =
+        answers.iter().filter(|a| a.route.as_ref().is_err_and(counts)).map(|a| a.address.as_str()).collect();
     if !failed.is_empty() {
         let advice = answers.iter().find_map(|a| a.route.as_ref().err()?.advice);
         return Err(Failure::refused(format!("no route of {topic} from {}", failed.join(", "))).with(advice));
     }
+    pass_over(answers.iter().filter_map(|a| a.route.as_ref().err()));
     let mut routes = answers.iter().filter_map(|a| a.route.as_ref().ok());
     let Some(first) = routes.next() else { return Ok(()) };
     if routes.all(|route| same(first, route)) {

@@ -3,7 +3,8 @@
 use super::{Failure, output};
 use crate::Listeners;
 use crate::config::{
-    Config, Flags, Members, PropertiesFile, parse_listen, parse_node_id, parse_serialization, settings_help,
+    Config, Flags, Members, PropertiesFile, parse_advertised, parse_listen, parse_node_id,
+    parse_serialization, settings_help,
 };
 use crate::logging::{self, LogFormat};
 use crate::node::{fit_open_files, raise_open_files};
@@ -43,6 +44,12 @@ pub(crate) struct Args {
     /// Where operators look: health, metrics, JSON [default: the RocketMQ port + 200]
     #[arg(long, env = "RAFT_NAMESRV_HTTP_LISTEN", value_name = "HOST:PORT", value_parser = parse_listen)]
     http_listen: Option<SocketAddr>,
+    /// Where clients reach this node, behind a published container port for instance [default: where it listens]
+    #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_ADDRESS", value_name = "HOST:PORT", value_parser = parse_advertised)]
+    advertise_address: Option<String>,
+    /// Where operators reach its HTTP port [default: where it listens]
+    #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_HTTP_ADDRESS", value_name = "HOST:PORT", value_parser = parse_advertised)]
+    advertise_http_address: Option<String>,
     /// Members of a new cluster, the same list at each node: 1=HOST:PEERPORT,2=… [default: this node alone]
     #[arg(long, env = "RAFT_NAMESRV_MEMBERS", value_name = "LIST")]
     members: Option<Members>,
@@ -147,6 +154,8 @@ impl Args {
             listen: self.listen,
             peer_listen: self.peer_listen,
             http_listen: self.http_listen,
+            advertise_address: self.advertise_address,
+            advertise_http_address: self.advertise_http_address,
             members: self.members,
             serialization: self.serialize_type,
         }

@@ -72,7 +72,10 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 async fn get(wanted: Option<&str>, target: &Target) -> Result<(), Failure> {
     let all = target.each(async |address| settings(address, wanted, target).await).await;
     let known = all.answers.iter().any(|(_, settings)| !settings.is_empty());
-    if let Some(key) = wanted.filter(|_| !known && !all.answers.is_empty()) {
+    if all.answers.is_empty() {
+        return all.result(None);
+    }
+    if let Some(key) = wanted.filter(|_| !known) {
         return all.result(Some(format!("no setting is named {key}")));
     }
     match target.format() {

@@ -1,9 +1,13 @@
 //! Which nameservers a command talks to.
+//!
+//! One rule holds for an address that gives no answer: the command names it on stderr and goes on with the others. It fails
+//! for that only when no address answers.
 
 use super::Failure;
-use super::output::Format;
+use super::output::{self, Format};
 use crate::config::DEFAULT_PORT;
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use raft::check_address;
 use std::fmt;
@@ -12,6 +16,9 @@ use std::time::Duration;
 
 /// Limit of one request, unless the command line has another.
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Stands before the addresses that `--http` gave.
+pub(crate) const HTTP_SCHEME: &str = "http://";
 
 /// A list of `host:port`, separated by `,` or `;` as RocketMQ's own tools write it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +43,11 @@ impl FromStr for Addresses {
     }
 }
 
+fn parse_http(text: &str) -> Result<Addresses, String> {
+    let Addresses(list) = text.replace(HTTP_SCHEME, "").parse()?;
+    Ok(Addresses(list.iter().map(|address| format!("{HTTP_SCHEME}{address}")).collect()))
+}
+
 impl Default for Addresses {
     /// A node of this machine with the default port.
     fn default() -> Self {
@@ -55,6 +67,9 @@ pub(crate) struct Target {
     /// Nameservers to ask: HOST:PORT of their RocketMQ ports, separated by , or ;
     #[arg(long, short = 'n', env = "NAMESRV_ADDR", value_name = "ADDRESSES", default_value_t)]
     addr: Addresses,
+    /// Their HTTP ports instead, which answer also while a node is not ready; not for commands that speak RocketMQ's protocol
+    #[arg(long, value_name = "ADDRESSES", value_parser = parse_http)]
+    http: Option<Addresses>,
     /// Print one JSON document instead of a table
     #[arg(long)]
     json: bool,
@@ -66,7 +81,7 @@ pub(crate) struct Target {
 impl Target {
     /// All addresses, in the order given.
     pub(crate) fn addresses(&self) -> &[String] {
-        &self.addr.0
+        &self.http.as_ref().unwrap_or(&self.addr).0
     }
 
     /// Text or JSON.
@@ -92,7 +107,10 @@ impl Target {
         let mut failures = Vec::new();
         for address in self.addresses() {
             match ask(address).await {
-                Ok(answer) => return Ok(answer),
+                Ok(answer) => {
+                    pass_over(&failures);
+                    return Ok(answer);
+                }
                 Err(failure) => failures.push(failure),
             }
         }
@@ -113,18 +131,22 @@ impl Target {
         let mut failures = Vec::new();
         while let Some((address, answer)) = asked.next().await {
             match answer {
-                Ok(answer) => return Ok((address, answer)),
+                Ok(answer) => {
+                    pass_over(&failures);
+                    return Ok((address, answer));
+                }
                 Err(failure) => failures.push(failure),
             }
         }
         Err(one_of(failures))
     }
 
-    /// Asks every address, also when one gives no answer.
+    /// Asks every address side by side, also when one gives no answer.
     pub(crate) async fn each<T>(&self, ask: impl AsyncFn(&str) -> Result<T, Failure>) -> Answers<'_, T> {
         let mut all = Answers { answers: Vec::new(), failures: Vec::new() };
-        for address in self.addresses() {
-            match ask(address).await {
+        let answers = join_all(self.addresses().iter().map(|address| ask(address))).await;
+        for (address, answer) in self.addresses().iter().zip(answers) {
+            match answer {
                 Ok(answer) => all.answers.push((address, answer)),
                 Err(failure) => all.failures.push(failure),
             }
@@ -145,18 +167,29 @@ impl<T> Answers<'_, T> {
     /// The result of the command, after the answers are shown; `wrong` says what is wrong with them, if anything.
     ///
     /// # Errors
-    /// Something is wrong with the answers, or an address gave none.
+    /// Something is wrong with the answers, an address refused, or none answered.
     pub(crate) fn result(self, wrong: Option<String>) -> Result<(), Failure> {
-        let all: Vec<Failure> = wrong.map(Failure::refused).into_iter().chain(self.failures).collect();
-        if all.is_empty() { Ok(()) } else { Err(one_of(all)) }
+        if wrong.is_none() && !self.answers.is_empty() && self.failures.iter().all(Failure::is_unanswered) {
+            pass_over(&self.failures);
+            return Ok(());
+        }
+        Err(one_of(wrong.map(Failure::refused).into_iter().chain(self.failures).collect()))
+    }
+}
+
+/// Names addresses without which the command goes on.
+pub(crate) fn pass_over<'a>(failures: impl IntoIterator<Item = &'a Failure>) {
+    for failure in failures {
+        output::warning(&format!("skipped: {}", failure.message));
     }
 }
 
 /// Several failures as one.
-fn one_of(failures: Vec<Failure>) -> Failure {
+pub(crate) fn one_of(failures: Vec<Failure>) -> Failure {
+    let exit_code = failures.iter().map(|failure| failure.exit_code).max().unwrap_or(1);
     let advice = failures.iter().find_map(|failure| failure.advice);
     let messages: Vec<String> = failures.into_iter().map(|failure| failure.message).collect();
-    Failure::refused(messages.join("\n")).with(advice)
+    Failure { exit_code, advice, ..Failure::refused(messages.join("\n")) }
 }
 
 #[cfg(test)]

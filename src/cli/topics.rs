@@ -24,7 +24,7 @@ struct TopicList {
 /// Asks each address and compares the answers.
 ///
 /// # Errors
-/// An address gives no answer or does not allow the list, or the lists differ.
+/// No address answers, one does not allow the list, or the lists differ.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let all = args.target.each(async |address| list(address, args).await).await;
     let Some((first_address, first)) = all.answers.first() else { return all.result(None) };

@@ -27,12 +27,10 @@ struct Transferred {
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let body = serde_json::json!({ "to": args.to }).to_string();
     let timeout = args.target.timeout();
-    let done: Transferred = args
-        .target
-        .first(async |address| {
-            http::api(address, Method::POST, "/api/v1/transfer", body.clone(), timeout).await
-        })
-        .await?;
+    // Sent once: a second attempt at another node could move the leadership twice.
+    let member = http::any_member(&args.target).await?;
+    let done: Transferred =
+        http::api_at(&member.http, Method::POST, "/api/v1/transfer", body, timeout).await?;
     match args.target.format() {
         Format::Json => output::json(&done)?,
         Format::Text => output::line(&format!("node {} leads", done.leader))?,

@@ -1,6 +1,6 @@
 //! Addresses as people write them, and the ports of a node.
 
-use raft::check_address;
+use raft::{check_address, check_peer_address};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
 /// RocketMQ's port.
@@ -24,6 +24,20 @@ pub fn parse_listen(text: &str) -> Result<SocketAddr, String> {
     // Brokers and clients of RocketMQ use IPv4 unless they are configured otherwise.
     let chosen = found.iter().find(|address| address.is_ipv4()).or(found.first());
     chosen.copied().ok_or_else(|| format!("'{text}' has no address"))
+}
+
+/// Reads an address that a node publishes; an empty text stands for none. Only its users resolve the name.
+///
+/// # Errors
+/// The text is not one address that others can connect to.
+pub fn parse_advertised(text: &str) -> Result<String, String> {
+    if !text.is_empty() {
+        check_address(text)?;
+        if text.contains([';', ',', '/']) || check_peer_address(text).is_err() {
+            return Err(format!("'{text}' is not one host and port that others can connect to"));
+        }
+    }
+    Ok(text.to_owned())
 }
 
 /// Reads the host of an address to listen on: an IP address, or a name of this host.

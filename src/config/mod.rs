@@ -12,7 +12,7 @@ mod members;
 mod setting;
 mod table;
 
-pub use address::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE, parse_listen};
+pub use address::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE, parse_advertised, parse_listen};
 pub use file::PropertiesFile;
 pub(crate) use help::settings_help;
 pub(crate) use members::parse_member;
@@ -34,6 +34,10 @@ use tokio::net::TcpListener;
 
 /// The key under which code 319 shows the HTTP port.
 pub const HTTP_PORT_KEY: &str = "httpListenPort";
+/// The key under which code 319 shows the advertised HTTP address, if there is one.
+pub const HTTP_ADDRESS_KEY: &str = "advertiseHttpAddress";
+/// The key under which code 319 shows the id of the node.
+pub const NODE_ID_KEY: &str = "nodeId";
 /// The key under which code 319 shows the peer port.
 const PEER_PORT_KEY: &str = "peerListenPort";
 
@@ -50,6 +54,10 @@ pub struct Flags {
     pub peer_listen: Option<SocketAddr>,
     /// `--http-listen`.
     pub http_listen: Option<SocketAddr>,
+    /// `--advertise-address`.
+    pub advertise_address: Option<String>,
+    /// `--advertise-http-address`.
+    pub advertise_http_address: Option<String>,
     /// `--members`.
     pub members: Option<Members>,
     /// `--serialize-type`.
@@ -153,6 +161,12 @@ impl Config {
         if let Some(data) = flags.data {
             node.data = data;
         }
+        if let Some(address) = flags.advertise_address {
+            node.advertised.client = address;
+        }
+        if let Some(address) = flags.advertise_http_address {
+            node.advertised.http = address;
+        }
         if let Some(members) = flags.members {
             node.members = members.0;
         }
@@ -204,6 +218,10 @@ impl Config {
         settings.show(PEER_PORT_KEY, &port(&listeners.peers)?.to_string());
         if let Some(http) = &listeners.http {
             settings.show(HTTP_PORT_KEY, &port(http)?.to_string());
+        }
+        settings.show(NODE_ID_KEY, &self.node.node_id.to_string());
+        if !self.node.advertised.http.is_empty() {
+            settings.show(HTTP_ADDRESS_KEY, &self.node.advertised.http);
         }
         for (key, text) in &self.unused_java_keys {
             settings.show(key, text);

@@ -1,6 +1,6 @@
 //! What one setting of a node is: its key, what its values are, what they do, and where [`Config`] keeps it.
 
-use super::address::{parse_host, parse_listen};
+use super::address::{parse_advertised, parse_host, parse_listen};
 use super::members::Members;
 use super::{Config, parse_serialization};
 use crate::protocol::ReadMode;
@@ -191,6 +191,8 @@ pub(super) enum Slot<'a> {
     /// The port of an address to listen on.
     Port(&'a mut SocketAddr),
     Address(&'a mut SocketAddr),
+    /// An address that others connect to, or nothing.
+    Advertised(&'a mut String),
     NodeId(&'a mut NodeId),
     Members(&'a mut Vec<Member>),
     Serialization(&'a mut Serialization),
@@ -216,6 +218,7 @@ impl Slot<'_> {
             Self::Ip(value) => value.set_ip(parse_host(text).map_err(Some)?),
             Self::Port(value) => value.set_port(parse(text)?),
             Self::Address(value) => *value = parse_listen(text).map_err(Some)?,
+            Self::Advertised(value) => *value = parse_advertised(text).map_err(Some)?,
             Self::NodeId(value) => *value = parse(text)?,
             Self::Members(value) => {
                 *value = if text.is_empty() { Vec::new() } else { text.parse::<Members>().map_err(Some)?.0 };
@@ -242,7 +245,7 @@ impl Slot<'_> {
             Self::Seconds(value) => value.as_secs().to_string(),
             Self::Millis(value) => value.as_millis().to_string(),
             Self::OptionalMillis(value) => value.unwrap_or_default().as_millis().to_string(),
-            Self::Text(value) => value.clone(),
+            Self::Text(value) | Self::Advertised(value) => value.clone(),
             Self::Path(value) => value.display().to_string(),
             Self::Ip(value) => value.ip().to_string(),
             Self::Port(value) => value.port().to_string(),

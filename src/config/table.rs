@@ -65,6 +65,22 @@ pub(crate) const SETTINGS: &[Setting] = &[
     .with_flag("--http-listen", "RAFT_NAMESRV_HTTP_LISTEN"),
     Setting::text(
         Group::Node,
+        "advertiseAddress",
+        |c| Slot::Advertised(&mut c.node.advertised.client),
+        "HOST:PORT",
+        "where clients reach the RocketMQ port; empty: where it listens, with the host of the peer address for 0.0.0.0",
+    )
+    .with_flag("--advertise-address", "RAFT_NAMESRV_ADVERTISE_ADDRESS"),
+    Setting::text(
+        Group::Node,
+        "advertiseHttpAddress",
+        |c| Slot::Advertised(&mut c.node.advertised.http),
+        "HOST:PORT",
+        "the same for operators and the HTTP port",
+    )
+    .with_flag("--advertise-http-address", "RAFT_NAMESRV_ADVERTISE_HTTP_ADDRESS"),
+    Setting::text(
+        Group::Node,
         "members",
         |c| Slot::Members(&mut c.node.members),
         "1=HOST:PEERPORT,2=…",

@@ -121,7 +121,7 @@ fn what_is_shown_is_read_again_as_it_is() {
          readMode=linearizable\npeerSecretFile={}\nserverChannelMaxIdleTimeSeconds=1\nconnectionsMax=1\n\
          requestsInFlightMax=1\nrequestsInFlightPerConnectionMax=1\nrequestsInFlightBytesMax=2000000\n\
          stateBytesMax=2000000\nincompleteFramesBytesMax=2000000\nparsedRegistrationsBytesMax=2000000\n\
-         unsentRepliesBytesMax=2000000\nframeTimeoutSeconds=1\n\
+         unsentRepliesBytesMax=2000000\nframeTimeoutSeconds=1\nadvertiseAddress=a:3\nadvertiseHttpAddress=a:4\n\
          frameBytesMax=100000\nwriteBufferBytesMax=100000\nbrokerKeepAliveIdleSeconds=1\n\
          brokerKeepAliveIntervalSeconds=1\nbrokerTcpUserTimeoutMillis=1\nrouteCacheBytesMax=1\n\
          writeStallMillis=1\nregistrationBytesMax=2000000\nregistrationTopicsMax=1\nsessionsMax=1\n\
@@ -186,6 +186,7 @@ fn code_319_shows_the_ports_that_were_bound_and_what_the_file_says() {
         ("httpListenPort", &ports[2]),
         ("kvConfigPath", ""),
         ("listenPort", &ports[0]),
+        ("nodeId", "1"),
         ("peerListenPort", &ports[1]),
         ("rocketmqHome", ""),
         ("serverChannelMaxIdleTimeSeconds", "7"),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 use storage::disk::{DiskGuard, SpaceLevel};
+use tokio::sync::watch::Sender;
 use tokio::time::sleep;
 
 /// Between two samples of the free space.
@@ -34,9 +35,8 @@ impl SharedLevel {
 }
 
 /// Samples the free space until the task is dropped.
-pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel) {
+pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel, free_bytes: Sender<Option<u64>>) {
     loop {
-        sleep(SAMPLE_INTERVAL).await;
         let sampling = tokio::task::spawn_blocking(move || {
             let sampled = guard.sample();
             (guard, sampled)
@@ -45,6 +45,7 @@ pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel) {
         guard = back;
         match sampled {
             Ok(status) => {
+                free_bytes.send_replace(Some(status.free_bytes));
                 if level.set(status.level) {
                     let free_bytes = status.free_bytes;
                     match status.level {
@@ -58,6 +59,7 @@ pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel) {
             }
             Err(error) => tracing::warn!(%error, "the free space cannot be looked at"),
         }
+        sleep(SAMPLE_INTERVAL).await;
     }
 }
 

@@ -25,6 +25,7 @@ use storage::log::{Log, LogOptions, LogState};
 use storage::runtime::Runtime;
 use storage::snapshots::{RUNBOOK, SledSnapshots, SnapshotError, Snapshots};
 use storage::{ClusterVersion, LogId};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -41,6 +42,8 @@ pub(crate) struct DataDirectory {
     pub(crate) snapshots: Arc<dyn Snapshots>,
     /// The marker and the free space, as consensus asks for them.
     pub(crate) state: Arc<dyn raft::Directory>,
+    /// The last sample of the free space.
+    pub(crate) free_bytes: watch::Receiver<Option<u64>>,
     _space_watch: AbortOnDropHandle<()>,
 }
 
@@ -112,12 +115,14 @@ impl Opening {
         let Self { opened, snapshots, guard } = self;
         let level = SharedLevel::new(guard.level());
         let marker = Arc::clone(opened.directory.marker());
+        let (samples, free_bytes) = watch::channel(None);
         DataDirectory {
             id: opened.directory.id(),
             log: opened.log,
             snapshots: Arc::new(MarkedSnapshots::new(snapshots, Arc::clone(&marker))),
             state: Arc::new(RaftDirectory::new(marker, level.clone())),
-            _space_watch: AbortOnDropHandle::new(tokio::spawn(disk_space::watch(guard, level))),
+            _space_watch: AbortOnDropHandle::new(tokio::spawn(disk_space::watch(guard, level, samples))),
+            free_bytes,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The settings of a node, parsed and checked.
 
+use super::Advertised;
 use crate::handlers::NodeSettings;
 use crate::liveness::LivenessOptions;
 use crate::server::ServerOptions;
@@ -8,6 +9,9 @@ use raft::{Member, NodeId, SnapshotPolicy, Timing};
 use std::path::PathBuf;
 use storage::log::LogOptions;
 use storage::{ClusterVersion, Command};
+
+/// The key under which code 319 shows the id of the data directory: node ids repeat from cluster to cluster.
+pub const DIRECTORY_ID_KEY: &str = "directoryId";
 
 /// Everything that a node is started with.
 #[derive(Debug, Clone)]
@@ -18,6 +22,8 @@ pub struct NodeConfig {
     pub data: PathBuf,
     /// The members that bootstrap the cluster, this node among them; empty: a cluster of this node alone.
     pub members: Vec<Member>,
+    /// The addresses that it publishes.
+    pub advertised: Advertised,
     /// Shared secret of the peer protocol.
     pub secret: Vec<u8>,
     /// Raft's heartbeats and elections.
@@ -61,6 +67,7 @@ impl NodeConfig {
             node_id,
             data,
             members: Vec::new(),
+            advertised: Advertised::default(),
             secret: Vec::new(),
             timing: Timing::default(),
             snapshots: SnapshotPolicy::default(),

@@ -1,7 +1,7 @@
 //! The tasks that run as long as the node.
 
-use super::settings_mismatch;
-use crate::admin;
+use super::{publication, settings_mismatch};
+use crate::admin::{self, drain, member_status};
 use crate::event_log;
 use crate::min_broker_id;
 use crate::node::{NodeConfig, RunningNode};
@@ -15,14 +15,22 @@ pub(super) struct BackgroundTasks {
 }
 
 impl BackgroundTasks {
-    /// Starts them: readiness, notices to brokers, the event log, the check of the settings file, and HTTP.
-    pub(super) fn start(running: &RunningNode, config: &NodeConfig, http: Option<TcpListener>) -> Self {
+    /// Starts them: readiness, notices to brokers, the event log, the check of the settings file, and what operators use.
+    pub(super) fn start(
+        running: &RunningNode,
+        config: &NodeConfig,
+        http: Option<TcpListener>,
+        questions: member_status::Questions,
+    ) -> Self {
         let service = Arc::clone(&running.service);
         let (counters, serialization) = (Arc::clone(&running.notices), config.server.serialization);
         let (notices, following) = min_broker_id::follow(&running.node, Arc::clone(&counters));
         let mut tasks = vec![
             tokio::spawn(async move { service.follow().await }),
             tokio::spawn(following),
+            tokio::spawn(publication::keep_published(running.clone())),
+            tokio::spawn(questions.answer_all(running.clone())),
+            tokio::spawn(drain::resign_while_drained(running.clone())),
             tokio::spawn(min_broker_id::send_all(
                 notices,
                 serialization,

@@ -2,11 +2,13 @@
 
 mod background;
 mod consensus_runtime;
+mod publication;
 mod settings_mismatch;
 
+use crate::admin::{drain, member_status};
 use crate::data_directory::{self, DataDirectory};
 use crate::liveness::{self, Liveness};
-use crate::node::{Listeners, NodeConfig, RunError, RunningNode};
+use crate::node::{DIRECTORY_ID_KEY, Listeners, NodeConfig, RunError, RunningNode};
 use crate::server::Server;
 use crate::service::Service;
 use background::BackgroundTasks;
@@ -19,11 +21,13 @@ use std::time::Duration;
 use storage::log::LogOptions;
 use storage::runtime::{Runtime, SystemRuntime};
 use tokio::net::TcpListener;
-use tokio::time::Instant;
+use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 /// How long a stopping leader tries to transfer its leadership.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1500);
+/// How long a stopping node waits for pauses between the requests of its clients.
+const CLIENTS_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Runs a node until `shutdown` resolves, or Raft or the disk fails. Calls `started` once its parts run; brokers and
 /// clients can connect while it is ready ([`Server::listening`]).
@@ -31,7 +35,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// # Errors
 /// See [`RunError`]: the node could not start, or had to end.
 pub async fn run(
-    config: NodeConfig,
+    mut config: NodeConfig,
     listeners: Listeners,
     shutdown: impl Future<Output = ()>,
     started: impl FnOnce(&RunningNode),
@@ -44,20 +48,13 @@ pub async fn run(
     let directory =
         data_directory::open(&config.data, config.node_id, config.known_version, Arc::clone(&runtime), log)
             .await?;
+    config.settings.show(DIRECTORY_ID_KEY, &format!("{:032x}", directory.id));
     let parts = Liveness::new(config.liveness.clone(), Arc::clone(&runtime));
     let liveness::Parts { liveness, messages, expired } = parts;
+    let (messages, questions) = member_status::beside(messages);
     let consensus = ConsensusRuntime::start()?;
     let peers = consensus.run(async { adopt(listeners.peers).map(TcpPeers::new).map(Arc::new) }).await??;
-    let network = Arc::clone(&peers);
-    let parts = raft::Parts {
-        log: Arc::clone(&directory.log),
-        snapshots: Arc::clone(&directory.snapshots),
-        runtime: Arc::clone(&runtime),
-        network,
-        directory_id: directory.id,
-        directory: Arc::clone(&directory.state),
-        messages,
-    };
+    let parts = raft_parts(&directory, Arc::clone(&runtime), Arc::clone(&peers), messages);
     let opening = Box::pin(raft::Node::open(raft_options(&config, peer_address), parts));
     let node = consensus.run(opening).await??;
     liveness.start(node.clone());
@@ -73,6 +70,10 @@ pub async fn run(
         address,
         peer_address,
         http_address,
+        advertised: Arc::new(config.advertised.clone()),
+        disk_free_bytes: directory.free_bytes.clone(),
+        snapshots: Arc::clone(&directory.snapshots),
+        resigning: Arc::default(),
         server: Server::new(Arc::clone(&service), config.server.clone()),
         service,
         liveness,
@@ -80,7 +81,7 @@ pub async fn run(
         conflicts: Arc::default(),
         node,
     };
-    let background = BackgroundTasks::start(&running, &config, listeners.http);
+    let background = BackgroundTasks::start(&running, &config, listeners.http, questions);
     let (server, clients) = (running.server.clone(), listeners.clients);
     let serving = AbortOnDropHandle::new(tokio::spawn(async move { server.run(clients, expired).await }));
     started(&running);
@@ -89,6 +90,10 @@ pub async fn run(
         () = shutdown => None,
         why = running.node.died() => Some(why),
     };
+    running.server.set_drained(true);
+    if ended.is_none() {
+        leave(&running).await;
+    }
     drop(serving);
     stop(&running, &directory).await;
     peers.close();
@@ -98,6 +103,23 @@ pub async fn run(
 
 fn local(listener: &TcpListener) -> Result<SocketAddr, RunError> {
     listener.local_addr().map_err(|error| RunError::Listen(error.to_string()))
+}
+
+fn raft_parts(
+    directory: &DataDirectory,
+    runtime: Arc<dyn Runtime>,
+    network: Arc<TcpPeers>,
+    messages: Arc<dyn raft::PeerMessages>,
+) -> raft::Parts {
+    raft::Parts {
+        log: Arc::clone(&directory.log),
+        snapshots: Arc::clone(&directory.snapshots),
+        runtime,
+        network,
+        directory_id: directory.id,
+        directory: Arc::clone(&directory.state),
+        messages,
+    }
 }
 
 fn raft_options(config: &NodeConfig, peer_address: SocketAddr) -> raft::Options {
@@ -116,16 +138,18 @@ fn raft_options(config: &NodeConfig, peer_address: SocketAddr) -> raft::Options 
     }
 }
 
-/// Refuses new requests, transfers leadership, finishes the requests in flight, and ends.
+/// Gives the leadership away and lets the clients go. The node serves as before meanwhile.
+async fn leave(running: &RunningNode) {
+    // Should this fail, consensus tries once more when it shuts down, with any voter.
+    if let Err(why) = drain::resign(running, TRANSFER_TIMEOUT).await {
+        tracing::warn!("leadership could not be transferred before stopping: {why}");
+    }
+    let _ = timeout(CLIENTS_TIMEOUT, running.server.let_clients_go()).await;
+}
+
+/// Refuses new writes, finishes the requests in flight, and ends.
 async fn stop(running: &RunningNode, directory: &DataDirectory) {
     running.service.stop();
-    let other_voters = running.node.status().members.iter().filter(|m| m.voter).count() > 1;
-    if other_voters && running.node.is_leader_with_lease().is_some() {
-        // The requests in flight finish through the new leader.
-        if let Err(error) = running.node.transfer(None, Instant::now() + TRANSFER_TIMEOUT).await {
-            tracing::warn!(%error, "leadership could not be transferred before stopping");
-        }
-    }
     running.server.stop().await;
     running.liveness.stop();
     running.node.shutdown().await;

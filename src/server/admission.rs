@@ -70,6 +70,13 @@ impl Admission {
     }
 }
 
+impl ConnectionPermit {
+    /// Whether a request of the connection waits for its response.
+    pub(super) fn has_requests(&self) -> bool {
+        self.in_flight.load(Ordering::Relaxed) > 0
+    }
+}
+
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         self.counters.connections_now.sub(1);

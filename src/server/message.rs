@@ -3,6 +3,9 @@
 use super::admission::RequestPermit;
 use crate::budget::Charge;
 use crate::protocol::Reply;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
 
 /// A message to a connection.
 #[derive(Debug)]
@@ -13,6 +16,17 @@ pub(super) enum ToConnection {
     Close(CloseReason),
     /// Close the connection, unless it is a broker's.
     CloseUnlessBroker(CloseReason),
+    /// Close the connection, unless it is a broker's or is in use.
+    CloseIfQuiet(Arc<QuietClose>),
+}
+
+/// One attempt to close the connections of clients between their requests.
+#[derive(Debug)]
+pub(super) struct QuietClose {
+    /// A connection is in use until no byte has moved for this long.
+    pub(super) quiet: Duration,
+    /// A client's connection that stays says so here.
+    pub(super) stays: mpsc::Sender<()>,
 }
 
 /// A response to write.

@@ -7,6 +7,7 @@
 mod admission;
 mod connection;
 mod counters;
+mod drain;
 mod limits;
 mod message;
 mod options;
@@ -77,6 +78,7 @@ impl Server {
             next_session: AtomicU64::new(1),
             warnings: Warnings::default(),
             listening: watch::Sender::default(),
+            drained: watch::Sender::default(),
         };
         Self { shared: Arc::new(shared), tasks: TaskTracker::new(), stopping: CancellationToken::new() }
     }
@@ -106,7 +108,7 @@ impl Server {
             biased;
             () = self.stopping.cancelled() => {}
             () = self.close_expired(expired) => {}
-            () = self.listen_while_ready(port) => {}
+            () = self.listen_unless_drained(port) => {}
         }
         self.shared.listening.send_replace(Listening::No);
     }
@@ -121,7 +123,7 @@ impl Server {
 
     /// A client keeps a connection that works, whatever the responses say, and takes a new one to any node that accepts
     /// it. So a node that is not ready refuses connections, and closes those that it has.
-    async fn listen_while_ready(&self, mut port: Port) {
+    async fn listen_while_ready(&self, port: &mut Port) {
         let mut wanted = self.shared.service.port();
         // The channel is closed only when the service is gone, which this server holds.
         while wanted.wait_for(|state| *state == PortState::Open).await.is_ok() {

@@ -43,8 +43,13 @@ impl Port {
     /// Closes it; connections that were accepted stay.
     pub(super) fn close(&mut self, listener: TcpListener) {
         drop(listener);
+        self.keep();
+    }
+
+    /// Takes it again after its listener was dropped.
+    pub(super) fn keep(&mut self) {
         // If another process was faster, the next `listen` says so.
-        self.taken = take(self.address).ok();
+        self.taken = self.taken.take().or_else(|| take(self.address).ok());
     }
 }
 

@@ -1,9 +1,10 @@
 //! The open connections, so that other tasks can close them.
 
-use super::message::{CloseReason, ToConnection};
+use super::message::{CloseReason, QuietClose, ToConnection};
 use crate::liveness::SessionId;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// Sorted by session, so that a simulation closes connections in the same order in each run.
@@ -41,6 +42,18 @@ impl Registry {
         for connection in self.connections().values() {
             let _ = connection.send(ToConnection::CloseUnlessBroker(reason));
         }
+    }
+
+    /// Closes the connections of clients that have all their responses and were quiet for so long. Gives whether that
+    /// were all.
+    pub(super) async fn close_quiet_clients(&self, quiet: Duration) -> bool {
+        let (stays, mut staying) = mpsc::channel(1);
+        let attempt = Arc::new(QuietClose { quiet, stays });
+        for connection in self.connections().values() {
+            let _ = connection.send(ToConnection::CloseIfQuiet(Arc::clone(&attempt)));
+        }
+        drop(attempt);
+        staying.recv().await.is_none()
     }
 
     fn connections(&self) -> MutexGuard<'_, Connections> {

@@ -21,6 +21,8 @@ pub(super) struct Shared {
     pub(super) next_session: AtomicU64,
     pub(super) warnings: Warnings,
     pub(super) listening: watch::Sender<Listening>,
+    /// Whether the port stays closed although the node could serve.
+    pub(super) drained: watch::Sender<bool>,
 }
 
 /// Whether the RocketMQ port takes connections.

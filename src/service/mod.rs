@@ -121,7 +121,7 @@ impl Service {
         self.readiness.port()
     }
 
-    /// The node stops: from now on look-ups get the reply "not ready", and writes are refused.
+    /// The node stops: from now on writes are refused. Look-ups go on as long as consensus does.
     pub fn stop(&self) {
         self.readiness.stop();
     }

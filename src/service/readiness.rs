@@ -90,7 +90,6 @@ impl Readiness {
 
     pub(super) fn stop(&self) {
         self.stopping.store(true, Ordering::Relaxed);
-        self.set(Ready::No);
     }
 
     pub(super) fn is_stopping(&self) -> bool {
@@ -98,7 +97,6 @@ impl Readiness {
     }
 
     fn set(&self, ready: Ready) {
-        let ready = if self.is_stopping() { Ready::No } else { ready };
         self.may_read.store(ready != Ready::No, Ordering::Relaxed);
         self.now.send_if_modified(|now| std::mem::replace(now, ready) != ready);
     }

@@ -14,8 +14,10 @@ pub struct ClusterVersion(pub u8);
 impl ClusterVersion {
     /// That of a new cluster, and of a node that announces none.
     pub const FIRST: Self = Self(1);
+    /// Brings the published addresses of members, and acknowledged alerts.
+    pub const SECOND: Self = Self(2);
     /// The newest that this build knows.
-    pub const KNOWN: Self = Self(1);
+    pub const KNOWN: Self = Self::SECOND;
 
     /// The version to raise a cluster to: the newest that all members know. `known`: of each member, learners too; `None`
     /// for one that is not reached, which keeps the version where it is.

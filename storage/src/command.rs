@@ -56,7 +56,11 @@ pub enum Change {
     SetEvictionGuard(SetEvictionGuard),
     /// The leader raises the cluster version, since all members know this one.
     RaiseClusterVersion(ClusterVersion),
-    /// A kind that a later version brings. Only tests have it; the next real kind takes its place.
+    /// A member says where clients and operators reach it.
+    PublishAddresses(PublishAddresses),
+    /// An operator knows of an alert.
+    AcknowledgeAlert(AcknowledgeAlert),
+    /// A kind that builds of the first version do not know. Only tests have it; it stays the last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
 }
@@ -76,6 +80,7 @@ impl Change {
             | Self::DeleteKv(_)
             | Self::UpdateSettings(_)
             | Self::SetEvictionGuard(_) => ClusterVersion::FIRST,
+            Self::PublishAddresses(_) | Self::AcknowledgeAlert(_) => ClusterVersion::SECOND,
             // A node that does not know the version must not pass this entry.
             Self::RaiseClusterVersion(to) => *to,
             #[cfg(any(test, feature = "test-kit"))]
@@ -334,4 +339,33 @@ pub struct UpdateSettings {
 pub struct SetEvictionGuard {
     /// Whether it holds removals back from now on.
     pub active: bool,
+}
+
+/// Where clients and operators reach a member. Its peer address is a part of Raft's membership.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct MemberAddresses {
+    /// `host:port` of its RocketMQ port.
+    pub client: Name,
+    /// `host:port` of its HTTP port, if it has one.
+    pub http: Option<Name>,
+}
+
+/// Records the addresses of a member.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct PublishAddresses {
+    /// The member.
+    pub node: u64,
+    /// Its addresses.
+    pub addresses: MemberAddresses,
+    /// Nodes that are no members any more: apply does not know the membership, and forgets their addresses this way.
+    pub former_members: Vec<u64>,
+}
+
+/// Acknowledges an alert for a time, or takes that back.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct AcknowledgeAlert {
+    /// Key of the alert.
+    pub key: Name,
+    /// Until when, milliseconds since 1970; readers compare it with their clock. `None` takes it back.
+    pub until_unix_ms: Option<u64>,
 }

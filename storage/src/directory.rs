@@ -84,6 +84,9 @@ impl Directory {
         let segment_bytes = options.segment_bytes;
         let environment = LogEnvironment { files, dir, marker: Arc::clone(&marker), runtime, segment_bytes };
         let log = FileLog::open(environment, &options)?;
+        marker
+            .update(|marker| marker.node_id = node_id)
+            .map_err(OpenError::io("write the marker in", path))?;
         marker.count_start().map_err(OpenError::io("write the marker in", path))?;
         let directory = Self { path: path.into(), marker };
         let truncated_tail = directory.marker.get().truncated_tail;
@@ -173,10 +176,11 @@ impl Directory {
     }
 }
 
-/// The marker of a directory that is this node's; `None` if nothing is there yet.
+/// The marker of a directory that is this node's, or that no cluster has taken yet; `None` if nothing is there yet.
 fn find_marker(path: &Path, node_id: u64, files: &dyn Files) -> Result<Option<Marker>, OpenError> {
     let Some(marker) = Directory::read_marker(path, files)? else { return Ok(None) };
-    if marker.node_id != node_id {
+    // A node saves the cluster id before its first vote or entry: without one it has promised nothing under its id.
+    if marker.node_id != node_id && marker.cluster_id.is_some() {
         let reason = format!("it belongs to node {}, and this is node {node_id}", marker.node_id);
         let owner = marker.node_id;
         let advice = format!(

@@ -176,8 +176,10 @@ fn the_marker_has_the_cluster_version_that_the_entries_need() {
 }
 
 #[test]
-fn a_directory_of_another_node() {
+fn a_directory_of_another_node_is_refused_once_it_belongs_to_a_cluster() {
     let files = directory();
+    assert_eq!(open_as(&files, 2).unwrap().directory.marker().get().node_id, 2);
+    open(&files).unwrap().directory.marker().set_cluster_id(7).unwrap();
     let error = open_as(&files, 2).unwrap_err().to_string();
     assert!(
         error.contains("belongs to node 1, and this is node 2") && error.contains("--node-id 1"),

@@ -68,7 +68,7 @@ impl Node {
         let mut config = NodeConfig::new(1, dir.path().join("data"));
         change(&mut config);
         let node = Self::start(config, dir, client_port(), free_port().await).await;
-        node.ready().await;
+        node.settled().await;
         node
     }
 
@@ -76,7 +76,7 @@ impl Node {
     pub(crate) async fn on(dir: TempDir) -> Self {
         let config = NodeConfig::new(1, dir.path().join("data"));
         let node = Self::start(config, dir, client_port(), free_port().await).await;
-        node.ready().await;
+        node.settled().await;
         node
     }
 
@@ -125,6 +125,17 @@ impl Node {
     pub(crate) async fn ready(&self) {
         self.becomes(Ready::Yes).await;
         self.listens(true).await;
+    }
+
+    /// Waits until it is ready and has published its addresses: from then on each entry is the test's own.
+    pub(crate) async fn settled(&self) {
+        self.ready().await;
+        let is_published =
+            || self.running.node.table().addresses_of(self.config.node_id) == Some(&self.running.addresses());
+        until("it has published", async || {
+            self.config.known_version == ClusterVersion::FIRST || is_published()
+        })
+        .await;
     }
 
     /// Waits until it is this, whether clients can connect already or not.
@@ -216,8 +227,9 @@ pub(crate) async fn cluster(nodes: u64) -> Vec<Node> {
 pub(crate) async fn cluster_with(nodes: u64, change: impl Fn(&mut NodeConfig)) -> Vec<Node> {
     let nodes = start(nodes, change).await;
     for node in &nodes {
-        node.ready().await;
+        node.settled().await;
     }
+    same_revision(&nodes).await;
     nodes
 }
 

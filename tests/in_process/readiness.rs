@@ -363,15 +363,14 @@ async fn a_joining_node_answers_nothing_before_it_has_caught_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_begins_to_stop_answers_no_look_up() {
+async fn a_node_that_begins_to_stop_refuses_writes_and_answers_look_ups() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     client.done(&Broker::new("b", 3).register()).await;
+    node.running.server.set_drained(true);
     node.running.service.stop();
-    assert_eq!(client.route("b_t0").await, Err(1));
-    // From an empty group its broker would conclude that it is alone.
-    let members = request(code::GET_BROKER_MEMBER_GROUP, &[("clusterName", "C"), ("brokerName", "b")]);
-    assert_eq!(client.ask(&members).await.code, 1);
+    assert!(client.route("b_t0").await.is_ok());
+    assert_eq!(client.ask(&Broker::new("c", 3).register()).await.code, 1);
     assert_eq!((http(&node, "/livez").await, http(&node, "/readyz").await), (200, 503));
     node.stop().await;
 }

@@ -17,7 +17,9 @@ fn a_closed_address_is_named_and_the_others_are_shown() {
     let node = Node::start(dir.path(), &[]);
     let closed = closed_address();
     stdout_of(&["kv", "put", "NS", "key", "value", "-n", &node.at()]);
-    let commands: [&[&str]; 6] = [
+    let commands: [&[&str]; 8] = [
+        &["brokers"],
+        &["alerts"],
         &["topics", "--json"],
         &["settings", "get", "enableTopicList"],
         &["settings", "--json"],
@@ -32,11 +34,16 @@ fn a_closed_address_is_named_and_the_others_are_shown() {
             let output = run(&[command, &["-n", &addresses.join(";")]].concat());
             let stdout = String::from_utf8(output.stdout).unwrap();
             let stderr = String::from_utf8(output.stderr).unwrap();
-            assert_eq!(output.status.code(), Some(1), "{command:?}: {stderr}");
-            assert!(stderr.contains(&closed) && stderr.contains(ADVICE), "{command:?}: {stderr}");
-            assert_eq!(stderr.matches(ADVICE).count(), 1, "{command:?}: {stderr}");
+            assert_eq!(output.status.code(), Some(0), "{command:?}: {stderr}");
+            // A command that needs one answer does not get to the second address.
+            let is_asked = command[0] != "brokers" || addresses[0] == closed;
+            assert_eq!(
+                stderr.contains("skipped") && stderr.contains(&closed),
+                is_asked,
+                "{command:?}: {stderr}"
+            );
             if command[0] == "status" {
-                assert!(stdout.contains("leader") && stdout.contains(&closed), "{command:?}: {stdout}");
+                assert!(stdout.contains("leader"), "{command:?}: {stdout}");
             } else {
                 assert_eq!(stdout.as_bytes(), alone.stdout, "{command:?}");
             }
@@ -78,7 +85,7 @@ fn without_a_leader_the_runbook_is_named() {
     until("it knows that there is no leader", || {
         let output = run(&["status", "-n", &left.at()]);
         text = String::from_utf8(output.stderr).unwrap();
-        text.contains("no node knows a leader")
+        text.contains("no-quorum")
     });
     assert!(text.contains(RUNBOOK), "{text}");
     let put = ["kv", "put", "NS", "key", "value", "--timeout-ms", "20000", "-n", &left.at()];

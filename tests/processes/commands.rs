@@ -225,6 +225,10 @@ fn a_node_joins_is_promoted_and_the_first_one_is_removed() {
     assert_eq!(code, 1);
     assert!(text.contains("transfer"), "a leader is not removed, and what to do is said: {text}");
     assert_eq!(stdout_of(&["transfer", "--to", "2", "-n", &first.at()]), "node 2 leads\n");
+    // The connection over which it forwards this stays open beyond its removal.
+    until("it forwards a write", || {
+        program_succeeds(&["kv", "put", "-n", &first.at(), "NS", "other", "value"])
+    });
     stdout_of(&["members", "remove", "1", "-n", &second.at()]);
     until("the removed node no longer serves", || !program_succeeds(&["probe", "--http", &first.http()]));
     assert_eq!(stdout_of(&["kv", "get", "-n", &second.at(), "NS", "key"]), "value\n");

@@ -111,7 +111,7 @@ fn three_nodes_serve_the_printed_commands_work_and_no_process_is_left() {
     assert_eq!(route.matches("code 17").count(), 3, "{route}");
 
     let [[_, _, first, _], _, [_, pid, last, _]] = &nodes[..] else { panic!("{nodes:?}") };
-    let status = stdout_of(&["status", "-n", first]);
+    let status = stdout_of(&["status", "--wait", "60s", "-n", first]);
     assert_eq!(status.matches("  yes").count(), 3, "one address shows all members: {status}");
     stdout_of(&["kv", "put", "NS", "key", "value", "-n", first]);
     until("the entry is at another node", || {
@@ -122,12 +122,14 @@ fn three_nodes_serve_the_printed_commands_work_and_no_process_is_left() {
     assert_eq!(processes_with(dir.path()), 4);
     let pid = rustix::process::Pid::from_raw(pid.parse().unwrap()).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
-    until("the killed member is shown as such, and is no failure", || {
+    until("the killed member is shown as such, and is a failure", || {
         let output = run(&["status", "--json", "-n", first]);
         let status: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-        let ids: Vec<_> = (0..3).map(|at| status[at]["nodeId"].as_u64()).collect();
+        let ids: Vec<_> = (0..3).map(|at| status["nodes"][at]["id"].as_u64()).collect();
         assert_eq!(ids, [1, 2, 3].map(Some), "{status}");
-        output.status.success() && status[1]["ready"] == true && status[2]["error"].is_string()
+        output.status.code() == Some(5)
+            && status["nodes"][1]["status"]["ready"] == true
+            && status["nodes"][2]["error"].is_string()
     });
     assert_eq!(dev.terminate(), Some(0));
     assert_eq!(processes_with(dir.path()), 0);

@@ -1,7 +1,7 @@
 //! The mass eviction guard: which brokers it keeps, what the commands show of it, and how it is switched off.
 
 use crate::process::{Node, Play, all_ready, cluster, cluster_with, leader, metric, removed, run};
-use crate::process::{stdout_of, until, until_there_are};
+use crate::process::{status, stdout_of, until, until_there_are};
 
 const BROKERS: usize = 10;
 /// Above the share of 60 %.
@@ -27,9 +27,7 @@ fn restart_to_lead(nodes: &mut Vec<Node>) {
     let ended = nodes.remove(0).kill();
     nodes.push(ended.start());
     all_ready(nodes);
-    let status = run(&["status", "--json", "-n", &nodes[2].at()]);
-    let status: serde_json::Value = serde_json::from_slice(&status.stdout).unwrap();
-    let id = status[0]["nodeId"].to_string();
+    let id = status(&nodes[2])["nodeId"].to_string();
     until("it leads", || {
         let leads = leader(nodes);
         leads == 2 || {
@@ -53,7 +51,7 @@ fn most_of_many_go_and_the_rest_is_kept_through_restarts_until_they_are_back() {
     come_and_go(&nodes, KEPT);
     let leads = &nodes[leader(&nodes)];
     until("the leader shows it", || metric::<usize>(leads, "rocketmq_namesrv_eviction_guard_held") == KEPT);
-    let status = stdout_of(&["status", "-n", &leads.at()]);
+    let status = String::from_utf8(run(&["status", "-n", &leads.at()]).stdout).unwrap();
     assert!(status.contains("guard has kept 4 brokers"), "{status}");
     for node in &nodes {
         assert!(metric::<f64>(node, "rocketmq_namesrv_eviction_guard_held_for_seconds") > 0.0);
@@ -71,7 +69,7 @@ fn most_of_many_go_and_the_rest_is_kept_through_restarts_until_they_are_back() {
         until("it keeps no broker", || {
             metric::<f64>(node, "rocketmq_namesrv_eviction_guard_held_for_seconds") == 0.0
         });
-        assert!(!stdout_of(&["status", "-n", &node.at()]).contains("guard"));
+        assert!(!stdout_of(&["status", "--wait", "60s", "-n", &node.at()]).contains("guard"));
     }
 }
 

@@ -27,9 +27,10 @@ fn partition(at: usize, partitioned: bool, nodes: &[Node], proxies: &BTreeMap<us
 fn until_states_are_equal(nodes: &[Node]) {
     let addresses: Vec<_> = nodes.iter().map(Node::at).collect();
     until("all are at one revision", || {
-        // Fails when two states differ at one revision.
-        let statuses = json_of(&["status", "--json", "--hash", "-n", &addresses.join(",")]);
-        let statuses = statuses.as_array().unwrap();
+        let shown = json_of(&["status", "--wait", "60s", "--json", "--hash", "-n", &addresses.join(",")]);
+        // It is not healthy when two states differ at one revision.
+        let statuses: Vec<_> =
+            shown["nodes"].as_array().unwrap().iter().map(|node| &node["status"]).collect();
         assert!(statuses.iter().all(|node| node["stateHash"].is_string()), "{statuses:?}");
         statuses.iter().all(|node| node["revision"] == statuses[0]["revision"])
     });

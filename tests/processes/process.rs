@@ -113,6 +113,25 @@ impl Ended {
         node
     }
 
+    /// As another build of the program, or in other surroundings. Does not wait until it serves.
+    pub(crate) fn start_by(&self, program: Command) -> Node {
+        let arguments: Vec<_> = self.arguments.iter().map(String::as_str).collect();
+        Node::try_start_by(program, &self.data, &arguments).unwrap()
+    }
+
+    /// The same with another value of one of its options.
+    pub(crate) fn with(mut self, option: &str, value: &str) -> Self {
+        let at = self.arguments.iter().position(|argument| argument == option).unwrap();
+        value.clone_into(&mut self.arguments[at + 1]);
+        self
+    }
+
+    /// The same without its data.
+    pub(crate) fn wiped(self) -> Self {
+        std::fs::remove_dir_all(&self.data).unwrap();
+        self
+    }
+
     /// Does not wait until it serves.
     pub(crate) fn start_unready(&self) -> Node {
         let arguments: Vec<_> = self.arguments.iter().map(String::as_str).collect();
@@ -286,6 +305,13 @@ impl Node {
         (code.unwrap().code().expect("no signal ended it"), self.log.iter().collect())
     }
 
+    /// Ends it as an operator does, to start it again.
+    pub(crate) fn stop(mut self) -> Ended {
+        self.send_sigterm();
+        assert!(self.child.wait().unwrap().success(), "{:#?}", self.logged());
+        self.kill()
+    }
+
     /// Ends it with kill -9.
     pub(crate) fn kill(mut self) -> Ended {
         self.child.kill().unwrap();
@@ -365,9 +391,8 @@ pub(crate) fn free_address() -> String {
 
 /// The status of a node, whether it knows a leader or not.
 pub(crate) fn status(node: &Node) -> serde_json::Value {
-    let output = run(&["status", "--json", "-n", &node.at()]);
-    let mut statuses: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    statuses[0].take()
+    let answer = get(&node.http(), "/api/v1/status");
+    answer.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok()).unwrap_or_default()
 }
 
 /// The place of the node that leads.

@@ -9,8 +9,8 @@ fn it_prints_the_line_of_java_serves_and_ends_with_zero() {
     let node = Node::start_unready(dir.path(), &[]);
     assert_eq!(node.boot_line(), "The Name Server boot success. serializeType=JSON");
     let status = json_of(&["status", "--json", "-n", &node.at()]);
-    assert_eq!(status[0]["ready"], true, "{status}");
-    assert_eq!(status[0]["leading"], true, "{status}");
+    assert_eq!(status["nodes"][0]["status"]["ready"], true, "{status}");
+    assert_eq!(status["nodes"][0]["status"]["leading"], true, "{status}");
     let begun = Instant::now();
     assert_eq!(node.terminate(), 0);
     assert!(begun.elapsed().as_secs() < 5, "{:?}", begun.elapsed());
@@ -25,9 +25,9 @@ fn what_was_acknowledged_is_there_after_kill_9_and_a_restart() {
     node.kill();
     let node = Node::start(dir.path(), &[]);
     assert_eq!(stdout_of(&["kv", "get", "-n", &node.at(), "NS", "key"]), "välue with spaces\n");
-    let after = json_of(&["status", "--json", "--hash", "-n", &node.at()]);
-    assert_eq!(before[0]["clusterId"], after[0]["clusterId"]);
-    assert!(after[0]["term"].as_u64() > before[0]["term"].as_u64());
+    let after = json_of(&["status", "--wait", "60s", "--json", "--hash", "-n", &node.at()]);
+    assert_eq!(before["nodes"][0]["status"]["clusterId"], after["nodes"][0]["status"]["clusterId"]);
+    assert!(after["nodes"][0]["status"]["term"].as_u64() > before["nodes"][0]["status"]["term"].as_u64());
 }
 
 /// Only its ports come from outside, since another process may have the default ones.

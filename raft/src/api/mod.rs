@@ -1,6 +1,7 @@
 //! The types of the façade: what [`crate::Node`] takes and gives.
 
 mod address;
+mod alert;
 mod applied;
 mod directory;
 mod histogram;
@@ -13,6 +14,7 @@ mod proposal;
 mod status;
 
 pub use address::{check_address, check_peer_address};
+pub use alert::Alert;
 pub use applied::AppliedEntry;
 pub use directory::Directory;
 pub use histogram::Histogram;

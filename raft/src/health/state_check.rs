@@ -1,6 +1,6 @@
 //! The leader compares the state of all members now and then: equal logs must give equal tables.
 
-use crate::api::NodeId;
+use crate::api::{Alert, NodeId};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::leader::leadership::Leadership;
 use crate::local::{LocalNode, blocking};
@@ -35,7 +35,7 @@ pub(crate) struct StateCheck {
 
 /// Alert key.
 fn alert(id: NodeId) -> String {
-    format!("state of {id}")
+    format!("{} {id}", Alert::STATE_OF)
 }
 
 impl StateCheck {

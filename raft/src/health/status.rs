@@ -2,7 +2,7 @@
 
 use super::member_watch::MemberWatch;
 use super::state_check::StateCheck;
-use crate::api::{LeaderState, Member, MemberStatus, Phase, Status};
+use crate::api::{Alert, LeaderState, Member, MemberStatus, Phase, Status};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::{Raft, committed, matched};
 use crate::leader::lag::LagWatch;
@@ -11,7 +11,6 @@ use crate::leader::recovery::Recovery;
 use crate::local::LocalNode;
 use crate::peer::peers::Peers;
 use std::sync::Arc;
-use std::time::Duration;
 use storage::LogId;
 use storage::snapshots::Snapshots;
 use tokio::time::Instant;
@@ -68,15 +67,17 @@ impl StatusReporter {
             log_bytes: log.bytes,
             state_hash: snapshot.map(|meta| (meta.last, meta.state_hash)),
             diverged: self.state_check.diverged(),
-            alerts: self.alerts(since_leader_contact, &members),
+            alerts: self.alerts().into_iter().map(|alert| alert.text).collect::<Vec<_>>().join("; "),
             members,
         }
     }
 
     /// The alerts, and the loss of the leader or of other members.
-    fn alerts(&self, since_contact: Option<Duration>, members: &[MemberStatus]) -> String {
-        let mut texts = self.local.alerts.texts();
-        texts.extend(size_alert(self.applied.table().state_bytes(), self.local.options.state_bytes_max));
+    pub(crate) fn alerts(&self) -> Vec<Alert> {
+        let (since_contact, members) = (self.leadership.since_contact(), self.members());
+        let mut alerts = self.local.alerts.all();
+        let of_size = size_alert(self.applied.table().state_bytes(), self.local.options.state_bytes_max);
+        alerts.extend(of_size.map(|text| Alert::new(Alert::STATE_LIMIT, text)));
         let patience = ALERT_ELECTIONS * self.leadership.election_timeout_max();
         // A node that is no member waits for no leader.
         let expects_one = matches!(self.recovery.phase(), Phase::Recovering | Phase::Recovered);
@@ -88,14 +89,15 @@ impl StatusReporter {
                 .map(|status| format!("node {} ({})", status.member.id, status.member.address))
                 .collect();
             let seconds = since.as_secs();
-            texts.push(format!(
+            let text = format!(
                 "no leader with a majority was heard for {seconds} s, so writes are refused; voters not reached: {}",
                 if unreached.is_empty() { "none".to_owned() } else { unreached.join(", ") }
-            ));
+            );
+            alerts.push(Alert::new(Alert::NO_LEADER, text));
         } else {
-            texts.extend(self.member_watch.alert(members));
+            alerts.extend(self.member_watch.alert(&members).map(|text| Alert::new(Alert::UNREACHED, text)));
         }
-        texts.join("; ")
+        alerts
     }
 
     fn members(&self) -> Vec<MemberStatus> {

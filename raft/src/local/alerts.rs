@@ -3,6 +3,7 @@
 //! An alert ends with its cause: the room that raised it clears it. Where only a message shows the cause (a handshake),
 //! the alert ends when none has come for a while: [`Alerts::set_while_repeated`].
 
+use crate::api;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -82,10 +83,24 @@ impl Alerts {
     }
 
     /// All alerts, each with how long it has lasted.
-    pub(crate) fn texts(&self) -> Vec<String> {
+    pub(crate) fn all(&self) -> Vec<api::Alert> {
         let (by_key, now) = (self.lock(), Instant::now());
-        let raised = by_key.values().filter_map(|alert| alert.raised(now));
-        raised.map(|raised| format!("{} (for {} s)", raised.text, (now - raised.since).as_secs())).collect()
+        let text = |raised: &Raised| format!("{} (for {} s)", raised.text, (now - raised.since).as_secs());
+        by_key
+            .iter()
+            .filter_map(|(key, alert)| Some(api::Alert::new(key, text(alert.raised(now)?))))
+            .collect()
+    }
+
+    /// Whether an alert lasts.
+    pub(crate) fn is_raised(&self, key: &str) -> bool {
+        self.lock().get(key).is_some_and(|alert| alert.raised(Instant::now()).is_some())
+    }
+
+    /// The texts of all alerts.
+    #[cfg(test)]
+    pub(crate) fn texts(&self) -> Vec<String> {
+        self.all().into_iter().map(|alert| alert.text).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Alert>> {

@@ -61,6 +61,11 @@ impl LocalNode {
         own.filter(|(address, _)| check_peer_address(address).is_ok())
     }
 
+    /// This node's address in a command that an alert suggests.
+    pub(crate) fn address_to_show(&self) -> String {
+        self.own_address().map_or_else(|| "HOST:PEERPORT".to_owned(), |(address, _)| address)
+    }
+
     /// Addresses of a node: the one from this node's own options first, then the one in the membership.
     pub(crate) fn addresses(&self, id: NodeId) -> Vec<String> {
         let configured = self.options.members.iter().find(|m| m.id == id).map(|m| m.address.clone());

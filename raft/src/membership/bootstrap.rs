@@ -5,7 +5,7 @@
 //! directory of each. An empty node that learns of an existing cluster writes nothing: a member must add it.
 
 use super::addresses::AddressProof;
-use crate::api::{Member, NodeId};
+use crate::api::{Alert, Member, NodeId};
 use crate::consensus::raft::Raft;
 use crate::leader::leadership::Leadership;
 use crate::leader::recovery::Recovery;
@@ -100,12 +100,9 @@ impl Bootstrap {
         let mut obstacle_since = None;
         while !self.recovery.is_initialized() {
             if !is_listed {
-                self.local.alerts.set(
-                    ALERT,
-                    format!(
-                        "node {me} waits for a cluster: run `raft-namesrv members add {me}=HOST:PEERPORT` on a member"
-                    ),
-                );
+                self.local
+                    .alerts
+                    .set(ALERT, format!("node {me} waits for a cluster: {}", how_to_join(&self.local)));
             }
             match self.round().await {
                 Ok(None) => {
@@ -118,6 +115,8 @@ impl Bootstrap {
                     obstacle_since = None;
                     self.initialize(members).await;
                 }
+                // The cluster exists, and that alert says what to do.
+                Err(_) if self.local.alerts.is_raised(Alert::OWN_DIRECTORY) => self.local.alerts.clear(ALERT),
                 Err(why) => {
                     let since = *obstacle_since.get_or_insert_with(Instant::now);
                     if since.elapsed() >= ALERT_AFTER {
@@ -143,7 +142,7 @@ impl Bootstrap {
         for (member, answer) in answers {
             match answer {
                 Ok(answer) => {
-                    let directory_id = check_agreement(&mine, &answer, me)?;
+                    let directory_id = check_agreement(&mine, &answer, &self.local)?;
                     members.insert(member.id, Contact { address: member.address, directory_id });
                 }
                 Err(reason) => missing.push(format!("node {} ({}): {reason}", member.id, member.address)),
@@ -254,15 +253,23 @@ impl Bootstrap {
     }
 }
 
+/// What makes this node, which is empty and no member, a voter.
+fn how_to_join(local: &LocalNode) -> String {
+    let (me, address) = (local.id(), local.address_to_show());
+    format!(
+        "on a member run `raft-namesrv members add {me}={address}` and then `raft-namesrv members promote {me}`; or, if \
+         it takes the place of a node that is gone, `raft-namesrv members replace OLD_ID {me}={address}`"
+    )
+}
+
 /// Whether another node agrees with this one on the new cluster. Gives its data directory.
-fn check_agreement(mine: &BootstrapInfo, answer: &Answer, me: NodeId) -> Result<u128, String> {
+fn check_agreement(mine: &BootstrapInfo, answer: &Answer, local: &LocalNode) -> Result<u128, String> {
     let Answer { member, directory_id, info } = answer;
     let other = member.id;
     if info.initialized || (info.cluster_id.is_some() && info.cluster_id != mine.cluster_id) {
         return Err(format!(
-            "node {other} belongs to a cluster already, and this node is empty, so no cluster is bootstrapped here. If \
-             node {me} is a member that lost its data: on a member run `raft-namesrv members remove {me}`, start this \
-             node with an id never used before, then run `raft-namesrv members add NEW_ID=HOST:PEERPORT`"
+            "node {other} belongs to a cluster already, and this node is empty, so no cluster is bootstrapped here: {}",
+            how_to_join(local)
         ));
     }
     if info.members != mine.members {

@@ -1,6 +1,7 @@
 //! A change of voters has two steps: a joint configuration, then the new one. When the leader dies or its time is over
 //! between them, no change follows that would end the joint configuration, and a majority of both sets is needed for ever.
 
+use crate::api::Alert;
 use crate::consensus::raft::Raft;
 use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
@@ -13,8 +14,6 @@ use tokio::time::{sleep, timeout};
 
 /// Between two looks. A change that takes longer between its steps was left there.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The key of the alert.
-const ALERT: &str = "joint configuration";
 /// For the second step.
 const STEP_MAX: Duration = Duration::from_secs(5);
 
@@ -44,7 +43,7 @@ impl JointEnd {
             let joint = self.joint();
             match joint.filter(|_| joint == seen) {
                 Some(index) => self.left_at(index).await,
-                None => self.local.alerts.clear(ALERT),
+                None => self.local.alerts.clear(Alert::JOINT),
             }
             seen = joint;
         }
@@ -56,7 +55,7 @@ impl JointEnd {
             "a change of voters (entry {index}) is half done: until the leader ends it, a majority of the old voters and one \
              of the new ones are needed. Start the voters that are down"
         );
-        self.local.alerts.set(ALERT, text);
+        self.local.alerts.set(Alert::JOINT, text);
         if self.leadership.lease().is_some() {
             self.end().await;
         }

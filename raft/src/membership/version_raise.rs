@@ -16,8 +16,8 @@ use storage::command::Origin;
 use storage::{Change, ClusterVersion, Command};
 use tokio::time::sleep;
 
-/// Between two looks.
-const LOOK_PAUSE: Duration = Duration::from_millis(500);
+/// Between two looks. Short, since a new cluster begins with the first version too.
+const LOOK_PAUSE: Duration = Duration::from_millis(25);
 
 /// Raises the cluster version while this node leads.
 pub(crate) struct VersionRaise {
@@ -30,14 +30,14 @@ pub(crate) struct VersionRaise {
 }
 
 impl VersionRaise {
-    /// Looks until the node stops.
+    /// Looks until the cluster has the version that this node knows, or the node stops.
     pub(crate) async fn run(self) {
         let stop = self.local.lifecycle.stop.clone();
         stop.run_until_cancelled(self.follow()).await;
     }
 
     async fn follow(&self) {
-        loop {
+        while self.applied.table().cluster_version() < self.local.options.known_version {
             sleep(LOOK_PAUSE).await;
             if self.due().is_some() {
                 // No node that knows less may join before the entry is applied: from then on that is refused.

@@ -200,6 +200,12 @@ impl Node {
         self.owners.status.status()
     }
 
+    /// The alerts of [`Node::status`], each with its key.
+    #[must_use]
+    pub fn alerts(&self) -> Vec<crate::api::Alert> {
+        self.owners.status.alerts()
+    }
+
     /// Transfers leadership to a voter (`None`: to the one with the longest log), and waits until it leads. Works from
     /// any node. Gives the new leader.
     ///

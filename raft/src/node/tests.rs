@@ -90,7 +90,7 @@ async fn follower() -> Follower {
         snapshots: SnapshotPolicy::default(),
         batch_commands_max: Options::BATCH_COMMANDS_MAX,
         state_bytes_max: Options::STATE_BYTES_MAX,
-        known_version: ClusterVersion::KNOWN,
+        known_version: ClusterVersion::FIRST,
     };
     let parts = Parts {
         log: Arc::clone(&log) as Arc<dyn Log>,

@@ -3,7 +3,7 @@
 
 use super::handshake::{ChannelKind, Hello, PROTOCOL, Refusal};
 use super::node_info::NodeInfo;
-use crate::api::NodeId;
+use crate::api::{Alert, NodeId};
 use crate::local::LocalNode;
 
 /// Whether this node, which states `me`, talks to the caller. `None`: yes.
@@ -71,10 +71,13 @@ pub(crate) fn is_member(local: &LocalNode, caller: &NodeInfo) -> bool {
 pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, refusal: &Refusal) {
     let me = local.id();
     let text = match refusal {
+        Refusal::OtherNode(other) if is_replaced(local, target, *other) => return,
         Refusal::OtherNode(other) => {
             format!("{address}, the address of node {target}, leads to node {other}: correct the address")
         }
-        Refusal::OtherDirectory => wiped(target, address, "now has"),
+        Refusal::OtherDirectory => {
+            return local.alerts.set_while_repeated(&caller_key(target), wiped(target, address));
+        }
         Refusal::OtherCluster(cluster) => {
             format!("node {target} at {address} belongs to another cluster, {cluster:032x}")
         }
@@ -83,7 +86,8 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
             local.members.set_removed(true);
             format!(
                 "node {me} was removed from the cluster. To come back it needs an empty data directory and an \
-                 id never used before: `raft-namesrv members add NEW_ID=HOST:PEERPORT`"
+                 id never used before: `raft-namesrv members add NEW_ID=HOST:PEERPORT`, then \
+                 `raft-namesrv members promote NEW_ID`"
             )
         }
         Refusal::OtherVersion(theirs) => {
@@ -122,17 +126,14 @@ pub(crate) fn log_truncated_tail(local: &LocalNode, peer: &NodeInfo) {
     local.alerts.log(&format!("truncated tail of node {id}"), text);
 }
 
-/// Alert key: this node's data directory is not the one that the membership names.
-pub(crate) const OWN_DIRECTORY: &str = "directory";
-
 /// Alert key of what is wrong with a peer that this node connects to.
 pub(crate) fn node_key(id: NodeId) -> String {
     format!("node {id}")
 }
 
-/// Alert key of a process that connects to this node and is not the member that it says it is.
+/// Alert key of a process that is not the member that it says it is.
 pub(crate) fn caller_key(id: NodeId) -> String {
-    format!("caller {id}")
+    format!("{} {id}", Alert::DIRECTORY_OF)
 }
 
 /// A peer knows this node with another data directory. If this node's own membership names the directory that it has,
@@ -142,14 +143,14 @@ fn own_directory(local: &LocalNode, peer: &str) {
     if local.members.load().contact(me).is_some_and(|known| known.directory_id == local.directory_id) {
         let text =
             format!("{peer} knows this node, {me}, with another data directory than the membership says");
-        return local.alerts.log(OWN_DIRECTORY, text);
+        return local.alerts.log(Alert::OWN_DIRECTORY, text);
     }
     local.alerts.set_while_repeated(
-        OWN_DIRECTORY,
+        Alert::OWN_DIRECTORY,
         format!(
             "{peer} knows node {me}, which is this one, with another data directory: this one is new, wiped or a copy. \
-             On a member run `raft-namesrv members remove {me}`, then start this node with an id never used before and \
-             run `raft-namesrv members add NEW_ID=HOST:PEERPORT`"
+             Stop this node, {}",
+            replacement(me, &local.address_to_show())
         ),
     );
 }
@@ -159,8 +160,8 @@ fn other_caller(id: NodeId, address: &str) -> String {
     format!(
         "a process calls itself node {id}, and has another data directory than the membership says, so it gets no Raft \
          traffic. If another process is node {id}, at {address}, stop this one; if not, node {id} was wiped, restored or \
-         copied: run `raft-namesrv members remove {id}`, start it with an id never used before, then \
-         `raft-namesrv members add NEW_ID={address}`"
+         copied: stop it, {}",
+        replacement(id, address)
     )
 }
 
@@ -170,10 +171,27 @@ pub(crate) fn version_key(id: NodeId) -> String {
     format!("version of node {id}")
 }
 
-fn wiped(id: NodeId, address: &str, has: &str) -> String {
+fn wiped(id: NodeId, address: &str) -> String {
     format!(
-        "node {id} at {address} {has} another data directory than the membership says (wiped, restored or a copy), \
-         so it gets no Raft traffic: run `raft-namesrv members remove {id}`, start it with an id never used before, \
-         then `raft-namesrv members add NEW_ID={address}`"
+        "node {id} at {address} now has another data directory than the membership says (wiped, restored or a copy), \
+         so it gets no Raft traffic: stop it, {}",
+        replacement(id, address)
     )
+}
+
+/// How a node that lost its data becomes a voter again.
+pub(super) fn replacement(id: NodeId, address: &str) -> String {
+    format!(
+        "start it with `--node-id NEW_ID`, an id never used before, and run \
+         `raft-namesrv members replace {id} NEW_ID={address}` on a member (or step by step: \
+         `raft-namesrv members remove {id}`, `raft-namesrv members add NEW_ID={address}`, \
+         `raft-namesrv members promote NEW_ID`)"
+    )
+}
+
+/// Whether `found` answers at the address of `target` since it replaces that node, which `--members` may still name.
+fn is_replaced(local: &LocalNode, target: NodeId, found: NodeId) -> bool {
+    let members = local.members.load();
+    let joins = found == local.id() && local.options.members.iter().all(|member| member.id != found);
+    members.contact(target).is_none() && (joins || members.contact(found).is_some())
 }

@@ -1,16 +1,13 @@
 //! The rules of starts: which process is the node that it says it is, and what the operator learns of one that is not.
 
-use super::authorize::is_member;
+use super::authorize::{is_member, replacement};
 use super::node_info::{COUNTS_STARTS, NodeInfo};
 use super::start_exchange::Stated;
-use crate::api::NodeId;
+use crate::api::{Alert, NodeId};
 use crate::local::{LocalNode, StartRefusal, blocking};
 use std::io;
 use std::sync::Arc;
 use storage::marker::{Outdated, OutdatedStart, SeenStart};
-
-/// Alert key: this node's data directory may not take part in Raft any more.
-const OUTDATED: &str = "outdated directory";
 
 /// Whether this node and a peer both count their starts; otherwise neither states one.
 pub(super) fn both_count(local: &LocalNode, peer: &NodeInfo) -> bool {
@@ -72,7 +69,7 @@ pub(crate) fn refused_by_peer(local: &Arc<LocalNode>, peer: NodeId, refusal: Sta
                 "node {peer} refuses this process of node {0}: {refusal}. If the other one is node {0}, stop this process and \
                  delete its data directory. If the other one runs on a copy, stop both. {1}",
                 local.id(),
-                replace(local.id(), "HOST:PEERPORT")
+                replace(local.id(), &local.address_to_show())
             ),
         ),
     }
@@ -100,7 +97,7 @@ fn report_outdated(local: &LocalNode, why: Outdated) {
         Outdated::OlderCopy => format!(
             "the data directory of this node, {me}, is an older copy or has lost synced writes: other nodes saw votes, \
              entries or starts that it does not have, so it takes no part in Raft any more. {}",
-            replace(me, "HOST:PEERPORT")
+            replace(me, &local.address_to_show())
         ),
         Outdated::RunsTwice => format!(
             "another process ran as node {me} at the address of that node, so this one is on a copy of its data directory \
@@ -108,7 +105,7 @@ fn report_outdated(local: &LocalNode, why: Outdated) {
              never used before"
         ),
     };
-    local.alerts.set(OUTDATED, text);
+    local.alerts.set(Alert::OUTDATED, text);
 }
 
 /// Tells the operator of a process that this node refuses. `place`: where it is.
@@ -132,7 +129,7 @@ pub(crate) fn refuse(local: &LocalNode, id: NodeId, refusal: StartRefusal, place
             replace(id, &address)
         ),
     };
-    local.alerts.set_while_repeated(&format!("start of node {id}"), text);
+    local.alerts.set_while_repeated(&format!("{} {id}", Alert::START_OF), text);
     refusal
 }
 
@@ -140,7 +137,7 @@ pub(crate) fn refuse(local: &LocalNode, id: NodeId, refusal: StartRefusal, place
 fn replace(id: NodeId, address: &str) -> String {
     format!(
         "Put the newest data directory back, or replace the node: with a majority of the voters up (start the others \
-         first), run `raft-namesrv members remove {id}`, start it with an empty data directory and an id never used before, \
-         then run `raft-namesrv members add NEW_ID={address}`"
+         first), stop it, empty its data directory, {}",
+        replacement(id, address)
     )
 }

@@ -1,13 +1,13 @@
 //! Handlers of Raft's own requests: votes, appends and heartbeats, leadership transfer.
 
 use super::{CLUSTER_VERSION, unavailable, wrong_channel};
+use crate::api::Alert;
 use crate::consensus::conversions;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::{Types, raft_log_id, raft_vote};
 use crate::leader::lag::LagWatch;
 use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
-use crate::peer::authorize::OWN_DIRECTORY;
 use crate::peer::message::{Append, Reply, Request, VoteRequest};
 use crate::snapshots::installer::SnapshotInstaller;
 use openraft::errors::RaftError;
@@ -137,6 +137,6 @@ impl RaftRpc {
     fn record_contact(&self, term: u64) {
         self.leadership.record_contact(term);
         self.local.members.set_removed(false);
-        self.local.alerts.clear(OWN_DIRECTORY);
+        self.local.alerts.clear(Alert::OWN_DIRECTORY);
     }
 }

@@ -1,14 +1,20 @@
 //! The bodies of the JSON API. Field names are part of the interface; new ones may come.
 
+mod alerts;
 mod brokers;
+mod cluster;
 mod members;
+mod node;
 mod readiness;
 mod status;
 
+pub use alerts::{AcknowledgeRequest, AlertView};
 pub use brokers::{BrokerView, brokers};
+pub use cluster::ClusterView;
 pub use members::{MemberChangeRequest, MemberView};
+pub use node::NodeView;
 pub use readiness::Readiness;
-pub use status::{CountsView, StatusView};
+pub use status::{CountsView, NodeAlert, StatusView};
 
 /// A time in seconds with tenths, for people.
 pub(crate) fn seconds(ms: u64) -> String {

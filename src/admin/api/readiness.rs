@@ -10,7 +10,7 @@ use raft::{Lag, Phase, Status};
 pub struct Readiness {
     /// Whether it does.
     pub ready: bool,
-    /// Why not; empty when it does.
+    /// Why not; empty when it does. Up to its first colon or comma it fits into a table.
     pub reason: String,
     /// It answers without a leader, so that responses may be stale.
     pub stale: bool,
@@ -22,6 +22,9 @@ impl Readiness {
         let now = *running.service.ready().borrow();
         let reason = match (now, &*running.server.listening().borrow()) {
             (Ready::No | Ready::Behind, _) => not_ready_because(&running.node.status()),
+            _ if running.server.is_drained() => {
+                "is drained: it stops, or takes no clients until `raft-namesrv drain --undo`".to_owned()
+            }
             (Ready::Yes | Ready::Stale, Listening::Failed(why)) => why.clone(),
             (Ready::Yes | Ready::Stale, Listening::No) => "opens its RocketMQ port".to_owned(),
             (Ready::Yes | Ready::Stale, Listening::Yes) => String::new(),
@@ -31,14 +34,34 @@ impl Readiness {
 }
 
 fn not_ready_because(status: &Status) -> String {
-    let why = match status.phase {
+    match status.phase {
         Phase::Waiting => "waiting for the cluster to bootstrap, or for this node to be added".to_owned(),
-        Phase::Recovering => "has not yet applied what the leader had committed".to_owned(),
+        Phase::Recovering => recovers_because(status),
         Phase::Recovered => lags_because(&status.lag),
         Phase::Removed => "is no longer a member".to_owned(),
         Phase::Stopping => "is stopping".to_owned(),
-    };
-    if status.alerts.is_empty() { why } else { format!("{why}: {}", status.alerts) }
+    }
+}
+
+/// What a node waits for after its start.
+fn recovers_because(status: &Status) -> String {
+    let revision = status.applied.map_or(0, |id| id.index);
+    match status.leadership.leader {
+        _ if status.lag.disk_full => lags_because(&status.lag),
+        Some(leader) => format!(
+            "catches up: it is at revision {revision}, and node {leader}, the leader, has committed {}",
+            revision + status.lag.entries
+        ),
+        None => {
+            let voters = status.members.iter().filter(|known| known.voter);
+            let voters: Vec<_> =
+                voters.map(|known| format!("{}={}", known.member.id, known.member.address)).collect();
+            let voters = if voters.is_empty() { "not known yet".to_owned() } else { voters.join(", ") };
+            format!(
+                "waits for a leader: it is at revision {revision}, and needs a majority of the voters ({voters})"
+            )
+        }
+    }
 }
 
 fn lags_because(lag: &Lag) -> String {

@@ -3,12 +3,15 @@
 use super::members::MemberView;
 use super::readiness::Readiness;
 use crate::liveness::GuardStatus;
+use crate::node::RunningNode;
 use raft::{Phase, Status};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use storage::runtime::{Runtime, SystemRuntime};
 use storage::{ClusterVersion, RouteInfo};
 
 /// `GET /api/v1/status`.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StatusView {
     /// Version of the program.
@@ -72,7 +75,39 @@ pub struct StatusView {
     pub diverged_from: Vec<u64>,
     /// What an operator should know or do, in a sentence; empty when all is well.
     pub alert: String,
+    /// The same one by one.
+    #[serde(default)]
+    pub alerts: Vec<NodeAlert>,
+    /// Keys of the cluster's alerts that an operator has acknowledged, each with the seconds that are left of that.
+    #[serde(default)]
+    pub acknowledged: BTreeMap<String, u64>,
+    /// Where clients reach this node.
+    pub client_address: Option<String>,
+    /// Where operators reach it.
+    pub http_address: Option<String>,
+    /// Whether it takes no clients, since an operator drained it or it stops.
+    #[serde(default)]
+    pub drained: bool,
+    /// Whether it has not caught up since its start, or does not keep up with the leader.
+    #[serde(default)]
+    pub behind: bool,
+    /// Free space on its disk.
+    pub disk_free_bytes: Option<u64>,
+    /// Age of its newest snapshot.
+    pub snapshot_age_seconds: Option<u64>,
 }
+
+/// An alert as one node has it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct NodeAlert {
+    /// See [`raft::Alert::key`].
+    pub key: String,
+    /// What is wrong, and what to do.
+    pub text: String,
+}
+
+/// Alert key: the mass eviction guard keeps brokers.
+pub(super) const EVICTION_GUARD: &str = "eviction guard";
 
 /// What a node that does not say it has and knows.
 fn first_version() -> u8 {
@@ -80,7 +115,7 @@ fn first_version() -> u8 {
 }
 
 /// Sizes of the tables.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CountsView {
     /// Topics.
@@ -94,7 +129,40 @@ pub struct CountsView {
 }
 
 impl StatusView {
-    /// Puts the status together from the parts of a node.
+    /// The status of a running node; on request with the hash of its tables, which takes long.
+    pub(crate) async fn of(running: &RunningNode, with_hash: bool) -> Self {
+        // One table for the whole response, so that hash and revision belong together.
+        let table = running.node.table();
+        let (guard, addresses, now) =
+            (running.liveness.totals().guard, running.addresses(), SystemRuntime.unix_ms());
+        let alerts =
+            running.node.alerts().into_iter().map(|raft::Alert { key, text }| NodeAlert { key, text });
+        let of_guard = guard_alert(guard).map(|text| NodeAlert { key: EVICTION_GUARD.to_owned(), text });
+        let acknowledged = table
+            .acknowledged_alerts()
+            .filter_map(|(key, until)| Some((key.to_string(), until.checked_sub(now)? / 1000)))
+            .collect();
+        let mut view = Self {
+            alerts: alerts.chain(of_guard).collect(),
+            acknowledged,
+            client_address: Some(addresses.client.to_string()),
+            http_address: addresses.http.as_deref().map(str::to_owned),
+            drained: running.server.is_drained(),
+            disk_free_bytes: *running.disk_free_bytes.borrow(),
+            snapshot_age_seconds: running
+                .snapshots
+                .latest()
+                .map(|meta| now.saturating_sub(meta.unix_ms) / 1000),
+            ..Self::new(&running.node.status(), &Readiness::of(running), guard, &table)
+        };
+        if with_hash {
+            let hash = tokio::task::spawn_blocking(move || table.state_hash().total).await;
+            view.state_hash = hash.ok().map(|hash| format!("{hash:032x}"));
+        }
+        view
+    }
+
+    /// The part of the status that consensus and the tables know.
     #[must_use]
     pub fn new(status: &Status, readiness: &Readiness, guard: GuardStatus, table: &RouteInfo) -> Self {
         let index = |id: Option<storage::LogId>| id.map(|id| id.index);
@@ -124,25 +192,30 @@ impl StatusView {
             snapshot_index: index(status.snapshot),
             log_bytes: status.log_bytes,
             counts: CountsView::new(table),
-            state_hash: None,
             members: status.members.iter().map(MemberView::new).collect(),
             diverged_from: status.diverged.clone(),
             alert: alert(&status.alerts, guard),
+            behind: status.phase != Phase::Recovered || status.lag.is_behind || status.lag.disk_full,
+            ..Self::default()
         }
     }
 }
 
-/// The alert of consensus, and that of the mass eviction guard while it keeps brokers.
-fn alert(of_consensus: &str, guard: GuardStatus) -> String {
-    let of_guard = guard.active_for.filter(|_| guard.held > 0).map(|time| {
+/// The alert of the mass eviction guard, while it keeps brokers.
+fn guard_alert(guard: GuardStatus) -> Option<String> {
+    guard.active_for.filter(|_| guard.held > 0).map(|time| {
         format!(
             "the mass eviction guard has kept {} brokers, which seem to be gone, for {} s now: is the network between \
              them and all nodes down? massEvictionGuard=false lets them go",
             guard.held,
             time.as_secs()
         )
-    });
-    match of_guard {
+    })
+}
+
+/// The alert of consensus, and that of the guard.
+fn alert(of_consensus: &str, guard: GuardStatus) -> String {
+    match guard_alert(guard) {
         Some(of_guard) if of_consensus.is_empty() => of_guard,
         Some(of_guard) => format!("{of_consensus}; {of_guard}"),
         None => of_consensus.to_owned(),

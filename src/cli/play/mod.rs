@@ -114,6 +114,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         (args.first..args.first + args.brokers).map(|number| Arc::new(Broker::new(number))).collect();
     let mut tasks = JoinSet::new();
     for address in args.target.addresses() {
+        Client::check(address)?;
         for broker in &brokers {
             tasks.spawn(broker::keep_registered(broker.clone(), address.clone(), shared.clone()));
         }

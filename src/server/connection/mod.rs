@@ -8,7 +8,7 @@ mod outbound;
 mod requests;
 
 use super::admission::ConnectionPermit;
-use super::message::{Response, ToConnection};
+use super::message::{CloseReason, Response, ToConnection};
 use super::repeated_heartbeat::RepeatedHeartbeat;
 use super::shared::Shared;
 use super::socket::ClientStream;
@@ -178,7 +178,11 @@ impl<S: ClientStream> Connection<S> {
         while let Some(message) = next {
             match message {
                 ToConnection::Respond(response) => self.responses.push_back(*response),
-                ToConnection::CloseUnlessBroker(_) if self.of_broker => {}
+                ToConnection::CloseUnlessBroker(_) | ToConnection::CloseIfQuiet(_) if self.of_broker => {}
+                ToConnection::CloseIfQuiet(attempt) if self.is_in_use(attempt.quiet) => {
+                    let _ = attempt.stays.try_send(());
+                }
+                ToConnection::CloseIfQuiet(_) => return Err(EndReason::Closed(CloseReason::NotReady)),
                 ToConnection::Close(reason) | ToConnection::CloseUnlessBroker(reason) => {
                     self.write_responses();
                     let _ = self.stream.flush();
@@ -188,6 +192,12 @@ impl<S: ClientStream> Connection<S> {
             next = self.messages.try_recv().ok();
         }
         Ok(())
+    }
+
+    /// Whether a request or a response is under way, or was within `quiet`.
+    fn is_in_use(&self, quiet: Duration) -> bool {
+        let buffered = self.stream.inbound.buffer.len() + self.stream.outbound.len();
+        buffered > 0 || self.permit.has_requests() || self.stream.last_moved.elapsed() < quiet
     }
 
     /// The timer went off: frees buffers, ends a connection on which nothing moved, and sets the timer again.

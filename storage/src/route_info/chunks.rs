@@ -7,7 +7,7 @@
 //! Records come in a fixed order: one `Head`, the cluster version, the tables, one `End`. A record may span chunks.
 
 use super::{AuditRecord, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, StateHash, Topic};
-use crate::command::{Name, StaticTopicInfo};
+use crate::command::{MemberAddresses, Name, StaticTopicInfo};
 use crate::format::{self, FormatError};
 use crate::snapshots::CHUNK_BYTES_MAX;
 use crate::{ClusterVersion, LogId, Position, Settings};
@@ -60,6 +60,10 @@ pub(super) enum Record {
     /// The version of the cluster, if it is not the first. The format number of this record is the version: a build that does
     /// not know it reads no further.
     ClusterVersion(ClusterVersion),
+    /// A node and the addresses that it has published. From the second version on.
+    MemberAddresses(u64, MemberAddresses),
+    /// An acknowledged alert and the end of that. From the second version on.
+    Acknowledged(Name, u64),
 }
 
 /// What is not a table.
@@ -96,7 +100,9 @@ impl Record {
             Self::Deleted(..) => 9,
             Self::Audit(_) => 10,
             Self::EvictionGuard(_) => 11,
-            Self::End { .. } => 12,
+            Self::MemberAddresses(..) => 12,
+            Self::Acknowledged(..) => 13,
+            Self::End { .. } => 14,
         }
     }
 }
@@ -164,8 +170,19 @@ impl RouteInfo {
         let deleted = self.deleted.iter().map(|(topic, at)| Record::Deleted(topic.clone(), *at));
         let audit = self.audit.iter().map(|record| Record::Audit(record.clone()));
         let guard = self.eviction_guard.map(Record::EvictionGuard);
+        let addresses =
+            self.member_addresses.iter().map(|(node, at)| Record::MemberAddresses(*node, at.clone()));
+        let acknowledged =
+            self.acknowledged.iter().map(|(key, until)| Record::Acknowledged(key.clone(), *until));
         let tables = groups.chain(clusters).chain(live).chain(topics).chain(filters);
-        tables.chain(statics).chain(kv).chain(deleted).chain(audit).chain(guard)
+        tables
+            .chain(statics)
+            .chain(kv)
+            .chain(deleted)
+            .chain(audit)
+            .chain(guard)
+            .chain(addresses)
+            .chain(acknowledged)
     }
 }
 

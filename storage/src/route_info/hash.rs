@@ -291,6 +291,17 @@ impl RouteInfo {
             h.text("cluster_version");
             h.number(u64::from(self.cluster_version.0));
         }
+        for (node, addresses) in &self.member_addresses {
+            h.text("member_addresses");
+            h.number(*node);
+            h.text(&addresses.client);
+            h.optional(addresses.http.as_ref());
+        }
+        for (key, until) in &self.acknowledged {
+            h.text("acknowledged");
+            h.text(key);
+            h.number(*until);
+        }
         h.finish()
     }
 }

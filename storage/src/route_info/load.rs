@@ -250,6 +250,8 @@ impl Loader {
                 let topic = state.topics.get_key_value(&topic).map_or(topic, |(key, _)| key.clone());
                 append(&mut state.deleted, topic, at)
             }
+            Record::MemberAddresses(node, addresses) => append(&mut state.member_addresses, node, addresses),
+            Record::Acknowledged(key, until) => append(&mut state.acknowledged, key, until),
             _ => false,
         };
         if fits {

@@ -10,7 +10,7 @@
 //! - `plan`, `register`, `difference`, `conflicts`: registrations, whole or as the difference to the table;
 //! - `topic_changes`: the topics that the last registrations changed, to compare only those again;
 //! - `remove`: removals of brokers, one or hundreds at once;
-//! - `topics`, `permissions`, `kv`, `eviction_guard`: the other changes; `queue_lists`: what topics share;
+//! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`: the other changes; `queue_lists`: what topics share;
 //! - `growth`: what the leader refuses since the tables would grow too large; `size`: how large they are;
 //! - `effort`: how much work a change is;
 //! - `cluster_version`: which kinds of changes the cluster takes;
@@ -31,6 +31,7 @@ mod hash;
 mod invariants;
 mod kv;
 mod load;
+mod operations;
 mod permissions;
 mod plan;
 mod prepare;
@@ -103,6 +104,8 @@ impl RouteInfo {
             Change::UpdateSettings(update) => self.update_settings(position, update, events),
             Change::SetEvictionGuard(guard) => self.set_eviction_guard(position, guard, events),
             Change::RaiseClusterVersion(to) => self.raise_cluster_version(*to),
+            Change::PublishAddresses(publish) => self.publish_addresses(publish),
+            Change::AcknowledgeAlert(alert) => self.acknowledge_alert(alert),
             #[cfg(any(test, feature = "test-kit"))]
             Change::PutKvOfTheNextVersion(put) => self.put_kv(position, put, events),
         };

@@ -43,6 +43,12 @@ impl RouteInfo {
             Change::RaiseClusterVersion(to) => {
                 (*to <= self.cluster_version).then_some(Outcome::Done { changed: false })
             }
+            Change::PublishAddresses(publish) => {
+                (!self.publication_changes(publish)).then_some(Outcome::Done { changed: false })
+            }
+            Change::AcknowledgeAlert(alert) => {
+                (!self.acknowledgement_changes(alert)).then_some(Outcome::Done { changed: false })
+            }
             #[cfg(any(test, feature = "test-kit"))]
             Change::PutKvOfTheNextVersion(put) => {
                 (!self.put_kv_changes(put)).then_some(Outcome::Done { changed: false })

@@ -2,7 +2,7 @@
 
 use super::queue_lists::QueueList;
 use super::topic_changes::TopicChanges;
-use crate::command::{DataVersion, MASTER_ID, Name, Origin, QueueConfig, StaticTopicInfo};
+use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, QueueConfig, StaticTopicInfo};
 use crate::outcome::Event;
 use crate::{ClusterVersion, LogId, Position, Settings};
 use imbl::{OrdMap, OrdSet, Vector};
@@ -140,6 +140,10 @@ pub struct RouteInfo {
     pub(super) eviction_guard: Option<Position>,
     /// See [`RouteInfo::cluster_version`].
     pub(super) cluster_version: ClusterVersion,
+    /// Node id → the addresses that it has published.
+    pub(super) member_addresses: OrdMap<u64, MemberAddresses>,
+    /// See [`RouteInfo::acknowledged_alerts`].
+    pub(super) acknowledged: OrdMap<Name, u64>,
 }
 
 impl RouteInfo {

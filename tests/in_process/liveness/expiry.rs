@@ -170,15 +170,15 @@ async fn leaders_that_change_keep_a_silent_broker_for_one_grace_and_lose_no_livi
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_stops_neither_keeps_the_silent_nor_loses_the_living() {
-    without_the_former_leader(async |former, _| drop(former.stop().await)).await;
+    Box::pin(without_the_former_leader(async |former, _| drop(former.stop().await))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_dies_neither_keeps_the_silent_nor_loses_the_living() {
-    without_the_former_leader(async |former, others| {
+    Box::pin(without_the_former_leader(async |former, others| {
         let (_dead, leaderless) = nodes::kill_leader(former, others).await;
         nodes::was_elected(leaderless).await;
-    })
+    }))
     .await;
 }
 

@@ -205,7 +205,8 @@ impl Cluster {
                     snapshots: SnapshotPolicy::default(),
                     batch_commands_max: Options::BATCH_COMMANDS_MAX,
                     state_bytes_max: Options::STATE_BYTES_MAX,
-                    known_version: storage::ClusterVersion::KNOWN,
+                    // No raise of the version comes between the entries that tests count.
+                    known_version: storage::ClusterVersion::FIRST,
                 };
                 adjust(&mut options);
                 options

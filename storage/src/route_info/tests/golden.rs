@@ -131,6 +131,26 @@ fn changes_and_batches() {
 }
 
 #[test]
+fn changes_of_the_second_version_and_their_snapshot() {
+    let addresses = MemberAddresses { client: "a:1".into(), http: Some("a:2".into()) };
+    let publish = Change::PublishAddresses(PublishAddresses { node: 4, addresses, former_members: vec![3] });
+    let alert = Change::AcknowledgeAlert(AcknowledgeAlert { key: "k".into(), until_unix_ms: Some(9) });
+    compare(vec![
+        ("publish_addresses", command(publish.clone())),
+        ("acknowledge_alert", command(alert.clone())),
+    ]);
+    let mut w = world();
+    for change in [Change::RaiseClusterVersion(ClusterVersion::SECOND), publish, alert] {
+        let before = w.table.state_hash();
+        w.entry(vec![change]);
+        assert_ne!(w.table.state_hash(), before);
+    }
+    let mut loader = Loader::new();
+    loader.chunk(&w.table.chunks().next().unwrap().unwrap()).unwrap();
+    assert_eq!(loader.finish().unwrap().state_hash(), w.table.state_hash());
+}
+
+#[test]
 fn outcomes() {
     compare(vec![
         ("outcome.done", Outcome::Done { changed: true }),

@@ -1,0 +1,118 @@
+//! The whole cluster, from what its nodes say of themselves.
+
+use super::alerts::{self, AlertView};
+use super::node::NodeView;
+use super::status::StatusView;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// `GET /api/v1/cluster`, and `status --json`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterView {
+    /// Whether there is no alert but acknowledged ones.
+    pub healthy: bool,
+    /// How many more voters may fail before writes end.
+    pub failure_tolerance: usize,
+    /// Each cause once.
+    pub alerts: Vec<AlertView>,
+    /// By id.
+    pub nodes: Vec<NodeView>,
+}
+
+impl ClusterView {
+    /// Concludes from the answers of the nodes. `further`: alerts that only the caller can know.
+    pub(crate) fn new(nodes: Vec<NodeView>, further: Vec<AlertView>) -> Self {
+        let mut keys = BTreeSet::new();
+        let found = alerts::find(&nodes).into_iter().chain(further);
+        let mut alerts: Vec<_> = found.filter(|alert| keys.insert(alert.key.clone())).collect();
+        let newest =
+            nodes.iter().filter_map(|node| node.status.as_ref()).max_by_key(|status| status.revision);
+        for alert in &mut alerts {
+            alert.acknowledged_for_seconds =
+                newest.and_then(|status| status.acknowledged.get(&alert.key)).copied();
+        }
+        let voters = || nodes.iter().filter(|node| node.voter);
+        let follows = |status: &StatusView| status.leader.is_some() && !status.behind;
+        let following = voters().filter(|node| node.status.as_ref().is_some_and(follows)).count();
+        Self {
+            healthy: alerts.iter().all(|alert| alert.acknowledged_for_seconds.is_some()),
+            failure_tolerance: following.saturating_sub(voters().count() / 2 + 1),
+            alerts,
+            nodes,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::api::NodeAlert;
+    use raft::Alert;
+
+    /// Five voters, each changed by the test: the keys of the alerts, and the tolerance.
+    fn of(change: impl Fn(&mut StatusView)) -> (String, usize) {
+        let node = |id| {
+            let mut status = StatusView {
+                node_id: id,
+                role: "voter".into(),
+                ready: true,
+                leader: Some(1),
+                revision: Some(9),
+                ..StatusView::default()
+            };
+            change(&mut status);
+            NodeView { id, voter: true, status: Some(status), ..NodeView::default() }
+        };
+        let view = ClusterView::new((1..=5).map(node).collect(), Vec::new());
+        assert_eq!(view.healthy, view.alerts.is_empty());
+        let keys: Vec<_> = view.alerts.into_iter().map(|alert| alert.key).collect();
+        (keys.join(" "), view.failure_tolerance)
+    }
+
+    fn raise(status: &mut StatusView, key: &str) {
+        status.alerts.push(NodeAlert { key: key.into(), text: String::new() });
+    }
+
+    #[test]
+    fn a_cause_that_all_nodes_report_is_one_alert() {
+        assert_eq!(of(|_| ()), (String::new(), 2));
+        assert_eq!(of(|s| raise(s, Alert::JOINT)).0, "joint-configuration");
+        assert_eq!(of(|s| raise(s, Alert::STATE_LIMIT)).0, "state-limit");
+        assert_eq!(
+            of(|s| raise(s, if s.node_id == 1 { "state of 2" } else { "state of 1" })).0,
+            "state-mismatch"
+        );
+        assert_eq!(
+            of(|s| raise(s, if s.node_id == 2 { Alert::OUTDATED } else { "start of node 2" })).0,
+            "identity-2"
+        );
+        assert_eq!(of(|s| raise(s, "disk")).0, "disk-1 disk-2 disk-3 disk-4 disk-5");
+        let leaderless = |s: &mut StatusView| {
+            (s.leader, s.stale) = (None, true);
+            raise(s, Alert::NO_LEADER);
+        };
+        assert_eq!(of(leaderless), ("no-quorum".into(), 0));
+    }
+
+    #[test]
+    fn a_voter_that_lags_or_is_cut_off_costs_tolerance_and_a_drained_one_does_not() {
+        let one = |change: fn(&mut StatusView)| {
+            of(|s| {
+                if s.node_id == 3 {
+                    change(s)
+                }
+            })
+        };
+        assert_eq!(one(|s| (s.ready, s.behind) = (false, true)), ("not-ready-3".into(), 1));
+        assert_eq!(one(|s| (s.leader, s.stale) = (None, true)), ("stale-3".into(), 1));
+        assert_eq!(one(|s| (s.ready, s.drained) = (false, true)), ("drained-3".into(), 2));
+    }
+
+    #[test]
+    fn hashes_at_one_revision_must_be_equal_and_addresses_must_differ() {
+        assert_eq!(of(|s| s.state_hash = Some(s.node_id.to_string())).0, "state-mismatch");
+        assert_eq!(of(|s| (s.state_hash, s.revision) = (Some(s.node_id.to_string()), Some(s.node_id))).0, "");
+        assert_eq!(of(|s| s.client_address = Some("a:1".into())).0, "same-address");
+    }
+}

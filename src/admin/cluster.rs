@@ -1,0 +1,89 @@
+//! The view of the whole cluster, and the acknowledgement of its alerts.
+
+use super::api::{AcknowledgeRequest, AlertView, ClusterView, NodeView, StatusView};
+use super::member_status;
+use crate::node::RunningNode;
+use axum::Json;
+use axum::extract::{ConnectInfo, Query, State};
+use axum::http::StatusCode;
+use futures_util::future::join_all;
+use serde::Deserialize;
+use std::net::SocketAddr;
+use std::time::Duration;
+use storage::command::{AcknowledgeAlert, Origin};
+use storage::limits::NAME_BYTES_MAX;
+use storage::runtime::{Runtime, SystemRuntime};
+use storage::{Change, Command};
+use tokio::time::Instant;
+
+/// For the answers of the members, unless the request names another time.
+const ANSWERS_WITHIN: Duration = Duration::from_millis(1500);
+/// The longest time that it may name.
+const ANSWERS_WITHIN_MAX: Duration = Duration::from_secs(30);
+/// An acknowledgement must not outlast the memory of it.
+const ACKNOWLEDGED_DAYS_MAX: u64 = 30;
+/// For its proposal.
+const PROPOSAL_MAX: Duration = Duration::from_millis(2500);
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ClusterQuery {
+    #[serde(default)]
+    hash: bool,
+    timeout_ms: Option<u64>,
+}
+
+/// Asks all members side by side. Needs no leader.
+pub(super) async fn show(
+    State(running): State<RunningNode>,
+    Query(query): Query<ClusterQuery>,
+) -> Json<ClusterView> {
+    let mut nodes = NodeView::all_known_to(StatusView::of(&running, query.hash).await);
+    let within = query.timeout_ms.map_or(ANSWERS_WITHIN, Duration::from_millis);
+    let deadline = Instant::now() + within.min(ANSWERS_WITHIN_MAX);
+    let others = nodes.iter_mut().filter(|node| node.status.is_none());
+    join_all(others.map(|node| fill(&running, node, query.hash, deadline))).await;
+    Json(ClusterView::new(nodes, Vec::new()))
+}
+
+async fn fill(running: &RunningNode, node: &mut NodeView, with_hash: bool, deadline: Instant) {
+    if let Some(published) = running.node.table().addresses_of(node.id) {
+        node.client_address = Some(published.client.to_string());
+        node.http_address = published.http.as_deref().map(str::to_owned);
+    }
+    match member_status::ask(running, node.id, with_hash, deadline).await {
+        Ok(status) => node.answered(status),
+        Err(why) => node.error = Some(why),
+    }
+}
+
+/// Acknowledges an alert for all nodes, or takes that back.
+pub(super) async fn acknowledge(
+    State(running): State<RunningNode>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    Json(request): Json<AcknowledgeRequest>,
+) -> Result<Json<AcknowledgeRequest>, (StatusCode, String)> {
+    check(&request).map_err(|why| (StatusCode::BAD_REQUEST, why + "\n"))?;
+    let (key, seconds, unix_ms) = (request.key.as_str(), request.seconds, SystemRuntime.unix_ms());
+    let until_unix_ms = (seconds > 0).then_some(unix_ms + seconds * 1000);
+    let command = Command {
+        origin: Origin { node: running.node.status().node_id, peer: peer.to_string().into(), unix_ms },
+        change: Change::AcknowledgeAlert(AcknowledgeAlert { key: key.into(), until_unix_ms }),
+    };
+    tracing::info!(%peer, key, seconds, "asked to acknowledge an alert");
+    let proposed = running.node.propose(command, Instant::now() + PROPOSAL_MAX).await;
+    proposed.map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))?;
+    Ok(Json(request))
+}
+
+fn check(AcknowledgeRequest { key, seconds }: &AcknowledgeRequest) -> Result<(), String> {
+    if key.is_empty() || key.len() > NAME_BYTES_MAX {
+        Err(format!("the key of an alert has 1 to {NAME_BYTES_MAX} bytes"))
+    } else if key == AlertView::NO_QUORUM {
+        Err(format!("{key} cannot be acknowledged: a cluster without a leader is never healthy"))
+    } else if *seconds > ACKNOWLEDGED_DAYS_MAX * 86_400 {
+        Err(format!("an alert can be acknowledged for {ACKNOWLEDGED_DAYS_MAX} days at most"))
+    } else {
+        Ok(())
+    }
+}

@@ -1,0 +1,80 @@
+//! Nodes ask each other for their status over the peer port: all members reach it, and its handshake proves who answers.
+//! An HTTP port may be open to its own host alone.
+
+use super::api::StatusView;
+use crate::node::RunningNode;
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use raft::{NodeId, PeerMessages};
+use std::sync::Arc;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+/// A question with its channel. No message of liveness begins with a letter.
+const STATUS: (&[u8], u8) = (b"status", 2);
+/// Hashing takes long, and a channel carries one question at a time.
+const STATUS_WITH_HASH: (&[u8], u8) = (b"status with hash", 3);
+/// Questions that this node answers at one time.
+const QUESTIONS_MAX: usize = 8;
+
+/// Asks another member.
+pub(super) async fn ask(
+    running: &RunningNode,
+    id: NodeId,
+    with_hash: bool,
+    deadline: Instant,
+) -> Result<StatusView, String> {
+    let (question, channel) = if with_hash { STATUS_WITH_HASH } else { STATUS };
+    let answer = running.node.message(id, channel, Bytes::from_static(question), deadline).await;
+    let answer = answer.map_err(|error| error.reason)?;
+    serde_json::from_slice(&answer)
+        .map_err(|_| "it runs an older build, which answers only if --addr or --http names it".to_owned())
+}
+
+struct Question {
+    with_hash: bool,
+    answer: oneshot::Sender<Bytes>,
+}
+
+/// The questions of other nodes. They leave the thread of consensus this way.
+pub(crate) struct Questions(mpsc::Receiver<Question>);
+
+/// Takes the questions out of the messages of other nodes, and gives all else to `others`.
+pub(crate) fn beside(others: Arc<dyn PeerMessages>) -> (Arc<dyn PeerMessages>, Questions) {
+    let (questions, asked) = mpsc::channel(QUESTIONS_MAX);
+    (Arc::new(Dispatch { others, questions }), Questions(asked))
+}
+
+struct Dispatch {
+    others: Arc<dyn PeerMessages>,
+    questions: mpsc::Sender<Question>,
+}
+
+impl PeerMessages for Dispatch {
+    fn handle(&self, from: NodeId, message: Bytes) -> BoxFuture<'_, Bytes> {
+        let with_hash = message == STATUS_WITH_HASH.0;
+        if !with_hash && message != STATUS.0 {
+            return self.others.handle(from, message);
+        }
+        Box::pin(async move {
+            let (answer, answered) = oneshot::channel();
+            // Fails only when the node has ended.
+            let _ = self.questions.send(Question { with_hash, answer }).await;
+            answered.await.unwrap_or_default()
+        })
+    }
+}
+
+impl Questions {
+    /// Answers until the task is dropped.
+    pub(crate) async fn answer_all(mut self, running: RunningNode) {
+        let running = &running;
+        let answer = |question: Question| async move {
+            let status = StatusView::of(running, question.with_hash).await;
+            let _ = question.answer.send(serde_json::to_vec(&status).unwrap_or_default().into());
+        };
+        let questions = futures_util::stream::poll_fn(|cx| self.0.poll_recv(cx));
+        questions.for_each_concurrent(QUESTIONS_MAX, answer).await;
+    }
+}

@@ -1,0 +1,99 @@
+//! `alerts`: what is wrong with the cluster, and the operator's word that it is known.
+
+use super::survey::Survey;
+use super::{Failure, http, output, output::Format, target::Target};
+use crate::admin::api::{AcknowledgeRequest, AlertView};
+use clap::Subcommand;
+use hyper::Method;
+use std::time::Duration;
+
+/// Flags of `alerts`.
+#[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Option<Action>,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Acknowledge an alert: it is still shown, but does not make the cluster unhealthy
+    Ack {
+        /// Its key, as `alerts` shows it
+        key: String,
+        /// For how long, such as 30m or 2d
+        #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
+        time: Duration,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Take an acknowledgement back
+    Unack {
+        /// The key of the alert
+        key: String,
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+/// Lists the alerts, or changes an acknowledgement.
+///
+/// # Errors
+/// No node answers, the list has an alert that is not acknowledged, or the change is refused.
+pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
+    match &args.action {
+        None => {
+            let survey = Survey::take(&args.target, false).await?;
+            match args.target.format() {
+                Format::Json => output::json(&survey.cluster.alerts)?,
+                Format::Text if survey.cluster.alerts.is_empty() => output::line("no alerts")?,
+                Format::Text => print(&survey.cluster.alerts)?,
+            }
+            survey.result()
+        }
+        Some(Action::Ack { key, time, target }) => {
+            if Survey::take(target, false).await?.cluster.alerts.iter().all(|alert| alert.key != *key) {
+                return Err(Failure::refused(format!(
+                    "there is no alert {key}: `raft-namesrv alerts` lists them"
+                )));
+            }
+            acknowledge(key, time.as_secs(), target).await
+        }
+        Some(Action::Unack { key, target }) => acknowledge(key, 0, target).await,
+    }
+}
+
+async fn acknowledge(key: &str, seconds: u64, target: &Target) -> Result<(), Failure> {
+    let body = serde_json::json!(AcknowledgeRequest { key: key.to_owned(), seconds }).to_string();
+    let ask = async |address: &str| {
+        http::api(address, Method::POST, "/api/v1/alerts", body.clone(), target.timeout()).await
+    };
+    let done: AcknowledgeRequest = target.first(ask).await?;
+    match target.format() {
+        Format::Json => output::json(&done)?,
+        Format::Text if seconds == 0 => output::line(&format!("{key} is not acknowledged"))?,
+        Format::Text => output::line(&format!("{key} is acknowledged for {}", rough_time(seconds)))?,
+    }
+    Ok(())
+}
+
+/// One line for each.
+pub(super) fn print(alerts: &[AlertView]) -> Result<(), Failure> {
+    for AlertView { key, text, acknowledged_for_seconds } in alerts {
+        let note = acknowledged_for_seconds.map(|left| format!(" (acknowledged, {} left)", rough_time(left)));
+        output::line(&format!("{key}{}: {text}", note.unwrap_or_default()))?;
+    }
+    Ok(())
+}
+
+/// A time in one unit.
+pub(super) fn rough_time(seconds: u64) -> String {
+    match seconds {
+        0..120 => format!("{seconds} s"),
+        120..7_200 => format!("{} min", seconds / 60),
+        7_200..172_800 => format!("{} h", seconds / 3_600),
+        _ => format!("{} d", seconds / 86_400),
+    }
+}

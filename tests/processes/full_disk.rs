@@ -1,0 +1,51 @@
+//! A node whose file system fills up, as `docs/runbooks/slow-node.md` has it.
+
+use crate::operator::{alerted, commands_of, healthy, until_exits, until_prints};
+use crate::process::{Node, metric, program_by, until};
+use std::path::Path;
+use std::process::Command;
+
+/// Runs its arguments with a small file system of their own at `place`.
+fn with_small_disk(place: &Path) -> Command {
+    let mut command = program_by("unshare");
+    command.args(["-rm", "sh", "-c", "mount -t tmpfs -o size=256m disk \"$0\" && exec \"$@\""]).arg(place);
+    command
+}
+
+#[test]
+fn a_node_with_a_full_disk_is_shown_with_its_lag_and_comes_back_by_itself() {
+    let [dir, small] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    if !with_small_disk(small.path()).arg("true").status().is_ok_and(|status| status.success()) {
+        return println!("skipped: this user may not mount a file system in a namespace");
+    }
+    let first = Node::start(dir.path(), &[]);
+    let mut serve = with_small_disk(small.path());
+    serve.args([env!("CARGO_BIN_EXE_raft-namesrv"), "serve", "--node-id", "2", "--listen", "127.0.0.1:0"]);
+    serve.args(["--members", &format!("1={}", first.peers()), "--data"]).arg(small.path().join("data"));
+    let second = Node::start_as(serve);
+    until_exits(0, &format!("members add 2={} -n {}", second.peers(), first.at()));
+    healthy(&first);
+    let [check, drain, undo, wait] =
+        commands_of("slow-node.md", &[("a.example:9876", &first.at()), ("b.example:10076", &second.http())]);
+
+    let filler = format!("/proc/{}/root{}/filler", second.process(), small.path().display());
+    // Below the limit at which it takes no entries, and above that at which it gives its reserve back.
+    let file = std::fs::File::create(&filler).unwrap();
+    let space = rustix::fs::fstatvfs(&file).unwrap();
+    let bytes = space.f_bavail * space.f_frsize - (12 << 20);
+    rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, bytes).unwrap();
+    alerted(&first, &["not-ready-2", "disk-space-2"]);
+    until_exits(0, &format!("kv put n k v -n {}", first.at()));
+    let table = until_prints(5, &check, "no: takes no entries from the leader\n");
+    let lag = table.lines().nth(2).unwrap().split_whitespace().nth(5).unwrap();
+    assert!(lag.parse::<u64>().unwrap() > 0, "{table}");
+    until("the leader measures it", || {
+        metric::<u64>(&first, "rocketmq_namesrv_raft_peer_lag_entries{peer=\"2\"}") > 0
+    });
+
+    until_exits(0, &drain);
+    std::fs::remove_file(filler).unwrap();
+    until_exits(0, &undo);
+    until_exits(0, &wait);
+    until_exits(0, &format!("kv get n k -n {}", second.at()));
+}

@@ -1,0 +1,160 @@
+//! `drain`, the rolling restart and the upgrade, as `docs/runbooks/upgrade.md` has them.
+
+use crate::client::{Client, request};
+use crate::operator::{address_list, alerted, commands_of, healthy, until_exits, until_listed, until_prints};
+use crate::process::{
+    Node, Play, all_ready, cluster, failure_of, json_of, leader, metric, program_by, status, until,
+    until_there_are,
+};
+use raft_namesrv::wire::codes::request as code;
+use serde_json::Value;
+use std::sync::mpsc::{Sender, TryRecvError, channel};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+/// Check, drain, wait, undo.
+fn commands(nodes: &[Node], at: usize) -> [String; 4] {
+    commands_of("upgrade.md", &[("A,B,C", &address_list(nodes)), ("a.example:10076", &nodes[at].http())])
+}
+
+/// Puts new keys through all nodes in turn.
+struct Writer(Sender<()>, JoinHandle<Vec<String>>);
+
+impl Writer {
+    fn start(nodes: &[Node]) -> Self {
+        let addresses: Vec<_> = nodes.iter().map(|node| node.address).collect();
+        let (goes_on, ended) = channel();
+        let writing = std::thread::spawn(move || {
+            let turns = addresses
+                .iter()
+                .cycle()
+                .enumerate()
+                .take_while(|_| ended.try_recv() == Err(TryRecvError::Empty));
+            let acknowledged = turns.filter_map(|(number, at)| {
+                std::thread::park_timeout(Duration::from_millis(5));
+                let key = number.to_string();
+                let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", &key), ("value", "v")]);
+                (Client::connect(*at).ok()?.ask(&put).ok()?.code == 0).then_some(key)
+            });
+            acknowledged.collect()
+        });
+        Self(goes_on, writing)
+    }
+
+    fn assert_nothing_is_lost(self, nodes: &[Node]) {
+        drop(self.0);
+        let keys = self.1.join().unwrap();
+        assert!(!keys.is_empty());
+        for node in nodes {
+            until("it has each acknowledged write", || {
+                let all = json_of(&["kv", "list", "--json", "--timeout-ms", "20000", "--http", &node.http()]);
+                keys.iter().all(|key| all["n"][key] == "v")
+            });
+        }
+    }
+}
+
+#[test]
+fn a_rolling_restart_fails_no_look_up_and_loses_no_write() {
+    const LOOK_UPS: &str = "rocketmq_namesrv_route_cache_lookups_total{result=\"hit\"}";
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = cluster(dir.path());
+    let flags = [
+        "--brokers",
+        "2",
+        "--topics",
+        "3",
+        "--period",
+        "1",
+        "--lookups",
+        "4",
+        "--json",
+        "--timeout-ms",
+        "20000",
+    ];
+    let play = Play::start(&address_list(&nodes), &flags);
+    until_there_are(&nodes, 2);
+    let writer = Writer::start(&nodes);
+    for round in 0..6 {
+        // Each node once, and then whichever leads.
+        let at = if round < 3 { round } else { leader(&nodes) };
+        until("clients use it", || metric::<u64>(&nodes[at], LOOK_UPS) > 100);
+        let node = nodes.remove(at).stop().start();
+        healthy(&node);
+        nodes.insert(at, node);
+    }
+    writer.assert_nothing_is_lost(&nodes);
+    let summary: Value = play.terminate().parse().unwrap();
+    assert_eq!(summary["failedLookups"], 0, "{summary}");
+    println!("{summary}");
+}
+
+/// `scripts/upgrade-test.sh` names a build of the cluster version before; otherwise this build replaces itself.
+#[test]
+fn the_runbook_upgrades_a_cluster_that_takes_writes() {
+    let former = std::env::var("FORMER_BIN").ok();
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = cluster(dir.path());
+    let known = status(&nodes[0])["knownVersion"].as_u64();
+    if let Some(former) = &former {
+        let empty: Vec<_> = nodes.drain(..).map(|node| node.kill().wiped()).collect();
+        nodes.extend(empty.iter().map(|node| node.start_by(program_by(former))));
+        all_ready(&nodes);
+    }
+    let writer = Writer::start(&nodes);
+    for at in 0..3 {
+        let [check, drain, wait, _] = commands(&nodes, at);
+        println!("{}", until_exits(0, &check));
+        if status(&nodes[at])["knownVersion"] != 1 {
+            until_exits(0, &drain);
+        }
+        assert!(former.is_none() || status(&nodes[0])["clusterVersion"].as_u64() < known);
+        let node = nodes.remove(at).stop().start_unready();
+        nodes.insert(at, node);
+        assert_eq!(until_exits(0, &wait).matches("  yes").count(), 3);
+    }
+    until_listed(&nodes);
+    until("it is raised", || nodes.iter().all(|node| status(node)["clusterVersion"].as_u64() == known));
+    writer.assert_nothing_is_lost(&nodes);
+    if let Some(former) = &former {
+        let ended = nodes.remove(0).stop();
+        let refused = program_by(former)
+            .arg("serve")
+            .args(ended.arguments())
+            .arg("--data")
+            .arg(ended.data())
+            .output()
+            .unwrap();
+        assert!(String::from_utf8_lossy(&refused.stderr).contains("this build knows"), "{refused:?}");
+    }
+}
+
+#[test]
+fn a_drained_node_answers_what_it_has_begun_then_has_no_clients_and_does_not_lead() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = cluster(dir.path());
+    let at = leader(&nodes);
+    let (node, [_, drain, _, undo]) = (&nodes[at], commands(&nodes, at));
+    let mut client = Client::connect(node.address).unwrap();
+    // The first is answered only when its time is over.
+    client
+        .send(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t"), ("__MIN_REVISION", "1000000")]))
+        .unwrap();
+    client.send(&request(code::GET_BROKER_CLUSTER_INFO, &[])).unwrap();
+    client.next().unwrap();
+    until_prints(0, &drain, "has no clients and does not lead");
+    assert!(client.next().is_ok() && client.next().is_err());
+    assert!(Client::connect(node.address).is_err());
+    assert_eq!(alerted(node, &[&format!("drained-{}", at + 1)])["failureTolerance"], 1);
+
+    until_exits(0, &format!("transfer --to {} --http {}", at + 1, node.http()));
+    until("it resigns", || leader(&nodes) != at);
+
+    until_exits(0, &commands(&nodes, (at + 1) % 3)[1]);
+    let last = &nodes[(at + 2) % 3];
+    let (_, text) = failure_of(&["drain", "--http", &last.http()]);
+    assert!(text.contains("no other member is ready") && status(last)["drained"] == false, "{text}");
+    until_prints(0, &format!("drain --force --http {}", last.http()), "is drained");
+    until_exits(0, &undo);
+    until_exits(0, &format!("kv put n k v -n {}", node.at()));
+}

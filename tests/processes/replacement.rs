@@ -1,0 +1,96 @@
+//! Nodes that are wiped, replaced or moved: alerts and runbooks work as they are printed.
+
+use crate::operator::{alerted, commands_of, healthy, until_exits, until_listed, until_prints};
+use crate::process::{Node, cluster, free_address, program, status, until};
+
+/// Wipes node 3, starts it as before, and then runs those commands of its alert that begin with these words.
+fn follow_the_advice(verbs: &[&str]) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = cluster(dir.path());
+    until_listed(&nodes);
+    let wiped = nodes.remove(2).kill().wiped().start_unready();
+    let shown = alerted(&nodes[0], &["not-ready-3", "identity-3"]);
+    let advice = shown["alerts"][1]["text"].as_str().unwrap().replace("NEW_ID", "4");
+    assert!(advice.contains("start it with `--node-id 4`"), "{advice}");
+    nodes.push(wiped.stop().with("--node-id", "4").start_unready());
+    for verb in verbs {
+        let mut commands = advice.split('`').filter_map(|part| part.strip_prefix("raft-namesrv "));
+        let command = commands.find(|command| command.starts_with(verb)).unwrap();
+        until_exits(0, &format!("{command} -n {}", nodes[0].at()));
+    }
+    until_listed(&nodes);
+    assert_eq!(healthy(&nodes[2])["failureTolerance"], 1);
+}
+
+#[test]
+fn the_advice_after_a_wiped_disk_works_as_printed() {
+    follow_the_advice(&["members replace"]);
+}
+
+#[test]
+fn it_also_works_step_by_step() {
+    follow_the_advice(&["members remove", "members add", "members promote"]);
+}
+
+/// Starts a node by a command of a runbook, with ports of its own instead of a host.
+fn serve_by(command: &str, peers: &str) -> Node {
+    let mut program = program();
+    program.args(command.split_whitespace()).args(["--listen", "127.0.0.1:0", "--peer-listen", peers]);
+    Node::start_as(program)
+}
+
+#[test]
+fn the_runbook_replaces_a_node_that_is_gone() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = cluster(dir.path());
+    until_listed(&nodes);
+    nodes.pop();
+    let (peers, data) = (free_address(), dir.path().join("new"));
+    let replaced = [
+        ("/var/lib/raft-namesrv", data.to_str().unwrap()),
+        ("a.example:9876", &nodes[0].at()),
+        ("a.example:9976", &nodes[0].peers()),
+        ("b.example:9976", &nodes[1].peers()),
+        ("d.example:9976", &peers),
+    ];
+    let [serve, replace, check] = commands_of("replace-a-node.md", &replaced);
+    nodes.push(serve_by(&serve, &peers));
+    let waits = until_prints(5, &format!("status --http {}", nodes[2].http()), "members promote 4");
+    assert!(!waits.contains("members remove"), "{waits}");
+    until_exits(0, &replace);
+    until_prints(0, &check, "the failure of one voter is tolerated");
+    until_listed(&nodes);
+}
+
+#[test]
+fn a_node_that_has_moved_is_found_again_by_nodes_operators_and_clients() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = cluster(dir.path());
+    until_listed(&nodes);
+    let (ended, peers) = (nodes.remove(0).kill(), free_address());
+    let replaced = [
+        ("/var/lib/raft-namesrv", ended.data().to_str().unwrap()),
+        ("a.example:9876", &nodes[0].at()),
+        ("d.example:9976", &peers),
+        ("HOST:PEERPORT", &peers),
+        ("e.example:9976", &nodes[0].peers()),
+        ("f.example:9976", &nodes[1].peers()),
+    ];
+    let [serve, update, update_here] = commands_of("move-nodes.md", &replaced);
+    nodes.insert(0, serve_by(&serve, &peers));
+    until_listed(&nodes);
+    until("it is recorded", || healthy(&nodes[1])["nodes"][0]["peerAddress"] == peers);
+    until_exits(0, &update);
+    until_exits(0, &format!("{update_here} -n {}", nodes[0].at()));
+}
+
+#[test]
+fn a_node_that_starts_without_the_others_says_what_it_waits_for() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = cluster(dir.path());
+    let missing = format!("3={}", nodes[2].peers());
+    let ended: Vec<_> = nodes.into_iter().map(Node::kill).collect();
+    let node = ended[0].start_unready();
+    until("it names the voters", || status(&node)["notReadyBecause"].to_string().contains(&missing));
+    until_prints(5, &format!("status --http {}", node.http()), "no: waits for a leader\n");
+}

@@ -3,11 +3,12 @@
 # slave acts for a master that is killed; the leader is killed while messages flow, and hangs; two of three nodes die;
 # all nodes are restarted.
 #   scripts/interop.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
-#                      [--acting-master]
+#                      [--acting-master | --address-server]
 # --release     which RocketMQ is started
 # --header      the header serialization that brokers and Java clients use
 # --nameserver  java: three of Java's own nameservers, to see that the checks are right
 # --acting-master  only what is checked of slaves that act for their master
+# --address-server  instead: a broker and clients that know only /rocketmq/nsaddr, while a node is replaced
 # --keep        leave the working folder, with all logs
 # Needs JDK 17, Maven and Go (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the
 # release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
@@ -26,6 +27,7 @@ while [ $# -gt 0 ]; do
     --header) header=${2:?}; shift ;;
     --nameserver) nameserver=${2:?}; shift ;;
     --acting-master) parts="acting master" ;;
+    --address-server) parts="address server" ;;
     --keep) keep=yes ;;
     *) die "unknown argument $1; see --help" ;;
   esac
@@ -48,9 +50,15 @@ trap cleanup EXIT
 . "$repository/scripts/lib/interop-checks.sh"
 . "$repository/scripts/lib/interop-rolling-restart.sh"
 . "$repository/scripts/lib/interop-acting-master.sh"
+. "$repository/scripts/lib/interop-address-server.sh"
 
 build
 start_nameservers
+if [ "$parts" = "address server" ]; then
+  check_address_server
+  summary
+  exit
+fi
 start_client
 if [ "$parts" = all ]; then
   start_brokers

@@ -10,7 +10,8 @@ import org.apache.rocketmq.tools.command.MQAdminStartup;
 
 /**
  * Every Java client of the test in one JVM: reads one command a line, answers with its output and then a line
- * {@code ## ok} or {@code ## failed}. The argument is the list of nameservers for producers and consumers.
+ * {@code ## ok} or {@code ## failed}. The argument is the list of nameservers for producers and consumers;
+ * with an empty one they ask the address server.
  */
 public final class Client {
     private static final PrintStream OUT = System.out;
@@ -22,7 +23,7 @@ public final class Client {
     }
 
     public static void main(String[] args) throws Exception {
-        Client client = new Client(args[0]);
+        Client client = new Client(args[0].isEmpty() ? null : args[0]);
         BufferedReader commands = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = commands.readLine(); line != null; line = commands.readLine()) {
             boolean ok;

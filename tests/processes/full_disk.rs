@@ -44,7 +44,9 @@ fn a_node_with_a_full_disk_is_shown_with_its_lag_and_comes_back_by_itself() {
     });
 
     until_exits(0, &drain);
+    second.logged_until("the disk has no space");
     std::fs::remove_file(filler).unwrap();
+    second.logged_until("the disk has enough space again");
     until_exits(0, &undo);
     until_exits(0, &wait);
     until_exits(0, &format!("kv get n k -n {}", second.at()));

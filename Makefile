@@ -68,6 +68,21 @@ compose-test: ## the image and docker-compose.yml, with a Docker daemon of their
 upgrade-test: ## a cluster of the build before the last cluster version is upgraded to this one
 	scripts/upgrade-test.sh
 
+.PHONY: kubernetes-test package-test migration-test manifests
+kubernetes-test: ## the chart on a real Kubernetes of its own (as root)
+	scripts/kubernetes-test.sh
+
+package-test: ## the Debian package under systemd, in a container (as root)
+	scripts/package-test.sh
+
+migration-test: ## from Java's nameservers to a cluster and back, while messages flow
+	scripts/migration-test.sh --release $(JAVA_RELEASE)
+
+MANIFESTS ?= deploy/kubernetes/raft-namesrv.yaml
+manifests: ## write the plain Kubernetes manifests from the chart
+	rendered=$$(helm template raft-namesrv deploy/kubernetes/chart --set existingSecret=raft-namesrv) && \
+	  printf '%s\n' '# Written by `make manifests`. README.md says how to use it.' "$$rendered" | grep . >$(MANIFESTS)
+
 .PHONY: chaos dead-host power-cut
 chaos: ## kill -9 under load, for DURATION_S seconds
 	scripts/chaos/kill-leader.sh

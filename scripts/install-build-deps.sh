@@ -7,12 +7,17 @@
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
 #         interop     JDK 17, Maven, Go, for scripts/interop.sh
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
+#         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
+#         package     dpkg-shlibdeps; cargo-deb (by cargo), for scripts/package-test.sh
 #         dead-host   ip and network namespaces, for scripts/dead-host-test.sh
 #         power-cut   mkfs.ext4 and loop devices, for scripts/power-cut.sh
 # Needs root only when something is missing. Rust itself comes from rustup (rust-toolchain.toml names the version).
 set -euo pipefail
 
 usage() { sed -n '2,/^set /p' "$0" | sed -n 's/^# \{0,1\}//p'; }
+
+# Tools that Debian lacks go here, in a folder for each group.
+cache=${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/raft-namesrv
 
 # need COMMAND PACKAGE...: remember the packages when the command is not there.
 missing=()
@@ -48,6 +53,21 @@ for group in "$@"; do
       need iptables iptables
       need docker-compose docker-compose
       need debootstrap debootstrap
+      ;;
+    kubernetes)
+      need etcd etcd-server
+      need /usr/lib/cni/bridge containernetworking-plugins
+      need ip iproute2
+      need jq jq
+      need openssl openssl
+      [ -x "$cache/kubernetes/bin/coredns" ] || micromamba create --quiet --yes --prefix "$cache/kubernetes" \
+        --channel conda-forge kubernetes-{server,node,client}=1.34 kubernetes-helm=4 coredns
+      ;;
+    package)
+      need dpkg-shlibdeps dpkg-dev
+      # Not optimized: it compiles in a third of the time, and packs one file.
+      [ -x "$cache/package/bin/cargo-deb" ] \
+        || cargo install --quiet --locked --debug --root "$cache/package" --version 3.8.0 cargo-deb
       ;;
     dead-host)
       need ip iproute2

@@ -36,16 +36,6 @@ done
 [[ "$nameserver" =~ ^(ours|java)$ ]] || die "--nameserver is ours or java"
 [[ "$header" =~ ^(json|rocketmq)$ ]] || die "--header is json or rocketmq"
 
-interop=$repository/tests/interop
-work=$(mktemp -d)
-cleanup() {
-  # The JVMs have nothing to save.
-  end_all KILL
-  [ "$nameserver" = java ] || nodes stop
-  if [ "$keep" = yes ]; then echo "logs are in $work"; else rm -rf "$work"; fi
-}
-trap cleanup EXIT
-
 . "$repository/scripts/lib/interop-processes.sh"
 . "$repository/scripts/lib/interop-checks.sh"
 . "$repository/scripts/lib/interop-rolling-restart.sh"

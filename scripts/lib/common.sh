@@ -51,6 +51,11 @@ summary() {
   [ "$checks_failed" -eq 0 ] && [ "$checks_passed" -gt 0 ]
 }
 
+# What comes after would only fail for the same reason.
+go_on() {
+  [ "$checks_failed" -eq 0 ] || { summary; exit 1; }
+}
+
 # --- processes
 
 declare -A pids=()
@@ -97,6 +102,16 @@ wait_until() {
     [ $((${EPOCHREALTIME/[.,]/} / 1000)) -lt "$deadline" ] || return 1
     sleep 0.1
   done
+}
+
+# eventually SECONDS COMMAND...: the same for a check, which shows why the last attempt failed.
+eventually() { wait_until "$@" || "${@:2}"; }
+
+# prints PATTERN COMMAND...: the command's output matches, whatever its exit code is.
+prints() {
+  local output
+  output=$("${@:2}" 2>&1) || true
+  grep -qE -e "$1" <<<"$output" || ! printf '%s\nexpected: %s\n' "$output" "$1"
 }
 
 # --- ports

@@ -1,5 +1,15 @@
 # shellcheck shell=bash disable=SC2034,SC2154  # variables of interop.sh
-# Sourced by interop.sh: how nameservers, brokers and clients are built, started and spoken to.
+# Sourced by interop.sh and migration-test.sh: how nameservers, brokers and clients are built, started and spoken to.
+
+interop=$repository/tests/interop
+work=$(mktemp -d)
+cleanup() {
+  # The JVMs have nothing to save.
+  end_all KILL
+  [ "$nameserver" = java ] || nodes stop
+  if [ "$keep" = yes ]; then echo "logs are in $work"; else rm -rf "$work"; fi
+}
+trap cleanup EXIT
 
 # One small JVM among several on two cores.
 java_options=(
@@ -11,12 +21,16 @@ java_options=(
   --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED
 )
 
-build() {
+build_java() {
   mvn -q -B -f "$interop/pom.xml" "-Drocketmq.version=$release" \
     dependency:build-classpath "-Dmdep.outputFile=$work/classpath" >"$work/maven.out" 2>&1 \
     || die "Maven cannot fetch RocketMQ $release: $(tail -n 3 "$work/maven.out")"
   classpath="$work/classes:$(cat "$work/classpath")"
   javac -nowarn -cp "$classpath" -d "$work/classes" "$interop"/java/interop/*.java
+}
+
+build() {
+  build_java
   (cd "$interop/go" && go build -o "$work/go-client" .)
   [ "$nameserver" = java ] || binary
 }
@@ -37,6 +51,7 @@ booted() { grep -q 'boot success' "$work/$1.out"; }
 
 nodes() { DIR=$work/nodes BASE_PORT=$base_port NODE_ARGS="--serialize-type $header" "$repository/scripts/cluster.sh" "$@"; }
 
+# start_nameserver NODE [SETTING...]: the settings are for Java's.
 start_nameserver() {
   if [ "$nameserver" = ours ]; then
     nodes start "$1"
@@ -44,18 +59,20 @@ start_nameserver() {
   fi
   local home=$work/nameserver-$1
   mkdir -p "$home"
-  printf '%s\n' "listenPort=$((base_port + $1 - 1))" "rocketmqHome=$home" "kvConfigPath=$home/kv.json" >"$home/namesrv.conf"
+  printf '%s\n' "listenPort=$((base_port + $1 - 1))" "rocketmqHome=$home" "kvConfigPath=$home/kv.json" "${@:2}" \
+    >"$home/namesrv.conf"
   spawn "nameserver-$1" run_java "nameserver-$1" org.apache.rocketmq.namesrv.NamesrvStartup -c "$home/namesrv.conf"
   wait_until 60 booted "nameserver-$1" || die "nameserver $1 does not start: $(tail -n 5 "$work/nameserver-$1.out")"
 }
 
+# shellcheck disable=SC2120  # settings are optional
 start_nameservers() {
   if [ "$nameserver" = ours ]; then
     start_at_free_ports ';'
   else
     local node
     pick_ports ';'
-    for node in 1 2 3; do start_nameserver "$node"; done
+    for node in 1 2 3; do start_nameserver "$node" "$@"; done
   fi
   IFS=';' read -ra address <<<"$addresses"
 }

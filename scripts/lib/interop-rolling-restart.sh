@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154  # variables of interop.sh
-# Sourced by interop.sh: the nodes are restarted one after the other, as an upgrade does, while clients look up and send.
+# Sourced by interop.sh and migration-test.sh: the nodes are restarted one after the other, as an upgrade does, while clients look up and send.
 
 check_rolling_restart() {
   local node
@@ -23,7 +23,7 @@ check_rolling_restart() {
   look_ups | tail -n 1 | sed 's/^/             /'
 }
 
-# look_up_all_the_time TOPIC: a line for each answer, or for why there was none.
+# look_up_all_the_time TOPIC [PAUSE_S]: a line for each answer, or for why there was none.
 look_up_all_the_time() {
   local one
   while :; do
@@ -31,6 +31,7 @@ look_up_all_the_time() {
       { "$BIN" route "$1" --addr "$one" --timeout-ms 2000 2>/dev/null || true; } | tr '\n' ' '
       echo
     done
+    sleep "${2:-0}"
   done
 }
 

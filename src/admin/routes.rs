@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use storage::RouteInfo;
+use storage::settings::{SettingKind, Settings};
 use tokio::time::Instant;
 
 /// How long a transfer of leadership may take.
@@ -49,6 +50,8 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .route("/rocketmq/", get(address_server::list))
         .route("/rocketmq/{*subgroup}", get(address_server::list))
         .route("/api/v1/brokers", get(brokers))
+        .route("/api/v1/config", get(config))
+        .route("/api/v1/log", get(async || crate::logging::recent_lines()))
         .route("/api/v1/history", get(history))
         .route("/api/v1/backup", get(super::backup::get))
         .route("/api/v1/kv", get(kv))
@@ -95,6 +98,13 @@ struct StatusQuery {
 
 async fn status(State(running): State<RunningNode>, Query(query): Query<StatusQuery>) -> Response {
     Json(StatusView::of(&running, query.hash).await).into_response()
+}
+
+/// The settings that have an effect. Java's other keys stay out: some of them hold passwords.
+async fn config(State(running): State<RunningNode>) -> Response {
+    let mut cluster = running.node.table().settings().properties();
+    cluster.retain(|key, _| Settings::kind(key) == SettingKind::Replicated);
+    Json(serde_json::json!({ "node": running.shown_settings, "cluster": cluster })).into_response()
 }
 
 /// For the leader's answer to the question for idle times.

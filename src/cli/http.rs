@@ -144,7 +144,11 @@ async fn by_settings(
     })
 }
 
-async fn status_at(http: String, timeout: Duration) -> Result<Located, Failure> {
+/// The node that answers at an HTTP address.
+///
+/// # Errors
+/// As [`api`].
+pub(crate) async fn status_at(http: String, timeout: Duration) -> Result<Located, Failure> {
     let status = api_at(&http, Method::GET, "/api/v1/status", String::new(), timeout).await?;
     Ok(Located { http, status })
 }

@@ -6,12 +6,14 @@ use crate::config::{parse_member, parse_node_id};
 use clap::Subcommand;
 use hyper::Method;
 use indicatif::ProgressBar;
-use raft::{Member, NodeId};
+use raft::{Member, MemberChange, NodeId};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 /// A learner has to catch up, and a change of voters takes two log entries.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Between two attempts of `promote --wait`.
+const PROMOTE_PAUSE: Duration = Duration::from_millis(500);
 
 /// Flags of `members`.
 #[derive(Debug, clap::Args)]
@@ -40,6 +42,9 @@ enum Action {
         /// Id of the learner
         #[arg(value_parser = parse_node_id)]
         id: NodeId,
+        /// Wait until the learner has caught up: for two minutes, or for --timeout-ms
+        #[arg(long)]
+        wait: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -82,7 +87,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         Action::Add { member, target } => {
             (MemberChangeRequest::Add { id: member.id, address: member.address.clone() }, target)
         }
-        Action::Promote { id, target } => (MemberChangeRequest::Promote { id: *id }, target),
+        Action::Promote { id, target, .. } => (MemberChangeRequest::Promote { id: *id }, target),
         Action::Remove { id, target } => (MemberChangeRequest::Remove { id: *id }, target),
         Action::Update { member, target } => {
             (MemberChangeRequest::Update { id: member.id, address: member.address.clone() }, target)
@@ -95,9 +100,27 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let body = serde_json::to_string(&change).map_err(|e| Failure::refused(e.to_string()))?;
     let progress = ProgressBar::new_spinner().with_message("changing the members");
     progress.enable_steady_tick(Duration::from_millis(250));
-    let changed = request(body, target).await;
+    let changed = match args.action {
+        Action::Promote { wait: true, .. } => request_until_caught_up(body, target).await,
+        _ => request(body, target).await,
+    };
     progress.finish_and_clear();
     print(&changed?, target)
+}
+
+/// Repeats a promotion while the learner is behind. Waiting cures no other refusal.
+async fn request_until_caught_up(body: String, target: &Target) -> Result<Vec<MemberView>, Failure> {
+    let deadline = Instant::now() + target.timeout_or(CHANGE_TIMEOUT);
+    loop {
+        match request(body.clone(), target).await {
+            Err(failure)
+                if failure.message.contains(MemberChange::NOT_CAUGHT_UP) && Instant::now() < deadline =>
+            {
+                tokio::time::sleep(PROMOTE_PAUSE).await;
+            }
+            result => return result,
+        }
+    }
 }
 
 /// Sends a change to a node that answers: any node forwards it to the leader.

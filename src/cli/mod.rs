@@ -6,6 +6,7 @@ mod alerts;
 mod brokers;
 pub(crate) mod client;
 mod data;
+mod debug;
 mod dev;
 mod drain;
 mod http;
@@ -79,6 +80,8 @@ enum Command {
     Recover(data::recover::Args),
     /// Check all of the data directory of a stopped node, and show what it holds
     Verify(data::verify::Args),
+    /// Collect what a bug report needs
+    Debug(debug::Args),
     /// Print completions for a shell
     Completions {
         /// bash, zsh, fish, elvish or powershell
@@ -215,6 +218,7 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Restore(args) => data::restore::run(&args),
         Command::Recover(args) => data::recover::run(&args),
         Command::Verify(args) => data::verify::run(&args),
+        Command::Debug(args) => debug::run(&args).await,
         Command::Completions { shell } => {
             clap_complete::generate(shell, &mut Cli::command(), "raft-namesrv", &mut io::stdout());
             Ok(())

@@ -1,22 +1,28 @@
 //! `serve`: a node.
 
+mod adoption;
+mod pod;
+
+use super::target::Addresses;
 use super::{Failure, output};
-use crate::Listeners;
 use crate::config::{
     Config, Flags, Members, PropertiesFile, parse_advertised, parse_listen, parse_node_id,
-    parse_serialization, settings_help,
+    parse_serialization, settings_help, take_environment,
 };
 use crate::logging::{self, LogFormat};
 use crate::node::{fit_open_files, raise_open_files};
 use crate::server::Listening;
 use crate::wire::Serialization;
+use crate::{Listeners, NodeConfig, RunningNode};
+use adoption::OldNameservers;
+use pod::Pod;
 use raft::NodeId;
 use rustix::fs::Mode;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Flags of `serve`. Each beats the file that `-c` names.
@@ -53,6 +59,9 @@ pub(crate) struct Args {
     /// Members of a new cluster, the same list at each node: 1=HOST:PEERPORT,2=… [default: this node alone]
     #[arg(long, env = "RAFT_NAMESRV_MEMBERS", value_name = "LIST")]
     members: Option<Members>,
+    /// Nameservers that this cluster replaces, HOST:PORT;…: a new node is not ready until all their brokers have registered
+    #[arg(long, env = "RAFT_NAMESRV_ADOPT_FROM", value_name = "ADDRESSES")]
+    adopt_from: Option<Addresses>,
     /// Header of the answers: json, or rocketmq for the binary one [default: json]
     #[arg(long, env = "ROCKETMQ_SERIALIZE_TYPE", value_parser = parse_serialization, value_name = "TYPE")]
     serialize_type: Option<Serialization>,
@@ -71,16 +80,22 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 }
 
 async fn serve(args: Args) -> Result<(), Failure> {
-    let file = match &args.config {
+    let mut file = match &args.config {
         Some(path) => PropertiesFile::read(path).map_err(Failure::refused)?,
         None => PropertiesFile::default(),
     };
+    let variables = take_environment(&mut file, std::env::vars_os()).map_err(Failure::refused)?;
     let (print, log_format) = (args.print, args.log_format);
-    let config = Config::new(args.flags(), file).map_err(Failure::refused)?;
+    let mut config = Config::new(args.flags(), file).map_err(Failure::refused)?;
     if print {
         let lines: Vec<String> =
             config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         return Ok(output::text(&lines.join("\n"))?);
+    }
+    // Before the log starts, since each line names the id.
+    let pod = Pod::of(&config);
+    if let Some(pod) = &pod {
+        pod.choose_id(&mut config).await;
     }
     let _logging = logging::start(log_format, config.node.node_id).map_err(Failure::arguments)?;
     // What this process makes from here on is for its own user: the log has all that brokers and operators wrote.
@@ -89,21 +104,68 @@ async fn serve(args: Args) -> Result<(), Failure> {
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
+    warn_of_unknown(variables);
+    let old_nameservers = OldNameservers::of(&config);
+    config.node.service.adopting = old_nameservers.is_some();
     log_settings(&config)?;
     let listeners = Listeners::bind(config.listen, config.peer_listen, config.http_listen)?;
-    let serialization = config.node.server.serialization;
     let mut node = config.into_node(&listeners)?;
     if let Some(warning) = fit_open_files(&mut node, raise_open_files())? {
         tracing::warn!("{warning}");
     }
-    crate::run(node, listeners, super::stop_signal(), |running| {
+    run_node(node, listeners, log_format, pod, old_nameservers).await
+}
+
+/// Runs the node, and beside it what it does as a client of others: of the other pods, and of the old nameservers.
+async fn run_node(
+    node: NodeConfig,
+    listeners: Listeners,
+    log_format: LogFormat,
+    pod: Option<Pod>,
+    old_nameservers: Option<OldNameservers>,
+) -> Result<(), Failure> {
+    let serialization = node.server.serialization;
+    let (started, running) = oneshot::channel::<RunningNode>();
+    let beside = async {
+        let Ok(running) = running.await else { return Ok(()) };
+        if let Some(pod) = pod {
+            pod.become_voter(&running.node).await?;
+        }
+        if let Some(old_nameservers) = old_nameservers {
+            old_nameservers.adopt(&running).await;
+        }
+        Ok(())
+    };
+    let mut result = Ok(());
+    let shutdown = async {
+        tokio::select! {
+            biased;
+            _ = super::stop_signal() => {}
+            Err(failure) = Box::pin(beside) => result = Err(failure),
+        }
+    };
+    crate::run(node, listeners, Box::pin(shutdown), |running| {
+        drop(started.send(running.clone()));
         let http = running.http_address.map_or_else(|| "-".to_owned(), |a| a.to_string());
         tracing::info!(address = %running.address, peers = %running.peer_address, %http, "running");
         tokio::spawn(print_boot_line(running.server.listening(), serialization, log_format));
     })
     .await?;
     tracing::info!("stopped");
-    Ok(())
+    result
+}
+
+/// Of the variables that belong to no setting, names those that belong to no flag either: they may be misspelt.
+fn warn_of_unknown(mut variables: Vec<String>) {
+    fn reads(command: &clap::Command, name: &str) -> bool {
+        command.get_arguments().any(|argument| argument.get_env().is_some_and(|known| known == name))
+            || command.get_subcommands().any(|command| reads(command, name))
+    }
+    let program = <super::Cli as clap::CommandFactory>::command();
+    variables.retain(|name| name != logging::LOG_VARIABLE && !reads(&program, name));
+    if !variables.is_empty() {
+        tracing::warn!("unknown environment variables are ignored: {}", variables.join(", "));
+    }
 }
 
 /// Scripts wait for this line of Java's, and connect: it comes when the node listens for the first time.
@@ -157,6 +219,7 @@ impl Args {
             advertise_address: self.advertise_address,
             advertise_http_address: self.advertise_http_address,
             members: self.members,
+            adopt_from: self.adopt_from.map(|addresses| addresses.0),
             serialization: self.serialize_type,
         }
     }

@@ -9,7 +9,6 @@ use crate::config::DEFAULT_PORT;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use raft::check_address;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -22,20 +21,13 @@ pub(crate) const HTTP_SCHEME: &str = "http://";
 
 /// A list of `host:port`, separated by `,` or `;` as RocketMQ's own tools write it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Addresses(Vec<String>);
+pub(crate) struct Addresses(pub(super) Vec<String>);
 
 impl FromStr for Addresses {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut list: Vec<String> = Vec::new();
-        for part in text.split([',', ';']).map(str::trim).filter(|part| !part.is_empty()) {
-            check_address(part)?;
-            if list.iter().any(|known| known == part) {
-                return Err(format!("'{part}' stands twice in '{text}'"));
-            }
-            list.push(part.to_owned());
-        }
+        let list = crate::config::parse_nameservers(text)?;
         if list.is_empty() {
             return Err("no address given; expected host:port[,host:port]".to_owned());
         }

@@ -86,6 +86,22 @@ pub(super) fn check_distinct(ports: [(&str, SocketAddr); 3]) -> Result<(), Strin
     Ok(())
 }
 
+/// A list of `host:port`, separated by `,` or `;` as RocketMQ's own tools write it.
+///
+/// # Errors
+/// A part is no address, or stands twice.
+pub(crate) fn parse_nameservers(text: &str) -> Result<Vec<String>, String> {
+    let mut list: Vec<String> = Vec::new();
+    for part in text.split([',', ';']).map(str::trim).filter(|part| !part.is_empty()) {
+        raft::check_address(part)?;
+        if list.iter().any(|known| known == part) {
+            return Err(format!("'{part}' stands twice in '{text}'"));
+        }
+        list.push(part.to_owned());
+    }
+    Ok(list)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

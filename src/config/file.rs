@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 pub struct PropertiesFile {
     path: PathBuf,
     properties: BTreeMap<String, String>,
+    /// By key: the environment variable that gave its value instead of the file.
+    variables: BTreeMap<String, String>,
 }
 
 impl PropertiesFile {
@@ -26,12 +28,18 @@ impl PropertiesFile {
         let properties = properties::parse(text)
             .map_err(|_| format!("{} is no properties file: a broken \\u escape", path.display()))?;
         let properties = properties.into_iter().map(|(k, v)| (k.to_string(), v.trim().to_owned())).collect();
-        Ok(Self { path: path.to_owned(), properties })
+        Ok(Self { path: path.to_owned(), properties, variables: BTreeMap::new() })
     }
 
-    /// The path, for error messages.
-    pub(super) fn path(&self) -> &Path {
-        &self.path
+    /// Sets a key from an environment variable.
+    pub(super) fn put(&mut self, key: &str, text: &str, variable: String) {
+        self.properties.insert(key.to_owned(), text.to_owned());
+        self.variables.insert(key.to_owned(), variable);
+    }
+
+    /// Where the value of a key comes from, for error messages.
+    pub(super) fn source(&self, key: &str) -> String {
+        self.variables.get(key).cloned().unwrap_or_else(|| self.path.display().to_string())
     }
 
     /// Whether the file has the key and it was not taken yet.

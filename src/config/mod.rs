@@ -5,18 +5,23 @@
 //! accepted, and named in one warning.
 
 mod address;
+mod environment;
 mod file;
 mod help;
 mod java_keys;
 mod members;
+mod pod;
 mod setting;
 mod table;
 
+pub(crate) use address::parse_nameservers;
 pub use address::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE, parse_advertised, parse_listen};
+pub(crate) use environment::take_environment;
 pub use file::PropertiesFile;
 pub(crate) use help::settings_help;
 pub(crate) use members::parse_member;
 pub use members::{Members, parse_node_id};
+pub(crate) use pod::POD_ID_STEP;
 pub(crate) use table::SETTINGS;
 
 use crate::handlers::NodeSettings;
@@ -40,6 +45,8 @@ pub const HTTP_ADDRESS_KEY: &str = "advertiseHttpAddress";
 pub const NODE_ID_KEY: &str = "nodeId";
 /// The key under which code 319 shows the peer port.
 const PEER_PORT_KEY: &str = "peerListenPort";
+/// Brokers register every 30 s, and an operator may first have to give them the new addresses.
+const ADOPT_WAIT: Duration = Duration::from_secs(300);
 
 /// What was given as flags or in the environment; each beats the file.
 #[derive(Debug, Clone, Default)]
@@ -60,6 +67,8 @@ pub struct Flags {
     pub advertise_http_address: Option<String>,
     /// `--members`.
     pub members: Option<Members>,
+    /// `--adopt-from`.
+    pub adopt_from: Option<Vec<String>>,
     /// `--serialize-type`.
     pub serialization: Option<Serialization>,
 }
@@ -78,6 +87,12 @@ pub struct Config {
     pub http_listen: SocketAddr,
     /// `peerSecretFile`; empty: none. The secret itself is read from there and never shown.
     pub secret_file: String,
+    /// `podName`; empty: this node is no pod of a StatefulSet.
+    pub pod_name: String,
+    /// `adoptFrom`.
+    pub adopt_from: Vec<String>,
+    /// `adoptWaitSeconds`.
+    pub adopt_wait: Duration,
     /// `recoveryWaitSeconds`.
     pub recovery_wait: Duration,
     /// `serveAfterRecoveryWait`.
@@ -105,7 +120,7 @@ impl Config {
         for setting in SETTINGS {
             let Some(text) = file.take(setting.key) else { continue };
             let set = setting.set(&mut config, &text);
-            set.map_err(|wrong| format!("{}: {wrong}", file.path().display()))?;
+            set.map_err(|wrong| format!("{}: {wrong}", file.source(setting.key)))?;
         }
         config.take_flags(flags);
         if !peer_given {
@@ -115,16 +130,24 @@ impl Config {
             config.http_listen = beside(config.listen, HTTP_PORT_DISTANCE, "httpListen")?;
         }
         config.check_ports()?;
-        let node_id = local_node_id(id_given.then_some(config.node.node_id), &config.node.members)?;
-        config.node.node_id = node_id;
-        config.node.service.node_id = node_id;
-        config.node.liveness.node_id = node_id;
+        let given = id_given.then_some(config.node.node_id);
+        config.set_node_id(match config.pod_name.as_str() {
+            "" => local_node_id(given, &config.node.members)?,
+            name => pod::first_id(name, given, &config.node.members)?,
+        });
         let wait = config.serve_after_recovery_wait.then_some(config.recovery_wait);
         config.node.service.readiness.recovery_wait = wait;
         config.node.secret = read_secret(&config.secret_file)?;
         check_timing(&config.node.timing)?;
         config.take_remaining(file);
         Ok(config)
+    }
+
+    /// Gives all parts of the node its id.
+    pub(crate) fn set_node_id(&mut self, id: NodeId) {
+        self.node.node_id = id;
+        self.node.service.node_id = id;
+        self.node.liveness.node_id = id;
     }
 
     /// The defaults, before anything that follows from other settings.
@@ -137,6 +160,9 @@ impl Config {
             peer_listen: listen,
             http_listen: listen,
             secret_file: String::new(),
+            pod_name: String::new(),
+            adopt_from: Vec::new(),
+            adopt_wait: ADOPT_WAIT,
             recovery_wait: recovery_wait.unwrap_or_default(),
             serve_after_recovery_wait: recovery_wait.is_some(),
             black_list: String::new(),
@@ -171,6 +197,9 @@ impl Config {
             node.members = members.0;
         }
         node.server.serialization = flags.serialization.unwrap_or(node.server.serialization);
+        if let Some(addresses) = flags.adopt_from {
+            self.adopt_from = addresses;
+        }
         self.listen = flags.listen.unwrap_or(self.listen);
         self.peer_listen = flags.peer_listen.unwrap_or(self.peer_listen);
         self.http_listen = flags.http_listen.unwrap_or(self.http_listen);
@@ -231,6 +260,7 @@ impl Config {
             settings.show(&format!("configFile.{key}"), text);
         }
         self.node.settings = settings;
+        self.node.shown_settings = self.shown().into_iter().collect();
         if !self.replicated.is_empty() {
             let change = Change::UpdateSettings(UpdateSettings { properties: self.replicated });
             // The same at all nodes: it names no node and no time.

@@ -1,6 +1,6 @@
 //! What one setting of a node is: its key, what its values are, what they do, and where [`Config`] keeps it.
 
-use super::address::{parse_advertised, parse_host, parse_listen};
+use super::address::{parse_advertised, parse_host, parse_listen, parse_nameservers};
 use super::members::Members;
 use super::{Config, parse_serialization};
 use crate::protocol::ReadMode;
@@ -194,6 +194,7 @@ pub(super) enum Slot<'a> {
     /// An address that others connect to, or nothing.
     Advertised(&'a mut String),
     NodeId(&'a mut NodeId),
+    Nameservers(&'a mut Vec<String>),
     Members(&'a mut Vec<Member>),
     Serialization(&'a mut Serialization),
     ReadMode(&'a mut ReadMode),
@@ -220,6 +221,7 @@ impl Slot<'_> {
             Self::Address(value) => *value = parse_listen(text).map_err(Some)?,
             Self::Advertised(value) => *value = parse_advertised(text).map_err(Some)?,
             Self::NodeId(value) => *value = parse(text)?,
+            Self::Nameservers(value) => *value = parse_nameservers(text).map_err(Some)?,
             Self::Members(value) => {
                 *value = if text.is_empty() { Vec::new() } else { text.parse::<Members>().map_err(Some)?.0 };
             }
@@ -251,6 +253,7 @@ impl Slot<'_> {
             Self::Port(value) => value.port().to_string(),
             Self::Address(value) => value.to_string(),
             Self::NodeId(value) => value.to_string(),
+            Self::Nameservers(addresses) => addresses.join(";"),
             Self::Members(members) => joined(members),
             Self::Serialization(value) => value.to_string(),
             Self::ReadMode(ReadMode::Linearizable) => "linearizable".to_owned(),

@@ -89,6 +89,13 @@ pub(crate) const SETTINGS: &[Setting] = &[
     .with_flag("--members", "RAFT_NAMESRV_MEMBERS"),
     Setting::text(
         Group::Node,
+        "podName",
+        |c| Slot::Text(&mut c.pod_name),
+        "NAME-ORDINAL",
+        "in a StatefulSet: the node's id is the ordinal + 1; a pod that is empty beside a running cluster takes a new id and replaces its old one",
+    ),
+    Setting::text(
+        Group::Node,
         "serializeType",
         |c| Slot::Serialization(&mut c.node.server.serialization),
         "JSON or ROCKETMQ",
@@ -283,6 +290,22 @@ pub(crate) const SETTINGS: &[Setting] = &[
         |c| Slot::ReadMode(&mut c.node.service.read_mode),
         "local or linearizable",
         "local: from this node's memory; linearizable: after a question to the leader",
+    ),
+    Setting::text(
+        Group::Reads,
+        "adoptFrom",
+        |c| Slot::Nameservers(&mut c.adopt_from),
+        "HOST:PORT;…",
+        "nameservers that this cluster replaces: a new node is not ready until all brokers that they list have registered",
+    )
+    .with_flag("--adopt-from", "RAFT_NAMESRV_ADOPT_FROM"),
+    Setting::number(
+        Group::Reads,
+        "adoptWaitSeconds",
+        |c| Slot::Seconds(&mut c.adopt_wait),
+        (1, DAY_S),
+        "seconds",
+        "after this time such a node serves what it has, with an alert that names the missing brokers",
     ),
     Setting::number(
         Group::Reads,

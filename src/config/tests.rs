@@ -30,6 +30,27 @@ fn a_flag_beats_the_file_and_the_file_beats_the_default() {
 }
 
 #[test]
+fn every_setting_has_a_variable() {
+    let keys = SETTINGS.iter().map(|setting| setting.key);
+    for key in keys.chain(storage::settings::REPLICATED.iter().map(|setting| setting.name)) {
+        let (mut file, name) = (PropertiesFile::default(), environment::variable(key));
+        assert!(name.chars().all(|c| c.is_ascii_uppercase() || c == '_'), "a shell cannot set {name}");
+        assert_eq!(take_environment(&mut file, [(name.into(), "1".into())]), Ok(Vec::new()));
+        assert_eq!(file.take(key).as_deref(), Some("1"));
+    }
+}
+
+#[test]
+fn a_pod_needs_an_ordinal_that_the_members_have() {
+    let id = |text| config(Flags::default(), &format!("members=1=a:1,2=b:1\n{text}")).map(|c| c.node.node_id);
+    assert_eq!(id("podName=name-srv-1"), Ok(2));
+    assert!(id("podName=ns-2").unwrap_err().contains("an entry with the id 3"));
+    assert!(id("podName=ns-x7k2p").unwrap_err().contains("NAME-ORDINAL"));
+    assert!(id("podName=ns-99").unwrap_err().contains("0 to 98"));
+    assert!(id("podName=ns-1\nnodeId=1").unwrap_err().contains("leave nodeId=1 out"));
+}
+
+#[test]
 fn any_free_port_goes_with_any_free_ports() {
     let flags = Flags { listen: Some("127.0.0.1:0".parse().unwrap()), ..Flags::default() };
     let config = config(flags, "").unwrap();
@@ -127,7 +148,7 @@ fn what_is_shown_is_read_again_as_it_is() {
          writeStallMillis=1\nregistrationBytesMax=2000000\nregistrationTopicsMax=1\nsessionsMax=1\n\
          snapshotLogBytes=2000000\nsnapshotEntries=1\nsnapshotAgeSeconds=1\nlogBytesMax=2000000\n\
          recentLogBytesMax=1\nbatchCommandsMax=1\nrecoveryWaitSeconds=1\nstalenessMaxMillis=1\n\
-         massEvictionGuard=false\nmassEvictionSharePercent=1\n\
+         massEvictionGuard=false\nmassEvictionSharePercent=1\npodName=n-1\nadoptFrom=a:5;b:5\nadoptWaitSeconds=1\n\
          heartbeatIntervalMillis=11\nelectionTimeoutMinMillis=31\nelectionTimeoutMaxMillis=61\n",
         path.display()
     );

@@ -1,11 +1,13 @@
 //! The log of a node, on stderr. Logging never blocks the node: lines wait in a bounded queue for a thread of their own,
 //! and a line that finds no room is dropped and counted. The CLI writes its results without this module.
 
+mod recent;
 mod stderr;
 #[cfg(test)]
 mod tests;
 
 use crate::printable::{Keep, printable, printable_json};
+use recent::RecentLines;
 use std::borrow::Cow;
 use std::io::{self, Write};
 use std::panic;
@@ -43,6 +45,8 @@ const CRATES: [&str; 5] = ["raft_namesrv", "raft", "storage", "openraft", "sled"
 static NODE: OnceLock<u64> = OnceLock::new();
 /// Lines dropped by this process.
 static DROPPED: OnceLock<ErrorCounter> = OnceLock::new();
+/// The newest lines of this process.
+static RECENT: RecentLines = RecentLines::new();
 
 /// How a line looks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -60,6 +64,11 @@ pub(crate) struct Logging(Option<WorkerGuard>);
 /// Lines that found no room in the queue since the process started.
 pub(crate) fn dropped_lines() -> u64 {
     DROPPED.get().map_or(0, |dropped| dropped.dropped_lines() as u64)
+}
+
+/// The newest lines, also those that stderr did not take.
+pub(crate) fn recent_lines() -> String {
+    RECENT.text()
 }
 
 /// Starts to log what `RAFT_NAMESRV_LOG` asks for; by default all but details.
@@ -171,6 +180,7 @@ impl Write for Line<'_> {
     /// The formatter writes an event in one call.
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
         let line = line(&String::from_utf8_lossy(event), self.0.format);
+        RECENT.add(&line);
         self.0.lines.clone().write_all(line.as_bytes())?;
         Ok(event.len())
     }

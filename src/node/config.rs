@@ -6,6 +6,7 @@ use crate::liveness::LivenessOptions;
 use crate::server::ServerOptions;
 use crate::service::ServiceOptions;
 use raft::{Member, NodeId, SnapshotPolicy, Timing};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use storage::log::LogOptions;
 use storage::{ClusterVersion, Command};
@@ -42,6 +43,8 @@ pub struct NodeConfig {
     pub bootstrap: Vec<Command>,
     /// Settings of this node that code 319 shows and code 318 does not change.
     pub settings: NodeSettings,
+    /// All settings of this node, as `serve -p` prints them.
+    pub shown_settings: BTreeMap<&'static str, String>,
     /// How requests are carried out.
     pub service: ServiceOptions,
     /// The RocketMQ port.
@@ -77,6 +80,7 @@ impl NodeConfig {
             recent_log_bytes: LogOptions::default().cache_bytes,
             bootstrap: Vec::new(),
             settings: NodeSettings::default(),
+            shown_settings: BTreeMap::new(),
             service: ServiceOptions::new(node_id),
             server: ServerOptions::default(),
             http_connections_max: Self::HTTP_CONNECTIONS_MAX,

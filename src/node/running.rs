@@ -6,6 +6,7 @@ use crate::liveness::Liveness;
 use crate::min_broker_id::NoticeCounters;
 use crate::server::Server;
 use crate::service::Service;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use storage::command::MemberAddresses;
@@ -29,6 +30,8 @@ pub struct RunningNode {
     pub(crate) snapshots: Arc<dyn Snapshots>,
     /// Held while it gives its leadership away, so that it chooses one successor.
     pub(crate) resigning: Arc<Mutex<()>>,
+    /// The settings of this node, as `serve -p` prints them.
+    pub shown_settings: Arc<BTreeMap<&'static str, String>>,
     /// Consensus.
     pub node: raft::Node,
     /// Requests.

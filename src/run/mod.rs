@@ -77,6 +77,7 @@ pub async fn run(
         server: Server::new(Arc::clone(&service), config.server.clone()),
         service,
         liveness,
+        shown_settings: Arc::new(config.shown_settings.clone()),
         notices: Arc::default(),
         conflicts: Arc::default(),
         node,

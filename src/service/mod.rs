@@ -4,6 +4,7 @@
 //! - `reader` does the rest of a read, `proposer` proposes a write, `registration` has the stages of REGISTER_BROKER.
 //! - `readiness` decides whether this node may answer look-ups.
 
+mod adoption;
 mod broker_key;
 mod options;
 mod progress;
@@ -14,6 +15,7 @@ mod registration;
 mod revision;
 mod session;
 
+pub use adoption::Adoption;
 pub use options::ServiceOptions;
 pub(crate) use progress::{Progress, Work};
 pub use readiness::{PortState, ReadinessOptions, Ready};
@@ -86,6 +88,7 @@ impl Service {
             liveness: liveness.clone(),
             settings,
             readiness: Arc::clone(&readiness),
+            adoption: Adoption::new(options.adopting),
             routes: RouteCache::new(options.route_cache_bytes),
             budgets: Arc::clone(&budgets),
             started: Instant::now(),
@@ -130,6 +133,12 @@ impl Service {
     #[must_use]
     pub fn budgets(&self) -> &Arc<Budgets> {
         &self.budgets
+    }
+
+    /// Whether this node still waits for the brokers of other nameservers.
+    #[must_use]
+    pub fn adoption(&self) -> &Adoption {
+        &self.reader.adoption
     }
 
     /// Encoded routes.

@@ -15,6 +15,8 @@ pub struct ServiceOptions {
     pub read_mode: ReadMode,
     /// When this node answers look-ups.
     pub readiness: ReadinessOptions,
+    /// Whether it starts by waiting for the brokers of other nameservers: see [`super::Adoption`].
+    pub adopting: bool,
     /// Size of the route cache, bytes.
     pub route_cache_bytes: usize,
     /// What the connections of clients may hold together.
@@ -35,6 +37,7 @@ impl ServiceOptions {
             node_id,
             read_mode: ReadMode::Local,
             readiness: ReadinessOptions::default(),
+            adopting: false,
             route_cache_bytes: 64 << 20,
             budgets: BudgetLimits::default(),
             registration: RegistrationLimits::default(),

@@ -1,5 +1,6 @@
 //! Reads: from the tables of this node, at once or after a read barrier.
 
+use super::adoption::Adoption;
 use super::progress::Progress;
 use super::readiness::{Readiness, Ready};
 use super::revision::with_revision;
@@ -26,6 +27,7 @@ pub(super) struct Reader {
     pub(super) liveness: Liveness,
     pub(super) settings: NodeSettings,
     pub(super) readiness: Arc<Readiness>,
+    pub(super) adoption: Adoption,
     pub(super) routes: RouteCache,
     pub(super) budgets: Arc<Budgets>,
     pub(super) started: Instant,
@@ -67,7 +69,7 @@ impl Reader {
         table: &RouteInfo,
         is_newest: bool,
     ) -> Reply {
-        if self.readiness.get() == Ready::No {
+        if self.readiness.get() == Ready::No || self.adoption.refuses(request) {
             return replies::not_ready();
         }
         let waits_for_service = table.settings().need_wait_for_service;

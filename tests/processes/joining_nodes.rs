@@ -1,8 +1,10 @@
 //! Nodes that join while brokers are registered, and that no broker connects to.
 
+use crate::client::{Client, request};
 use crate::process::{Node, Play, cluster, removed, run, status, stay_for, stdout_of};
-use crate::process::{until, until_there_are};
+use crate::process::{failure_of, until, until_there_are};
 use crate::tcp_proxy::{State, TcpProxy};
+use raft_namesrv::wire::codes::request::PUT_KV_CONFIG;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -27,6 +29,29 @@ fn voter(id: &str, members: &[Node], dir: &Path) -> Node {
     until("it is a voter", || run(&["members", "promote", id, "-n", &contact_client]).status.success());
     node.boot_line();
     node
+}
+
+#[test]
+fn promote_waits_for_a_learner_that_is_behind_and_for_nothing_else() {
+    let dir = tempfile::tempdir().unwrap();
+    let leader = Node::start(&dir.path().join("1"), &[]);
+    let (at, contact) = (leader.at(), format!("1={}", leader.peers()));
+    let promote = ["members", "promote", "2", "--wait", "-n", &at];
+    assert!(failure_of(&promote).1.contains("add it first"));
+    let learner = Node::start_unready(&dir.path().join("2"), &["--node-id", "2", "--members", &contact]);
+    stdout_of(&["members", "add", &format!("2={}", learner.peers()), "-n", &at]);
+    learner.pause(true);
+    let mut client = Client::connect(leader.address).unwrap();
+    for key in 0..150 {
+        client
+            .done(&request(PUT_KV_CONFIG, &[("namespace", "N"), ("key", &key.to_string()), ("value", "v")]));
+    }
+    std::thread::scope(|scope| {
+        let promoting = scope.spawn(|| stdout_of(&promote));
+        leader.logged_until("has not caught up yet");
+        learner.pause(false);
+        assert!(!promoting.join().unwrap().contains("learner"));
+    });
 }
 
 #[test]

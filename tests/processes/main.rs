@@ -6,6 +6,7 @@
 
 mod acting_master;
 mod addresses;
+mod adoption;
 mod backup;
 mod budgets;
 mod client;
@@ -13,6 +14,7 @@ mod client_port;
 mod cluster_status;
 mod commands;
 mod conflicts;
+mod debug_bundle;
 mod dev;
 mod full_disk;
 mod graceful_stop;
@@ -31,6 +33,7 @@ mod operator;
 mod partitions;
 mod paused_nodes;
 mod play;
+mod pods;
 mod process;
 mod recover;
 mod registration_load;

@@ -31,3 +31,8 @@ pub enum MemberChange {
         new: Member,
     },
 }
+
+impl MemberChange {
+    /// These words are in the reason for which the leader refuses to promote a learner that is behind.
+    pub const NOT_CAUGHT_UP: &str = "has not caught up yet";
+}

@@ -92,6 +92,8 @@ pub struct Lag {
 pub struct MemberStatus {
     /// Id and peer address.
     pub member: Member,
+    /// Random id of its data directory.
+    pub directory_id: u128,
     /// Votes (a learner only follows).
     pub voter: bool,
     /// A connection to it works (for this node itself: true).

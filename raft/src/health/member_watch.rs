@@ -164,6 +164,7 @@ mod tests {
     fn the_alert_says_for_how_long_and_what_is_tolerated() {
         let status = |id: NodeId| MemberStatus {
             member: member(id),
+            directory_id: 0,
             voter: id <= 5,
             reachable: true,
             known_version: None,

@@ -115,6 +115,7 @@ impl StatusReporter {
             .iter()
             .map(|(id, contact)| MemberStatus {
                 member: Member { id: *id, address: contact.address.clone() },
+                directory_id: contact.directory_id,
                 voter: members.is_voter(*id),
                 reachable: *id == self.local.id() || self.peers.is_reachable(*id),
                 known_version: match *id == self.local.id() {

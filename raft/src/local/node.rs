@@ -80,7 +80,19 @@ impl LocalNode {
         let members = self.members.load();
         let replicated = members.effective.nodes.iter();
         let replicated = replicated.map(|(id, contact)| Member { id: *id, address: contact.address.clone() });
-        let mut all: Vec<Member> = self.options.members.iter().cloned().chain(replicated).collect();
+        // The options may still name a node whose successor has its address now.
+        let is_replaced = |listed: &Member| {
+            members.contact(listed.id).is_none()
+                && members.effective.nodes.values().any(|contact| contact.address == listed.address)
+        };
+        let mut all: Vec<Member> = self
+            .options
+            .members
+            .iter()
+            .filter(|listed| !is_replaced(listed))
+            .cloned()
+            .chain(replicated)
+            .collect();
         all.retain(|m| m.id != self.id());
         all.sort_by_key(|m| m.id);
         all.dedup_by_key(|m| m.id);

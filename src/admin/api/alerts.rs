@@ -1,7 +1,7 @@
 //! The alerts of a cluster: each cause once, however many nodes report it. `docs/runbooks/alerts.md` has the keys.
 
 use super::node::NodeView;
-use super::status::{EVICTION_GUARD, StatusView};
+use super::status::{ADOPTION, EVICTION_GUARD, StatusView};
 use raft::Alert;
 use serde::{Deserialize, Serialize};
 
@@ -103,7 +103,9 @@ fn of_condition(node: &NodeView, has_leader: bool) -> Option<AlertView> {
 fn cluster_key(key: &str, reporter: u64) -> String {
     let about_another = key.rsplit_once(' ').and_then(|(kind, id)| Some((kind, id.parse().ok()?)));
     let key = match about_another.unwrap_or((key, reporter)) {
-        (Alert::STATE_LIMIT | Alert::JOINT | Alert::UNREACHED | EVICTION_GUARD, _) => key.to_owned(),
+        (Alert::STATE_LIMIT | Alert::JOINT | Alert::UNREACHED | EVICTION_GUARD | ADOPTION, _) => {
+            key.to_owned()
+        }
         (Alert::STATE_OF, _) => STATE_MISMATCH.to_owned(),
         (Alert::OWN_DIRECTORY | Alert::OUTDATED | Alert::DIRECTORY_OF | Alert::START_OF, id) => {
             format!("identity {id}")

@@ -11,6 +11,9 @@ pub struct MemberView {
     pub id: u64,
     /// Peer address.
     pub address: String,
+    /// Id of its data directory, hexadecimal.
+    #[serde(default)]
+    pub directory_id: String,
     /// Whether it is a voter.
     pub voter: bool,
     /// Whether a connection to it works.
@@ -82,6 +85,7 @@ impl MemberView {
         Self {
             id: member.member.id,
             address: member.member.address.clone(),
+            directory_id: format!("{:032x}", member.directory_id),
             voter: member.voter,
             reachable: member.reachable,
             known_version: member.known_version.map(|version| version.0),

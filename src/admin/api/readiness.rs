@@ -26,6 +26,9 @@ impl Readiness {
                 "is drained: it stops, or takes no clients until `raft-namesrv drain --undo`".to_owned()
             }
             (Ready::Yes | Ready::Stale, Listening::Failed(why)) => why.clone(),
+            _ if running.service.adoption().is_waiting() => {
+                "waits for the old nameservers' brokers".to_owned()
+            }
             (Ready::Yes | Ready::Stale, Listening::No) => "opens its RocketMQ port".to_owned(),
             (Ready::Yes | Ready::Stale, Listening::Yes) => String::new(),
         };

@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 use storage::runtime::{Runtime, SystemRuntime};
 use storage::{ClusterVersion, RouteInfo};
 
+/// Alert key: brokers of the old nameservers are missing.
+pub(super) const ADOPTION: &str = "adoption";
+
 /// `GET /api/v1/status`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -138,12 +141,14 @@ impl StatusView {
         let alerts =
             running.node.alerts().into_iter().map(|raft::Alert { key, text }| NodeAlert { key, text });
         let of_guard = guard_alert(guard).map(|text| NodeAlert { key: EVICTION_GUARD.to_owned(), text });
+        let of_adoption =
+            running.service.adoption().alert().map(|text| NodeAlert { key: ADOPTION.to_owned(), text });
         let acknowledged = table
             .acknowledged_alerts()
             .filter_map(|(key, until)| Some((key.to_string(), until.checked_sub(now)? / 1000)))
             .collect();
         let mut view = Self {
-            alerts: alerts.chain(of_guard).collect(),
+            alerts: alerts.chain(of_guard).chain(of_adoption).collect(),
             acknowledged,
             client_address: Some(addresses.client.to_string()),
             http_address: addresses.http.as_deref().map(str::to_owned),

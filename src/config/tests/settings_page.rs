@@ -23,6 +23,10 @@ There are three kinds of settings:
   `mqadmin updateNamesrvConfig`, code 318) changes them. A node whose file asks for another value says so once in its log.
 - **Keys of Java without effect** may stand in the file, so that Java's own file can be taken as it is. One warning at the
   start names them.
+
+Each setting of a node or of the cluster has an environment variable: `RAFT_NAMESRV_` and the words of its key in capitals, so
+`stateBytesMax` has `RAFT_NAMESRV_STATE_BYTES_MAX`. It counts like a line of the file and beats that line. An empty variable counts as
+none, and a warning at the start names misspelt ones. Where a table names the variable of a flag, that one beats both.
 ";
 
 /// A row of a table; `|` would end a cell.

@@ -1,11 +1,13 @@
 //! Bodies of responses, written from the tables exactly as Java writes them, lists in name order.
 
 mod brokers;
+mod listed_brokers;
 mod lists;
 mod route;
 mod writer;
 
 pub use brokers::{cluster_info, member_group};
+pub use listed_brokers::brokers_of_cluster_info;
 pub use lists::{data_version, kv_table, topic_list};
 pub use route::route;
 

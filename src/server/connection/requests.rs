@@ -3,6 +3,7 @@
 use super::Connection;
 use crate::handlers::is_from_broker;
 use crate::protocol::Reply;
+use crate::server::message::{CloseReason, ToConnection};
 use crate::server::response_times::ResponseRun;
 use crate::server::socket::ClientStream;
 use crate::server::worker::{self, RequestContext, Task};
@@ -105,6 +106,10 @@ impl<S: ClientStream> Connection<S> {
             if let Err(error) = self.stream.socket.detect_dead_peer(&self.shared.options.dead_peer) {
                 tracing::debug!(peer = %session.peer, %error, "keep-alive could not be set");
             }
+        }
+        if command.code == request::GET_ROUTEINFO_BY_TOPIC && self.shared.service.adoption().is_waiting() {
+            // The port is open for brokers. A client tries another nameserver only when its connection ends.
+            let _ = self.to_self.send(ToConnection::CloseUnlessBroker(CloseReason::NotReady));
         }
         let opaque = (!command.is_oneway()).then_some(command.opaque);
         let code = command.code;

@@ -1,7 +1,7 @@
 //! What must hold before the leader changes the membership.
 
 use super::MemberChanges;
-use crate::api::{NodeId, check_peer_address};
+use crate::api::{MemberChange, NodeId, check_peer_address};
 use crate::consensus::raft::{answering, matched};
 use crate::local::Contact;
 use crate::peer::message::Dial;
@@ -52,7 +52,7 @@ impl MemberChanges {
             return Err(format!("node {id} is not a member: add it first"));
         }
         if !self.has_caught_up(id) {
-            return Err(format!("node {id} has not caught up yet: try again later"));
+            return Err(format!("node {id} {}: try again later", MemberChange::NOT_CAUGHT_UP));
         }
         let mut voters = members.effective.voters.clone();
         voters.insert(id);

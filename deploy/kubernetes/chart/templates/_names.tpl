@@ -1,0 +1,15 @@
+{{/* Kubernetes appends 11 characters to a StatefulSet's name in a label, which may have 63. */}}
+{{- define "raft-namesrv.name" -}}
+{{- contains "namesrv" .Release.Name | ternary .Release.Name (printf "%s-namesrv" .Release.Name) | trunc 52 | trimSuffix "-" -}}
+{{- end -}}
+
+{{- define "raft-namesrv.labels" -}}
+app.kubernetes.io/name: raft-namesrv
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "raft-namesrv.metadata" -}}
+name: {{ include "raft-namesrv.name" . }}
+labels:
+  {{- include "raft-namesrv.labels" . | nindent 2 }}
+{{- end -}}

@@ -1,0 +1,44 @@
+# Three nodes tolerate one failure, five tolerate two. Read "Scale" in ../README.md before you lower it.
+replicas: 3
+
+image:
+  repository: raft-namesrv
+  # Empty: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# A Secret with the key `peer-secret`. Empty: the chart draws one and keeps it over upgrades. Set it when a tool renders the
+# chart without access to the cluster (helm template, Argo CD), since each rendering would draw another one.
+existingSecret: ""
+
+# Keys of docs/settings.md, for example `orderMessageEnable: true`; also `log: debug` and `logFormat: json`.
+settings: {}
+
+storage:
+  size: 8Gi
+  # Empty: the default class.
+  className: ""
+
+# No CPU limit: a throttled leader misses its heartbeats.
+resources:
+  requests:
+    cpu: 250m
+    memory: 512Mi
+
+# No two pods share a value of this node label. Empty: they may, as on a test cluster with one machine.
+spreadOver: kubernetes.io/hostname
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+
+# How long a pod must be ready before a rolling update takes the next one. Brokers reconnect within 30 seconds.
+minReadySeconds: 30
+
+clusterDomain: cluster.local
+
+networkPolicy:
+  enabled: true
+  # Who may reach the HTTP port beside the pods themselves, as NetworkPolicy peers: Prometheus, for example.
+  httpFrom: []

@@ -1,0 +1,145 @@
+#!/usr/bin/env bash
+# The chart on a real Kubernetes of the test's own: names appear late, pods are updated one at a time and change their
+# addresses, a volume is lost, the cluster grows, shrinks and is recovered. Its API server validates the plain manifests.
+#   scripts/kubernetes-test.sh [--keep | --help]
+# --keep  leave the working folder, with all logs
+# Runs as root and installs what is missing (scripts/install-build-deps.sh containers kubernetes). BIN names the server's
+# binary (default: the release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
+. "$repository/scripts/lib/containers.sh"
+. "$repository/scripts/lib/kubernetes.sh"
+
+prepare kubernetes "$@"
+chart=deploy/kubernetes/chart
+manifests=deploy/kubernetes/raft-namesrv.yaml
+ours=--selector=app.kubernetes.io/instance=raft-namesrv
+
+cleanup() {
+  if [ "$checks_failed" -gt 0 ] && [ -n "${first_process:-}" ]; then
+    kubectl events --types Warning | tail -n 15 || true
+    kubectl logs "$ours" --prefix --tail 15 || true
+  fi
+  end namespaces KILL
+  end_containers
+}
+trap cleanup EXIT
+
+# at ORDINAL COMMAND...: a command of the program, in a pod.
+at() { kubectl exec "raft-namesrv-$1" -- raft-namesrv "${@:2}"; }
+
+of_pods() { kubectl get pods "$ours" --output "jsonpath={.items[*].$1}"; }
+
+rolled_out() { kubectl rollout status statefulset/raft-namesrv --timeout 240s; }
+
+upgrade() { helm upgrade raft-namesrv "$chart" --reuse-values "$@" && rolled_out; }
+
+members() { at 0 members list --json | jq -r 'map("\(.id)\(if .voter then "" else "(learner)" end)") | join(" ")'; }
+
+voters_are() { eventually 120 prints "^$1\$" members; }
+
+have_the_key() {
+  local ordinal
+  for ordinal in "$@"; do
+    eventually 60 prints '^kept$' at "$ordinal" kv get TEST key || return 1
+  done
+}
+
+manifests_are_rendered() {
+  inside make --silent manifests MANIFESTS="$work/rendered.yaml" && diff "$repository/$manifests" "$work/rendered.yaml"
+}
+
+server_accepts() { kubectl apply --dry-run=server --validate=strict --warnings-as-errors --filename "$1"; }
+
+all_values_are_valid() { helm template other "$chart" --values tests/kubernetes/all-values.yaml | server_accepts -; }
+
+evict() {
+  echo "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {\"name\": \"raft-namesrv-$1\"}}" \
+    | kubectl create --raw "/api/v1/namespaces/default/pods/raft-namesrv-$1/eviction" --filename -
+}
+
+lose_volume() { kubectl delete "persistentvolumeclaim/data-raft-namesrv-$1" "pod/raft-namesrv-$1" --timeout 120s; }
+
+# all_addresses_changed OLD
+all_addresses_changed() { [ "$(tr ' ' '\n' <<<"$1 $(of_pods status.podIP)" | sort -u | grep -c .)" = 6 ]; }
+
+no_hook_failed() { ! kubectl get events --field-selector reason=FailedPreStopHook --no-headers | grep .; }
+
+remove_fourth() {
+  at 0 transfer --to 2
+  at 0 members remove "$(members | grep -oE '[0-9]+04\b')"
+}
+
+start_daemon_with_image
+start_kubernetes
+check 'Kubernetes has the images' load_images
+end dockerd
+check '  volumes' make_volumes 7
+check '  and a machine' eventually 120 kubectl wait --for condition=Ready node/machine
+check '  that runs only restricted pods' kubectl label namespace default pod-security.kubernetes.io/{enforce,warn}=restricted
+go_on
+
+check 'helm lint accepts the chart' helm lint --strict "$chart"
+check '  which refuses a misspelt value' prints 'replica.* not allowed' helm template "$chart" --set replica=5
+check 'the API server accepts the chart with all values set' all_values_are_valid
+check '  and the plain manifests' server_accepts "$manifests"
+check '  which are what make manifests writes' manifests_are_rendered
+
+check 'the chart installs' helm install raft-namesrv "$chart" --set image.tag=latest,spreadOver=,minReadySeconds=0 \
+  --set settings.orderMessageEnable=true
+check 'without DNS all pods run' eventually 120 prints '^true true true$' of_pods 'status.containerStatuses[0].started'
+go_on
+check '  and say what they wait for' eventually 60 prints 'bootstrap' at 0 probe
+start_dns
+check 'the names appear: all become ready' rolled_out
+go_on
+check '  with ids from their ordinals' voters_are '1 2 3'
+check '  and the setting from the values' prints true at 1 settings get orderMessageEnable
+check 'a key is put' eventually 30 at 0 kv put TEST key kept
+
+# No new pod can start, so the first eviction lasts.
+kubectl cordon machine >/dev/null
+check 'one pod may be evicted' eventually 60 evict 2
+check '  a second one may not' prints 'disruption budget' evict 1
+check '  two nodes take writes' eventually 30 at 0 kv put TEST other 1
+kubectl uncordon machine >/dev/null
+
+check 'the first pod loses its volume' lose_volume 0
+check '  and replaces itself under a new id' voters_are '2 3 101'
+check '  with the key' have_the_key 0
+go_on
+
+old=$(of_pods status.podIP)
+check 'an upgrade restarts one pod after the other' upgrade --set settings.snapshotEntries=1000000
+check '  all addresses have changed' all_addresses_changed "$old"
+check '  the ids have not' voters_are '2 3 101'
+check '  all have the key' have_the_key 0 1 2
+check '  and the new setting' prints '^snapshotEntries=1000000$' at 2 serve -p
+check '  each was drained' no_hook_failed
+check 'status finds all healthy' eventually 60 at 0 status
+go_on
+
+check 'the cluster grows' upgrade --set replicas=4
+check '  by a voter' voters_are '2 3 101 [0-9]+04'
+check '  with the key' have_the_key 3
+check 'that member is removed' eventually 60 remove_fourth
+check '  and the cluster shrinks' upgrade --set replicas=3
+check '  and lets its volume go' kubectl delete persistentvolumeclaim/data-raft-namesrv-3 --timeout 120s
+
+go_on
+
+check 'all pods are stopped' kubectl scale statefulset/raft-namesrv --replicas 0
+check '  and gone' eventually 120 prints 'No resources' kubectl get pods "$ours"
+check 'a pod for tools takes the first volume' kubectl create --filename deploy/kubernetes/tools-pod.yaml
+check '  and starts' kubectl wait --for condition=Ready pod/raft-namesrv-tools --timeout 120s
+check '  and recovers it' at tools recover --data /var/lib/raft-namesrv/data --yes
+check 'the other volumes go' kubectl delete pod/raft-namesrv-tools persistentvolumeclaim/data-raft-namesrv-{1,2} --timeout 120s
+check '  all pods start' kubectl scale statefulset/raft-namesrv --replicas 3
+check '  the empty ones join' voters_are '101 [0-9]+0[23] [0-9]+0[23]'
+check '  with the key' have_the_key 0 1 2
+check '  healthy' eventually 60 at 0 status
+bundle() { at 0 debug bundle - | tar -tz; }
+check 'a debug bundle has the logs of the other pods' prints 'node-[0-9]+03/log.txt' bundle
+
+check 'the chart uninstalls' helm uninstall raft-namesrv --cascade foreground --wait
+summary

@@ -1,0 +1,84 @@
+#!/usr/bin/env bash
+# The Debian package in a container that runs systemd: built, installed, started, killed, upgraded and purged.
+#   scripts/package-test.sh [--keep | --help]
+# --keep  leave the working folder, with the package
+# Runs as root and installs what is missing (scripts/install-build-deps.sh containers package). BIN names the server's
+# binary (default: the release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
+. "$repository/scripts/lib/containers.sh"
+
+prepare package "$@"
+cleanup() {
+  [ "$checks_failed" -eq 0 ] || on_host journalctl --no-pager --lines 30 || true
+  docker rm --force host >/dev/null 2>&1 || true
+  end_containers
+}
+trap cleanup EXIT
+
+# build_package REVISION
+build_package() {
+  install -D "$BIN" "$work/target/release/raft-namesrv"
+  mkdir -p "$work/packages"
+  cd "$repository"
+  CARGO_TARGET_DIR=$work/target cargo deb --no-build --fast --compress-type gzip --compress-system \
+    --deb-revision "$1" --output "$work/packages/$1.deb"
+}
+
+# Not privileged, so that this systemd leaves the machine's kernel settings alone. It only needs control groups to write.
+boot() {
+  docker run --detach --name host --env container=docker --cap-add SYS_ADMIN --security-opt apparmor=unconfined \
+    --cgroupns private --tmpfs /run --tmpfs /run/lock --volume "$work/packages:/packages:ro" debian:bookworm-systemd \
+    sh -c 'umount --recursive /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup && exec /lib/systemd/systemd' \
+    && eventually 60 prints '^(running|degraded)' on_host systemctl is-system-running
+}
+
+on_host() { docker exec host "$@"; }
+
+unit() { on_host systemctl show --value --property "$1" raft-namesrv; }
+
+configure() {
+  on_host sh -ec '
+    head -c 32 /dev/urandom | base64 >peer-secret
+    install -g raft-namesrv -m 0640 peer-secret /etc/raft-namesrv/
+    printf "%s\n" nodeId=7 members=7=127.0.0.1:9976 peerSecretFile=/etc/raft-namesrv/peer-secret \
+      >>/etc/raft-namesrv/namesrv.properties'
+}
+
+has_the_key() { eventually 60 prints '^kept$' on_host raft-namesrv kv get TEST key; }
+
+start_any_daemon
+check 'the package builds' build_package 1
+check '  and a later revision of it' build_package 2
+check 'a base image with systemd is imported' import_base_image bookworm-systemd --include=systemd
+go_on
+check 'systemd boots' boot
+check 'the package installs' on_host apt-get install --yes /packages/1.deb
+go_on
+check '  and starts nothing' prints '^inactive$' unit ActiveState
+check '  the data directory is private' prints '^raft-namesrv 700$' on_host stat -c '%U %a' /var/lib/raft-namesrv
+check '  systemd accepts the unit' on_host systemd-analyze verify raft-namesrv.service
+check 'the node is configured' configure
+check '  and started' on_host systemctl enable --now raft-namesrv
+check '  it becomes ready' eventually 60 on_host raft-namesrv probe
+go_on
+check '  under its own user' prints '^raft-namesrv$' on_host stat -c %U "/proc/$(unit MainPID)"
+check '  with the id from its file' prints '^ *7 ' on_host raft-namesrv members list
+check '  and logs to the journal' eventually 30 prints 'boot success' on_host journalctl --unit raft-namesrv
+check 'a key is put' on_host raft-namesrv kv put TEST key kept
+
+on_host sh -c "kill -9 $(unit MainPID)"
+check 'systemd restarts a killed node' eventually 30 prints '^1$' unit NRestarts
+check '  which has the key' has_the_key
+
+before=$(unit MainPID)
+check 'the package is upgraded' on_host apt-get install --yes /packages/2.deb
+check '  while the node runs on' prints "^$before$" unit MainPID
+check '  and keeps the settings' on_host grep -x nodeId=7 /etc/raft-namesrv/namesrv.properties
+check 'the node is restarted' on_host systemctl restart raft-namesrv
+check '  and has the key' has_the_key
+
+check 'the package is purged' on_host apt-get purge --yes raft-namesrv
+check '  which stops the node' prints '^inactive$' unit ActiveState
+check '  and keeps its data' on_host test -s /var/lib/raft-namesrv/marker
+summary

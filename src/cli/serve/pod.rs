@@ -1,0 +1,197 @@
+//! A node in a pod of a StatefulSet. A pod keeps its name when it loses its volume, but its node id is spent. So a pod that
+//! is empty beside a running cluster takes a new id, and asks the leader for the changes that an operator would ask for.
+//!
+//! Each step follows from the leader's membership alone, so a pod that restarts halfway goes on where it was.
+
+use crate::admin::api::{MemberChangeRequest, MemberView, StatusView};
+use crate::cli::{Failure, http, http::Located};
+use crate::config::{Config, POD_ID_STEP};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use hyper::Method;
+use raft::WarnLimit;
+use raft::{Member, Node, NodeId, Phase};
+use std::time::Duration;
+use storage::files::SystemFiles;
+use storage::marker::{Marker, MarkerFile};
+
+/// Between two steps.
+const STEP_PAUSE: Duration = Duration::from_millis(250);
+/// For the status of another pod.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
+/// For one change of the members.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// This pod among the others.
+pub(super) struct Pod {
+    /// Its entry in `members`: its first id, and its peer address.
+    listed: Member,
+    /// The HTTP addresses of all pods. This one is among them, since it may lead before its last step.
+    http_addresses: Vec<String>,
+}
+
+impl Pod {
+    /// `None` without the setting `podName`.
+    pub(super) fn of(config: &Config) -> Option<Self> {
+        let members = &config.node.members;
+        let listed = members.iter().find(|member| member.id == config.node.node_id)?.clone();
+        // The pods come from one template, so they have the same ports.
+        let hosts = members.iter().filter_map(|member| member.address.rsplit_once(':'));
+        let http_addresses = hosts.map(|(host, _)| format!("{host}:{}", config.http_listen.port())).collect();
+        (!config.pod_name.is_empty()).then_some(Self { listed, http_addresses })
+    }
+
+    /// Gives the node its id. While no leader answers, an empty pod takes its first id: that is right for a bootstrap, and
+    /// a cluster refuses it because of its directory.
+    pub(super) async fn choose_id(&self, config: &mut Config) {
+        // Opening the directory explains a marker that cannot be read, or that belongs to another pod.
+        let bytes = MarkerFile::read(&SystemFiles, &config.node.data).ok().flatten();
+        let marker = bytes.and_then(|bytes| Marker::decode(&bytes).ok());
+        let id = match &marker {
+            Some(marker) if marker.cluster_id.is_some() => Some(marker.node_id).filter(|id| self.owns(*id)),
+            _ => self.leader().await.map(|Located { status: leader, .. }| {
+                let known = marker.and_then(|marker| id_of_directory(&leader.members, marker.directory_id));
+                known.unwrap_or_else(|| self.new_id(&leader.members, leader.last_index.unwrap_or_default()))
+            }),
+        };
+        let Some(id) = id else { return };
+        config.set_node_id(id);
+        for member in config.node.members.iter_mut().filter(|member| member.id == self.listed.id) {
+            member.id = id;
+        }
+    }
+
+    /// Returns once the node is a voter and the pod's earlier ids are gone, or an operator has removed the node.
+    ///
+    /// # Errors
+    /// The node runs under an id that the cluster will never accept. Its next start chooses another one.
+    pub(super) async fn become_voter(&self, node: &Node) -> Result<(), Failure> {
+        let warnings = WarnLimit::new();
+        loop {
+            tokio::time::sleep(STEP_PAUSE).await;
+            let own = node.status();
+            let members: Vec<_> = own.members.iter().map(MemberView::new).collect();
+            if own.phase == Phase::Removed || self.next_change(own.node_id, &members).is_none() {
+                return Ok(());
+            }
+            let Some(Located { http: address, status: leader }) = self.leader().await else { continue };
+            match id_of_directory(&leader.members, own.directory_id) {
+                Some(id) if id == own.node_id => {}
+                // It was a member once: what an operator has removed stays out.
+                _ if own.cluster_id.is_some() => continue,
+                None if own.node_id != self.listed.id => {}
+                _ => {
+                    return Err(Failure::dead(format!(
+                        "this pod ends, and joins under a new id at its next start: the cluster at {address} does not \
+                         know its data directory as that of node {}",
+                        own.node_id
+                    )));
+                }
+            }
+            let Some(change) = self.next_change(own.node_id, &leader.members) else { continue };
+            if let Err(failure) = request(&address, &change).await
+                && warnings.allow().is_some()
+            {
+                tracing::warn!("this pod is not a voter yet, and tries again: {}", failure.message);
+            }
+        }
+    }
+
+    /// A pod that leads.
+    async fn leader(&self) -> Option<Located> {
+        let ask = |address: &String| http::status_at(address.clone(), STATUS_TIMEOUT);
+        let mut asked: FuturesUnordered<_> = self.http_addresses.iter().map(ask).collect();
+        while let Some(answer) = asked.next().await {
+            // A name may still lead to an address that a pod of another cluster has by now.
+            if let Ok(found) = answer
+                && found.status.leading
+                && is_at(&found.status, &found.http)
+            {
+                return Some(found);
+            }
+        }
+        None
+    }
+
+    fn owns(&self, id: NodeId) -> bool {
+        id % POD_ID_STEP == self.listed.id
+    }
+
+    /// An id above all that this pod has had. Where the membership no longer shows one, the log's length bounds them:
+    /// each of them took an entry.
+    fn new_id(&self, members: &[MemberView], last_index: u64) -> NodeId {
+        let newest = members.iter().map(|member| member.id).filter(|id| self.owns(*id)).max();
+        let earlier = newest.map_or(last_index, |id| id / POD_ID_STEP);
+        earlier.saturating_add(1).saturating_mul(POD_ID_STEP).saturating_add(self.listed.id)
+    }
+
+    /// Adding comes first, since it proves that the address leads to this node now. Removing comes before promoting: with
+    /// two votes at one pod, a second loss of its volume would cost the majority.
+    fn next_change(&self, id: NodeId, members: &[MemberView]) -> Option<MemberChangeRequest> {
+        let address = &self.listed.address;
+        let Some(this) = members.iter().find(|member| member.id == id) else {
+            return Some(MemberChangeRequest::Add { id, address: address.clone() });
+        };
+        match members.iter().find(|member| member.id < id && member.address == *address) {
+            Some(earlier) => Some(MemberChangeRequest::Remove { id: earlier.id }),
+            None => (!this.voter).then_some(MemberChangeRequest::Promote { id }),
+        }
+    }
+}
+
+/// Whether a node's own membership places it on the host that was asked.
+fn is_at(status: &StatusView, asked: &str) -> bool {
+    fn host(address: &str) -> Option<&str> {
+        address.rsplit_once(':').map(|(host, _)| host)
+    }
+    status.members.iter().any(|member| member.id == status.node_id && host(&member.address) == host(asked))
+}
+
+fn id_of_directory(members: &[MemberView], directory_id: u128) -> Option<NodeId> {
+    let directory_id = format!("{directory_id:032x}");
+    members.iter().find(|member| member.directory_id == directory_id).map(|member| member.id)
+}
+
+async fn request(leader: &str, change: &MemberChangeRequest) -> Result<(), Failure> {
+    let body = serde_json::to_string(change).map_err(|e| Failure::refused(e.to_string()))?;
+    http::api_at::<Vec<MemberView>>(leader, Method::POST, "/api/v1/members", body.clone(), CHANGE_TIMEOUT)
+        .await?;
+    tracing::info!("the leader changed the members as this pod asked: {body}");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use MemberChangeRequest::{Add, Promote, Remove};
+
+    fn third_pod() -> Pod {
+        Pod { listed: Member { id: 3, address: "pod3:1".into() }, http_addresses: Vec::new() }
+    }
+
+    fn members(voters: &[NodeId], learners: &[NodeId]) -> Vec<MemberView> {
+        let view = |id: &NodeId| {
+            let address = format!("pod{}:1", id % POD_ID_STEP);
+            let view = serde_json::json!({"id": id, "address": address, "voter": voters.contains(id), "reachable": true});
+            serde_json::from_value(view).unwrap()
+        };
+        voters.iter().chain(learners).map(view).collect()
+    }
+
+    #[test]
+    fn a_new_id_lies_above_all_earlier_ones_of_the_pod() {
+        assert_eq!(third_pod().new_id(&members(&[501, 2, 3], &[]), 70), 103);
+        assert_eq!(third_pod().new_id(&members(&[1, 2, 3], &[103]), 70), 203);
+        assert_eq!(third_pod().new_id(&members(&[1, 2], &[]), 70), 7103);
+    }
+
+    #[test]
+    fn a_pod_never_has_two_votes_and_never_removes_its_successor() {
+        let next = |voters, learners| third_pod().next_change(203, &members(voters, learners));
+        assert_eq!(next(&[1, 2, 3], &[103]), Some(Add { id: 203, address: "pod3:1".into() }));
+        assert_eq!(next(&[1, 2, 3], &[103, 203]), Some(Remove { id: 3 }));
+        assert_eq!(next(&[1, 2], &[103, 203]), Some(Remove { id: 103 }));
+        assert_eq!(next(&[1, 2], &[203]), Some(Promote { id: 203 }));
+        assert_eq!(next(&[1, 2, 203], &[303]), None);
+    }
+}

@@ -1,0 +1,41 @@
+//! Settings from environment variables: each key of the file has one.
+
+use super::{PropertiesFile, SETTINGS};
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use storage::settings::REPLICATED;
+
+const PREFIX: &str = "RAFT_NAMESRV_";
+
+/// The variable of a key: `stateBytesMax` has `RAFT_NAMESRV_STATE_BYTES_MAX`.
+pub(super) fn variable(key: &str) -> String {
+    let mut name = PREFIX.to_owned();
+    for letter in key.chars() {
+        if letter.is_ascii_uppercase() {
+            name.push('_');
+        }
+        name.push(letter.to_ascii_uppercase());
+    }
+    name
+}
+
+/// Puts the values of variables over those of the file; an empty variable counts as none. Returns the variables that have
+/// this program's prefix and belong to no key.
+///
+/// # Errors
+/// The value of a setting is not UTF-8.
+pub(crate) fn take_environment(
+    file: &mut PropertiesFile,
+    variables: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<Vec<String>, String> {
+    let named = variables.into_iter().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
+    let mut ours: BTreeMap<_, _> =
+        named.filter(|(name, value)| name.starts_with(PREFIX) && !value.is_empty()).collect();
+    for key in SETTINGS.iter().map(|setting| setting.key).chain(REPLICATED.iter().map(|setting| setting.name))
+    {
+        let Some((name, value)) = ours.remove_entry(&variable(key)) else { continue };
+        let text = value.to_str().ok_or_else(|| format!("the value of {name} is not UTF-8"))?;
+        file.put(key, text.trim(), name);
+    }
+    Ok(ours.into_keys().collect())
+}

@@ -1,0 +1,50 @@
+//! `debug bundle`, unpacked by the system's tar.
+
+use crate::process::{cluster_with, failure_of, get, program_by, run, stdout_of, until};
+
+#[test]
+fn a_bundle_has_all_nodes_that_run_and_no_secret() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    std::fs::write(path("secret"), "sesame-of-peers").unwrap();
+    let settings = format!(
+        "peerSecretFile={}\ntls.server.keyPassword=sesame-of-java\nsnapshotEntries=4711\n",
+        path("secret")
+    );
+    std::fs::write(path("settings"), settings).unwrap();
+    let mut nodes = cluster_with(dir.path(), &["-c", &path("settings")]);
+    let (at, file) = (nodes[0].at(), path("bundle.tar.gz"));
+    until("node 1 leads, and so logs changes", || {
+        run(&["transfer", "--to", "1", "-n", &at]).status.success()
+    });
+    until("a key is put", || run(&["kv", "put", "N", "key", "sesame-of-kv", "-n", &at]).status.success());
+    until("node 2 has published its address", || {
+        get(&nodes[0].http(), "/api/v1/cluster").contains(&nodes[1].http())
+    });
+    nodes.pop();
+
+    let printed = stdout_of(&["debug", "bundle", &file, "-n", &at]);
+    assert!(printed.contains("node-3") && !printed.contains("node-2"), "{printed}");
+    let text = |name: &str| {
+        let unpacked =
+            program_by("tar").args(["-xzOf", &file, &format!("raft-namesrv-debug/{name}")]).output();
+        String::from_utf8(unpacked.unwrap().stdout).unwrap()
+    };
+    for (id, node) in (1..).zip(&nodes) {
+        assert!(text(&format!("node-{id}/log.txt")).contains(&format!("running address={}", node.at())));
+        assert!(text(&format!("node-{id}/status.json")).contains(&format!("\"nodeId\":{id}")));
+        assert!(text(&format!("node-{id}/metrics.txt")).contains("rocketmq_namesrv_"));
+        let settings = text(&format!("node-{id}/settings.json"));
+        assert!(
+            settings.contains("\"snapshotEntries\":\"4711\"") && settings.contains("orderMessageEnable"),
+            "{settings}"
+        );
+    }
+    assert!(text("missing.txt").contains("node-3"));
+    let all = text("");
+    assert!(all.contains("failureTolerance"));
+    assert_eq!(all.lines().find(|line| line.contains("sesame")), None);
+
+    assert!(failure_of(&["debug", "bundle", &file, "-n", &at]).1.contains("exists"));
+    assert!(text("") == all);
+}

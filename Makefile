@@ -59,6 +59,7 @@ monitoring-test: ## metrics, alert rules and dashboard under a real Prometheus
 .PHONY: interop
 interop: ## real brokers, Java and Go clients and mqadmin around three nodes
 	scripts/interop.sh --release $(JAVA_RELEASE)
+	scripts/interop.sh --release $(JAVA_RELEASE) --address-server
 
 .PHONY: compose-test
 compose-test: ## the image and docker-compose.yml, with a Docker daemon of their own (as root)

@@ -102,7 +102,9 @@ impl Node {
     ) -> Result<Self, Result<(), RunError>> {
         let (stop, stopped) = oneshot::channel::<()>();
         let (started, starting) = oneshot::channel();
-        let with = config.clone();
+        let mut with = config.clone();
+        // Each start has another HTTP port: to publish that would change the tables that tests compare.
+        with.advertised.http = "http.test:1".to_owned();
         let http = free_port().await;
         let machine = Machine::new();
         let task = machine.spawn(async move {

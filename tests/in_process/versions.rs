@@ -103,6 +103,7 @@ async fn a_cluster_is_upgraded_node_by_node_and_no_node_goes_back() {
     })
     .await;
     for (number, node) in nodes.iter().enumerate() {
+        node.settled().await;
         put_of_the_next_version(node, &format!("new-{number}")).await.unwrap();
     }
     // Of one node the snapshot says the version too, of the others perhaps the log alone.

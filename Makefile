@@ -56,6 +56,10 @@ soak: ## minutes of full load with snapshots on three logs of a real disk, under
 monitoring-test: ## metrics, alert rules and dashboard under a real Prometheus
 	scripts/monitoring-test.sh
 
+.PHONY: page-test
+page-test: ## the page in headless Chromium; screenshots go to target/screenshots
+	scripts/page-test.sh
+
 .PHONY: interop
 interop: ## real brokers, Java and Go clients and mqadmin around three nodes
 	scripts/interop.sh --release $(JAVA_RELEASE)

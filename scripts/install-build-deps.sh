@@ -5,6 +5,7 @@
 #         lint        shellcheck, for make verify
 #         recordings  Python 3, for the player of the recordings
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
+#         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
 #         interop     JDK 17, Maven, Go, for scripts/interop.sh
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
@@ -43,6 +44,7 @@ for group in "$@"; do
       need curl curl
       need jq jq
       ;;
+    page) need chromium chromium fonts-dejavu-core ;;
     interop)
       need javac openjdk-17-jdk-headless
       need mvn maven

@@ -63,7 +63,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not keep up with the leader."
-          description: "Check its disk and its link to the leader."
+          description: "Check its disk and its link to the leader; see docs/runbooks/slow-node.md."
 
       - alert: NamesrvStateDiverged
         expr: |

@@ -112,7 +112,7 @@ impl HistoryView {
 }
 
 impl RecordView {
-    fn new(record: &AuditRecord) -> Option<Self> {
+    pub(super) fn new(record: &AuditRecord) -> Option<Self> {
         let (topic, broker) = names(&record.event);
         let (kind, what) = describe(&record.event)?;
         Some(Self {
@@ -129,14 +129,14 @@ impl RecordView {
 }
 
 /// The subject of a history.
-struct Subject<'a> {
+pub(super) struct Subject<'a> {
     name: &'a str,
     /// Broker names that have or had the topic of that name: the topic comes and goes with them.
     carriers: BTreeSet<Name>,
 }
 
 impl<'a> Subject<'a> {
-    fn new(table: &RouteInfo, name: &'a str) -> Self {
+    pub(super) fn new(table: &RouteInfo, name: &'a str) -> Self {
         let now =
             table.topic(name).into_iter().flat_map(|topic| topic.queues.iter()).map(|(broker, _)| broker);
         let before = table.audit().filter_map(|record| match names(&record.event) {
@@ -146,7 +146,7 @@ impl<'a> Subject<'a> {
         Self { name, carriers: now.chain(before).cloned().collect() }
     }
 
-    fn concerns(&self, event: &Event) -> bool {
+    pub(super) fn concerns(&self, event: &Event) -> bool {
         match event {
             Event::TopicNew { topic, .. }
             | Event::TopicChanged { topic, .. }
@@ -268,9 +268,11 @@ fn describe(event: &Event) -> Option<(&'static str, String)> {
             let texts = changes.iter().map(|(name, old, new)| format!("{name} changed from {old} to {new}"));
             ("settingsChanged", texts.collect::<Vec<_>>().join(", "))
         }
-        Event::ClusterGone { .. } | Event::MinBrokerIdChanged { .. } | Event::EvictionGuardChanged { .. } => {
-            return None;
+        Event::EvictionGuardChanged { active } => {
+            let what = if *active { "began: most brokers are gone at once" } else { "ended" };
+            ("evictionGuardChanged", format!("the mass eviction guard {what}"))
         }
+        Event::ClusterGone { .. } | Event::MinBrokerIdChanged { .. } => return None,
     })
 }
 

@@ -1,12 +1,14 @@
-//! Nodes ask each other for their status over the peer port: all members reach it, and its handshake proves who answers.
+//! Nodes ask each other for status and routes over the peer port: all members reach it, and its handshake proves who answers.
 //! An HTTP port may be open to its own host alone.
 
 use super::api::StatusView;
+use super::lists::Lookup;
 use crate::node::RunningNode;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use raft::{NodeId, PeerMessages};
+use serde_json::Value;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -15,6 +17,8 @@ use tokio::time::Instant;
 const STATUS: (&[u8], u8) = (b"status", 2);
 /// Hashing takes long, and a channel carries one question at a time.
 const STATUS_WITH_HASH: (&[u8], u8) = (b"status with hash", 3);
+/// A [`Lookup`] is a JSON object. It shares the channel of what may take long.
+const LOOKUP: (&[u8], u8) = (b"{", 3);
 /// Questions that this node answers at one time.
 const QUESTIONS_MAX: usize = 8;
 
@@ -32,8 +36,36 @@ pub(super) async fn ask(
         .map_err(|_| "it runs an older build, which answers only if --addr or --http names it".to_owned())
 }
 
+/// Asks another member about its routes.
+pub(super) async fn look_up(
+    running: &RunningNode,
+    id: NodeId,
+    lookup: &Lookup,
+    deadline: Instant,
+) -> Result<Value, String> {
+    let question = serde_json::to_vec(lookup).map_err(|error| error.to_string())?;
+    let answer = running.node.message(id, LOOKUP.1, question.into(), deadline).await;
+    serde_json::from_slice(&answer.map_err(|error| error.reason)?)
+        .map_err(|_| "it stops, or runs an older build".to_owned())
+}
+
+/// The same at this node.
+pub(super) async fn look_up_here(running: &RunningNode, lookup: Lookup) -> Result<Value, String> {
+    let table = running.node.table();
+    raft::background(move || lookup.answer(&table)).await.map_err(|error| error.to_string())
+}
+
+/// `None` for a question that this build does not understand.
+async fn answer_to(running: &RunningNode, message: &[u8]) -> Option<Vec<u8>> {
+    if message.starts_with(LOOKUP.0) {
+        let lookup = serde_json::from_slice(message).ok()?;
+        return serde_json::to_vec(&look_up_here(running, lookup).await.ok()?).ok();
+    }
+    serde_json::to_vec(&StatusView::of(running, message == STATUS_WITH_HASH.0).await).ok()
+}
+
 struct Question {
-    with_hash: bool,
+    message: Bytes,
     answer: oneshot::Sender<Bytes>,
 }
 
@@ -53,14 +85,13 @@ struct Dispatch {
 
 impl PeerMessages for Dispatch {
     fn handle(&self, from: NodeId, message: Bytes) -> BoxFuture<'_, Bytes> {
-        let with_hash = message == STATUS_WITH_HASH.0;
-        if !with_hash && message != STATUS.0 {
+        if message != STATUS.0 && message != STATUS_WITH_HASH.0 && !message.starts_with(LOOKUP.0) {
             return self.others.handle(from, message);
         }
         Box::pin(async move {
             let (answer, answered) = oneshot::channel();
             // Fails only when the node has ended.
-            let _ = self.questions.send(Question { with_hash, answer }).await;
+            let _ = self.questions.send(Question { message, answer }).await;
             answered.await.unwrap_or_default()
         })
     }
@@ -71,8 +102,8 @@ impl Questions {
     pub(crate) async fn answer_all(mut self, running: RunningNode) {
         let running = &running;
         let answer = |question: Question| async move {
-            let status = StatusView::of(running, question.with_hash).await;
-            let _ = question.answer.send(serde_json::to_vec(&status).unwrap_or_default().into());
+            let answer = answer_to(running, &question.message).await;
+            let _ = question.answer.send(answer.unwrap_or_default().into());
         };
         let questions = futures_util::stream::poll_fn(|cx| self.0.poll_recv(cx));
         questions.for_each_concurrent(QUESTIONS_MAX, answer).await;

@@ -1,19 +1,24 @@
 //! The HTTP port: health, readiness, metrics and the JSON API. For operators and their tools; clients and brokers need
 //! it only if they fetch their list of nameservers here.
 //!
-//! [`server`] takes connections within the [`places`] that there are, [`routes`] answers their requests.
+//! [`server`] takes connections within the [`places`] that there are, [`routes`] answers their requests; [`page`] is
+//! for people and reads [`browse`]; [`watch`] streams changes.
 
 mod address_server;
 pub mod api;
 mod backup;
+mod browse;
 mod cluster;
 pub(crate) mod drain;
 pub mod history;
+mod lists;
 pub(crate) mod member_status;
 mod metrics;
+mod page;
 mod places;
 mod routes;
 mod server;
+pub(crate) mod watch;
 
 use crate::node::{NodeConfig, RunningNode};
 use metrics::{DiskUsage, NodeMetrics};
@@ -30,5 +35,9 @@ pub(crate) async fn serve(listener: TcpListener, running: RunningNode, config: N
         disk: Arc::clone(&disk),
         state_bytes_max: config.state_bytes_max,
     };
-    tokio::join!(disk.follow(config.data), server::run(listener, routes::router(running, metrics), places));
+    let router = routes::router(running.clone(), metrics)
+        .merge(watch::router(running.node.clone(), config.http_connections_max))
+        .merge(browse::router(running, config.settings))
+        .merge(page::router());
+    tokio::join!(disk.follow(config.data), server::run(listener, router, places));
 }

@@ -112,6 +112,10 @@ async fn answer(
         Ok(Err(error)) => return Ok((StatusCode::BAD_REQUEST, format!("{error}\n")).into_response()),
         Err(_) => return Ok((StatusCode::REQUEST_TIMEOUT, "the body did not come in time\n").into_response()),
     };
-    let Some(_running) = place.run() else { return Ok(StatusCode::SERVICE_UNAVAILABLE.into_response()) };
+    let Some(running) = place.run().map(Arc::new) else {
+        return Ok(StatusCode::SERVICE_UNAVAILABLE.into_response());
+    };
+    // A handler whose response goes on for long keeps the place with this.
+    head.extensions.insert(Arc::clone(&running));
     TowerToHyperService::new(router).call(Request::from_parts(head, Body::from(body))).await
 }

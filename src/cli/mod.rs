@@ -23,6 +23,7 @@ mod survey;
 pub(crate) mod target;
 mod topics;
 mod transfer;
+mod watch;
 mod why;
 
 use crate::logging::{self, LogFormat};
@@ -60,6 +61,8 @@ enum Command {
     Brokers(brokers::Args),
     /// Show what happened to a topic, a broker, a setting or a KV entry: when, why, and which address asked for it
     Why(why::Args),
+    /// Print changes as they happen, of everything or of one topic; with --json one document per line
+    Watch(watch::Args),
     /// Read and change the KV configuration
     Kv(kv::Args),
     /// Read and change the settings of the cluster
@@ -209,6 +212,7 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Topics(args) => topics::run(&args).await,
         Command::Brokers(args) => brokers::run(&args).await,
         Command::Why(args) => why::run(&args).await,
+        Command::Watch(args) => watch::run(&args).await,
         Command::Kv(args) => kv::run(&args).await,
         Command::Settings(args) => settings::run(&args).await,
         Command::Members(args) => members::run(&args).await,

@@ -59,6 +59,14 @@ pub(crate) fn json<T: Serialize>(value: &T) -> io::Result<()> {
     write(&printable_json(&serde_json::to_string_pretty(value)?))
 }
 
+/// Writes one of many JSON documents, as a line.
+///
+/// # Errors
+/// The pipe is closed or the disk is full.
+pub(crate) fn json_line<T: Serialize>(value: &T) -> io::Result<()> {
+    write(&printable_json(&serde_json::to_string(value)?))
+}
+
 /// With `--json` a failure is a document too, unless the command has printed one. The flag is looked for here, since the
 /// failure may be that the command line does not parse.
 pub(crate) fn failure_as_json(message: &str, advice: Option<&str>, exit_code: u8) {

@@ -106,7 +106,8 @@ fn print(topic: &str, answers: &[Answer]) -> Result<(), Failure> {
     Ok(())
 }
 
-fn rows(route: &Value) -> Vec<[String; 6]> {
+/// Of each broker name: itself, cluster, read and write queues, permission, addresses.
+pub(super) fn rows(route: &Value) -> Vec<[String; 6]> {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let brokers: BTreeMap<String, &Value> =
         items(route, "brokerDatas").map(|b| (text(&b["brokerName"]), b)).collect();

@@ -44,3 +44,4 @@ mod settings;
 mod starting;
 mod tcp_proxy;
 mod ten_thousand_clients;
+mod watch;

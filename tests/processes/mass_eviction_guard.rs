@@ -1,6 +1,6 @@
 //! The mass eviction guard: which brokers it keeps, what the commands show of it, and how it is switched off.
 
-use crate::process::{Node, Play, all_ready, cluster, cluster_with, leader, metric, removed, run};
+use crate::process::{Node, Play, all_ready, cluster, cluster_with, get, leader, metric, removed, run};
 use crate::process::{status, stdout_of, until, until_there_are};
 
 const BROKERS: usize = 10;
@@ -51,6 +51,9 @@ fn most_of_many_go_and_the_rest_is_kept_through_restarts_until_they_are_back() {
     come_and_go(&nodes, KEPT);
     let leads = &nodes[leader(&nodes)];
     until("the leader shows it", || metric::<usize>(leads, "rocketmq_namesrv_eviction_guard_held") == KEPT);
+    until("the history has it", || {
+        get(&leads.http(), "/api/v1/changes?search=guard").contains("guard began")
+    });
     let status = String::from_utf8(run(&["status", "-n", &leads.at()]).stdout).unwrap();
     assert!(status.contains("guard has kept 4 brokers"), "{status}");
     for node in &nodes {

@@ -1,7 +1,7 @@
 //! Metrics say what happened. `scripts/monitoring-test.sh` puts a real Prometheus behind them.
 
 use crate::client::{Client, registration, request};
-use crate::process::{Node, cluster, get, leader, metric, until};
+use crate::process::{Node, cluster, get, leader, metric, run, until};
 use raft_namesrv::wire::codes::request as code;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -69,6 +69,7 @@ fn a_lost_leader_and_a_lost_majority_show() {
     let first = nodes.remove(leader(&nodes));
     let lag = format!("raft_peer_lag_entries{{peer=\"{}\"}} ", count(&first, "node_id"));
     first.kill();
+    until("a write succeeds", || run(&["kv", "put", "n", "k", "old", "-n", &nodes[0].at()]).status.success());
     until("the next leader shows that the first one lags", || {
         nodes.iter().any(|node| has(node, &lag) && !has(node, &format!("{lag}0")))
     });

@@ -6,6 +6,7 @@ mod cluster;
 mod members;
 mod node;
 mod readiness;
+mod route;
 mod status;
 
 pub use alerts::{AcknowledgeRequest, AlertView};
@@ -14,6 +15,7 @@ pub use cluster::ClusterView;
 pub use members::{MemberChangeRequest, MemberView};
 pub use node::NodeView;
 pub use readiness::Readiness;
+pub(crate) use route::{route_body, route_json};
 pub use status::{CountsView, NodeAlert, StatusView};
 
 /// A time in seconds with tenths, for people.

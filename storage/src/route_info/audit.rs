@@ -24,7 +24,39 @@ const NAME_BYTES: usize = 16;
 /// Stands at the end of a name that was shortened.
 const SHORTENED: &str = "…";
 
+/// No record takes more, bytes. The largest is a change of all settings, each with two texts of the longest length.
+const RECORD_BYTES_MAX: usize = 1 << 20;
+
+/// Whether a command of these records, which follow each other, may have changed more topics than it has records for.
+#[must_use]
+pub fn may_lack_topics(records: &[&AuditRecord]) -> bool {
+    let topics =
+        |of_command: &[&AuditRecord]| of_command.iter().filter(|record| is_of_topic(&record.event)).count();
+    records
+        .chunk_by(|a, b| a.at == b.at)
+        .any(|of_command| topics(of_command) >= TOPIC_RECORDS_PER_COMMAND_MAX)
+}
+
+fn is_of_topic(event: &Event) -> bool {
+    matches!(event, Event::TopicNew { .. } | Event::TopicChanged { .. } | Event::TopicGone { .. })
+}
+
 impl RouteInfo {
+    /// The records of later revisions than this one, oldest first.
+    pub fn audit_after(&self, revision: u64) -> impl Iterator<Item = &AuditRecord> {
+        let later = self.audit.iter().rev().take_while(|record| record.at.index > revision).count();
+        (self.audit.len() - later..self.audit.len()).filter_map(|at| self.audit.get(at))
+    }
+
+    /// The ring has dropped no record of a later revision than this one. It drops only what it must, so a ring that has
+    /// dropped any stays within one record of a limit.
+    #[must_use]
+    pub fn history_complete_after(&self) -> u64 {
+        let is_full =
+            self.audit.len() >= AUDIT_RECORDS_MAX || self.audit_bytes + RECORD_BYTES_MAX > HISTORY_BYTES_MAX;
+        self.audit.front().filter(|_| is_full).map_or(0, |oldest| oldest.at.index)
+    }
+
     /// Records what one command did.
     pub(super) fn record(&mut self, at: Position, origin: &Origin, events: &[Event]) {
         let mut topics = 0;
@@ -37,7 +69,7 @@ impl RouteInfo {
                 // A broker that only registers a new topic table: its topics have records of their own.
                 Event::BrokerRegistered { first: false, address, .. } if !left(address) => continue,
                 Event::MinBrokerIdChanged { .. } => continue,
-                Event::TopicNew { .. } | Event::TopicChanged { .. } | Event::TopicGone { .. } => {
+                _ if is_of_topic(event) => {
                     topics += 1;
                     if topics > TOPIC_RECORDS_PER_COMMAND_MAX {
                         continue;

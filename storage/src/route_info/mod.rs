@@ -45,7 +45,7 @@ mod tests;
 mod topic_changes;
 mod topics;
 
-pub use audit::AUDIT_RECORDS_MAX;
+pub use audit::{AUDIT_RECORDS_MAX, may_lack_topics};
 pub use chunks::{CHUNK_FORMAT, Chunks};
 pub use hash::{HASH_FORMAT, StateHash};
 pub use kv::ORDER_TOPIC_CONFIG;

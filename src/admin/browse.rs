@@ -1,0 +1,88 @@
+//! The part of the JSON API for looking through the tables. A node answers from what it has, ready or not, and names its
+//! revision: what a node that lags believes is just what an operator wants to see.
+
+use super::lists::{self, ListQuery, Lookup};
+use super::member_status;
+use crate::handlers::NodeSettings;
+use crate::node::RunningNode;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use axum::routing::get;
+use axum::{Json, Router};
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use storage::settings::REPLICATED;
+use storage::{RouteInfo, Settings};
+use tokio::time::Instant;
+
+/// For the answers of the members.
+const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+
+pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
+    let list = |of: fn(&RouteInfo, &ListQuery) -> Value| {
+        get(move |State(running), Query(query): Query<ListQuery>| {
+            here(running, move |table| of(table, &query))
+        })
+    };
+    let one = |running, lookup: Lookup| here(running, move |table| lookup.answer(table));
+    Router::new()
+        .route("/api/v1/changes", list(lists::changes))
+        .route("/api/v1/kv/entries", list(lists::kv))
+        .route("/api/v1/topics", get(move |State(running), Query(query)| one(running, Lookup::Topics(query))))
+        .route("/api/v1/route", get(move |State(running), Query(query)| one(running, Lookup::Route(query))))
+        .route(
+            "/api/v1/cluster/topics",
+            get(|State(running), Query(query)| all(running, Lookup::Topics(query))),
+        )
+        .route(
+            "/api/v1/cluster/route",
+            get(|State(running), Query(query)| all(running, Lookup::Route(query))),
+        )
+        .route(
+            "/api/v1/settings",
+            get(move |State(running)| here(running, move |table| settings(table, &own))),
+        )
+        .with_state(running)
+}
+
+/// A search reads a whole table, and look-ups must not wait for that.
+async fn here(
+    running: RunningNode,
+    read: impl FnOnce(&RouteInfo) -> Value + Send + 'static,
+) -> Result<Json<Value>, (StatusCode, String)> {
+    let answer = raft::background(move || read(&running.node.table())).await;
+    answer.map(Json).map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
+}
+
+/// Asks all members side by side.
+async fn all(running: RunningNode, lookup: Lookup) -> Json<Vec<Value>> {
+    let (status, deadline) = (running.node.status(), Instant::now() + ANSWERS_WITHIN);
+    let ids: BTreeSet<_> = status.members.iter().map(|m| m.member.id).chain([status.node_id]).collect();
+    let (running, lookup) = (&running, &lookup);
+    let ask = |id| async move {
+        let answer = if id == status.node_id {
+            member_status::look_up_here(running, lookup.clone()).await
+        } else {
+            member_status::look_up(running, id, lookup, deadline).await
+        };
+        answer.map_or_else(
+            |error| json!({"id": id, "error": error}),
+            |answer| json!({"id": id, "answer": answer}),
+        )
+    };
+    Json(join_all(ids.into_iter().map(ask)).await)
+}
+
+/// The replicated settings that have an effect, and those of this node that code 319 shows to any client.
+fn settings(table: &RouteInfo, own: &NodeSettings) -> Value {
+    let (now, defaults) = (table.settings().properties(), Settings::default().properties());
+    let cluster = REPLICATED.iter().map(|setting| {
+        let name = setting.name;
+        json!({"name": name, "value": now.get(name), "default": defaults.get(name), "help": setting.help})
+    });
+    let set = own.shown.iter().filter(|(_, value)| !value.is_empty());
+    let node = set.map(|(name, value)| json!({"name": name, "value": value}));
+    json!({"cluster": cluster.collect::<Value>(), "node": node.collect::<Value>()})
+}

@@ -1,0 +1,146 @@
+//! A watch's place in the history. It keeps no table and no queue: a client that does not read only falls behind.
+
+use super::event::{START_OVER, WatchEvent};
+use crate::admin::api::{route_body, route_json};
+use crate::admin::history::{RecordView, Subject};
+use storage::route_info::{AuditRecord, may_lack_topics};
+use storage::{Position, RouteInfo};
+use xxhash_rust::xxh3::xxh3_128;
+
+/// A step ends with the revision that takes it beyond so many bytes.
+const STEP_BYTES: usize = 64 << 10;
+/// The changes of one revision are listed up to about so many bytes.
+const REVISION_BYTES_MAX: usize = 1 << 20;
+/// What a change takes in JSON beside its sentence and the names in it, bytes.
+const CHANGE_BYTES: usize = 160;
+
+pub(super) struct Cursor {
+    /// The client has everything up to this revision.
+    pub(super) revision: u64,
+    topic: Option<String>,
+    /// The versions of the topic and of the brokers at which the route was last encoded, and its digest.
+    route_versions: Option<(Option<Position>, Position)>,
+    route_digest: Option<u128>,
+}
+
+impl Cursor {
+    pub(super) fn new(revision: u64, topic: Option<String>) -> Self {
+        Self { revision, topic, route_versions: None, route_digest: None }
+    }
+
+    /// Fails, with a message for the client, when the history has dropped what comes next.
+    pub(super) fn check(&self, table: &RouteInfo) -> Result<(), String> {
+        let oldest = table.history_complete_after();
+        if self.revision >= oldest {
+            return Ok(());
+        }
+        Err(format!(
+            "compacted: {START_OVER}; the history has the changes after revision \
+             {oldest}, not all after {}",
+            self.revision
+        ))
+    }
+
+    /// The next events. Moves to the revision of the table, or a part of the way.
+    pub(super) fn step(&mut self, table: &RouteInfo) -> Result<Vec<WatchEvent>, String> {
+        self.check(table)?;
+        let subject = self.topic.as_deref().map(|topic| Subject::new(table, topic));
+        let records: Vec<&AuditRecord> = table.audit_after(self.revision).collect();
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        for of_revision in records.chunk_by(|a, b| a.at.index == b.at.index) {
+            if bytes >= STEP_BYTES {
+                return Ok(events);
+            }
+            self.revision = of_revision.first().map_or(self.revision, |record| record.at.index);
+            let wanted = of_revision.iter().filter(|r| subject.as_ref().is_none_or(|s| s.concerns(&r.event)));
+            let views = wanted.filter_map(|record| RecordView::new(record));
+            let fits = |view: &RecordView| {
+                bytes += CHANGE_BYTES + 2 * view.what.len();
+                bytes <= REVISION_BYTES_MAX
+            };
+            let changes: Vec<RecordView> = views.take_while(fits).collect();
+            let cut = bytes > REVISION_BYTES_MAX;
+            if cut || !changes.is_empty() {
+                let incomplete = cut || may_lack_topics(of_revision);
+                events.push(WatchEvent::Changes { revision: self.revision, changes, incomplete });
+            }
+        }
+        self.revision = table.revision().map_or(self.revision, |id| id.index);
+        events.extend(self.changed_route(table));
+        Ok(events)
+    }
+
+    /// Compares the route itself: it also changes in ways of which the history has no record.
+    fn changed_route(&mut self, table: &RouteInfo) -> Option<WatchEvent> {
+        let topic = self.topic.as_deref()?;
+        let versions = (table.topic(topic).map(|topic| topic.version), table.brokers_version());
+        if self.route_versions.replace(versions) == Some(versions) {
+            return None;
+        }
+        let body = route_body(table, topic);
+        let digest = xxh3_128(&body);
+        (self.route_digest.replace(digest) != Some(digest)).then(|| WatchEvent::Route {
+            revision: self.revision,
+            topic: topic.to_owned(),
+            route: route_json(&body),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use storage::LogId;
+    use storage::command::{Change, Command, Origin, PutKv};
+    use storage::route_info::AUDIT_RECORDS_MAX;
+
+    /// Applies one entry that puts so many new keys of a length.
+    fn put(table: &mut RouteInfo, keys: usize, key_bytes: usize) {
+        let index = table.revision().map_or(1, |id| id.index + 1);
+        let put = |number| {
+            let key = format!("{index}.{number:0key_bytes$}").into();
+            let change = Change::PutKv(PutKv { namespace: "n".into(), key, value: Some("v".into()) });
+            Command { origin: Origin { node: 1, peer: "p".into(), unix_ms: 0 }, change }
+        };
+        table.apply_entry(LogId { term: 1, index }, &(0..keys).map(put).collect::<Vec<_>>());
+    }
+
+    /// Revision, number of changes and `incomplete` of each event of a step.
+    fn step(cursor: &mut Cursor, table: &RouteInfo) -> Vec<(u64, usize, bool)> {
+        let summary = |event| match event {
+            WatchEvent::Changes { revision, changes, incomplete } => (revision, changes.len(), incomplete),
+            other => panic!("{other:?}"),
+        };
+        cursor.step(table).unwrap().into_iter().map(summary).collect()
+    }
+
+    #[test]
+    fn steps_give_each_revision_once_and_whole() {
+        let (mut table, mut cursor) = (RouteInfo::default(), Cursor::new(1, None));
+        [5, 2, 0, 600, 1, 0].into_iter().for_each(|keys| put(&mut table, keys, 1));
+        assert_eq!(step(&mut cursor, &table), [(2, 2, false), (4, 600, false)]);
+        assert_eq!(step(&mut cursor, &table), [(5, 1, false)]);
+        assert_eq!((step(&mut cursor, &table), cursor.revision), (vec![], 6));
+    }
+
+    #[test]
+    fn a_revision_that_is_too_large_is_cut_and_says_so() {
+        let mut table = RouteInfo::default();
+        put(&mut table, 300, 4_000);
+        assert!(matches!(step(&mut Cursor::new(0, None), &table)[..], [(1, 100..200, true)]));
+    }
+
+    #[test]
+    fn a_revision_of_which_a_part_was_dropped_is_compacted() {
+        // The history is full by its records, or by its bytes.
+        for (keys, key_bytes) in [(AUDIT_RECORDS_MAX / 2 + 1, 1), (2_100, 4_000)] {
+            let mut table = RouteInfo::default();
+            put(&mut table, keys, key_bytes);
+            assert!(Cursor::new(0, None).step(&table).is_ok());
+            put(&mut table, keys, key_bytes);
+            assert!(table.audit().len() < 2 * keys);
+            assert!(Cursor::new(0, None).step(&table).unwrap_err().starts_with("compacted"));
+            assert!(Cursor::new(1, None).step(&table).is_ok());
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! The events of a watch, and their form as server-sent events.
+
+use crate::admin::history::RecordView;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// Part of each message after which no node can resume a watch.
+pub(crate) const START_OVER: &str = "read the state again and watch from its revision";
+
+/// The data of one server-sent event.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "event", rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub(crate) enum WatchEvent {
+    /// The first event: changes after this revision follow.
+    Start { revision: u64, node: u64, cluster_id: String },
+    /// What one revision changed. `incomplete`: it may have changed more than is listed.
+    Changes { revision: u64, changes: Vec<RecordView>, incomplete: bool },
+    /// The route of the watched topic as a client gets it; null when there is none.
+    Route { revision: u64, topic: String, route: Value },
+    /// Nothing more happened up to this revision.
+    Progress { revision: u64 },
+    /// The last event: the history no longer has what comes next.
+    Compacted { message: String },
+    /// The last event: another node may go on.
+    Unavailable { message: String },
+}
+
+impl WatchEvent {
+    /// The revision from which a client resumes that has got this event.
+    pub(crate) fn resume_from(&self) -> Option<u64> {
+        match self {
+            Self::Start { revision, .. }
+            | Self::Changes { revision, .. }
+            | Self::Route { revision, .. }
+            | Self::Progress { revision } => Some(*revision),
+            Self::Compacted { .. } | Self::Unavailable { .. } => None,
+        }
+    }
+
+    /// JSON has no line break in it, so no name can forge an event.
+    pub(super) fn encode(&self) -> String {
+        let data = serde_json::to_value(self).unwrap_or_default();
+        let name = data["event"].as_str().unwrap_or_default();
+        let id = self.resume_from().map_or_else(String::new, |revision| format!("id: {revision}\n"));
+        format!("event: {name}\n{id}data: {data}\n\n")
+    }
+}

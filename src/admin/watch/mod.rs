@@ -1,0 +1,160 @@
+//! `GET /api/v1/watch`: what changes, as server-sent events. They come from the history, which is replicated, so a client
+//! resumes at any node, also after a restart.
+
+mod cursor;
+mod event;
+
+pub(crate) use event::{START_OVER, WatchEvent};
+
+use super::places::Running;
+use axum::body::Body;
+use axum::extract::{Query, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{Extension, Router};
+use cursor::Cursor;
+use raft::Node;
+use serde::Deserialize;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// Between two progress events. A client that gets nothing for much longer has lost its node.
+pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
+/// For the leader to confirm that this node has the newest revision.
+const BARRIER_WITHIN: Duration = Duration::from_secs(2);
+/// Between two looks at the tables, so that a watch costs the same at any rate of entries.
+const LOOK_PAUSE: Duration = Duration::from_millis(25);
+/// A client that takes nothing for so long loses its watch.
+const STALL_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Clone)]
+struct Watches {
+    node: Node,
+    permits: Arc<Semaphore>,
+}
+
+/// Watches keep their places, so they get only half of them: probes and scrapes need the rest.
+pub(super) fn router(node: Node, places: usize) -> Router {
+    let permits = Arc::new(Semaphore::new(places / 2));
+    Router::new().route("/api/v1/watch", get(open)).with_state(Watches { node, permits })
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+struct WatchQuery {
+    /// The client has this revision; without it, the watch begins now.
+    from: Option<u64>,
+    /// The cluster whose revision that is.
+    cluster_id: Option<String>,
+    topic: Option<String>,
+}
+
+type Refusal = (StatusCode, String);
+
+async fn open(
+    State(Watches { node, permits }): State<Watches>,
+    Extension(place): Extension<Arc<Running>>,
+    Query(mut query): Query<WatchQuery>,
+    headers: HeaderMap,
+) -> Result<Response, Refusal> {
+    // A browser resumes with the address of its first request, and this header.
+    if let Some(id) = headers.get("last-event-id") {
+        let revision = id.to_str().ok().and_then(|id| id.parse().ok());
+        query.from =
+            Some(revision.ok_or((StatusCode::BAD_REQUEST, "Last-Event-ID is no revision\n".to_owned()))?);
+    }
+    let permit = permits.try_acquire_owned().map_err(|_| {
+        let why = "ask another node: this one serves as many watches as it can\n";
+        (StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
+    })?;
+    let (cursor, start) = begin(&node, query).await?;
+    let (client, mut texts) = mpsc::channel(1);
+    tokio::spawn(async move {
+        tokio::select! {
+            biased;
+            () = client.closed() => {}
+            _ = follow(&node, cursor, start, &client) => {}
+        }
+        drop((permit, place));
+    });
+    let body = futures_util::stream::poll_fn(move |cx| {
+        texts.poll_recv(cx).map(|text| text.map(Ok::<_, Infallible>))
+    });
+    let head = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
+    // Without the second header nginx holds events back.
+    Ok((head, [("x-accel-buffering", "no")], Body::from_stream(body)).into_response())
+}
+
+/// Where the watch begins, and its first event.
+async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), Refusal> {
+    confirm(node).await.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why + "\n"))?;
+    let (table, status) = (node.table(), node.status());
+    let now = table.revision().map_or(0, |id| id.index);
+    let cluster_id = format!("{:032x}", status.cluster_id.unwrap_or_default());
+    let revision = query.from.unwrap_or(now);
+    if revision > now || query.cluster_id.is_some_and(|id| id != cluster_id) {
+        let why = format!(
+            "{START_OVER}: revision {revision} is not of this cluster, which has \
+             the id {cluster_id} and is at revision {now}\n"
+        );
+        return Err((StatusCode::CONFLICT, why));
+    }
+    let cursor = Cursor::new(revision, query.topic);
+    cursor.check(&table).map_err(|why| (StatusCode::GONE, why + "\n"))?;
+    Ok((cursor, WatchEvent::Start { revision, node: status.node_id, cluster_id }))
+}
+
+/// A node that is cut off must not let its client believe that nothing changes.
+async fn confirm(node: &Node) -> Result<(), String> {
+    let confirmed = node.read_barrier(Instant::now() + BARRIER_WITHIN).await;
+    confirmed.map(drop).map_err(|why| format!("ask another node, since this one may miss changes: {why}"))
+}
+
+/// Sends events until one ends the watch; `None` when the client is gone or stalls.
+async fn follow(
+    node: &Node,
+    mut cursor: Cursor,
+    start: WatchEvent,
+    client: &mpsc::Sender<String>,
+) -> Option<()> {
+    send(client, start.encode()).await?;
+    let (mut applied, mut progress_at) = (node.applied(), Instant::now() + PROGRESS_INTERVAL);
+    loop {
+        let table = node.table();
+        let step = move || {
+            let text =
+                cursor.step(&table).map(|events| events.iter().map(WatchEvent::encode).collect::<String>());
+            (text, table.revision().is_none_or(|id| id.index == cursor.revision), cursor)
+        };
+        let (text, caught_up, moved) = raft::background(step).await.ok()?;
+        cursor = moved;
+        match text {
+            Ok(text) if text.is_empty() => {}
+            Ok(text) => send(client, text).await?,
+            Err(message) => return send(client, WatchEvent::Compacted { message }.encode()).await,
+        }
+        let revision = cursor.revision;
+        if Instant::now() >= progress_at {
+            if !node.is_current()
+                && let Err(message) = confirm(node).await
+            {
+                return send(client, WatchEvent::Unavailable { message }.encode()).await;
+            }
+            send(client, WatchEvent::Progress { revision }.encode()).await?;
+            progress_at = Instant::now() + PROGRESS_INTERVAL;
+        }
+        if caught_up {
+            sleep(LOOK_PAUSE).await;
+            let _ = timeout_at(progress_at, applied.wait_for(|id| id.is_some_and(|id| id.index > revision)))
+                .await;
+        }
+    }
+}
+
+async fn send(client: &mpsc::Sender<String>, text: String) -> Option<()> {
+    client.send_timeout(text, STALL_MAX).await.ok()
+}

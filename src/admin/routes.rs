@@ -111,7 +111,7 @@ async fn config(State(running): State<RunningNode>) -> Response {
 const IDLE_TIMES_WITHIN: Duration = Duration::from_secs(1);
 
 async fn brokers(State(running): State<RunningNode>) -> Response {
-    let idle = running.liveness.idle_times(Instant::now() + IDLE_TIMES_WITHIN).await.idle_ms;
+    let idle = running.liveness.idle_times(Instant::now() + IDLE_TIMES_WITHIN).await;
     Json(api::brokers(&running.node.table(), |broker| idle.get(broker).copied())).into_response()
 }
 

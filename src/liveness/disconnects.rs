@@ -43,7 +43,7 @@ pub(super) enum Verdict {
 }
 
 /// All pending disconnects of a leader.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Disconnects {
     pending: BTreeMap<BrokerKey, Pending>,
     term: u64,

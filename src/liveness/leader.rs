@@ -1,7 +1,6 @@
 //! What only the leader of a term keeps: the other nodes' sessions, the leases, pending disconnects, proposed removals. It
 //! decides which brokers are gone.
 
-use super::Strength;
 use super::clock::{Now, millis};
 use super::disconnects::{Disconnects, Verdict};
 use super::guard::{Candidate, Guard};
@@ -10,8 +9,10 @@ use super::messages::{
     End, FullReport, LeaderAnswer, Probe, Report, SessionChange, SessionReport, TableStatus,
 };
 use super::nodes::{NodeView, Nodes};
-use super::removals::{PROPOSE_AGAIN_AFTER, ProposalEnd, Removals};
+use super::removals::Removals;
+use super::reporter::answered;
 use super::sessions::{Keyed, Sessions};
+use super::{RegistrationStatus, Strength};
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,6 +22,8 @@ use storage::{Position, RouteInfo};
 
 /// Brokers in one removal entry; the others follow in the next.
 pub(super) const REMOVALS_MAX: usize = 4_096;
+/// The guard is proposed again while the table does not show it: a repetition changes nothing.
+const GUARD_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
 /// What a node knows that has applied an entry of its own term and has a valid quorum lease. To ensure correctness, it
 /// is taken while the tracker is locked: the end of a removal is noted after it is visible in the table.
@@ -62,10 +65,8 @@ pub(super) struct Leading {
     pub(super) probe: Option<Probe>,
     /// Each voter has sent its full report or was unreachable: this leader may decide.
     decides: bool,
-    /// A change of the guard is proposed.
-    guard_is_proposed: bool,
-    /// Running time before which the guard is not proposed again.
-    guard_not_before: Duration,
+    /// The guard that was proposed last, and the running time then.
+    guard_proposed: Option<(bool, Duration)>,
 }
 
 impl Leading {
@@ -85,8 +86,7 @@ impl Leading {
             removals: Removals::default(),
             probe: None,
             decides: false,
-            guard_is_proposed: false,
-            guard_not_before: Duration::ZERO,
+            guard_proposed: None,
         };
         leading.nodes.set_members(now, others);
         sessions.iter().for_each(|(broker, last_heartbeat)| leading.leases.renew(broker, last_heartbeat));
@@ -227,11 +227,6 @@ impl Leading {
         sessions.settle(broker);
     }
 
-    /// The strongest session of a broker at this node or a reachable one.
-    fn strongest(&self, broker: &BrokerKey, sessions: &Sessions) -> Option<Strength> {
-        sessions.strength(broker).max(self.nodes.strongest(broker))
-    }
-
     /// The status of a broker in this leader's table.
     pub(super) fn status(&self, leader: &Leader<'_>, broker: &BrokerKey) -> TableStatus {
         match leader.incarnation(broker) {
@@ -239,6 +234,11 @@ impl Leading {
             Some(at) if self.removals.contains(broker, at) => TableStatus::Removing,
             Some(at) => TableStatus::Registered(at),
         }
+    }
+
+    /// The same for a REGISTER at this node; `None` while a removal is proposed.
+    pub(super) fn confirm(&self, leader: &Leader<'_>, broker: &BrokerKey) -> Option<RegistrationStatus> {
+        answered(self.status(leader, broker), leader.term, leader.applied())
     }
 
     /// The answer to a report that was taken.
@@ -295,7 +295,7 @@ impl Leading {
             return Vec::new();
         }
         let population = self.population(guard);
-        let proposed = self.count_guarded(guard, self.removals.brokers());
+        let proposed = self.removals.brokers().filter(|broker| self.counts_for(guard, broker)).count();
         let (mut go, held) = guard.admit(now.in_service, population, proposed, candidates);
         for candidate in held.iter().filter(|candidate| candidate.deadline <= now.in_service) {
             self.leases.postpone(&candidate.key, guard.kept_until(candidate));
@@ -308,14 +308,9 @@ impl Leading {
         removals
     }
 
-    /// How many of these brokers count for the guard.
-    pub(super) fn count_guarded<'a>(
-        &self,
-        guard: &Guard,
-        brokers: impl Iterator<Item = &'a BrokerKey>,
-    ) -> usize {
-        let leases = brokers.filter_map(|key| self.leases.get(key));
-        leases.filter(|lease| guard.counts(lease.alive())).count()
+    /// Whether a broker counts for the guard.
+    pub(super) fn counts_for(&self, guard: &Guard, broker: &BrokerKey) -> bool {
+        self.leases.get(broker).is_some_and(|lease| guard.counts(lease.alive()))
     }
 
     /// How many of all brokers count for the guard.
@@ -342,24 +337,22 @@ impl Leading {
         guard: &Guard,
         sessions: &Sessions,
     ) -> BTreeMap<BrokerKey, Position> {
-        let mut disconnects = std::mem::take(&mut self.disconnects);
         let verdict = |key: &BrokerKey, pending: Position| match leader.incarnation(key) {
             // Removed, or the table here is not yet as far as where the session ended.
             None if leader.applied() < pending.index => Verdict::Keep,
             None => Verdict::Drop,
             Some(at) if at > pending => Verdict::Drop,
             Some(at) if at < pending || self.removals.contains(key, at) => Verdict::Keep,
-            Some(_) if self.strongest(key, sessions).is_some() => Verdict::Hold,
+            Some(_) if sessions.strength(key).is_some() || self.nodes.has_session(key) => Verdict::Hold,
             // The guard keeps it: it goes by its timeout, whatever the other nodes answer.
             Some(_) if self.leases.get(key).is_some_and(|lease| !guard.counts(lease.alive())) => {
                 Verdict::Keep
             }
             Some(_) => Verdict::Probe,
         };
-        let (gone, probe) = disconnects.decide(now, |number| self.nodes.answered(now, number), verdict);
-        self.disconnects = disconnects;
-        let Self { disconnects, nodes, .. } = self;
-        nodes.retain_disconnects(|broker| disconnects.contains(broker));
+        let answered = |number| self.nodes.answered(now, number);
+        let (gone, probe) = self.disconnects.decide(now, answered, verdict);
+        self.nodes.retain_disconnects(|broker| self.disconnects.contains(broker));
         self.probe = probe.or(self.probe);
         gone
     }
@@ -388,19 +381,12 @@ impl Leading {
     fn decide_guard(&mut self, now: Now, leader: &Leader<'_>, guard: &Guard) -> Option<bool> {
         let active = guard.since().is_some();
         let differs = active != leader.table.eviction_guard().is_some();
-        if !differs || self.guard_is_proposed || now.running < self.guard_not_before {
+        let is_recent = |(proposed, at)| proposed == active && now.running < at + GUARD_AGAIN_AFTER;
+        if !differs || self.guard_proposed.is_some_and(is_recent) {
             return None;
         }
-        self.guard_is_proposed = true;
+        self.guard_proposed = Some((active, now.running));
         Some(active)
-    }
-
-    /// How the proposal of the guard ended.
-    pub(super) fn guard_proposed(&mut self, now: Now, end: ProposalEnd) {
-        self.guard_is_proposed = false;
-        if !matches!(end, ProposalEnd::Applied(_)) {
-            self.guard_not_before = now.running + PROPOSE_AGAIN_AFTER;
-        }
     }
 
     /// How many brokers the guard keeps that would be removed otherwise.

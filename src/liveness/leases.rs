@@ -71,19 +71,19 @@ impl Leases {
         table: impl Iterator<Item = (&'a BrokerKey, &'a BrokerLiveInfo)>,
     ) -> Self {
         let mut leases = Self { brokers: HashMap::with_hasher(keyed), index: BTreeSet::new() };
-        table.for_each(|(key, live)| leases.grant(now, key, live));
+        table.for_each(|(key, live)| leases.grant(now, key, live, None));
         leases
     }
 
-    fn grant(&mut self, now: Duration, key: &BrokerKey, live: &BrokerLiveInfo) {
+    fn grant(&mut self, now: Duration, key: &BrokerKey, live: &BrokerLiveInfo, registered: Option<Duration>) {
         let timeout = Duration::from_millis(live.timeout_ms).clamp(TIMEOUT_MIN, TIMEOUT_MAX);
         let lease = Lease {
             broker: live.broker.clone(),
             timeout,
             incarnation: live.incarnation,
             started: now,
-            heartbeat: None,
-            alive: Duration::ZERO,
+            heartbeat: registered,
+            alive: registered.unwrap_or_default(),
             extended_until: Duration::ZERO,
             look_at: now + timeout,
         };
@@ -95,18 +95,9 @@ impl Leases {
     /// renews the lease.
     pub(super) fn follow(&mut self, now: Duration, key: &BrokerKey, live: Option<&BrokerLiveInfo>) {
         let Some(live) = live else { return self.revoke(key) };
-        let renewed = self.brokers.get(key).filter(|lease| lease.incarnation == live.incarnation).is_none();
-        if !renewed {
-            return;
-        }
-        let before = self.brokers.get(key).map(|lease| (lease.heartbeat, lease.look_at));
-        if let Some((_, look_at)) = before {
-            self.index.remove(&(look_at, key.clone()));
-        }
-        self.grant(now, key, live);
-        if let Some(lease) = self.brokers.get_mut(key) {
-            lease.heartbeat = Some(now).max(before.and_then(|(heartbeat, _)| heartbeat));
-            lease.alive = now;
+        if self.brokers.get(key).is_none_or(|lease| lease.incarnation != live.incarnation) {
+            self.revoke(key);
+            self.grant(now, key, live, Some(now));
         }
     }
 

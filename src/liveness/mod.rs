@@ -3,7 +3,7 @@
 //! Each node keeps its own sessions and reports them to the leader; only the leader keeps leases and decides which brokers
 //! are gone. All of that is soft state: removals, and begin and end of the mass eviction guard, are log entries.
 //!
-//! `driver`, `tasks` → `tracker` → `sessions`, `reporter` (every node) and `leader` → `nodes`, `leases`, `disconnects`,
+//! `tasks` → `driver` → `tracker` → `sessions`, `reporter` (every node) and `leader` → `nodes`, `leases`, `disconnects`,
 //! `removals`, `guard`. Nothing but `driver` and `tasks` waits, spawns or reads a clock.
 
 mod clock;
@@ -17,25 +17,17 @@ mod nodes;
 mod removals;
 mod reporter;
 mod sessions;
-mod status;
 mod tasks;
 mod tracker;
 
 #[cfg(test)]
 mod tests;
 
-pub use status::{Counters, GuardStatus, LivenessStatus, NodeStatus, Strength, Totals};
+pub use driver::{Liveness, Parts};
 
-use driver::Driver;
-use raft::{NodeId, PeerMessages};
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use raft::NodeId;
 use std::time::Duration;
 use storage::Position;
-use storage::route_info::BrokerKey;
-use storage::runtime::Runtime;
-use tokio::sync::mpsc;
-use tokio::time::Instant;
 
 /// A connection of this node, numbered since the process started. Never used twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -73,15 +65,6 @@ pub enum RegistrationStatus {
     NotNow,
 }
 
-/// How long brokers have been idle.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct IdleTimes {
-    /// As the leader knows it from all nodes; otherwise only this node's own sessions count.
-    pub everywhere: bool,
-    /// Milliseconds since the last heartbeat.
-    pub idle_ms: BTreeMap<BrokerKey, u64>,
-}
-
 /// Settings of liveness.
 #[derive(Debug, Clone)]
 pub struct LivenessOptions {
@@ -114,107 +97,65 @@ impl LivenessOptions {
     }
 }
 
-/// What [`Liveness::new`] makes.
-pub struct Parts {
-    /// The handle.
-    pub liveness: Liveness,
-    /// Takes the messages of other nodes: give it to `raft::Node::open`.
-    pub messages: Arc<dyn PeerMessages>,
-    /// Connections to close since a broker of theirs expired (answer the close with [`ClosedBy::ThisNode`]).
-    pub expired: mpsc::UnboundedReceiver<SessionId>,
+/// How firmly a connection belongs to a broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+pub enum Strength {
+    /// After a BROKER_HEARTBEAT or QUERY_DATA_VERSION.
+    Weak,
+    /// After an accepted REGISTER_BROKER.
+    Strong,
 }
 
-/// The handle that connections and the service use. Clones are the same.
-///
-/// A registration that changes nothing: a strong [`heartbeat`](Self::heartbeat) first, then [`confirm`](Self::confirm), so
-/// that the leader sees the session before it answers. One that changes something: a weak heartbeat when it arrives (its
-/// connection speaks, whatever becomes of it), propose, then a strong one when it was accepted. A connection's
-/// [`close`](Self::close) comes last of all.
-#[derive(Clone)]
-pub struct Liveness {
-    driver: Arc<Driver>,
+/// What a scrape asks for: nothing that grows with the brokers.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Mass eviction guard.
+    pub guard: GuardStatus,
+    /// Counters since the process started.
+    pub counters: Counters,
 }
 
-impl Liveness {
-    /// Makes it. Until [`start`](Self::start) it only listens.
-    #[must_use]
-    #[allow(clippy::new_ret_no_self, reason = "the handle is one of several parts")]
-    pub fn new(options: LivenessOptions, runtime: Arc<dyn Runtime>) -> Parts {
-        let (expired_to, expired) = mpsc::unbounded_channel();
-        let driver = Arc::new(Driver::new(&options, runtime, expired_to));
-        Parts { liveness: Self { driver: driver.clone() }, messages: driver, expired }
-    }
+/// Another node as its reports show it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NodeStatus {
+    /// The node.
+    pub node: NodeId,
+    /// It reported within the last second.
+    pub reachable: bool,
+    /// Since its last report; `None` when this leader has had none.
+    pub since_report: Option<Duration>,
+}
 
-    /// Starts reporting and deciding; a second call does nothing. Must be called within a Tokio runtime.
-    pub fn start(&self, node: raft::Node) {
-        if self.driver.set_node(node.clone()) {
-            tasks::start(&self.driver, node);
-        }
-    }
+/// The mass eviction guard.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct GuardStatus {
+    /// Switched on.
+    pub enabled: bool,
+    /// For how long it has been holding removals back; `None` while it does not.
+    pub active_for: Option<Duration>,
+    /// Brokers that it keeps; at the leader only.
+    pub held: usize,
+}
 
-    /// Ends its tasks: nothing is reported or decided any more.
-    pub fn stop(&self) {
-        self.driver.stop();
-    }
-
-    /// A broker was heard on a connection (oneway requests too): `Strong` after a REGISTER_BROKER that was accepted or
-    /// is about to be confirmed, `Weak` after any other request of a broker.
-    ///
-    /// # Errors
-    /// No further session fits; the broker was not noted in any way.
-    pub fn heartbeat(
-        &self,
-        session: SessionId,
-        broker: &BrokerKey,
-        strength: Strength,
-    ) -> Result<(), SessionsFull> {
-        self.driver.heartbeat(session, broker, strength)
-    }
-
-    /// Asks the leader for the registration status of a broker: an unchanged REGISTER is answered only when it is
-    /// registered. Goes out at once; asks again until there is an answer or the deadline has come.
-    pub async fn confirm(&self, broker: &BrokerKey, deadline: Instant) -> RegistrationStatus {
-        let asked = self.driver.with_leader(|tracker, now, leader| tracker.confirm(now, broker, leader));
-        match asked {
-            Ok(status) => status,
-            Err(answer) => match tokio::time::timeout_at(deadline, answer).await {
-                Ok(Ok(status)) => status,
-                Ok(Err(_)) | Err(_) => RegistrationStatus::NotNow,
-            },
-        }
-    }
-
-    /// Whether the leader said last that a broker with a session here is not registered. Asks nothing.
-    #[must_use]
-    pub fn is_not_registered(&self, broker: &BrokerKey) -> bool {
-        self.driver.with_leader(|tracker, _, leader| tracker.is_not_registered(broker, leader))
-    }
-
-    /// A connection is over, and all registrations that were in flight on it have their outcome.
-    pub fn close(&self, session: SessionId, by: ClosedBy) {
-        self.driver.with(|tracker, now| tracker.close(now, session, by));
-    }
-
-    /// Milliseconds since a broker's last heartbeat: anywhere at the leader, over a connection of this node otherwise.
-    #[must_use]
-    pub fn idle_ms(&self, broker: &BrokerKey) -> Option<u64> {
-        self.driver.with(|tracker, now| tracker.idle(now, broker)).map(clock::millis)
-    }
-
-    /// The idle times of all brokers: the leader's, or this node's own when the leader does not answer by the deadline.
-    pub async fn idle_times(&self, deadline: Instant) -> IdleTimes {
-        self.driver.idle_times(deadline).await
-    }
-
-    /// Nodes, guard and counters.
-    #[must_use]
-    pub fn status(&self) -> LivenessStatus {
-        self.driver.with(|tracker, now| tracker.status(now))
-    }
-
-    /// Guard and counters alone.
-    #[must_use]
-    pub fn totals(&self) -> Totals {
-        self.driver.with(|tracker, now| tracker.totals(now))
-    }
+/// Counters since the process started.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// Heartbeats of brokers on connections of this node.
+    pub heartbeats: u64,
+    /// Reports sent to the leader.
+    pub reports_sent: u64,
+    /// Reports that got no answer.
+    pub reports_failed: u64,
+    /// Reports received that did not follow the one before: a full report was asked for.
+    pub report_gaps: u64,
+    /// Removals by expiry that this node applied.
+    pub expired: u64,
+    /// Removals by disconnect that this node applied.
+    pub disconnected: u64,
+    /// Removal proposals that failed and were decided anew.
+    pub removals_retried: u64,
+    /// Times that this process did not run for longer than the allowed lateness.
+    pub pauses: u64,
+    /// Heartbeats refused with SYSTEM_BUSY, since no further session fits.
+    pub sessions_refused: u64,
 }

@@ -17,7 +17,7 @@ const FORMER_PROCESSES: usize = 8;
 const LATE_REPORTS: Duration = Duration::from_secs(10);
 
 /// A node with its sessions.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct NodeView {
     process: Option<u64>,
     /// With the running time at which each was replaced.
@@ -39,20 +39,7 @@ pub(super) struct NodeView {
 
 impl NodeView {
     fn new(since: Duration) -> Self {
-        Self {
-            process: None,
-            former: VecDeque::new(),
-            sequence: 0,
-            since,
-            last_report: None,
-            reachable: false,
-            member: false,
-            voter: false,
-            sessions: BTreeMap::new(),
-            disconnects: BTreeSet::new(),
-            settled: Vec::new(),
-            probe_answered: 0,
-        }
+        Self { since, ..Self::default() }
     }
 
     /// Whether a report may be a late one of a former process. Not for ever: reports of two processes that began one
@@ -177,10 +164,9 @@ impl Nodes {
         self.views.values().filter(|view| view.member && view.voter).all(|view| view.is_known(now.running))
     }
 
-    /// The strongest session of a broker at any reachable node.
-    pub(super) fn strongest(&self, broker: &BrokerKey) -> Option<Strength> {
-        let reachable = self.views.values().filter(|view| view.reachable);
-        reachable.filter_map(|view| view.sessions.get(broker).copied()).max()
+    /// Whether a broker has a session at any reachable node.
+    pub(super) fn has_session(&self, broker: &BrokerKey) -> bool {
+        self.views.values().any(|view| view.reachable && view.sessions.contains_key(broker))
     }
 
     /// Whether all members that can be probed have answered a probe. One that has not reported to this leader yet is
@@ -212,7 +198,6 @@ impl Nodes {
             node: *node,
             reachable: view.reachable,
             since_report: view.last_report.map(|at| now.running.saturating_sub(at)),
-            sessions: view.sessions.len(),
         })
     }
 }

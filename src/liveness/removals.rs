@@ -1,25 +1,12 @@
 //! Removals that this leader has proposed and not yet seen applied.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::Position;
 use storage::route_info::BrokerKey;
 
 /// After a refused proposal, before the next.
-pub(super) const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(100);
-
-/// What an entry meant for liveness.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Applied {
-    /// Brokers whose registration may have changed.
-    pub(super) touched: BTreeSet<BrokerKey>,
-    /// Brokers removed by expiry.
-    pub(super) expired: Vec<BrokerKey>,
-    /// Brokers removed by disconnect.
-    pub(super) disconnected: Vec<BrokerKey>,
-    /// Whether the guard is active from now on, when that changed.
-    pub(super) guard: Option<bool>,
-}
+const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// What a proposal came to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -24,7 +24,7 @@ type Confirmations = BTreeMap<BrokerKey, Vec<oneshot::Sender<RegistrationStatus>
 
 /// What waits for the leader, and what is on its way. One report is on its way at a time, so that what comes meanwhile
 /// travels together.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Reporter {
     process: u64,
     leader: Option<NodeId>,
@@ -50,19 +50,7 @@ struct InFlight {
 
 impl Reporter {
     pub(super) fn new(process: u64) -> Self {
-        Self {
-            process,
-            leader: None,
-            sequence: 0,
-            full_due: true,
-            changes: Vec::new(),
-            confirmations: Confirmations::new(),
-            urgent: false,
-            probe: None,
-            not_before: Duration::ZERO,
-            last_sent: None,
-            in_flight: None,
-        }
+        Self { process, full_due: true, ..Self::default() }
     }
 
     /// Another leader, or the same one in another term: it knows nothing of this node yet.
@@ -133,7 +121,7 @@ impl Reporter {
         } else {
             SessionReport::Incremental(std::mem::take(&mut self.changes))
         };
-        let last_heartbeat = sessions.take_unreported(HEARTBEATS_MAX);
+        let unreported = sessions.take_unreported(HEARTBEATS_MAX);
         self.urgent = sessions.has_unreported();
         let mut confirmations = std::mem::take(&mut self.confirmations);
         confirmations.retain(|_, waiting| {
@@ -145,13 +133,13 @@ impl Reporter {
             sequence: self.sequence,
             probe: self.probe,
             sessions: content,
-            heartbeats: last_heartbeat
+            heartbeats: unreported
                 .iter()
                 .map(|(broker, at)| (broker.clone(), millis(now.in_service.saturating_sub(*at))))
                 .collect(),
             confirm: confirmations.keys().cloned().collect(),
         };
-        let heartbeats = last_heartbeat.into_iter().map(|(broker, _)| broker).collect();
+        let heartbeats = unreported.into_iter().map(|(broker, _)| broker).collect();
         self.in_flight = Some(InFlight { to, heartbeats, confirmations });
         Some(report)
     }

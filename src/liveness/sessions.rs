@@ -32,16 +32,10 @@ impl BuildHasher for Keyed {
 }
 
 /// A value for each of some brokers, bounded by [`KEPT_MAX`] and [`NAMES_BYTES_MAX`]: what does not fit is not kept.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Bounded<V> {
     values: BTreeMap<BrokerKey, V>,
     names_bytes: usize,
-}
-
-impl<V> Default for Bounded<V> {
-    fn default() -> Self {
-        Self { values: BTreeMap::new(), names_bytes: 0 }
-    }
 }
 
 impl<V> Bounded<V> {
@@ -75,7 +69,7 @@ impl<V> Bounded<V> {
 }
 
 /// Sessions of this node.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Sessions {
     connections: HashMap<SessionId, BTreeSet<BrokerKey>>,
     brokers: HashMap<BrokerKey, BrokerSessions, Keyed>,
@@ -95,7 +89,7 @@ pub(super) struct Sessions {
 }
 
 /// A broker with a session here.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct BrokerSessions {
     over: BTreeMap<SessionId, Strength>,
     /// The newest registration that was accepted here while sessions were open. A disconnect is reported with this one,
@@ -117,17 +111,7 @@ impl BrokerSessions {
 impl Sessions {
     /// None yet; at most so many pairs of a connection and a broker.
     pub(super) fn new(keyed: Keyed, sessions_max: usize) -> Self {
-        Self {
-            connections: HashMap::new(),
-            brokers: HashMap::with_hasher(keyed),
-            unreported: Vec::new(),
-            departed: Bounded::default(),
-            disconnects: Bounded::default(),
-            sessions: 0,
-            names_bytes: 0,
-            sessions_max,
-            refused: 0,
-        }
+        Self { brokers: HashMap::with_hasher(keyed), sessions_max, ..Self::default() }
     }
 
     /// A broker was heard on a connection; after a REGISTER, `incarnation` is what this node's table has. Gives the change
@@ -143,7 +127,7 @@ impl Sessions {
         let known = self.brokers.get_mut(key).filter(|broker| broker.over.contains_key(&session));
         let broker = match known {
             Some(broker) => broker,
-            None => self.open(at, session, key)?,
+            None => self.open(session, key)?,
         };
         broker.last_heartbeat = at;
         broker.incarnation = broker.incarnation.max(incarnation);
@@ -162,12 +146,7 @@ impl Sessions {
     }
 
     /// A broker speaks over a connection for the first time.
-    fn open(
-        &mut self,
-        at: Duration,
-        session: SessionId,
-        key: &BrokerKey,
-    ) -> Result<&mut BrokerSessions, SessionsFull> {
+    fn open(&mut self, session: SessionId, key: &BrokerKey) -> Result<&mut BrokerSessions, SessionsFull> {
         let over_connection = self.connections.get(&session).map_or(0, BTreeSet::len);
         if self.sessions >= self.sessions_max
             || self.names_bytes + key.name_bytes() > NAMES_BYTES_MAX
@@ -180,13 +159,7 @@ impl Sessions {
         self.names_bytes += key.name_bytes();
         self.connections.entry(session).or_default().insert(key.clone());
         self.forget_departed(key);
-        Ok(self.brokers.entry(key.clone()).or_insert_with(|| BrokerSessions {
-            over: BTreeMap::new(),
-            incarnation: None,
-            last_heartbeat: at,
-            is_unreported: false,
-            not_registered: false,
-        }))
+        Ok(self.brokers.entry(key.clone()).or_default())
     }
 
     /// A connection is over. Gives one change for each broker that spoke over it.
@@ -314,8 +287,8 @@ impl Sessions {
     }
 
     /// The connections over which a broker speaks.
-    pub(super) fn connections_of(&self, key: &BrokerKey) -> Vec<SessionId> {
-        self.brokers.get(key).map(|broker| broker.over.keys().copied().collect()).unwrap_or_default()
+    pub(super) fn connections_of(&self, key: &BrokerKey) -> impl Iterator<Item = SessionId> {
+        self.brokers.get(key).into_iter().flat_map(|broker| broker.over.keys().copied())
     }
 
     /// All brokers that were heard here, in no order: key and in-service time of the last heartbeat.
@@ -367,9 +340,8 @@ mod tests {
     #[test]
     fn one_connection_cannot_take_all_places() {
         let mut sessions = Sessions::new(Keyed::default(), 10 * BROKERS_PER_CONNECTION_MAX);
-        let last_heartbeat =
-            (0..2 * BROKERS_PER_CONNECTION_MAX).filter(|n| hear(&mut sessions, 1, &key(*n)).is_ok());
-        assert_eq!(last_heartbeat.count(), BROKERS_PER_CONNECTION_MAX);
+        let taken = (0..2 * BROKERS_PER_CONNECTION_MAX).filter(|n| hear(&mut sessions, 1, &key(*n)).is_ok());
+        assert_eq!(taken.count(), BROKERS_PER_CONNECTION_MAX);
         assert!(hear(&mut sessions, 2, &key(0)).is_ok());
         assert_eq!(close(&mut sessions, 1).len(), BROKERS_PER_CONNECTION_MAX);
         assert_eq!((sessions.sessions, sessions.names_bytes), (1, key(0).name_bytes()));
@@ -379,8 +351,8 @@ mod tests {
     fn a_full_report_is_bounded_in_bytes() {
         let mut sessions = Sessions::new(Keyed::default(), usize::MAX);
         let long = |n| BrokerKey { cluster: "c".repeat(1_000).into(), address: format!("{n}").into() };
-        let last_heartbeat = (0..20_000).filter(|n| hear(&mut sessions, n / 100, &long(*n)).is_ok()).count();
-        assert!(last_heartbeat < 20_000, "all were taken");
+        let taken = (0..20_000).filter(|n| hear(&mut sessions, n / 100, &long(*n)).is_ok()).count();
+        assert!(taken < 20_000, "all were taken");
         let names = |keys: Vec<&BrokerKey>| keys.into_iter().map(BrokerKey::name_bytes).sum::<usize>();
         let full = sessions.full_report(AT);
         assert!(names(full.sessions.iter().map(|(key, ..)| key).collect()) <= NAMES_BYTES_MAX);

@@ -2,23 +2,22 @@
 //! messages.
 
 use super::clock::LATENESS_MAX;
-use super::driver::{CHANNEL_STREAM, Driver};
+use super::driver::{CHANNEL_STREAM, Driver, Liveness};
 use super::leader::Decision;
 use super::messages::{Message, Reply};
-use super::removals::{Applied, ProposalEnd};
+use super::removals::ProposalEnd;
 use super::tracker::Nothing;
 use raft::{AppliedEntry, Node, NodeId, ProposeError};
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::command::{Cause, Name, Origin, Removal, RemoveBrokers, SetEvictionGuard};
-use storage::outcome::{Event, RemovedBy};
-use storage::route_info::BrokerKey;
+use storage::command::{Origin, Removal, RemoveBrokers, SetEvictionGuard};
 use storage::{Change, Command};
-use tokio::sync::broadcast::error::{RecvError, TryRecvError};
-use tokio::sync::{broadcast, watch};
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, sleep};
+use tokio_util::task::AbortOnDropHandle;
 
 /// Between two ticks.
 const TICK_EVERY: Duration = Duration::from_millis(50);
@@ -32,180 +31,92 @@ const PROPOSE_WITHIN: Duration = Duration::from_millis(2_500);
 /// After an unknown outcome: from then on nothing more of the proposal can enter the log.
 const DOUBT_FOR: Duration = Duration::from_secs(1);
 
-/// Runs until the driver is stopped.
-pub(super) fn start(driver: &Arc<Driver>, node: Node) {
-    let follower = Follower {
-        driver: driver.clone(),
-        node,
-        members: Vec::new(),
-        looked: None,
-        senders: BTreeMap::new(),
-    };
-    spawn(driver, follower.run());
+impl Liveness {
+    /// Starts reporting and deciding; a second call does nothing. Must be called within a Tokio runtime.
+    pub fn start(&self, node: Node) {
+        if self.driver.node.swap(Some(Arc::new(node.clone()))).is_none() {
+            spawn(&self.driver, follow(self.driver.clone(), node));
+        }
+    }
 }
 
-fn spawn(driver: &Arc<Driver>, task: impl Future<Output = ()> + Send + 'static) -> tokio::task::AbortHandle {
-    let stop = driver.stop.clone();
-    tokio::spawn(async move {
-        stop.run_until_cancelled(task).await;
-    })
-    .abort_handle()
+fn spawn(driver: &Driver, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<Option<()>> {
+    tokio::spawn(driver.stop.clone().run_until_cancelled_owned(task))
 }
 
 /// Follows members, leadership and table, and decides when this node leads.
-struct Follower {
-    driver: Arc<Driver>,
-    node: Node,
-    members: Vec<(NodeId, bool)>,
-    looked: Option<Instant>,
-    senders: BTreeMap<NodeId, Sender>,
-}
-
-/// The task that sends messages to another member.
-struct Sender(tokio::task::AbortHandle);
-
-impl Drop for Sender {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
-impl Follower {
-    async fn run(mut self) {
-        // Subscribed before the table is read: nothing falls between the two.
-        let mut entries = self.node.entries();
-        let mut leadership = self.node.leadership();
-        leadership.mark_changed();
-        self.follow_all();
-        let mut tick = tokio::time::interval(TICK_EVERY);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            let entry = tokio::select! {
-                biased;
-                _ = tick.tick() => None,
-                () = self.driver.decider.notified() => None,
-                changed = leadership.changed() => {
-                    if changed.is_err() {
-                        return;
-                    }
-                    let now = *leadership.borrow_and_update();
-                    self.driver.with(|tracker, _| tracker.set_leadership(now.term, now.leader, now.leading));
-                    None
+async fn follow(driver: Arc<Driver>, node: Node) {
+    // Subscribed before the table is read: nothing falls between the two.
+    let (mut entries, mut leadership) = (node.entries(), node.leadership());
+    leadership.mark_changed();
+    let follow_all = || driver.with(|tracker, now| tracker.follow_all(now, &node.table()));
+    follow_all();
+    let (mut senders, mut members_due) = (BTreeMap::new(), Instant::now());
+    let mut tick = tokio::time::interval(TICK_EVERY);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            biased;
+            _ = tick.tick() => {}
+            changed = leadership.changed() => {
+                let Ok(now) = changed.map(|()| *leadership.borrow_and_update()) else { return };
+                driver.with(|tracker, _| tracker.set_leadership(now.term, now.leader, now.leading));
+            }
+            entry = entries.recv() => {
+                match entry {
+                    Ok(entry) if !entry.replaced => applied(&driver, &node, &entry),
+                    Ok(_) | Err(RecvError::Lagged(_)) => follow_all(),
+                    Err(RecvError::Closed) => return,
                 }
-                entry = entries.recv() => Some(entry),
-            };
-            if let Some(entry) = entry
-                && !self.follow(entry, &mut entries)
-            {
-                return;
+                if !entries.is_empty() {
+                    continue;
+                }
             }
-            self.look_at_members();
-            self.decide();
+            () = driver.decider.notified() => {}
         }
-    }
-
-    /// Follows one entry and all that wait behind it. `false`: there will be no more.
-    fn follow(
-        &self,
-        first: Result<Arc<AppliedEntry>, RecvError>,
-        entries: &mut broadcast::Receiver<Arc<AppliedEntry>>,
-    ) -> bool {
-        let mut next = first;
-        loop {
-            match next {
-                Ok(entry) if entry.replaced => self.follow_all(),
-                Ok(entry) => self.applied(&entry),
-                Err(RecvError::Lagged(_)) => self.follow_all(),
-                Err(RecvError::Closed) => return false,
-            }
-            next = match entries.try_recv() {
-                Ok(entry) => Ok(entry),
-                Err(TryRecvError::Empty) => return true,
-                Err(TryRecvError::Closed) => return false,
-                Err(TryRecvError::Lagged(missed)) => Err(RecvError::Lagged(missed)),
-            };
+        if Instant::now() >= members_due && follow_members(&driver, &node, &mut senders) {
+            members_due = Instant::now() + MEMBERS_EVERY;
         }
-    }
-
-    fn follow_all(&self) {
-        self.driver.with(|tracker, now| tracker.follow_all(now, &self.node.table()));
-    }
-
-    fn applied(&self, entry: &AppliedEntry) {
-        let applied = what_was_applied(entry);
-        let to_close = self
-            .driver
-            .with(|tracker, now| tracker.applied(now, entry.id.index, &applied, &self.node.table()));
-        self.driver.close(to_close.into_iter().collect());
-    }
-
-    fn look_at_members(&mut self) {
-        let now = Instant::now();
-        if !self.members.is_empty() && self.looked.is_some_and(|looked| now < looked + MEMBERS_EVERY) {
-            return;
-        }
-        self.looked = Some(now);
-        let status = self.node.status();
-        let members: Vec<_> = status.members.iter().map(|m| (m.member.id, m.voter)).collect();
-        // Set each time: a member that left is dropped only once it is unreachable.
-        self.driver.with(|tracker, now| tracker.set_members(now, &members));
-        if members == self.members {
-            return;
-        }
-        let others: Vec<_> =
-            members.iter().map(|(node, _)| *node).filter(|n| *n != self.driver.node_id).collect();
-        self.senders.retain(|node, _| others.contains(node));
-        for node in others {
-            self.senders.entry(node).or_insert_with(|| {
-                Sender(spawn(&self.driver, send(self.driver.clone(), self.node.clone(), node)))
-            });
-        }
-        self.members = members;
-    }
-
-    fn decide(&self) {
-        let decision = self.driver.with_leader(|tracker, now, leader| {
-            tracker.tick(now, leader);
-            leader.map(|leader| (tracker.decide(now, leader), leader.term))
-        });
-        let Some((Decision { removals, guard }, term)) = decision else { return };
-        if !removals.is_empty() {
-            spawn(&self.driver, propose_removals(self.driver.clone(), self.node.clone(), term, removals));
-        }
-        if let Some(active) = guard {
-            spawn(&self.driver, propose_guard(self.driver.clone(), self.node.clone(), term, active));
-        }
+        decide(&driver, &node);
     }
 }
 
-/// What an entry means for liveness. Removals count only when they happen, not when a start applies them again.
-fn what_was_applied(entry: &AppliedEntry) -> Applied {
-    let key =
-        |cluster: &Name, address: &Name| BrokerKey { cluster: cluster.clone(), address: address.clone() };
-    let mut applied = Applied::default();
-    for event in &entry.events {
-        match event {
-            Event::BrokerRegistered { cluster, address, .. } => {
-                applied.touched.insert(key(cluster, address));
-            }
-            Event::BrokerRemoved { cluster, address, cause, .. } => {
-                let broker = key(cluster, address);
-                match cause {
-                    RemovedBy::Removal(Cause::Expired { .. }) if !entry.replay => {
-                        applied.expired.push(broker.clone());
-                    }
-                    RemovedBy::Removal(Cause::Disconnected) if !entry.replay => {
-                        applied.disconnected.push(broker.clone());
-                    }
-                    _ => {}
-                }
-                applied.touched.insert(broker);
-            }
-            Event::EvictionGuardChanged { active } => applied.guard = Some(*active),
-            _ => {}
-        }
+fn applied(driver: &Driver, node: &Node, entry: &AppliedEntry) {
+    for session in driver.with(|tracker, now| tracker.applied(now, entry, &node.table())) {
+        // The receiver is gone when the server has stopped, and it has closed all connections.
+        let _ = driver.expired.send(session);
     }
-    applied
+}
+
+/// Keeps one sending task for each other member. Gives whether any member is known.
+fn follow_members(
+    driver: &Arc<Driver>,
+    node: &Node,
+    senders: &mut BTreeMap<NodeId, AbortOnDropHandle<Option<()>>>,
+) -> bool {
+    let members: Vec<_> = node.status().members.iter().map(|m| (m.member.id, m.voter)).collect();
+    // Set each time: a member that left is dropped only once it is unreachable.
+    driver.with(|tracker, now| tracker.set_members(now, &members));
+    senders.retain(|to, _| members.iter().any(|(id, _)| id == to));
+    for &(to, _) in members.iter().filter(|(id, _)| *id != driver.node_id) {
+        let start = || AbortOnDropHandle::new(spawn(driver, send(driver.clone(), node.clone(), to)));
+        senders.entry(to).or_insert_with(start);
+    }
+    !members.is_empty()
+}
+
+fn decide(driver: &Arc<Driver>, node: &Node) {
+    let decision = driver.with_leader(|tracker, now, leader| {
+        tracker.tick(now, leader);
+        leader.map(|leader| (tracker.decide(now, leader), leader.term))
+    });
+    let Some((Decision { removals, guard }, term)) = decision else { return };
+    if !removals.is_empty() {
+        spawn(driver, propose_removals(driver.clone(), node.clone(), term, removals));
+    }
+    if let Some(active) = guard {
+        spawn(driver, propose_guard(driver.clone(), node.clone(), term, active));
+    }
 }
 
 /// Sends what is due to another member, one message at a time.
@@ -256,9 +167,8 @@ async fn propose_removals(driver: Arc<Driver>, node: Node, term: u64, brokers: V
 }
 
 async fn propose_guard(driver: Arc<Driver>, node: Node, term: u64, active: bool) {
-    let change = Change::SetEvictionGuard(SetEvictionGuard { active });
-    let end = propose(&driver, &node, term, change).await;
-    driver.with(|tracker, now| tracker.guard_proposed(now, term, end));
+    // The table shows the outcome.
+    propose(&driver, &node, term, Change::SetEvictionGuard(SetEvictionGuard { active })).await;
 }
 
 /// Proposes what the leader of a term decided.

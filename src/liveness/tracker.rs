@@ -4,19 +4,19 @@
 use super::clock::{Contact, InServiceClock, Now, PING_AFTER, millis};
 use super::guard::Guard;
 use super::leader::{Decision, Leader, Leading};
-use super::messages::{
-    Message, Probe, Reply, Report, ReportAnswer, SessionChange, SessionReport, TableStatus,
-};
-use super::removals::{Applied, ProposalEnd};
-use super::reporter::{Reporter, answered};
+use super::messages::{Message, Probe, Reply, Report, ReportAnswer, SessionChange, TableStatus};
+use super::removals::ProposalEnd;
+use super::reporter::Reporter;
 use super::sessions::{Keyed, Sessions};
 use super::{
-    ClosedBy, Counters, LivenessOptions, LivenessStatus, RegistrationStatus, SessionId, SessionsFull,
-    Strength, Totals,
+    ClosedBy, Counters, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength,
+    Totals,
 };
-use raft::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use raft::{AppliedEntry, NodeId};
+use std::collections::BTreeMap;
 use std::time::Duration;
+use storage::command::Cause;
+use storage::outcome::{Event, RemovedBy};
 use storage::route_info::BrokerKey;
 use storage::{Position, RouteInfo};
 use tokio::sync::oneshot;
@@ -186,17 +186,11 @@ impl Tracker {
         leader: Option<&Leader<'_>>,
     ) -> Result<RegistrationStatus, oneshot::Receiver<RegistrationStatus>> {
         self.clock.advance(now);
-        if let Some(status) = leader.and_then(|leader| self.status_here(leader, broker)) {
+        if let Some(status) = leader.and_then(|leader| self.leading.as_ref()?.confirm(leader, broker)) {
             return Ok(status);
         }
         self.wakes.report = true;
         Err(self.reporter.confirm(broker))
-    }
-
-    /// As this leader knows it; `None` while a removal is proposed, and while this node does not lead.
-    fn status_here(&self, leader: &Leader<'_>, broker: &BrokerKey) -> Option<RegistrationStatus> {
-        let status = self.leading.as_ref()?.status(leader, broker);
-        answered(status, leader.term, leader.applied())
     }
 
     /// Whether the leader has no registration of a broker, as far as this node knows without asking.
@@ -214,7 +208,6 @@ impl Tracker {
         let now = self.clock.advance(now);
         if let Some(report) = self.reporter.poll(now, to, &mut self.sessions) {
             self.counters.reports_sent += 1;
-            self.counters.full_reports_sent += u64::from(matches!(report.sessions, SessionReport::Full(_)));
             return Ok(Message::Report(report));
         }
         if let Some(probe) = self.leading.as_ref().and_then(|leading| leading.probe)
@@ -299,7 +292,6 @@ impl Tracker {
         report: &Report,
         leader: Option<&Leader<'_>>,
     ) -> ReportAnswer {
-        self.counters.reports_received += 1;
         let Self { leading: Some(leading), sessions, .. } = self else {
             return ReportAnswer { accepted: false, leader: None };
         };
@@ -316,44 +308,54 @@ impl Tracker {
     pub(super) fn applied(
         &mut self,
         now: Instant,
-        index: u64,
-        applied: &Applied,
+        entry: &AppliedEntry,
         table: &RouteInfo,
-    ) -> BTreeSet<SessionId> {
+    ) -> Vec<SessionId> {
         let in_service = self.clock.advance(now).in_service;
-        // Counted before the leases follow the table.
-        let guarded = self.guarded(applied);
-        if let Some(leading) = &mut self.leading {
-            let live = |broker: &BrokerKey| table.live(broker);
-            applied.touched.iter().for_each(|key| leading.leases.follow(in_service, key, live(key)));
-        }
-        let removed = applied.touched.iter().filter(|key| table.live(key).is_none());
-        removed.for_each(|key| self.sessions.forget_departed(key));
-        self.counters.expired += applied.expired.len() as u64;
-        self.counters.disconnected += applied.disconnected.len() as u64;
-        self.followed(index, table);
-        if guarded > 0 {
-            let population = match &self.leading {
-                Some(leading) => leading.population(&self.guard),
-                None => table.live_brokers().len(),
+        let (mut guarded, mut guard, mut to_close) = (0, None, Vec::new());
+        for event in &entry.events {
+            let (cluster, address, cause) = match event {
+                Event::BrokerRegistered { cluster, address, .. } => (cluster, address, None),
+                Event::BrokerRemoved { cluster, address, cause, .. } => (cluster, address, Some(*cause)),
+                Event::EvictionGuardChanged { active } => {
+                    guard = Some(*active);
+                    continue;
+                }
+                _ => continue,
             };
-            self.guard.applied(in_service, guarded, population);
+            let key = BrokerKey { cluster: cluster.clone(), address: address.clone() };
+            // Removals count when they happen, not when a start applies them again.
+            let cause = cause.filter(|_| !entry.replay);
+            let expired = matches!(cause, Some(RemovedBy::Removal(Cause::Expired { .. })));
+            let disconnected = cause == Some(RemovedBy::Removal(Cause::Disconnected));
+            self.counters.expired += u64::from(expired);
+            self.counters.disconnected += u64::from(disconnected);
+            // Counted before the lease follows the table.
+            guarded += usize::from((expired || disconnected) && self.counts_for_guard(&key));
+            if let Some(leading) = &mut self.leading {
+                leading.leases.follow(in_service, &key, table.live(&key));
+            }
+            if table.live(&key).is_none() {
+                self.sessions.forget_departed(&key);
+                to_close.extend(self.sessions.connections_of(&key).filter(|_| expired));
+            }
         }
-        if let Some(active) = applied.guard {
+        self.followed(entry.id.index, table);
+        if guarded > 0 {
+            let population = self.leading.as_ref().map(|leading| leading.population(&self.guard));
+            self.guard.applied(in_service, guarded, population.unwrap_or(table.live_brokers().len()));
+        }
+        if let Some(active) = guard {
             self.guard.follow(in_service, active);
         }
-        let gone = applied.expired.iter().filter(|broker| table.live(broker).is_none());
-        gone.flat_map(|broker| self.sessions.connections_of(broker)).collect()
+        to_close
     }
 
-    /// How many of the brokers that left by expiry or disconnect count for the guard.
-    fn guarded(&self, applied: &Applied) -> usize {
-        let gone = applied.expired.iter().chain(&applied.disconnected);
+    fn counts_for_guard(&self, broker: &BrokerKey) -> bool {
         match &self.leading {
-            Some(leading) => leading.count_guarded(&self.guard, gone),
+            Some(leading) => leading.counts_for(&self.guard, broker),
             // Only the leader knows which brokers were alive since the guard began.
-            None if self.guard.since().is_some() => 0,
-            None => gone.count(),
+            None => self.guard.since().is_none(),
         }
     }
 
@@ -400,9 +402,7 @@ impl Tracker {
         }
         let Some(leader) = leader else { return };
         // Requests that waited for another leader, or for the end of a removal.
-        let Self { reporter, leading: Some(leading), .. } = self else { return };
-        reporter
-            .confirm_here(|broker| answered(leading.status(leader, broker), leader.term, leader.applied()));
+        self.reporter.confirm_here(|broker| leading.confirm(leader, broker));
     }
 
     /// Decides, as the leader that this node is at this moment.
@@ -424,14 +424,6 @@ impl Tracker {
             leading.removals.applied(self.followed);
         }
         self.wakes.decider = true;
-    }
-
-    /// How the proposal of the guard ended.
-    pub(super) fn guard_proposed(&mut self, now: Instant, term: u64, end: ProposalEnd) {
-        let now = self.clock.advance(now);
-        if let Some(leading) = self.leading.as_mut().filter(|leading| leading.term == term) {
-            leading.guard_proposed(now, end);
-        }
     }
 
     /// How long a broker has been idle: everywhere at the leader, at this node otherwise.
@@ -463,11 +455,9 @@ impl Tracker {
         self.reporter.leader().filter(|leader| *leader != self.node_id && self.leading.is_none())
     }
 
-    pub(super) fn status(&mut self, now: Instant) -> LivenessStatus {
-        let Totals { guard, counters } = self.totals(now);
+    pub(super) fn nodes(&mut self, now: Instant) -> Vec<NodeStatus> {
         let now = self.clock.advance(now);
-        let nodes = self.leading.iter().flat_map(|leading| leading.nodes.status(now));
-        LivenessStatus { nodes: nodes.collect(), guard, counters }
+        self.leading.iter().flat_map(|leading| leading.nodes.status(now)).collect()
     }
 
     /// Guard and counters. Looks at the brokers only while the guard is active.

@@ -198,7 +198,13 @@ impl SimNode {
     pub(crate) fn tell(&self) -> String {
         let Some(process) = &self.process else { return format!("node {} is down", self.id) };
         let Some(running) = self.running() else { return "not open".into() };
-        process.host.on(|| format!("{:?}\n{:#?}", running.node.status(), running.liveness.status()))
+        process.host.on(|| {
+            format!(
+                "{:?}\n{:#?}",
+                running.node.status(),
+                (running.liveness.nodes(), running.liveness.totals())
+            )
+        })
     }
 
     /// The process is killed: what it wrote is there, synced or not; its connections are closed by the kernel.

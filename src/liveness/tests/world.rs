@@ -4,11 +4,11 @@
 use super::super::clock::LATENESS_MAX;
 use super::super::leader::Leader;
 use super::super::messages::{Message, Reply};
-use super::super::removals::{Applied, ProposalEnd};
+use super::super::removals::ProposalEnd;
 use super::super::tracker::Tracker;
 use super::super::{ClosedBy, LivenessOptions, SessionId, Strength};
 use super::ms;
-use raft::NodeId;
+use raft::{AppliedEntry, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::command::{Cause, Origin, Removal, RemoveBrokers, SetEvictionGuard};
@@ -34,7 +34,7 @@ pub(super) struct Node {
 
 /// An applied entry: the table after it.
 struct Entry {
-    meaning: Applied,
+    applied: AppliedEntry,
     table: RouteInfo,
 }
 
@@ -176,25 +176,14 @@ impl World {
         let command = |change: &Change| Command { origin: Origin::default(), change: change.clone() };
         let commands: Vec<_> = changes.iter().map(command).collect();
         let id = LogId { term: self.term, index: self.last_index() + 1 };
-        let mut meaning = Applied::default();
-        for event in self.table.apply_entry(id, &commands).events {
-            match event {
-                Event::BrokerRegistered { cluster, address, .. } => {
-                    meaning.touched.insert(BrokerKey { cluster, address });
-                }
-                Event::BrokerRemoved { cluster, address, cause: RemovedBy::Removal(cause), .. } => {
-                    let broker = BrokerKey { cluster, address };
-                    meaning.touched.insert(broker.clone());
-                    let expired = matches!(cause, Cause::Expired { .. });
-                    if expired { &mut meaning.expired } else { &mut meaning.disconnected }
-                        .push(broker.clone());
-                    self.removed.push((broker, cause));
-                }
-                Event::EvictionGuardChanged { active } => meaning.guard = Some(active),
-                _ => {}
+        let events = self.table.apply_entry(id, &commands).events;
+        for event in events.iter().cloned() {
+            if let Event::BrokerRemoved { cluster, address, cause: RemovedBy::Removal(cause), .. } = event {
+                self.removed.push((BrokerKey { cluster, address }, cause));
             }
         }
-        self.log.push(Entry { meaning, table: self.table.clone() });
+        let applied = AppliedEntry { id, events, replay: false, replaced: false };
+        self.log.push(Entry { applied, table: self.table.clone() });
         self.follow_leader();
     }
 
@@ -213,9 +202,9 @@ impl World {
             if std::mem::replace(&mut node.leadership, (term, leader)) != (term, leader) {
                 node.tracker.set_leadership(term, leader, leader == Some(id));
             }
-            for (index, entry) in (1..).zip(&self.log).skip(node.applied) {
+            for entry in self.log.iter().skip(node.applied) {
                 node.table = entry.table.clone();
-                let expired = node.tracker.applied(self.now, index, &entry.meaning, &node.table);
+                let expired = node.tracker.applied(self.now, &entry.applied, &node.table);
                 for session in expired {
                     node.tracker.close(self.now, session, ClosedBy::ThisNode);
                     self.sessions.retain(|_, open| *open != session);
@@ -230,9 +219,6 @@ impl World {
         let decision = self.with_leader(id, |tracker, now, leader| tracker.decide(now, leader.unwrap()));
         if let Some(active) = decision.guard {
             self.commit(&[Change::SetEvictionGuard(SetEvictionGuard { active })]);
-            let (now, term) = (self.now, self.term);
-            let last = self.last_index();
-            self.tracker(id).guard_proposed(now, term, ProposalEnd::Applied(last));
         }
         if decision.removals.is_empty() {
             return;

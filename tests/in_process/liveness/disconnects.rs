@@ -39,7 +39,7 @@ async fn a_broker_that_closes_everything_is_gone_everywhere_at_once() {
 async fn removed_nodes_that_still_run_hold_up_no_leave() {
     let mut nodes = nodes::cluster(5).await;
     let hears_all = |node: &Node| {
-        let others = node.running.liveness.status().nodes;
+        let others = node.running.liveness.nodes();
         others.len() == 4 && others.iter().all(|other| other.reachable)
     };
     until("the leader has the reports of all", async || nodes.iter().any(hears_all)).await;

@@ -199,7 +199,7 @@ async fn who_leaves_when_the_quorum_has_just_gone_is_gone_once_it_is_back() {
     let leader = followers.remove(at);
     let (second, first) = (followers.pop().unwrap(), followers.pop().unwrap());
     let silent_for = |id| {
-        let peers = leader.running.liveness.status().nodes;
+        let peers = leader.running.liveness.nodes();
         peers.iter().find(|peer| peer.node == id).unwrap().since_report.unwrap()
     };
     let (first_id, second_id) = (first.config.node_id, second.config.node_id);

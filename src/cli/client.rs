@@ -4,12 +4,15 @@ use super::target::HTTP_SCHEME;
 use super::{Failure, advice};
 use crate::wire::codes::{request, result};
 use crate::wire::{Decoder, RemotingCommand, Serialization, encode};
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
+
+/// Room for one read, bytes.
+const READ_BYTES: usize = 64 << 10;
 
 /// A connection to a nameserver.
 pub(crate) struct Client {
@@ -95,6 +98,10 @@ impl Client {
     /// As [`Client::call`], or the request failed.
     pub(crate) async fn must(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, Failure> {
         let answer = self.call(command).await?;
+        self.success(answer)
+    }
+
+    fn success(&self, answer: RemotingCommand) -> Result<RemotingCommand, Failure> {
         if answer.code == result::SUCCESS {
             return Ok(answer);
         }
@@ -123,12 +130,49 @@ impl Client {
                     return Ok(answer);
                 }
             }
-            match self.stream.read_buf(&mut self.received).await {
-                Ok(0) => return Err("the connection was closed".to_owned()),
-                Ok(_) => {}
-                Err(error) => return Err(error.to_string()),
-            }
+            self.read().await?;
         }
+    }
+
+    async fn read(&mut self) -> Result<(), String> {
+        self.received.reserve(READ_BYTES);
+        match self.stream.read_buf(&mut self.received).await {
+            Ok(0) => Err("the connection was closed".to_owned()),
+            Ok(_) => Ok(()),
+            Err(error) => Err(error.to_string()),
+        }
+    }
+
+    /// Sends requests that are encoded already, without a time limit.
+    ///
+    /// # Errors
+    /// The connection broke.
+    pub(crate) async fn send_encoded(&mut self, mut frames: impl Buf) -> Result<(), Failure> {
+        self.stream.write_all_buf(&mut frames).await.map_err(|e| self.broke(e))
+    }
+
+    /// Waits for the next answer, without a time limit, and gives whether its request has succeeded.
+    ///
+    /// # Errors
+    /// The connection broke.
+    pub(crate) async fn receive_result(&mut self) -> Result<Result<(), Failure>, Failure> {
+        loop {
+            // A benchmark must cost less than the nameserver: the usual answer is not parsed.
+            if let Some(bytes) = self.decoder.front_bytes(&self.received)
+                && self.received.get(8..bytes).is_some_and(|header| header.starts_with(br#"{"code":0,"#))
+            {
+                self.received.advance(bytes);
+                return Ok(Ok(()));
+            }
+            if let Some(answer) = self.decoder.next(&mut self.received).map_err(|e| self.broke(e))? {
+                return Ok(self.success(answer).map(drop));
+            }
+            self.read().await.map_err(|e| self.broke(e))?;
+        }
+    }
+
+    fn broke(&self, why: impl std::fmt::Display) -> Failure {
+        Failure::refused(format!("{}: {why}", self.address))
     }
 
     /// The settings that code 319 shows, key and value.

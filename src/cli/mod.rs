@@ -3,6 +3,7 @@
 
 mod advice;
 mod alerts;
+mod bench;
 mod brokers;
 pub(crate) mod client;
 mod data;
@@ -49,6 +50,8 @@ enum Command {
     Dev(dev::Args),
     /// Pretend to be brokers: register, send heartbeats, change and leave
     Play(play::Args),
+    /// Put load on any nameserver, and show rate and latencies
+    Bench(bench::Args),
     /// Show each node of the cluster and all alerts; exit code 5 unless it is healthy
     Status(status::Args),
     /// List the alerts of the cluster, or acknowledge one
@@ -205,6 +208,7 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Serve(args) => Box::pin(serve::run(*args)).await,
         Command::Dev(args) => dev::run(&args).await,
         Command::Play(args) => play::run(args).await,
+        Command::Bench(args) => bench::run(args).await,
         Command::Status(args) => status::run(&args).await,
         Command::Alerts(args) => alerts::run(&args).await,
         Command::Drain(args) => drain::run(&args).await,

@@ -8,6 +8,7 @@ mod acting_master;
 mod addresses;
 mod adoption;
 mod backup;
+mod bench;
 mod budgets;
 mod client;
 mod client_port;

@@ -1,0 +1,88 @@
+//! The requests of a benchmark, encoded before it begins: the load must cost less than the nameserver.
+
+use crate::wire::codes::request;
+use crate::wire::{RemotingCommand, Serialization, encode_head};
+use bytes::{Bytes, BytesMut};
+
+/// Cluster of all brokers of a benchmark, and namespace of its KV entries.
+const NAME: &str = "bench";
+
+/// An encoded request. All brokers share their bodies.
+#[derive(Debug, Clone)]
+pub(super) struct Frame {
+    pub(super) head: Bytes,
+    pub(super) body: Bytes,
+}
+
+impl From<RemotingCommand> for Frame {
+    fn from(command: RemotingCommand) -> Self {
+        let mut head = BytesMut::new();
+        encode_head(&command.head(), command.body.len(), Serialization::Json, &mut head);
+        Self { head: head.freeze(), body: command.body }
+    }
+}
+
+fn topic(number: u32) -> String {
+    format!("bench-topic-{number:05}")
+}
+
+pub(super) fn lookup(number: u32) -> Frame {
+    RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC, 0).with("topic", &topic(number)).into()
+}
+
+fn of_key(code: i32, key: u16) -> RemotingCommand {
+    RemotingCommand::request(code, 0).with("namespace", NAME).with("key", &key.to_string())
+}
+
+pub(super) fn put(key: u16, value: &str) -> Frame {
+    of_key(request::PUT_KV_CONFIG, key).with("value", value).into()
+}
+
+pub(super) fn delete(key: u16) -> Frame {
+    of_key(request::DELETE_KV_CONFIG, key).into()
+}
+
+fn of_broker(code: i32, broker: u16) -> RemotingCommand {
+    RemotingCommand::request(code, 0)
+        .with("clusterName", NAME)
+        .with("brokerName", &format!("bench-{broker}"))
+        .with("brokerAddr", &format!("127.0.0.1:{}", 50_000 + u32::from(broker)))
+        .with("brokerId", "0")
+}
+
+pub(super) fn unregister(broker: u16) -> Frame {
+    of_broker(request::UNREGISTER_BROKER, broker).into()
+}
+
+/// The body of a registration, with all fields that a Java broker writes.
+pub(super) struct TopicTable {
+    body: Bytes,
+    crc32: String,
+}
+
+impl TopicTable {
+    /// Each `version` has a DataVersion of its own, and other queues in one topic.
+    pub(super) fn new(topics: u32, version: u32) -> Self {
+        let config = |number| {
+            let (name, queues) = (topic(number), if number == topics / 2 { 8 + version } else { 8 });
+            format!(
+                r#""{name}":{{"attributes":{{}},"order":false,"perm":6,"readQueueNums":{queues},"topicFilterType":"SINGLE_TAG","topicName":"{name}","topicSysFlag":0,"writeQueueNums":{queues}}}"#
+            )
+        };
+        let table = (0..topics).map(config).collect::<Vec<_>>().join(",");
+        let body = format!(
+            r#"{{"filterServerList":[],"topicConfigSerializeWrapper":{{"dataVersion":{{"counter":{version},"stateVersion":0,"timestamp":1}},"topicConfigTable":{{{table}}}}}}}"#
+        );
+        let crc32 = (crc32fast::hash(body.as_bytes()) & 0x7fff_ffff).to_string();
+        Self { body: body.into(), crc32 }
+    }
+
+    pub(super) fn register(&self, broker: u16) -> Frame {
+        of_broker(request::REGISTER_BROKER, broker)
+            .with("haServerAddr", "127.0.0.1:10912")
+            .with("compressed", "false")
+            .with("bodyCrc32", &self.crc32)
+            .with_body(self.body.clone())
+            .into()
+    }
+}

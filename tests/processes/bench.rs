@@ -1,0 +1,43 @@
+//! `bench`: each workload runs briefly. No figure is judged, only that it counts what the node has seen.
+
+use crate::process::{Node, brokers, failure_of, free_address, json_of, metric, run};
+use serde_json::Value;
+
+fn bench(node: &Node, flags: &[&str]) -> Value {
+    let (at, pid) = (node.at(), node.process().to_string());
+    let shape = ["--seconds", "1", "--topics", "20", "--connections", "2", "--timeout-ms", "30000"];
+    json_of(&[&["bench", "--json", "-n", &at, "--pid", &pid], flags, &shape].concat())
+}
+
+#[test]
+fn each_workload_counts_its_requests_and_leaves_nothing_behind() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &[]);
+    let succeeded = |report: &Value, load: usize| report["loads"][load]["succeeded"].as_u64().unwrap();
+
+    let changes = succeeded(&bench(&node, &["registrations", "--change"]), 0);
+    let differences: u64 = metric(&node, r#"rocketmq_namesrv_registrations_total{result="difference"}"#);
+    assert!(changes > 0 && differences == 8 + changes, "{changes} counted, {differences} proposed");
+
+    let paced = bench(&node, &["lookups", "--depth", "5", "--rate", "100"]);
+    assert!((5..=100).contains(&succeeded(&paced, 0)), "{paced}");
+    assert!(paced["usage"]["residentBytes"].as_u64().unwrap() > 1 << 20, "{paced}");
+
+    let mixed = bench(&node, &["mixed"]);
+    assert!(succeeded(&mixed, 0) > 0 && succeeded(&mixed, 1) > 0, "{mixed}");
+    assert!(brokers(&node.at()).is_empty());
+
+    assert!(succeeded(&bench(&node, &["writes"]), 0) > 0);
+    assert!(!run(&["kv", "get", "bench", "0", "-n", &node.at()]).status.success());
+}
+
+#[test]
+fn requests_that_fail_are_no_success() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &[]);
+    let (code, said) =
+        failure_of(&["bench", "lookups", "--brokers", "0", "--seconds", "1", "-n", &node.at()]);
+    assert!(code == 1 && said.contains("look-ups failed; the first:"), "{said}");
+    let (code, said) = failure_of(&["bench", "lookups", "-n", &free_address()]);
+    assert!(code == 1 && said.contains("cannot connect"), "{said}");
+}

@@ -2,14 +2,18 @@
 //!
 //! Reads fill the cache. An entry is valid while the versions of the topic and of the brokers are those at which it was
 //! encoded. So a change of the tables has to drop nothing, and an unchanged registration invalidates nothing.
+//!
+//! A route does not name its topic. So topics that share their list of queues share one body: 10,000 routes of 300 brokers
+//! would take 500 MB otherwise, and most look-ups would have to encode theirs.
 
 use crate::counter::Counter;
-use crate::protocol::JsonStyle;
+use crate::protocol::{JsonStyle, body};
 use bytes::Bytes;
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use storage::command::Name;
+use storage::route_info::{QueueList, Topic};
 use storage::{Position, RouteInfo};
 
 /// Parts with a lock each, so that connections rarely wait for each other.
@@ -35,12 +39,37 @@ struct Shard {
     old: HashMap<Name, Entry>,
     /// Keys in the order in which they are dropped; an entry that was used since gets a second chance.
     order: VecDeque<(Name, JsonStyle)>,
+    shared: HashMap<SharedKey, SharedBody>,
     bytes: usize,
+}
+
+/// All that a shared body depends on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct SharedKey {
+    /// Address of the list of queues.
+    queues: usize,
+    brokers: Position,
+    style: JsonStyle,
+}
+
+#[derive(Debug)]
+struct SharedBody {
+    body: Bytes,
+    /// Kept, so that no other list gets its address.
+    queues: QueueList,
+    entries: usize,
+}
+
+impl SharedBody {
+    fn cost(&self) -> usize {
+        self.body.len() + size_of_val(&*self.queues) + ENTRY_BYTES
+    }
 }
 
 #[derive(Debug)]
 struct Entry {
     body: Bytes,
+    shared: Option<SharedKey>,
     topic: Position,
     brokers: Position,
     /// A revision at which it was valid.
@@ -56,6 +85,34 @@ impl Shard {
         }
     }
 
+    fn insert(&mut self, topic: &str, style: JsonStyle, queues: &QueueList, mut entry: Entry) {
+        if let Some(key) = entry.shared {
+            let first = || SharedBody { body: entry.body.clone(), queues: queues.clone(), entries: 0 };
+            let shared = self.shared.entry(key).or_insert_with(first);
+            self.bytes += if shared.entries == 0 { shared.cost() } else { 0 };
+            shared.entries += 1;
+            entry.body = shared.body.clone();
+        }
+        self.bytes += cost(topic, &entry);
+        let name = Name::from(topic);
+        match self.map(style).insert(Name::clone(&name), entry) {
+            Some(before) => self.release(topic, &before),
+            None => self.order.push_back((name, style)),
+        }
+    }
+
+    /// An entry was removed: a shared body goes with its last one.
+    fn release(&mut self, topic: &str, entry: &Entry) {
+        self.bytes -= cost(topic, entry);
+        let Some(key) = &entry.shared else { return };
+        let Some(shared) = self.shared.get_mut(key) else { return };
+        shared.entries -= 1;
+        if shared.entries == 0 {
+            self.bytes -= shared.cost();
+            self.shared.remove(key);
+        }
+    }
+
     fn shrink_to(&mut self, bytes_max: usize) {
         while self.bytes > bytes_max {
             let Some((topic, style)) = self.order.pop_front() else { return };
@@ -65,14 +122,14 @@ impl Shard {
                 continue;
             }
             if let Some(entry) = self.map(style).remove(&topic) {
-                self.bytes -= cost(&topic, &entry.body);
+                self.release(&topic, &entry);
             }
         }
     }
 }
 
-fn cost(topic: &str, body: &Bytes) -> usize {
-    topic.len() + body.len() + ENTRY_BYTES
+fn cost(topic: &str, entry: &Entry) -> usize {
+    topic.len() + ENTRY_BYTES + if entry.shared.is_some() { 0 } else { entry.body.len() }
 }
 
 impl RouteCache {
@@ -101,9 +158,24 @@ impl RouteCache {
             self.hits.add_one();
             return Some(body);
         }
-        self.misses.add_one();
-        let body = encode()?;
-        self.insert(table, topic, style, body.clone());
+        let Some(Topic { version, queues }) = table.topic(topic) else {
+            self.misses.add_one();
+            return None;
+        };
+        let brokers = table.brokers_version();
+        let key = SharedKey { queues: Arc::as_ptr(queues).addr(), brokers, style };
+        let shared = body::route_follows_from_queues(table, topic).then_some(key);
+        let found = shared.and_then(|key| Some(self.shard(topic)?.shared.get(&key)?.body.clone()));
+        if found.is_some() { &self.hits } else { &self.misses }.add_one();
+        let body = found.or_else(encode)?;
+        if body.len() < self.shard_bytes_max
+            && let Some(mut shard) = self.shard(topic)
+        {
+            let valid_at = table.revision().map(|id| id.index);
+            let entry = Entry { body: body.clone(), shared, topic: *version, brokers, valid_at, used: false };
+            shard.insert(topic, style, queues, entry);
+            shard.shrink_to(self.shard_bytes_max);
+        }
         Some(body)
     }
 
@@ -114,7 +186,7 @@ impl RouteCache {
     }
 
     fn shard(&self, topic: &str) -> Option<std::sync::MutexGuard<'_, Shard>> {
-        let place = usize::try_from(self.hasher.hash_one(topic) % SHARDS as u64).unwrap_or(0);
+        let place = usize::try_from(self.hasher.hash_one(topic) % self.shards.len() as u64).unwrap_or(0);
         self.shards.get(place).map(|shard| shard.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -132,30 +204,6 @@ impl RouteCache {
         }
         entry.used = true;
         Some(entry.body.clone())
-    }
-
-    fn insert(&self, table: &RouteInfo, topic: &str, style: JsonStyle, body: Bytes) {
-        let Some((name, version)) = table.topic(topic).map(|now| (Name::from(topic), now.version)) else {
-            return;
-        };
-        let bytes = cost(topic, &body);
-        if bytes > self.shard_bytes_max {
-            return;
-        }
-        let entry = Entry {
-            body,
-            topic: version,
-            brokers: table.brokers_version(),
-            valid_at: table.revision().map(|id| id.index),
-            used: false,
-        };
-        let Some(mut shard) = self.shard(topic) else { return };
-        shard.bytes += bytes;
-        match shard.map(style).insert(Name::clone(&name), entry) {
-            Some(before) => shard.bytes -= cost(topic, &before.body),
-            None => shard.order.push_back((name, style)),
-        }
-        shard.shrink_to(self.shard_bytes_max);
     }
 }
 

@@ -7,7 +7,7 @@ use storage::command::{
     Removal, RemoveBrokers, SetWritePermission, TopicConfig, UpdateSettings,
 };
 
-const TOPICS: [&str; 4] = ["t0", "t1", "t2", "t3"];
+const TOPICS: [&str; 4] = ["t0", "t1", "t2", "rmq_sys_SYNC_BROKER_MEMBER_b0"];
 
 fn ask(topic: &str, style: JsonStyle) -> GetRoute<'_> {
     GetRoute { topic: Some(topic), style, zone: None }
@@ -83,9 +83,10 @@ proptest! {
     #[test]
     fn a_cached_body_is_the_one_that_would_be_encoded_now(
         changes in prop::collection::vec(change(), 1..40),
-        bytes_max in prop_oneof![Just(0), Just(SHARDS * 600), Just(1 << 20)],
+        bytes_max in prop_oneof![Just(0), Just(SHARDS * 1_500), Just(1 << 20)],
     ) {
-        let cache = RouteCache::new(bytes_max);
+        // One shard: topics share bodies only there.
+        let cache = RouteCache { shards: [Mutex::default()].into(), ..RouteCache::new(bytes_max) };
         let mut table = RouteInfo::default();
         for (index, change) in (1..).zip(changes) {
             apply(&mut table, index, change);
@@ -137,16 +138,14 @@ fn it_stays_within_its_bytes_and_keeps_used_entries() {
     let mut shard = Shard::default();
     let entry = |used| Entry {
         body: Bytes::from_static(&[0; 100]),
+        shared: None,
         topic: Position::default(),
         brokers: Position::default(),
         valid_at: None,
         used,
     };
     for n in 0..10 {
-        let topic = Name::from(format!("t{n}"));
-        shard.bytes += cost(&topic, &entry(false).body);
-        shard.standard.insert(Name::clone(&topic), entry(n == 0));
-        shard.order.push_back((topic, JsonStyle::Standard));
+        shard.insert(&format!("t{n}"), JsonStyle::Standard, &QueueList::default(), entry(n == 0));
     }
     let one = shard.bytes / 10;
     shard.shrink_to(one * 3);
@@ -154,4 +153,18 @@ fn it_stays_within_its_bytes_and_keeps_used_entries() {
     left.sort_unstable();
     assert_eq!(left, ["t0", "t8", "t9"], "t0 was used and had a second chance");
     assert_eq!(shard.bytes, one * 3);
+}
+
+#[test]
+fn topics_with_the_same_queues_are_encoded_and_counted_once() {
+    let cache = RouteCache { shards: [Mutex::default()].into(), ..RouteCache::new(1 << 20) };
+    let table = table_with_a_route();
+    let bodies = ["t0", "t1", "t2"].map(|topic| {
+        cache.body(&table, topic, JsonStyle::Old, || Some(vec![0; 10_000].into())).unwrap().as_ptr()
+    });
+    assert_eq!((bodies, cache.misses.get()), ([bodies[0]; 3], 1));
+    assert!((10_000..12_000).contains(&cache.bytes()), "{} bytes", cache.bytes());
+    let mut shard = cache.shard("t0").unwrap();
+    shard.shrink_to(0);
+    assert_eq!((shard.bytes, shard.shared.len()), (0, 0));
 }

@@ -46,6 +46,18 @@ pub fn route(table: &RouteInfo, ask: &GetRoute<'_>) -> Option<Bytes> {
     Some(writer.finish())
 }
 
+/// Whether a route shows nothing of its topic but the queues: all such topics with equal queues have the same route.
+#[must_use]
+pub fn route_follows_from_queues(table: &RouteInfo, topic: &str) -> bool {
+    !topic.starts_with(SYNC_MEMBERS_PREFIX)
+        && order_conf(table, topic).is_none()
+        && table.static_topic(topic).is_none()
+}
+
+fn order_conf<'a>(table: &'a RouteInfo, topic: &str) -> Option<&'a Name> {
+    table.settings().order_message_enable.then(|| table.kv(ORDER_TOPIC_NAMESPACE, topic)).flatten()
+}
+
 fn entry<'a>(
     table: &'a RouteInfo,
     broker: &'a Name,
@@ -96,8 +108,7 @@ fn write(w: &mut Writer, table: &RouteInfo, topic: &str, entries: &[RouteEntry<'
             filter_servers(w, table, group);
         }
     });
-    let order_conf = table.settings().order_message_enable.then(|| table.kv(ORDER_TOPIC_NAMESPACE, topic));
-    if let Some(conf) = order_conf.flatten() {
+    if let Some(conf) = order_conf(table, topic) {
         w.key("orderTopicConf").text(conf);
     }
     w.key("queueDatas").list(entries, queue_data);

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 /// A contact breaks when no leader is heard for this long.
@@ -18,6 +19,8 @@ pub(super) struct Contact {
     now: Mutex<Unbroken>,
     /// Milliseconds since `begun`. An atomic: look-ups read it.
     current_until_ms: AtomicU64,
+    /// Notified when a new contact begins.
+    pub(super) renewed: Notify,
 }
 
 /// The contact of now.
@@ -33,7 +36,12 @@ struct Unbroken {
 impl Contact {
     /// None yet.
     pub(super) fn new() -> Self {
-        Self { begun: Instant::now(), now: Mutex::default(), current_until_ms: AtomicU64::new(0) }
+        Self {
+            begun: Instant::now(),
+            now: Mutex::default(),
+            current_until_ms: AtomicU64::new(0),
+            renewed: Notify::new(),
+        }
     }
 
     /// Notes that a leader was heard, or that this node leads.
@@ -41,6 +49,7 @@ impl Contact {
         let (mut contact, now) = (self.lock(), Instant::now());
         if contact.last.is_none_or(|last| now >= last + BROKEN_AFTER) {
             contact.number += 1;
+            self.renewed.notify_one();
         }
         contact.last = Some(now);
         self.publish(&contact);

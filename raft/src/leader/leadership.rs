@@ -226,9 +226,11 @@ impl Leadership {
         self.contact.caught_up(contact);
     }
 
-    /// Whether this node has caught up in the contact of now.
-    pub(crate) fn has_caught_up(&self) -> bool {
-        self.contact.has_caught_up()
+    /// Resolves while this node has not caught up in the contact of now. For one waiter.
+    pub(crate) async fn must_catch_up(&self) {
+        while self.contact.has_caught_up() {
+            self.contact.renewed.notified().await;
+        }
     }
 
     /// Whether a leader was heard within a second, and this node has caught up since it was last not. Takes no lock.

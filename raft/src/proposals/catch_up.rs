@@ -44,7 +44,8 @@ impl CatchUp {
 
     async fn follow(&self) {
         loop {
-            if !self.leadership.has_caught_up() && self.leadership.leader_to_ask().is_some() {
+            self.leadership.must_catch_up().await;
+            if self.leadership.leader_to_ask().is_some() {
                 self.catch_up(self.leadership.contact()).await;
             }
             sleep(ASK_AGAIN_AFTER).await;

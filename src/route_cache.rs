@@ -158,7 +158,7 @@ impl RouteCache {
             self.hits.add_one();
             return Some(body);
         }
-        let Some(Topic { version, queues }) = table.topic(topic) else {
+        let Some(Topic { version, queues, .. }) = table.topic(topic) else {
             self.misses.add_one();
             return None;
         };

@@ -183,7 +183,7 @@ fn now(table: &RouteInfo, name: &str) -> Option<String> {
     if let Some(group) = table.group(name) {
         let processes: Vec<String> =
             group.brokers.iter().map(|(id, address)| format!("id {id} at {address}")).collect();
-        let topics = table.topics_of(name).map_or(0, |topics| topics.len());
+        let topics = table.topic_count(name);
         found.push(format!(
             "broker {name} of cluster {} has {}, and {topics} topics",
             group.cluster,

@@ -43,12 +43,7 @@ pub fn list_of_cluster(cluster: Option<&str>, table: &RouteInfo) -> Reply {
         return Reply::error(remarks::DISABLED);
     }
     let brokers = table.clusters().find(|(name, _)| cluster == Some(&***name)).map(|(_, brokers)| brokers);
-    let topics: BTreeSet<&str> = brokers
-        .into_iter()
-        .flat_map(|brokers| brokers.iter())
-        .filter_map(|broker| table.topics_of(broker))
-        .flat_map(|topics| topics.iter().map(|topic| &**topic))
-        .collect();
+    let topics = table.topics_of(brokers.into_iter().flatten()).into_iter().map(|topic| &**topic);
     Reply::with_body(body::topic_list(topics, None))
 }
 

@@ -37,7 +37,7 @@ pub fn brokers(table: &RouteInfo, idle_ms: impl Fn(&BrokerKey) -> Option<u64>) -
         ha_address: live.ha_address.as_ref().map(ToString::to_string),
         idle_ms: idle_ms(key),
         timeout_ms: live.timeout_ms,
-        topics: table.topics_of(&live.broker).map_or(0, |topics| topics.len()),
+        topics: table.topic_count(&live.broker),
     };
     table.live_brokers().map(view).collect()
 }

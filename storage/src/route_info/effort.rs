@@ -3,7 +3,6 @@
 
 use super::{BrokerKey, RouteInfo};
 use crate::command::{Change, Registration};
-use imbl::OrdSet;
 
 impl RouteInfo {
     /// About how many rows of the tables are looked at to check a change, or to apply it.
@@ -33,9 +32,5 @@ impl RouteInfo {
         let moved = before.filter(|live| live.broker != r.broker);
         self.topic_count(&r.broker)
             + moved.map_or(0, |live| self.static_topics.len() + self.topic_count(&live.broker))
-    }
-
-    fn topic_count(&self, broker: &str) -> usize {
-        self.topics_of.get(broker).map_or(0, OrdSet::len)
     }
 }

@@ -1,6 +1,7 @@
 //! What holds in every state, whatever the history. Checked when a snapshot is loaded, and by property tests.
 
 use super::audit::AUDIT_RECORDS_MAX;
+use super::queue_lists::address;
 use super::topics::DELETED_TOPICS_MAX;
 use super::{BrokerData, RouteInfo, kv};
 use crate::Position;
@@ -21,8 +22,8 @@ impl RouteInfo {
     }
 
     fn check_topics(&self) -> Result<(), String> {
-        let mut listed = 0;
-        for (name, topic) in &self.topics {
+        let mut checked = BTreeSet::new();
+        for (name, topic) in self.topics.iter().filter(|(_, topic)| checked.insert(address(&topic.queues))) {
             if topic.queues.is_empty() {
                 return Err(format!("topic {name:?} has no queues"));
             }
@@ -33,18 +34,12 @@ impl RouteInfo {
                 if !self.groups.contains_key(broker) {
                     return Err(format!("topic {name:?} has queues on {broker:?}, which has no broker"));
                 }
-                if !self.topics_of.get(broker).is_some_and(|topics| topics.contains(name)) {
-                    return Err(format!("the index of {broker:?} lacks its topic {name:?}"));
-                }
-                listed += 1;
             }
         }
-        if self.topics_of.values().any(imbl::OrdSet::is_empty) {
-            return Err("the index of a broker name is empty".into());
-        }
-        let indexed: usize = self.topics_of.values().map(imbl::OrdSet::len).sum();
-        if indexed != listed {
-            return Err(format!("the index holds {indexed} pairs, the topics hold {listed}"));
+        let topics: Vec<_> =
+            self.topics.iter().map(|(name, topic)| (name, topic.number, &topic.queues)).collect();
+        if !self.topic_index.is_of(&topics) {
+            return Err("the reverse index differs from the topics".into());
         }
         Ok(())
     }

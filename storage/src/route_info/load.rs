@@ -1,15 +1,15 @@
 //! A state out of its chunks. Refuses what cannot be; never panics on damaged bytes.
 
 use super::chunks::{CHUNK_FORMAT, CHUNK_HEAD_BYTES, CHUNK_PLAIN_BYTES_MAX, Head, Record};
-use super::queue_lists::{EqualLists, shared_index};
+use super::queue_lists::EqualLists;
 use super::{BrokerKey, RouteInfo, StateHash, Topic, kv};
 use crate::ClusterVersion;
-use crate::command::{Name, QueueConfig, StaticTopicInfo};
+use crate::command::{Name, StaticTopicInfo};
 
 use crate::format::{self, FormatError};
 use crate::limits::SNAPSHOT_RECORD_BYTES_MAX;
 use imbl::{OrdMap, OrdSet};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Why chunks are no state.
@@ -89,7 +89,6 @@ pub struct Loader {
     /// One copy of each broker name, cluster and address.
     names: HashSet<Name>,
     queue_lists: EqualLists,
-    topics_of: BTreeMap<Name, Vec<Name>>,
 }
 
 impl Default for Loader {
@@ -118,7 +117,6 @@ impl Loader {
             hash: None,
             names: HashSet::new(),
             queue_lists: EqualLists::default(),
-            topics_of: BTreeMap::new(),
         }
     }
 
@@ -148,11 +146,9 @@ impl Loader {
         let Some(expected) = self.hash.take().filter(|_| self.pending.is_empty()) else {
             return Err(LoadError::Truncated { records: self.records });
         };
-        let mut before = OrdSet::new();
-        for (broker, topics) in std::mem::take(&mut self.topics_of) {
-            before = shared_index(OrdSet::from_iter(topics), &before);
-            self.state.topics_of.insert(broker, before.clone());
-        }
+        self.state
+            .topic_index
+            .list_all(self.state.topics.values().map(|topic| (topic.number, &topic.queues)));
         self.state.state_bytes = self.state.count_state_bytes();
         self.state.check_invariants().map_err(LoadError::Impossible)?;
         let found = self.state.state_hash();
@@ -262,17 +258,8 @@ impl Loader {
     }
 
     fn take_topic(&mut self, name: Name, topic: Topic) -> Result<(), LoadError> {
-        let queues: Vec<(Name, QueueConfig)> =
-            topic.queues.iter().map(|(broker, queue)| (one_copy(&mut self.names, broker), *queue)).collect();
-        for (broker, _) in &queues {
-            match self.topics_of.get_mut(broker) {
-                Some(topics) => topics.push(name.clone()),
-                None => {
-                    self.topics_of.insert(broker.clone(), vec![name.clone()]);
-                }
-            }
-        }
-        let topic = Topic { version: topic.version, queues: self.queue_lists.one(queues) };
+        let queues = self.queue_lists.one(&topic.queues, |broker| one_copy(&mut self.names, broker));
+        let topic = Topic { queues, number: self.state.topic_index.add_topic(name.clone()), ..topic };
         if append(&mut self.state.topics, name, topic) {
             Ok(())
         } else {

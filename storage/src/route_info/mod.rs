@@ -11,6 +11,7 @@
 //! - `topic_changes`: the topics that the last registrations changed, to compare only those again;
 //! - `remove`: removals of brokers, one or hundreds at once;
 //! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`: the other changes; `queue_lists`: what topics share;
+//! - `topic_index`: the topics of each broker name;
 //! - `growth`: what the leader refuses since the tables would grow too large; `size`: how large they are;
 //! - `effort`: how much work a change is;
 //! - `cluster_version`: which kinds of changes the cluster takes;
@@ -43,6 +44,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod topic_changes;
+mod topic_index;
 mod topics;
 
 pub use audit::{AUDIT_RECORDS_MAX, may_lack_topics};

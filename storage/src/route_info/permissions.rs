@@ -1,7 +1,7 @@
 //! Write permission of all topics of a broker name.
 
+use super::RouteInfo;
 use super::queue_lists::SetQueue;
-use super::{RouteInfo, Topic};
 use crate::Position;
 use crate::command::{Name, PERM_READ, PERM_WRITE, QueueConfig, SetWritePermission};
 use crate::outcome::{Event, Outcome, PermissionCause};
@@ -16,9 +16,7 @@ impl SetWritePermission {
 impl RouteInfo {
     /// Whether WIPE / ADD write permission would change any topic, and its outcome.
     pub(super) fn plan_set_write_permission(&self, command: &SetWritePermission) -> (bool, Outcome) {
-        let Some(topics) = self.topics_of.get(&command.broker) else {
-            return (false, Outcome::Topics { count: 0 });
-        };
+        let topics = self.topics_of([&command.broker]);
         let changes = topics.iter().any(|topic| {
             self.queue(topic, &command.broker).is_some_and(|queue| command.rewrite(queue.perm) != queue.perm)
         });
@@ -54,7 +52,7 @@ impl RouteInfo {
         broker: &Name,
         rewrite: impl Fn(i32) -> i32,
     ) -> u32 {
-        let Some(topics) = self.topics_of.get(broker).cloned() else { return 0 };
+        let topics: Vec<Name> = self.topics_of([broker]).into_iter().cloned().collect();
         let (mut queues, mut changed) = (SetQueue::on(broker), 0);
         for name in &topics {
             let Some(queue) = self.queue(name, broker) else { continue };
@@ -64,7 +62,7 @@ impl RouteInfo {
             }
             let Some(topic) = self.topics.get_mut(name) else { continue };
             let (list, _) = queues.set(&topic.queues, QueueConfig { perm, ..queue });
-            *topic = Topic { version: at, queues: list };
+            (topic.version, topic.queues) = (at, list);
             changed += 1;
         }
         changed

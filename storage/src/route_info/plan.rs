@@ -172,9 +172,10 @@ impl RouteInfo {
         if !rule.takes {
             return Vec::new();
         }
+        let mut queue_of = self.queues_on(&r.broker, topics.len());
         let put = topics.iter().filter_map(|config| {
             let queue = rule.queue(config.queues);
-            let taken = match self.queue(&config.topic, &r.broker) {
+            let taken = match queue_of(&config.topic) {
                 None => true,
                 Some(present) => rule.all && present != queue,
             };
@@ -186,16 +187,19 @@ impl RouteInfo {
     fn topics_to_drop(&self, r: &Registration, topics: &[&TopicConfig], rule: &TopicRule) -> Vec<Name> {
         let deletes =
             rule.takes && self.settings.delete_topic_with_broker_registration && r.static_infos.is_empty();
-        let Some(known) = self.topics_of.get(&r.broker).filter(|_| deletes) else { return Vec::new() };
+        if !deletes {
+            return Vec::new();
+        }
         match &r.basis {
-            Basis::Whole => known
-                .iter()
+            Basis::Whole => self
+                .topics_of([&r.broker])
+                .into_iter()
                 .filter(|name| topics.binary_search_by(|config| config.topic.cmp(name)).is_err())
                 .cloned()
                 .collect(),
             Basis::Difference { absent, .. } => {
                 let named: BTreeSet<&Name> = absent.iter().collect();
-                known.iter().filter(|name| named.contains(name)).cloned().collect()
+                named.into_iter().filter(|name| self.queue(name, &r.broker).is_some()).cloned().collect()
             }
         }
     }

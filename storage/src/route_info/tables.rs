@@ -3,6 +3,7 @@
 use super::queue_lists::QueueList;
 use super::topic_changes::TopicChanges;
 use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, QueueConfig, StaticTopicInfo};
+use super::topic_index::{TopicIndex, TopicNumber};
 use crate::outcome::Event;
 use crate::{ClusterVersion, LogId, Position, Settings};
 use imbl::{OrdMap, OrdSet, Vector};
@@ -27,12 +28,21 @@ impl BrokerKey {
 }
 
 /// A topic's queues.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Eq, Serialize, Deserialize)]
 pub struct Topic {
     /// Position of the last command that changed these queues or this topic's static mappings.
     pub version: Position,
     /// Its queues. Topics with equal ones share a list.
     pub queues: QueueList,
+    /// Derived: stands for it in the reverse index.
+    #[serde(skip)]
+    pub(super) number: TopicNumber,
+}
+
+impl PartialEq for Topic {
+    fn eq(&self, other: &Self) -> bool {
+        self.version == other.version && self.queues == other.queues
+    }
 }
 
 impl Topic {
@@ -127,7 +137,7 @@ pub struct RouteInfo {
     /// Derived: bytes of the history.
     pub(super) audit_bytes: usize,
     /// Derived: broker name → its topics.
-    pub(super) topics_of: OrdMap<Name, OrdSet<Name>>,
+    pub(super) topic_index: TopicIndex,
     /// Derived: broker name → what its last registrations changed.
     pub(super) topic_changes: OrdMap<Name, TopicChanges>,
     /// See [`RouteInfo::brokers_version`].
@@ -203,10 +213,16 @@ impl RouteInfo {
         self.static_topics.get(topic)
     }
 
-    /// Topics of a broker name.
+    /// The topics of any of these broker names, each once, in name order.
     #[must_use]
-    pub fn topics_of(&self, broker: &str) -> Option<&OrdSet<Name>> {
-        self.topics_of.get(broker)
+    pub fn topics_of<'a>(&self, brokers: impl IntoIterator<Item = &'a Name>) -> Vec<&Name> {
+        self.topic_index.names(brokers)
+    }
+
+    /// How many topics a broker name has.
+    #[must_use]
+    pub fn topic_count(&self, broker: &str) -> usize {
+        self.topic_index.numbers(broker).len()
     }
 
     /// A KV namespace: key → value. An emptied one is still known.

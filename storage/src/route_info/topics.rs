@@ -1,18 +1,43 @@
 //! The topic table: queues per broker name, with its reverse index.
 
-use super::queue_lists::{SetQueue, WithoutBrokers, shared_index};
+use super::queue_lists::{SetQueue, WithoutBrokers, address};
 use super::size::topic_bytes;
+use super::topic_index::TopicNumber;
 use super::{RouteInfo, Topic};
 use crate::Position;
 use crate::command::{DeleteTopic, Name, QueueConfig, RegisterTopic};
 use crate::outcome::{Event, Outcome};
-use imbl::OrdSet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 /// Deleted topics that are remembered, so that one that a broker brings back can be told from a new one.
 pub(super) const DELETED_TOPICS_MAX: usize = 10_000;
+/// A command that sets no more topics looks for equal lists of queues beside each, among so many topics on either side.
+const FEW_TOPICS: usize = 64;
+const NEIGHBOURS: usize = 8;
+/// A search in the table costs about as much as a walk over so many topics.
+const WALK_PER_SEARCH: usize = 8;
 
 impl RouteInfo {
+    /// Gives the queues of topics on one broker name. The caller asks for about `count` topics, in name order.
+    pub(super) fn queues_on(&self, broker: &str, count: usize) -> impl FnMut(&Name) -> Option<QueueConfig> {
+        let mut walk = (count * WALK_PER_SEARCH > self.topics.len()).then(|| self.topics.iter().peekable());
+        let mut last = (0, None);
+        move |name| {
+            let topic = match &mut walk {
+                Some(walk) => {
+                    while walk.next_if(|(other, _)| *other < name).is_some() {}
+                    walk.next_if(|(other, _)| *other == name)?.1
+                }
+                None => self.topics.get(name)?,
+            };
+            if last.0 != address(&topic.queues) {
+                last = (address(&topic.queues), topic.queue(broker));
+            }
+            last.1
+        }
+    }
+
     /// Sets queues of topics on one broker name, with an event for each new or changed one. The caller moves the
     /// group's version.
     pub(super) fn put_queues(
@@ -26,16 +51,19 @@ impl RouteInfo {
             return;
         }
         let broker = self.groups.get_key_value(broker).map_or_else(|| broker.clone(), |(key, _)| key.clone());
-        let mut index = self.topics_of.remove(&broker).unwrap_or_default();
-        let (mut queues, had) = (SetQueue::on(&broker), index.len());
+        let (mut queues, mut added) = (SetQueue::on(&broker), Vec::new());
+        events.reserve(put.len());
         for &(name, queue) in put {
-            let (topic, old) = self.put_queue(at, name, queue, &mut queues);
+            let (topic, number, old) = self.put_queue(at, name, queue, &mut queues);
+            if put.len() <= FEW_TOPICS {
+                self.share_queues(name);
+            }
             match old {
                 Some(old) => {
                     events.push(Event::TopicChanged { topic, broker: broker.clone(), old, new: queue });
                 }
                 None => {
-                    index.insert(topic.clone());
+                    added.push(number);
                     let resurrected = self.deleted.contains_key(&topic);
                     events.push(Event::TopicNew {
                         topic,
@@ -46,70 +74,65 @@ impl RouteInfo {
                 }
             }
         }
-        if index.len() > 2 * had {
-            index = self.share_index(&broker, index);
+        self.topic_index.list(&broker, &added);
+    }
+
+    /// Topics that are made one by one share lists too: those with similar names mostly have equal queues.
+    fn share_queues(&mut self, name: &Name) {
+        let Some(topic) = self.topics.get(name) else { return };
+        let before = self.topics.range::<_, Name>(..name).rev().take(NEIGHBOURS);
+        let after = self.topics.range::<_, Name>((Bound::Excluded(name), Bound::Unbounded)).take(NEIGHBOURS);
+        let equal =
+            before.chain(after).map(|(_, other)| &other.queues).find(|list| **list == topic.queues).cloned();
+        if let Some(list) = equal
+            && let Some(topic) = self.topics.get_mut(name)
+        {
+            topic.queues = list;
         }
-        self.topics_of.insert(broker, index);
     }
 
-    /// Most of the index is new: it may be nearly that of a broker name beside it.
-    fn share_index(&self, broker: &Name, index: OrdSet<Name>) -> OrdSet<Name> {
-        let beside = [self.topics_of.get_prev(broker), self.topics_of.get_next(broker)];
-        beside.into_iter().flatten().fold(index, |index, (_, other)| shared_index(index, other))
-    }
-
-    /// Sets the queues of one topic on one broker name; gives the table's own copy of the topic's name and the
-    /// queues of before.
+    /// Sets the queues of one topic on one broker name; gives the table's own copy of the topic's name, its number
+    /// and the queues of before.
     fn put_queue(
         &mut self,
         at: Position,
         name: &Name,
         queue: QueueConfig,
         queues: &mut SetQueue<'_>,
-    ) -> (Name, Option<QueueConfig>) {
+    ) -> (Name, TopicNumber, Option<QueueConfig>) {
         let Some((key, topic)) = self.topics.get_key_value_mut(name) else {
-            let list = queues.alone(queue);
-            self.topics.insert(name.clone(), Topic { version: at, queues: list });
+            let number = self.topic_index.add_topic(name.clone());
+            self.topics.insert(name.clone(), Topic { version: at, queues: queues.alone(queue), number });
             self.count_bytes(0, topic_bytes(name, 1));
-            return (name.clone(), None);
+            return (name.clone(), number, None);
         };
         let (list, old) = queues.set(&topic.queues, queue);
         let (before, after) = (topic.queues.len(), list.len());
-        *topic = Topic { version: at, queues: list };
-        let key = key.clone();
+        (topic.version, topic.queues) = (at, list);
+        let (key, number) = (key.clone(), topic.number);
         self.count_bytes(topic_bytes(name, before), topic_bytes(name, after));
-        (key, old)
+        (key, number, old)
     }
 
     /// Takes topics from one broker name. The caller moves the group's version.
     pub(super) fn drop_queues(&mut self, at: Position, topics: &[Name], broker: &Name) {
         let mut without = WithoutBrokers::new([broker].into_iter());
+        self.unlist(topics, broker);
         for name in topics {
-            self.unlist(name, broker);
             self.subtract_queues(at, name, &mut without);
         }
     }
 
-    /// Takes a topic out of a broker name's index.
-    fn unlist(&mut self, name: &Name, broker: &Name) {
-        if let Some(index) = self.topics_of.get_mut(broker) {
-            index.remove(name);
-            if index.is_empty() {
-                self.topics_of.remove(broker);
-            }
-        }
+    /// Takes topics out of a broker name's index, while they are in the table.
+    fn unlist(&mut self, topics: &[Name], broker: &Name) {
+        let numbers = topics.iter().filter_map(|name| Some(self.topics.get(name)?.number));
+        self.topic_index.unlist(broker, numbers.collect());
     }
 
     /// Takes all topics from broker names that are gone. Each list is built once, however many go.
     pub(super) fn drop_queues_of(&mut self, at: Position, gone: &BTreeSet<Name>, events: &mut Vec<Event>) {
-        let indexes: Vec<_> = gone.iter().filter_map(|name| self.topics_of.remove(name)).collect();
-        let listed: usize = indexes.iter().map(imbl::OrdSet::len).sum();
-        // Uniting the indexes costs what they list together; looking at every topic costs the table.
-        let touched: Vec<Name> = if listed < self.topics.len() {
-            indexes.iter().flatten().cloned().collect::<BTreeSet<Name>>().into_iter().collect()
-        } else {
-            self.topics.keys().cloned().collect()
-        };
+        let touched: Vec<Name> = self.topics_of(gone).into_iter().cloned().collect();
+        gone.iter().for_each(|broker| self.topic_index.unlist_all(broker));
         let mut without = WithoutBrokers::new(gone.iter());
         for name in touched {
             if self.subtract_queues(at, &name, &mut without) {
@@ -121,15 +144,16 @@ impl RouteInfo {
     /// Takes broker names from a topic's queues; a topic without any goes. Says whether it went.
     fn subtract_queues(&mut self, at: Position, name: &Name, without: &mut WithoutBrokers<'_>) -> bool {
         let Some(topic) = self.topics.get(name) else { return false };
-        let (kept, before) = (without.of(&topic.queues), topic.queues.len());
+        let (kept, before, number) = (without.of(&topic.queues), topic.queues.len(), topic.number);
         if kept.is_empty() {
             self.topics.remove(name);
+            self.topic_index.remove_topic(number);
             self.count_bytes(topic_bytes(name, before), 0);
             return true;
         }
         if kept.len() < before {
             self.count_bytes(topic_bytes(name, before), topic_bytes(name, kept.len()));
-            self.topics.insert(name.clone(), Topic { version: at, queues: kept });
+            self.topics.insert(name.clone(), Topic { version: at, queues: kept, number });
         }
         false
     }
@@ -197,9 +221,9 @@ impl RouteInfo {
         if names.is_empty() {
             return Outcome::Done { changed: false };
         }
+        names.iter().for_each(|broker| self.unlist(std::slice::from_ref(&command.topic), broker));
         let all = self.subtract_queues(at, &command.topic, &mut WithoutBrokers::new(names.iter()));
         for broker in &names {
-            self.unlist(&command.topic, broker);
             self.touch_group(at, broker);
             if !all {
                 events.push(Event::TopicGone { topic: command.topic.clone(), broker: Some(broker.clone()) });

@@ -1,4 +1,4 @@
-//! Topics with equal queues share a list, and broker names with nearly the same topics their index.
+//! Topics with equal queues share a list.
 
 use super::world::{Reg, World};
 use crate::route_info::{Loader, RouteInfo};
@@ -27,11 +27,6 @@ fn lists(table: &RouteInfo) -> usize {
     lists.len()
 }
 
-/// Names in which the indexes of two broker names differ, nodes that they share left out.
-fn different(table: &RouteInfo, one: &str, other: &str) -> usize {
-    table.topics_of(one).unwrap().diff(table.topics_of(other).unwrap()).count()
-}
-
 fn loaded(table: &RouteInfo) -> RouteInfo {
     let mut loader = Loader::new();
     table.chunks().for_each(|chunk| loader.chunk(&chunk.unwrap()).unwrap());
@@ -44,10 +39,6 @@ fn a_cluster_has_a_few_lists_through_all_that_changes_it() {
     // Two sizes, and the topic of each broker.
     assert_eq!(lists(&w.table), 2 + 3);
     assert_eq!(lists(&loaded(&w.table)), 2 + 3);
-    for (one, other) in [("a", "b"), ("b", "c")] {
-        assert_eq!(different(&w.table, one, other), 2);
-        assert_eq!(different(&loaded(&w.table), one, other), 2);
-    }
     w.write_permission("b", false);
     assert_eq!(lists(&w.table), 2 + 3);
     w.unreg("c", "a", "a");
@@ -66,4 +57,15 @@ fn a_broker_that_drops_its_topics_leaves_few_lists() {
     assert_eq!((w.route("t000"), w.route("t001")), ("a:4/6 b:4/6 c:4/6".into(), "a:5/6 c:5/6".into()));
     // Two sizes without it, one with it, and the topics of two brokers.
     assert_eq!(lists(&w.table), 2 + 1 + 2);
+}
+
+#[test]
+fn topics_that_are_made_one_by_one_share_their_lists_too() {
+    let mut w = cluster();
+    for (version, topic) in (2..).zip(["u1", "u2", "u0"]) {
+        for broker in ["c", "a", "b"] {
+            w.reg(Reg::new("c", broker, 0, broker).topics(&[(topic, 7)]).version(version));
+        }
+    }
+    assert_eq!((lists(&w.table), w.route("u0")), (2 + 3 + 1, "a:7/6 b:7/6 c:7/6".into()));
 }

@@ -286,6 +286,7 @@ fn registrations(out: &mut Out<'_>, running: &RunningNode) -> fmt::Result {
     let c = &running.service.registrations;
     let results = [
         ("known_digest", &c.known_digest),
+        ("known_by_leader", &c.known_by_leader),
         ("unchanged", &c.unchanged),
         ("difference", &c.differences),
         ("whole", &c.wholes),

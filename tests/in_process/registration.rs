@@ -308,3 +308,47 @@ async fn a_table_in_pieces_is_routed_whole() {
     assert!(counted.known_digest.get() >= 3, "pieces at one version are known by their bytes");
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_parses_no_large_body_that_the_leader_knows_unless_the_table_has_changed_since() {
+    let nodes = nodes::cluster(3).await;
+    let (mut broker, mut clients) = (Broker::new("b", 1_000), Vec::new());
+    for node in &nodes {
+        clients.push(Client::connect(node.address()).await);
+    }
+    // On a busy machine an answer may be late; then the follower parses, and the next round takes another broker.
+    let (mut round, mut follower) = (0, 0);
+    nodes::until("a follower takes the leader's digest", async || {
+        let leader = nodes::leader(&nodes).await;
+        (round, follower) = (round + 1, (leader + 1) % 3);
+        broker = Broker::new(&format!("b{round}"), 1_000);
+        let counted = &nodes[follower].running.service.registrations;
+        let parsed = counted.unchanged.get() + counted.differences.get();
+        for at in [leader, follower, follower] {
+            clients[at].done(&broker.register()).await;
+        }
+        counted.known_by_leader.get() == 1 && counted.unchanged.get() + counted.differences.get() == parsed
+    })
+    .await;
+    let (third, topic) = (&mut clients[(follower + 1) % 3], &broker.topics[7].0);
+    third.done(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", topic)])).await;
+    third.done(&broker.register()).await;
+    assert!(third.route(topic).await.is_ok(), "the leader knew the digest at a former group version only");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_registration_that_is_parsed_for_long_never_undoes_a_later_one() {
+    let node = Node::alone().await;
+    let (mut early, mut late) =
+        (Client::connect(node.address()).await, Client::connect(node.address()).await);
+    late.done(&Broker::new("b", 2).register()).await;
+    let (service, revision) = (&node.running.service, node.revision());
+    early.send(&Broker { counter: 8, ..Broker::new("b", 30_000) }.register()).await;
+    let has_begun = async || service.budgets().registrations.bytes() > 0 || node.revision() > revision;
+    nodes::until("the node parses the older one", has_begun).await;
+    let topics = vec![("b_t0".to_owned(), 7), ("b_t1".to_owned(), 4)];
+    late.done(&Broker { counter: 9, topics, ..Broker::new("b", 0) }.register()).await;
+    assert_eq!(early.next().await.unwrap().code, 0);
+    assert_eq!(late.route("b_t0").await.unwrap()["queueDatas"][0]["readQueueNums"], json!(7));
+    node.stop().await;
+}

@@ -1,7 +1,7 @@
 //! Makes the owners of all rooms, and starts their tasks.
 
 use super::{Node, Owners, Parts};
-use crate::api::{OpenError, Options, PeerMessages};
+use crate::api::{OpenError, Options};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::config;
 use crate::consensus::log_store::LogStore;
@@ -41,6 +41,7 @@ use crate::proposals::queue::QUEUE_MAX;
 use crate::proposals::read_barrier::ReadBarrier;
 use crate::rpc_handlers::PeerRpc;
 use crate::rpc_handlers::calls::CallRpc;
+use crate::rpc_handlers::messages::MessageHandlers;
 use crate::rpc_handlers::raft::RaftRpc;
 use crate::rpc_handlers::snapshot::SnapshotRpc;
 use crate::snapshots::driver::SnapshotDriver;
@@ -106,7 +107,7 @@ impl Tasks {
 pub(super) async fn assemble(options: Options, parts: Parts) -> Result<(Node, Tasks), OpenError> {
     let fingerprint = fingerprint(&options)?;
     let snapshot_due = Arc::new(Notify::new());
-    let (network, messages) = (parts.network.clone(), parts.messages.clone());
+    let (network, messages) = (parts.network.clone(), MessageHandlers::new(parts.messages.clone()));
     let base = Base::open(options, parts, snapshot_due.clone()).await?;
     let watchdog = disk_watch::watchdog(&base.local)
         .map_err(|e| OpenError::Failed(format!("the disk watchdog cannot start: {e}")))?;
@@ -147,7 +148,7 @@ pub(super) async fn assemble(options: Options, parts: Parts) -> Result<(Node, Ta
         leadership: base.leadership.clone(),
         lag: base.lag.clone(),
         catch_up: base.catch_up(&read_barrier),
-        rpc: base.rpc(calls, messages),
+        rpc: base.rpc(calls, messages.clone()),
     };
     let owners = Owners {
         status: base.status(&state_check, &member_watch),
@@ -161,6 +162,7 @@ pub(super) async fn assemble(options: Options, parts: Parts) -> Result<(Node, Ta
         read_barrier,
         transfer,
         changes,
+        messages,
     };
     Ok((Node { owners: Arc::new(owners) }, tasks))
 }
@@ -362,7 +364,7 @@ impl Base {
         }
     }
 
-    fn rpc(&self, calls: CallRpc, messages: Arc<dyn PeerMessages>) -> Arc<PeerRpc> {
+    fn rpc(&self, calls: CallRpc, messages: Arc<MessageHandlers>) -> Arc<PeerRpc> {
         let Self { local, raft, applied, snapshots, leadership, lag, .. } = self;
         let installer = Arc::new(SnapshotInstaller::new(local.clone(), raft.clone(), applied.clone()));
         let raft = Arc::new(RaftRpc {

@@ -21,6 +21,7 @@ use crate::peer::message::{Reply, Request};
 use crate::peer::peers::Peers;
 use crate::proposals::proposer::Proposer;
 use crate::proposals::read_barrier::ReadBarrier;
+use crate::rpc_handlers::messages::MessageHandlers;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,6 +58,7 @@ struct Owners {
     transfer: Arc<LeadershipTransfer>,
     changes: Arc<MemberChanges>,
     status: StatusReporter,
+    messages: Arc<MessageHandlers>,
 }
 
 /// What a node stands on.
@@ -223,6 +225,17 @@ impl Node {
     /// unknown when the deadline came first.
     pub async fn change_members(&self, change: MemberChange, deadline: Instant) -> Result<(), ProposeError> {
         self.owners.changes.change(change, deadline).await
+    }
+
+    /// The leader, if it is another node that was heard of late.
+    #[must_use]
+    pub fn other_leader(&self) -> Option<NodeId> {
+        self.owners.leadership.leader_to_ask().filter(|leader| *leader != self.owners.local.id())
+    }
+
+    /// From now on `handler` answers the messages of one channel, instead of [`Parts::messages`].
+    pub fn answer_channel(&self, channel: u8, handler: Arc<dyn PeerMessages>) {
+        self.owners.messages.set(channel, handler);
     }
 
     /// Sends a message to another node beside the log and waits for its answer. Messages of one channel (0 to 3) to

@@ -25,7 +25,8 @@ pub(crate) fn encode(commands: &[Command]) -> io::Result<Bytes> {
     if read != commands {
         return Err(io::Error::other("the log entry reads back as other commands"));
     }
-    Ok(bytes.into())
+    // The log counts an entry in memory by its length, so it must hold no spare room.
+    Ok(bytes.into_boxed_slice().into())
 }
 
 /// As [`encode`]; large commands are encoded beside the caller's thread. `encoded_bytes`: their size.

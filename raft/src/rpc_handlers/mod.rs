@@ -2,16 +2,17 @@
 //! parts) and [`calls`] (forwarded commands, read barriers, membership, bootstrap, state check).
 
 pub(crate) mod calls;
+pub(crate) mod messages;
 pub(crate) mod raft;
 pub(crate) mod snapshot;
 
-use crate::api::PeerMessages;
 use crate::local::StartRefusal;
 use crate::peer::callers::Caller;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
 use crate::peer::server::{ConnectionHandler, Handled, RpcHandler};
 use calls::CallRpc;
+use messages::MessageHandlers;
 use raft::RaftRpc;
 use snapshot::{SnapshotReceiver, SnapshotRpc};
 use std::sync::Arc;
@@ -21,7 +22,7 @@ pub(crate) struct PeerRpc {
     pub(crate) raft: Arc<RaftRpc>,
     pub(crate) snapshots: SnapshotRpc,
     pub(crate) calls: CallRpc,
-    pub(crate) messages: Arc<dyn PeerMessages>,
+    pub(crate) messages: Arc<MessageHandlers>,
 }
 
 /// One connection of a peer.
@@ -58,9 +59,9 @@ impl ConnectionHandler for PeerConnection {
                 ChannelKind::Control | ChannelKind::Append => rpc.raft.handle(request).await,
                 ChannelKind::Snapshot => rpc.snapshots.handle(&self.from.info, &self.snapshot, request).await,
                 ChannelKind::Call => rpc.calls.handle(&self.from.info, request).await,
-                ChannelKind::Message(_) => match request {
+                ChannelKind::Message(channel) => match request {
                     Request::Message(message) => {
-                        Reply::Message(rpc.messages.handle(self.from.info.node_id, message).await)
+                        Reply::Message(rpc.messages.of(channel).handle(self.from.info.node_id, message).await)
                     }
                     _ => wrong_channel(),
                 },

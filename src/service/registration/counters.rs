@@ -7,6 +7,8 @@ use crate::counter::Counter;
 pub struct RegistrationCounters {
     /// Recognised by the body digest: nothing was parsed.
     pub known_digest: Counter,
+    /// Recognised by the leader, which this node asked for the body digest: nothing was parsed.
+    pub known_by_leader: Counter,
     /// Parsed, and found to change nothing.
     pub unchanged: Counter,
     /// Proposed as a difference.

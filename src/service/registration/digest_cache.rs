@@ -15,7 +15,26 @@ const DEPARTED_MAX: usize = 1024;
 /// time: the same bytes at the same group version change nothing either. Only accepted registrations get into the
 /// cache, so the number of brokers in the table bounds it.
 #[derive(Debug, Default)]
-pub(super) struct DigestCache(Mutex<HashMap<BrokerKey, Entry>>);
+pub(super) struct DigestCache {
+    entries: Mutex<HashMap<BrokerKey, Entry>>,
+    /// Digests of the bodies that this node parses or proposes now, and how many copies of each.
+    in_progress: Mutex<HashMap<u128, usize>>,
+}
+
+/// A digest is in progress until this is dropped.
+pub(super) struct InProgress {
+    cache: Arc<DigestCache>,
+    digest: u128,
+}
+
+impl Drop for InProgress {
+    fn drop(&mut self) {
+        let mut in_progress = self.cache.in_progress();
+        if let Some(copies @ 2..) = in_progress.remove(&self.digest) {
+            in_progress.insert(self.digest, copies - 1);
+        }
+    }
+}
 
 /// The entry of one broker.
 #[derive(Debug, Default)]
@@ -43,8 +62,26 @@ impl DigestCache {
 
     /// Whether a registration with this digest was found to change nothing at this group version.
     pub(super) fn contains(&self, broker: &BrokerKey, digest: u128, group_version: Position) -> bool {
-        let is_same = |known: &KnownDigest| (known.digest, known.group_version) == (digest, group_version);
-        self.lock().get(broker).is_some_and(|entry| entry.digests.iter().any(is_same))
+        self.version(broker, digest) == Some(group_version)
+    }
+
+    /// The last group version at which a registration with this digest was found to change nothing.
+    pub(super) fn version(&self, broker: &BrokerKey, digest: u128) -> Option<Position> {
+        Some(self.lock().get(broker)?.digests.iter().find(|known| known.digest == digest)?.group_version)
+    }
+
+    /// Notes that this node begins to work on a body.
+    pub(super) fn begin(self: &Arc<Self>, digest: u128) -> InProgress {
+        *self.in_progress().entry(digest).or_default() += 1;
+        InProgress { cache: Arc::clone(self), digest }
+    }
+
+    pub(super) fn is_in_progress(&self, digest: u128) -> bool {
+        self.in_progress().contains_key(&digest)
+    }
+
+    fn in_progress(&self) -> MutexGuard<'_, HashMap<u128, usize>> {
+        self.in_progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The topics of the broker that the table is known to have.
@@ -53,7 +90,7 @@ impl DigestCache {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<BrokerKey, Entry>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds a registration that changes nothing at this group version.

@@ -18,13 +18,15 @@
 //!   order.
 //!
 //! `pending` has these steps, `received` and `parsed` the work on the body, `digest_cache` and `known_topics` what a
-//! node remembers of registrations that changed nothing.
+//! node remembers of registrations that changed nothing. Before a follower parses a large body whole, it asks whether the
+//! leader knows the digest (`leader_digests`).
 
 mod conflict_log;
 mod counters;
 mod digest_cache;
 mod implausible_addresses;
 mod known_topics;
+mod leader_digests;
 mod parsed;
 mod pending;
 mod received;

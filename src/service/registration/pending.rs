@@ -16,7 +16,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use storage::command::{Change, Registration};
 use storage::outcome::ConflictKind;
-use storage::route_info::RegistrationCheck;
+use storage::route_info::{BrokerLiveInfo, RegistrationCheck};
 use storage::{Outcome, Position};
 use tokio::time::Instant;
 
@@ -43,6 +43,7 @@ pub(in crate::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) ->
         options,
         deadline,
         conflicts: 0,
+        found: None,
     };
     Progress::Ordered(Box::pin(pending.check_digest()))
 }
@@ -58,6 +59,8 @@ struct PendingRegistration {
     unregister_count: u64,
     /// Times that the group version changed while the leader confirmed it.
     conflicts: u32,
+    /// What the table had of its broker before this registration waited for anything.
+    found: Option<BrokerLiveInfo>,
 }
 
 impl PendingRegistration {
@@ -70,10 +73,16 @@ impl PendingRegistration {
             self.registrar.counters.implausible_addresses.add_one();
         }
         let version = self.registrar.table().group_version(self.received.broker());
+        self.found = self.registrar.table().live(self.received.key()).cloned();
         if self.received.is_known(&self.registrar, version) {
             self.registrar.counters.known_digest.add_one();
             return self.unchanged(version);
         }
+        if let Some(version) = self.received.ask_leader(&self.registrar, self.deadline).await {
+            self.registrar.counters.known_by_leader.add_one();
+            return self.unchanged(version);
+        }
+        let _in_progress = self.received.begin(&self.registrar);
         self.compare_and_propose().await
     }
 
@@ -88,7 +97,8 @@ impl PendingRegistration {
         };
         // A broker that is behind from the first moment on has lost its data and starts over; it is accepted, as in
         // Java.
-        let starts_over = self.conflicts == 0 && self.is_superseded(&parsed);
+        let starts_over =
+            self.conflicts == 0 && self.found.as_ref().is_some_and(|live| is_later(live, &parsed));
         for _ in 0..COMPARISONS_MAX {
             if !starts_over && self.is_superseded(&parsed) {
                 return self.superseded();
@@ -139,14 +149,7 @@ impl PendingRegistration {
 
     /// Whether the table holds a later state of the broker than this registration.
     fn is_superseded(&self, parsed: &ParsedRegistration) -> bool {
-        let (table, sent) = (self.registrar.table(), parsed.registration());
-        table.live(self.received.key()).is_some_and(|live| {
-            let (held, sent_version) = (live.data_version, sent.data_version);
-            live.broker == sent.broker
-                && held.state_version == sent_version.state_version
-                && held.timestamp >= sent_version.timestamp
-                && held.counter > sent_version.counter
-        })
+        self.registrar.table().live(self.received.key()).is_some_and(|live| is_later(live, parsed))
     }
 
     /// While this registration waited, for a leader for example, a later one of the same broker came through another
@@ -312,4 +315,13 @@ impl PendingRegistration {
             replies::of_propose_error(&error)
         })
     }
+}
+
+/// Whether a broker in the table has a later DataVersion than a registration of it.
+fn is_later(live: &BrokerLiveInfo, parsed: &ParsedRegistration) -> bool {
+    let (held, sent) = (live.data_version, parsed.registration().data_version);
+    live.broker == parsed.registration().broker
+        && held.state_version == sent.state_version
+        && held.timestamp >= sent.timestamp
+        && held.counter > sent.counter
 }

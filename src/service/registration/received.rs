@@ -1,5 +1,8 @@
 //! A registration as it was received: recognised by its digest, or parsed and compared with the table.
 
+use super::digest_cache::InProgress;
+use super::known_topics::KnownTopics;
+use super::leader_digests;
 use super::parsed::{Comparison, ParsedRegistration};
 use super::registrar::Registrar;
 use crate::budget::Charge;
@@ -68,6 +71,32 @@ impl ReceivedRegistration {
         registrar.digests.contains(&self.header.key, self.digest, version)
     }
 
+    /// Asks the leader, where that may save parsing a large body whole. Gives the group version of now if the leader
+    /// knows that the body changes nothing there.
+    pub(super) async fn ask_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Position> {
+        if !self.is_large() || self.known_topics(registrar).is_some() {
+            return None;
+        }
+        // The other half of the time is left for parsing and proposing it here.
+        let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
+        let version = leader_digests::ask(&registrar.node, self.key(), self.digest, deadline).await?;
+        registrar.node.wait_applied(version.index, deadline).await.ok()?;
+        let table = registrar.table();
+        registrar.digests.insert(&table, self.key(), self.remembered(), version, None);
+        (table.group_version(self.broker()) == version).then_some(version)
+    }
+
+    /// Lets other nodes know that this one works on the body, until the result is dropped.
+    pub(super) fn begin(&self, registrar: &Registrar) -> InProgress {
+        registrar.digests.begin(self.digest)
+    }
+
+    /// The topics that parsing may skip.
+    fn known_topics(&self, registrar: &Registrar) -> Option<Arc<KnownTopics>> {
+        let known = registrar.digests.known_topics(self.key());
+        known.filter(|known| !self.header.compressed && known.is_usable(&registrar.table()))
+    }
+
     /// Charges what parsing it will take, and waits for room in the budget. A small body is not charged.
     ///
     /// # Errors
@@ -100,10 +129,7 @@ impl ReceivedRegistration {
     /// Parses it, but skips the topics that the table is known to have.
     pub(super) async fn parse(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
         let (header, body, limits) = (Arc::clone(&self.header), self.body.clone(), registrar.limits);
-        let table = registrar.table();
-        // Known topics that cannot be used must not count: the whole body is parsed then.
-        let known = registrar.digests.known_topics(&self.header.key);
-        let known = known.filter(|known| !header.compressed && known.is_usable(&table));
+        let known = self.known_topics(registrar);
         let costly = known.is_none() || body.len() >= HUGE_BODY_BYTES;
         let parse = move || ParsedRegistration::new(&header, &body, known, limits);
         self.compute(registrar, costly, parse).await?

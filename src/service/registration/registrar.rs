@@ -4,6 +4,7 @@ use super::conflict_log::ConflictLog;
 use super::counters::RegistrationCounters;
 use super::digest_cache::DigestCache;
 use super::implausible_addresses::ImplausibleAddresses;
+use super::leader_digests;
 use super::topic_flapping::TopicFlapping;
 use crate::budget::Budgets;
 use crate::liveness::Liveness;
@@ -23,7 +24,7 @@ pub(in crate::service) struct Registrar {
     /// One permit per registration that may be parsed at one time.
     pub(super) parsing: Semaphore,
     pub(super) budgets: Arc<Budgets>,
-    pub(super) digests: DigestCache,
+    pub(super) digests: Arc<DigestCache>,
     pub(super) counters: Arc<RegistrationCounters>,
     pub(super) conflicts: ConflictLog,
     pub(super) flapping: TopicFlapping,
@@ -40,6 +41,8 @@ impl Registrar {
         counters: Arc<RegistrationCounters>,
     ) -> Self {
         let threads = std::thread::available_parallelism().map_or(2, usize::from);
+        let digests = Arc::new(DigestCache::default());
+        node.answer_channel(leader_digests::CHANNEL, digests.clone());
         Self {
             node,
             liveness,
@@ -47,7 +50,7 @@ impl Registrar {
             limits,
             parsing: Semaphore::new(threads.max(2)),
             budgets,
-            digests: DigestCache::default(),
+            digests,
             counters,
             conflicts: ConflictLog::default(),
             flapping: TopicFlapping::default(),

@@ -240,7 +240,8 @@ check_lost_quorum() {
 # --- what Java's nameservers cannot do
 
 check_one_view() {
-  start_broker broker-b 0 "${address[0]}"
+  # Java's nameserver refuses a broker with this setting.
+  start_broker broker-b 0 "${address[0]}" compressedRegister=true
   await_broker broker-b-0
   check 'a broker that reaches one node is known to all' soon each_node 'broker-b +0 ' clusterList
   check 'a key put through one node' client_says 'success' admin updateOrderConf -t One -m put -v broker-b:2 -n "${address[1]}"

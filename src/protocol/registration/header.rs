@@ -6,6 +6,9 @@ use storage::command::Name;
 use storage::route_info::BrokerKey;
 use xxhash_rust::xxh3::Xxh3;
 
+/// First byte of a zlib stream with the usual window of 32 KiB. No JSON begins with it.
+const ZLIB_FIRST_BYTE: u8 = 0x78;
+
 /// The header of a registration, parsed once when the request arrives; the body is read in stages, and only when its
 /// digest is new.
 ///
@@ -27,7 +30,8 @@ pub struct RegistrationHeader {
     pub acting_master: Option<bool>,
     /// Idle time after which the broker expires, milliseconds, if it names one.
     pub heartbeat_timeout_ms: Option<i64>,
-    /// Whether the body is a zlib stream.
+    /// Whether the body is a zlib stream. Brokers of 5.x with `compressedRegister=true` send one and say
+    /// `compressed=false`.
     pub compressed: bool,
     /// Version number of the sender.
     pub version: i32,
@@ -52,7 +56,8 @@ impl RegistrationHeader {
             zone: texts.zone.map(Name::from),
             acting_master: texts.acting_master.map(is_true),
             heartbeat_timeout_ms: texts.heartbeat_timeout.and_then(|text| text.parse().ok()),
-            compressed: texts.compressed.is_some_and(is_true),
+            compressed: texts.compressed.is_some_and(is_true)
+                || command.body.first() == Some(&ZLIB_FIRST_BYTE),
             version: command.version,
             crc32: texts.crc32.and_then(|text| text.parse().ok()).unwrap_or_default(),
             digest: texts.digest(command.version),

@@ -1,122 +1,134 @@
 #!/usr/bin/env bash
-# Puts load on one node and on three, side by side with another nameserver if there is one, and prints rate, latency, CPU
-# seconds and memory of each.
-#   scripts/bench.sh [look-ups] [registrations] [large] [commits]        without a name: the first two
-# look-ups        8 brokers x 1,000 topics, 64 connections with 1 and 16 requests each under way; and, when BARE=1, a server that
-#                 gives the same bytes without looking at a request (benches/bare.rs)
-# registrations   the same brokers over and over: unchanged, and with one topic changed
-# large           8 brokers x 60,000 topics: memory, and how long one node takes to serve them after a restart
-# commits         KV entries, one after the other, beside fdatasync of the same disk
-# Environment: LOAD, the load generator, a command that knows 'route', 'register' and 'hold', each with --addr, --pid,
-# --brokers, --topics and --secs, and prints 'key=value' pairs; PEER_ADDR and PEER_PID, another nameserver to compare with;
-# SECS (default 8); BIN, the server's binary (default: the release build). Compare figures of one run only.
+# Measures Java's nameserver, one node, three nodes and a bare server in one run, and writes a table and a plot.
+#   scripts/bench.sh [--seconds N] [--out DIR] [--release VERSION] [PART...]        without a part: all
+# lookups        8 brokers x 1,000 topics; 64 connections with 1 and with 16 requests each under way
+# registrations  the same brokers over and over: unchanged, and with one topic changed
+# large          8 brokers x 60,000 topics and 300 x 10,000, each at new processes: memory and look-ups
+# commits        durable writes at three nodes, beside one sync of the same disk (benches/commits.rs)
+# --seconds of each measurement (8); --out, the folder for README.md, plot.svg and results.json (docs/benchmarks);
+# --release of RocketMQ (5.5.0). Needs JDK 17, Maven and Python 3. BIN names the server's binary (default: the release
+# build). Leave the machine alone meanwhile, and compare figures of one run only.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
-parts=()
-for argument in "$@"; do
-  case "$argument" in
+seconds=8 out=$repository/docs/benchmarks release=5.5.0 parts=()
+while [ $# -gt 0 ]; do
+  case "$1" in
     -h | --help) usage; exit 0 ;;
-    look-ups | registrations | large | commits) parts+=("$argument") ;;
-    *) die "unknown argument $argument; see --help" ;;
+    --seconds) seconds=${2:?}; shift ;;
+    --out) out=${2:?}; shift ;;
+    --release) release=${2:?}; shift ;;
+    lookups | registrations | large | commits) parts+=("$1") ;;
+    *) die "unknown argument $1; see --help" ;;
   esac
+  shift
 done
-[ ${#parts[@]} -gt 0 ] || parts=(look-ups registrations)
-LOAD=${LOAD:-}
-[ -x "$LOAD" ] || die "LOAD must name the load generator; see --help"
+[ ${#parts[@]} -gt 0 ] || parts=(lookups registrations large commits)
 binary
-secs=${SECS:-8}
 work=$(mktemp -d)
-trap 'end_all; rm -rf "$work"' EXIT
+trap 'end_all KILL; rm -rf "$work"' EXIT
+mvn -q -B -f "$repository/tests/interop/pom.xml" "-Drocketmq.version=$release" \
+  dependency:build-classpath "-Dmdep.outputFile=$work/classpath" >&2 || die "Maven cannot fetch RocketMQ $release"
 
-base=$(free_base 1 2 3 100 101 102 103 200 201 202 203)
-members=1=127.0.0.1:$((base + 101)),2=127.0.0.1:$((base + 102)),3=127.0.0.1:$((base + 103))
-one=127.0.0.1:$base
-three=127.0.0.1:$((base + 1)),127.0.0.1:$((base + 2)),127.0.0.1:$((base + 3))
-
-ready() { "$BIN" status --addr "$1"; }
-
-start_one() {
-  RAFT_NAMESRV_LOG=warn spawn one "$BIN" serve --listen "$one" --data "$work/one"
-  wait_until 60 ready "$one" || die "the node does not start: $(tail -n 3 "$work/one.out")"
+# built NAME: the program of benches/NAME.rs.
+built() {
+  (cd "$repository" && cargo bench --locked --no-run --bench "$1" --message-format json) \
+    | sed -n "s|.*\"executable\":\"\([^\"]*/$1-[^\"]*\)\".*|\1|p"
 }
+
+start_java() {
+  printf '%s\n' "listenPort=$base_port" "rocketmqHome=$work/data" "kvConfigPath=$work/data/kv.json" >"$work/namesrv.conf"
+  spawn java java "-Duser.home=$work/data" "-Drmq.logback.configurationFile=$repository/tests/interop/logback.xml" \
+    -cp "$(cat "$work/classpath")" org.apache.rocketmq.namesrv.NamesrvStartup -c "$work/namesrv.conf"
+}
+
+start_one() { spawn one "$BIN" serve --listen "$addresses" --data "$work/data/one"; }
 
 start_three() {
+  local node members=1=127.0.0.1:$((base_port + 100)),2=127.0.0.1:$((base_port + 101)),3=127.0.0.1:$((base_port + 102))
   for node in 1 2 3; do
-    RAFT_NAMESRV_LOG=warn spawn "node$node" "$BIN" serve --listen "127.0.0.1:$((base + node))" --node-id "$node" \
-      --members "$members" --data "$work/node$node"
+    spawn "node$node" "$BIN" serve --listen "127.0.0.1:$((base_port + node - 1))" --node-id "$node" \
+      --members "$members" --data "$work/data/$node"
   done
-  wait_until 60 ready "$three" || die "three nodes do not start: $(tail -n 3 "$work/node1.out")"
 }
 
-# load NAME ADDRESSES PIDS WORK ARGUMENT...
-load() {
-  local name=$1 addresses=$2 processes=$3
-  shift 3
-  printf '%-8s ' "$name"
-  "$LOAD" "$1" --addr "$addresses" --pid "$processes" "${@:2}"
+# The bare server copies its one answer from a node.
+start_bare() {
+  local program node=$addresses
+  program=$(built bare)
+  start_one
+  wait_until 60 port_open "$base_port"
+  spawn brokers "$BIN" bench lookups --addr "$node" --rate 100 --seconds 600
+  wait_until 60 all_registered "$node" || die "the brokers do not register: $(cat "$work/brokers.out")"
+  addresses=127.0.0.1:$((base_port + 1))
+  spawn bare "$program" "$addresses" "$node" bench-topic-00000
+  wait_until 60 port_open $((base_port + 1))
+  end brokers
+  end one
+}
+all_registered() { "$BIN" route bench-topic-00000 --addr "$1" | grep bench-7; }
+
+# start SERVER: it runs alone, on an empty directory. Both kinds of nameserver log warnings only.
+start() {
+  local address
+  end_all KILL
+  rm -rf "$work/data" && mkdir "$work/data"
+  pick_ports ,
+  [ "$1" = three ] || addresses=${addresses%%,*}
+  RAFT_NAMESRV_LOG=warn "start_$1"
+  for address in ${addresses//,/ }; do
+    wait_until 60 port_open "${address#*:}" || die "$1 does not start: $(tail -n 3 "$work"/*.out)"
+  done
 }
 
-# side_by_side WORK ARGUMENT...: the same on all that there is, one after the other.
-side_by_side() {
-  echo "== $*"
-  if [ -n "${PEER_ADDR:-}" ]; then load peer "$PEER_ADDR" "${PEER_PID:?}" "$@"; fi
-  load one "$one" "${pids[one]}" "$@"
-  load three "$three" "${pids[node1]},${pids[node2]},${pids[node3]}" "$@"
+bench() { "$BIN" bench "$@" --addr "$addresses" --seconds "$seconds" --timeout-ms 60000 --json; }
+
+# measure SERVER TITLE ARGUMENT...
+measure() {
+  local server=$1 title=$2 processes=${pids[*]} more=() report
+  shift 2
+  echo "$title: $server" >&2
+  [ "$server" != bare ] || more=(--brokers 0)
+  # The JVM compiles what runs often.
+  [ "$server" != java ] || bench "$@" >/dev/null
+  report=$(bench "$@" "${more[@]}" --pid "${processes// /,}" | tr -d '\n')
+  echo "{\"title\": \"$title\", \"command\": \"bench $*\", \"server\": \"$server\", \"report\": $report}" >>"$work/results"
 }
 
-look_ups() {
-  local shape=(--brokers 8 --topics 1000 --secs "$secs") bare=127.0.0.1:$((base + 200)) depth
-  if [ "${BARE:-0}" = 1 ]; then
-    load one "$one" "${pids[one]}" register --brokers 8 --topics 1000 --secs 1
-    (cd "$repository" && cargo bench --quiet --bench bare --no-run)
-    spawn bare cargo bench --quiet --bench bare -- "$bare" "$one" LOAD_TOPIC_000000
-    wait_until 60 port_open $((base + 200)) || die "the bare server does not start"
-  fi
-  for depth in 1 16; do
-    side_by_side route --depth "$depth" "${shape[@]}"
-    if [ "${BARE:-0}" = 1 ]; then load bare "$bare" "${pids[bare]}" route --no-fill --depth "$depth" "${shape[@]}"; fi
+lookups() {
+  for server in java one three bare; do
+    start "$server"
+    measure "$server" 'Look-ups, one at a time' lookups
+    measure "$server" 'Look-ups, 16 at a time' lookups --depth 16
   done
 }
 
 registrations() {
-  local change
-  for change in none one; do
-    side_by_side register --change "$change" --brokers 8 --topics 1000 --secs "$secs"
+  for server in java one three; do
+    start "$server"
+    measure "$server" 'Unchanged registrations' registrations
+    measure "$server" 'Registrations that change one topic' registrations --change
   done
 }
 
-resident_kib() { awk '/^VmRSS/ { print $2 }' "/proc/$1/status"; }
-has_topics() { [ "$("$BIN" topics --addr "$one" --json | grep -c LOAD_TOPIC_059999)" -gt 0 ]; }
-
 large() {
-  echo "== 8 brokers x 60,000 topics"
-  load one "$one" "${pids[one]}" hold --brokers 8 --topics 60000 --secs 2
-  echo "one      resident_kib=$(resident_kib "${pids[one]}")"
-  local began
-  # Killed, so that the brokers' connections end after the node and its table stays.
-  end one KILL
-  began=${EPOCHREALTIME/[.,]/}
-  start_one
-  wait_until 60 has_topics || die "the topics are not there after a restart"
-  echo "one      serving_after_ms=$(((${EPOCHREALTIME/[.,]/} - began) / 1000))"
+  for server in java one three; do
+    start "$server"
+    measure "$server" 'Look-ups, 8 brokers × 60,000 topics' lookups --topics 60000
+    start "$server"
+    measure "$server" 'Look-ups, 300 brokers × 10,000 topics' lookups --brokers 300 --topics 10000
+  done
 }
 
 commits() {
-  local count=200 began number
-  echo "== $count KV entries one after the other, each with a process of its own"
-  began=${EPOCHREALTIME/[.,]/}
-  for ((number = 0; number < count; number++)); do
-    "$BIN" kv put bench "key$number" value --addr "$three" >/dev/null
-  done
-  echo "three    ms_each=$(((${EPOCHREALTIME/[.,]/} - began) / 1000 / count))"
-  began=${EPOCHREALTIME/[.,]/}
-  dd if=/dev/zero of="$work/sync" bs=512 count="$count" oflag=dsync status=none
-  echo "disk     us_per_synced_write=$(((${EPOCHREALTIME/[.,]/} - began) / count))"
+  local program report
+  end_all KILL
+  program=$(built commits)
+  report=$("$program")
+  echo "{\"commits\": $report}" >>"$work/results"
 }
 
-start_one
-start_three
-for part in "${parts[@]}"; do
-  "${part//-/_}"
-done
+for part in "${parts[@]}"; do "$part"; done
+mkdir -p "$out"
+python3 "$repository/scripts/lib/bench_report.py" "$work/results" "$out" "$release" "$seconds"
+cat "$out/README.md"

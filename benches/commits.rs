@@ -1,0 +1,98 @@
+//! Durable writes without clients' sockets: three nodes in this process, on the real disk, and writers at the leader.
+//!
+//! `cargo bench --bench commits` prints, as JSON, what one sync takes, what one commit takes, and how many small commands
+//! are committed per second while 1,024 wait.
+
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a measurement, printed")]
+
+use raft::{Member, Node};
+use raft_namesrv::{Listeners, NodeConfig};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::time::Duration;
+use storage::command::{Change, Command, Name, Origin, PutKv};
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+const DURATION: Duration = Duration::from_secs(4);
+
+#[tokio::main]
+async fn main() {
+    let dir = tempfile::tempdir().unwrap();
+    let leader = start(dir.path()).await;
+    let sync_us = median_us(syncs(&dir.path().join("sync")));
+    let commit_us = median_us(write(&leader, 1).await);
+    let per_second = write(&leader, 1_024).await.len() as u64 / DURATION.as_secs();
+    println!(r#"{{"syncP50Us":{sync_us},"commitP50Us":{commit_us},"perSecond":{per_second}}}"#);
+}
+
+/// Starts three nodes, and gives the leader.
+async fn start(dir: &Path) -> Node {
+    let any = "127.0.0.1:0".parse().unwrap();
+    let listeners = [1, 2, 3].map(|id| (id, Listeners::bind(any, any, any).unwrap()));
+    let members = listeners
+        .each_ref()
+        .map(|(id, ports)| Member { id: *id, address: ports.peers.local_addr().unwrap().to_string() });
+    let mut nodes = Vec::new();
+    for (id, listeners) in listeners {
+        let config =
+            NodeConfig { members: members.to_vec(), ..NodeConfig::new(id, dir.join(id.to_string())) };
+        let (started, node) = oneshot::channel();
+        tokio::spawn(raft_namesrv::run(config, listeners, std::future::pending(), |running| {
+            drop(started.send(running.node.clone()))
+        }));
+        nodes.push(node.await.unwrap());
+    }
+    loop {
+        if let Some(leader) = nodes.iter().find(|node| node.is_leader_with_lease().is_some()) {
+            return leader.clone();
+        }
+        sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// The latencies of all commands.
+async fn write(leader: &Node, writers: usize) -> Vec<Duration> {
+    let end = Instant::now() + DURATION;
+    let writer = async move |leader: Node, key: Name| {
+        let mut latencies = Vec::new();
+        while Instant::now() < end {
+            let put = PutKv {
+                namespace: "bench".into(),
+                key: key.clone(),
+                value: Some(latencies.len().to_string().into()),
+            };
+            let (command, began) =
+                (Command { origin: Origin::default(), change: Change::PutKv(put) }, Instant::now());
+            leader.propose(command, began + DURATION).await.unwrap();
+            latencies.push(began.elapsed());
+        }
+        latencies
+    };
+    let all: JoinSet<_> = (0..writers)
+        .map(|key| (leader.clone(), key.to_string().into()))
+        .map(|(leader, key)| async move { writer(leader, key).await })
+        .collect();
+    all.join_all().await.concat()
+}
+
+/// As the log does it: small writes into a file that has its size.
+fn syncs(path: &Path) -> Vec<Duration> {
+    let file = std::fs::File::create(path).unwrap();
+    file.set_len(1 << 20).unwrap();
+    let sync = |number| {
+        let began = Instant::now();
+        file.write_all_at(&[1; 256], number * 256).and_then(|()| file.sync_data()).unwrap();
+        began.elapsed()
+    };
+    (0..1_000).map(sync).collect()
+}
+
+fn median_us(mut latencies: Vec<Duration>) -> u128 {
+    latencies.sort_unstable();
+    latencies[latencies.len() / 2].as_micros()
+}

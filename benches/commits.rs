@@ -84,7 +84,7 @@ async fn write(leader: &Node, writers: usize) -> Vec<Duration> {
 fn syncs(path: &Path) -> Vec<Duration> {
     let file = std::fs::File::create(path).unwrap();
     file.set_len(1 << 20).unwrap();
-    let sync = |number| {
+    let sync = |number: u64| {
         let began = Instant::now();
         file.write_all_at(&[1; 256], number * 256).and_then(|()| file.sync_data()).unwrap();
         began.elapsed()

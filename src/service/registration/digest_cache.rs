@@ -165,6 +165,6 @@ mod tests {
         for n in 0..DEPARTED_MAX * 3 {
             cache.insert(&RouteInfo::default(), &broker(n), (1, 99), at(1), None);
         }
-        assert!(cache.0.lock().unwrap().len() <= DEPARTED_MAX + 1);
+        assert!(cache.lock().len() <= DEPARTED_MAX + 1);
     }
 }

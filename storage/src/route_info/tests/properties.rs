@@ -168,7 +168,7 @@ fn names_are_shared() {
         assert!(same(group, &table.live(&key("c", "a")).unwrap().broker));
         assert!(same(group, table.clusters().next().unwrap().1.get_min().unwrap()));
         for name in ["b", "b2"] {
-            assert!(same(topic, table.topics_of([name])[0]));
+            assert!(same(topic, table.topics_of([&name.into()])[0]));
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! The leader asks before it proposes; apply carries out what is in the log, whatever its size.
 
+use super::size::{names_bytes, static_info_bytes};
 use super::{BrokerKey, RouteInfo, kv};
 use crate::command::{Change, Name, PutKv, Registration};
 use crate::limits::{BROKERS_MAX, KV_NAMESPACE_BYTES_MAX, KV_NAMESPACES_MAX};
@@ -55,14 +56,15 @@ impl RouteInfo {
             }
             Change::RegisterBroker(r) => {
                 let key = BrokerKey { cluster: r.cluster.clone(), address: r.address.clone() };
-                let filters = self.filter_servers(&key).map_or(0, |list| list.len());
-                let has_info = |topic: &Name| {
-                    self.static_topic(topic).is_some_and(|infos| infos.contains_key(&r.broker))
-                };
+                let filters = self.filter_servers(&key).map_or(0, |list| names_bytes(list));
+                let held =
+                    |topic: &Name| Some(static_info_bytes(topic, self.static_topic(topic)?.get(&r.broker)?));
                 self.live(&key).is_none()
-                    || r.filter_servers.as_ref().is_some_and(|list| list.len() > filters)
+                    || r.filter_servers.as_ref().is_some_and(|list| names_bytes(list) > filters)
                     || r.topics.iter().any(|config| self.queue(&config.topic, &r.broker).is_none())
-                    || r.static_infos.iter().any(|(topic, _)| !has_info(topic))
+                    || r.static_infos
+                        .iter()
+                        .any(|(topic, info)| Some(static_info_bytes(topic, info)) > held(topic))
             }
             _ => false,
         }

@@ -138,7 +138,10 @@ impl RouteInfo {
         for (topic, info) in plan.static_infos.iter().copied() {
             let infos = self.static_topics.entry(topic.clone()).or_default();
             let before = infos.insert(r.broker.clone(), Arc::new(info.clone()));
-            self.count_bytes(before.map_or(0, |info| static_info_bytes(&info)), static_info_bytes(info));
+            self.count_bytes(
+                before.map_or(0, |info| static_info_bytes(topic, &info)),
+                static_info_bytes(topic, info),
+            );
             if let Some(topic) = self.topics.get_mut(topic) {
                 topic.version = at;
             }

@@ -136,7 +136,7 @@ impl RouteInfo {
         for topic in touched {
             let Some(infos) = self.static_topics.get_mut(&topic) else { continue };
             let removed = gone.iter().filter_map(|name| infos.remove(name));
-            let bytes = removed.map(|info| static_info_bytes(&info)).sum();
+            let bytes = removed.map(|info| static_info_bytes(&topic, &info)).sum();
             if infos.is_empty() {
                 self.static_topics.remove(&topic);
             }

@@ -35,8 +35,10 @@ impl RouteInfo {
         let topics = self.topics.iter().map(|(name, topic)| topic_bytes(name, topic.queues.len()));
         let brokers = self.live.iter().map(|(key, live)| broker_bytes(key, live));
         let filters = self.filter_servers.values().map(|list| names_bytes(list));
-        let infos =
-            self.static_topics.values().flat_map(|infos| infos.values().map(|i| static_info_bytes(i)));
+        let infos = self
+            .static_topics
+            .iter()
+            .flat_map(|(topic, infos)| infos.values().map(|info| static_info_bytes(topic, info)));
         let kv = self.kv_bytes.values().copied();
         topics.chain(brokers).chain(filters).chain(infos).chain(kv).sum()
     }
@@ -58,8 +60,11 @@ pub(super) fn names_bytes(names: &[Name]) -> usize {
     names.iter().map(|name| NAME_BYTES + name.len()).sum()
 }
 
-pub(super) fn static_info_bytes(info: &StaticTopicInfo) -> usize {
+pub(super) fn static_info_bytes(topic: &str, info: &StaticTopicInfo) -> usize {
     let names = [&info.topic, &info.broker, &info.scope];
     let text: usize = names.into_iter().flatten().map(|name| name.len()).sum();
-    STATIC_INFO_BYTES + text + STATIC_ID_BYTES * info.current_ids.as_ref().map_or(0, BTreeMap::len)
+    STATIC_INFO_BYTES
+        + topic.len()
+        + text
+        + STATIC_ID_BYTES * info.current_ids.as_ref().map_or(0, BTreeMap::len)
 }

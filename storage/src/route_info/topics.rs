@@ -10,7 +10,7 @@ use crate::outcome::{Event, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// Deleted topics that are remembered, so that one that a broker brings back can be told from a new one.
+/// Deleted topics that are remembered, so that one that a broker brings back differs from a new one.
 pub(super) const DELETED_TOPICS_MAX: usize = 10_000;
 /// A command that sets no more topics looks for equal lists of queues beside each, among so many topics on either side.
 const FEW_TOPICS: usize = 64;

@@ -2,7 +2,7 @@
 
 use super::world::{Reg, World, asked};
 use crate::Change;
-use crate::command::{PutKv, SetWritePermission};
+use crate::command::{DeleteTopic, PutKv, SetWritePermission};
 
 #[test]
 fn a_short_command_that_touches_many_topics_is_known_as_such() {
@@ -23,7 +23,9 @@ fn a_short_command_that_touches_many_topics_is_known_as_such() {
         assert!(rows(long) >= TOPICS);
     }
     let put = PutKv { namespace: "n".into(), key: "k".into(), value: None };
-    for short in [Reg::new("c", "b", 0, "a0").topics(&few).change(), Change::PutKv(put)] {
-        assert_eq!(rows(short), 1);
+    assert_eq!(rows(Change::PutKv(put)), 1);
+    let delete = Change::DeleteTopic(DeleteTopic { topic: "t1".into(), cluster: None });
+    for copies_the_index in [Reg::new("c", "b", 0, "a0").topics(&few).change(), delete] {
+        assert_eq!(rows(copies_the_index), 12);
     }
 }

@@ -115,3 +115,15 @@ fn kv_namespaces_are_limited() {
         full.check_growth(&of("new"), 0, usize::MAX).unwrap_err().starts_with("there are 1024 KV namespaces")
     );
 }
+
+#[test]
+fn at_the_limit_what_is_there_cannot_become_larger() {
+    let mut w = World::default();
+    let registered = |filter| Reg::new("c", "b", 0, "a0").filters(&[filter]).static_info("t1", "b", 1);
+    w.reg(registered("f"));
+    let fits = |change: &Change| w.table.check_growth(change, 0, w.table.state_bytes()).is_ok();
+    assert!(fits(&registered("g").change()) && !fits(&registered("longer").change()));
+    let Change::RegisterBroker(mut larger) = registered("f").change() else { panic!() };
+    larger.static_infos[0].1.current_ids = Some((0..100).map(|id| (id, id)).collect());
+    assert!(!fits(&Change::RegisterBroker(larger)));
+}

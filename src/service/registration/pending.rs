@@ -39,11 +39,11 @@ pub(in crate::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) ->
         registrar: Arc::clone(registrar),
         unregister_count: session.unregister_count(),
         session,
+        found: registrar.table().live(&header.key).cloned(),
         received: ReceivedRegistration::new(header, body),
         options,
         deadline,
         conflicts: 0,
-        found: None,
     };
     Progress::Ordered(Box::pin(pending.check_digest()))
 }
@@ -59,7 +59,7 @@ struct PendingRegistration {
     unregister_count: u64,
     /// Times that the group version changed while the leader confirmed it.
     conflicts: u32,
-    /// What the table had of its broker before this registration waited for anything.
+    /// What the table had of its broker when this registration arrived.
     found: Option<BrokerLiveInfo>,
 }
 
@@ -73,7 +73,6 @@ impl PendingRegistration {
             self.registrar.counters.implausible_addresses.add_one();
         }
         let version = self.registrar.table().group_version(self.received.broker());
-        self.found = self.registrar.table().live(self.received.key()).cloned();
         if self.received.is_known(&self.registrar, version) {
             self.registrar.counters.known_digest.add_one();
             return self.unchanged(version);
@@ -95,18 +94,15 @@ impl PendingRegistration {
             Ok(parsed) => Arc::new(parsed),
             Err(reply) => return self.refuse(reply),
         };
-        // A broker that is behind from the first moment on has lost its data and starts over; it is accepted, as in
-        // Java.
-        let starts_over =
-            self.conflicts == 0 && self.found.as_ref().is_some_and(|live| is_later(live, &parsed));
         for _ in 0..COMPARISONS_MAX {
-            if !starts_over && self.is_superseded(&parsed) {
-                return self.superseded();
-            }
             let comparison = match self.received.compare(&self.registrar, &mut parsed).await {
                 Ok(comparison) => comparison,
                 Err(reply) => return Progress::Done(reply),
             };
+            // After the comparison: a later one that is applied from here on makes the difference a conflict.
+            if self.is_superseded(&parsed) {
+                return self.superseded();
+            }
             let difference = match comparison.check {
                 RegistrationCheck::Unchanged => {
                     drop(parsed);
@@ -137,9 +133,6 @@ impl PendingRegistration {
                 Err(reply) => return Progress::Done(reply),
             }
         }
-        if !starts_over && self.is_superseded(&parsed) {
-            return self.superseded();
-        }
         if parsed.is_whole() {
             self.propose_whole(parsed).await
         } else {
@@ -147,9 +140,13 @@ impl PendingRegistration {
         }
     }
 
-    /// Whether the table holds a later state of the broker than this registration.
+    /// Whether a later registration of the broker was applied since this one arrived. A broker that is behind from the
+    /// first moment on has lost its data and starts over; it is accepted, as in Java.
     fn is_superseded(&self, parsed: &ParsedRegistration) -> bool {
-        self.registrar.table().live(self.received.key()).is_some_and(|live| is_later(live, parsed))
+        let starts_over =
+            self.conflicts == 0 && self.found.as_ref().is_some_and(|live| is_later(live, parsed));
+        !starts_over
+            && self.registrar.table().live(self.received.key()).is_some_and(|live| is_later(live, parsed))
     }
 
     /// While this registration waited, for a leader for example, a later one of the same broker came through another
@@ -185,6 +182,9 @@ impl PendingRegistration {
     }
 
     async fn propose_whole(self, whole: Arc<ParsedRegistration>) -> Progress {
+        if self.is_superseded(&whole) {
+            return self.superseded();
+        }
         self.registrar.counters.wholes.add_one();
         match self.propose(whole.registration().clone()).await {
             Ok((outcome, position)) => self.applied(&outcome, position, whole).await,

@@ -13,7 +13,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::task::{JoinSet, LocalSet};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
 
 /// Topic tables that a changing broker sends in turn: more than a node remembers.
 const VERSIONS: u32 = 16;
@@ -96,7 +97,7 @@ struct Load {
     interval: Option<Duration>,
 }
 
-/// Measures, removes what it has written, and prints the result.
+/// Measures until the time is over or a signal comes, removes what it has written, and prints the result.
 ///
 /// # Errors
 /// A request has failed.
@@ -116,17 +117,20 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 
 async fn bench(args: &Args) -> Result<(), Failure> {
     // The connections stay until the brokers have unregistered: many that vanish would start the mass eviction guard.
-    let (mut brokers, mut running, mut finished) = (Vec::new(), JoinSet::new(), Vec::new());
-    let measured = async {
-        register(args, &mut brokers).await?;
-        let loads = [Some(broker_load(args, std::mem::take(&mut brokers))), client_load(args)];
-        measure(args, loads.into_iter().flatten(), &mut running, &mut finished).await
+    let (mut brokers, mut finished, stop) = (Vec::new(), Vec::new(), CancellationToken::new());
+    let on_signal = stop.clone();
+    tokio::spawn(async move {
+        super::stop_signal().await;
+        on_signal.cancel();
+    });
+    let report = match stop.run_until_cancelled(register(args, &mut brokers)).await {
+        Some(Ok(())) => {
+            let loads = [Some(broker_load(args, brokers)), client_load(args)];
+            measure(args, loads.into_iter().flatten(), &stop, &mut finished).await
+        }
+        Some(Err(failure)) => Err(failure),
+        None => Err(Failure::refused("the benchmark was interrupted before it began".into())),
     };
-    let report = tokio::select! {
-        report = measured => report,
-        () = super::stop_signal() => Err(Failure::refused("the benchmark was interrupted".into())),
-    };
-    running.abort_all();
     let removed = remove(args).await;
     report?.print(args.target.format()).and(removed)
 }
@@ -174,11 +178,12 @@ fn client_load(args: &Args) -> Option<Load> {
 async fn measure(
     args: &Args,
     loads: impl Iterator<Item = Load>,
-    running: &mut JoinSet<Sender>,
+    stop: &CancellationToken,
     finished: &mut Vec<Sender>,
 ) -> Result<Report, Failure> {
     let (before, start, mut tallies) = (Usage::of(&args.pid)?, Instant::now(), Vec::new());
     let duration = Duration::from_secs(args.seconds.into());
+    let mut running = JoinSet::new();
     for Load { name, senders, depth, interval } in loads {
         let (tally, count) = (Rc::new(RefCell::new(Tally::new()?)), senders.len());
         tallies.extend(name.map(|name| (name, Rc::clone(&tally))));
@@ -186,9 +191,10 @@ async fn measure(
             // The senders are spread evenly over the interval, and over the requests.
             let first = start + interval.unwrap_or_default().mul_f64(number as f64 / count as f64);
             let (schedule, tally) = (Schedule { first, interval, end: start + duration }, Rc::clone(&tally));
+            let stop = stop.child_token();
             running.spawn_local(async move {
                 let requests = frames.iter().cycle().skip(1 + (frames.len() - 1) * number / count);
-                sender.run(requests, depth, schedule, tally).await;
+                stop.run_until_cancelled(sender.run(requests, depth, schedule, tally)).await;
                 sender
             });
         }
@@ -200,8 +206,10 @@ async fn measure(
             () = sleep(PROGRESS_INTERVAL) => progress.set_position(start.elapsed().as_secs()),
         }
     }
+    // Senders with a rate end with their last request.
+    stop.run_until_cancelled(sleep_until(start + duration)).await;
     progress.finish_and_clear();
-    let (elapsed, mut usage) = (start.elapsed().max(duration), Usage::of(&args.pid)?);
+    let (elapsed, mut usage) = (start.elapsed(), Usage::of(&args.pid)?);
     usage.cpu_seconds -= before.cpu_seconds;
     let loads = tallies.iter().map(|(name, tally)| LoadReport::new(name, &tally.borrow(), elapsed)).collect();
     Ok(Report { seconds: elapsed.as_secs_f64(), loads, usage: (!args.pid.is_empty()).then_some(usage) })

@@ -1,4 +1,4 @@
-//! Connections of the HTTP port: who may have one, and how long head and body of a request may take.
+//! Connections of the HTTP port: how many there may be, and how long head and body of a request may take.
 
 use super::places::{Place, Places};
 use axum::Router;

@@ -167,11 +167,8 @@ impl Contact {
 
 #[cfg(test)]
 mod tests {
+    use super::super::tests::ms;
     use super::*;
-
-    const fn ms(n: u64) -> Duration {
-        Duration::from_millis(n)
-    }
 
     /// A clock that is read every 100 ms, and in contact with a leader.
     struct Read {

@@ -23,8 +23,13 @@ fn idle(to: SocketAddr, count: usize) -> Vec<TcpStream> {
 }
 
 fn start_with_few_files(data: &Path) -> Node {
+    start_with_limit(data, "-n")
+}
+
+/// `which`: the flag of `ulimit`.
+fn start_with_limit(data: &Path, which: &str) -> Node {
     let mut shell = program_by("sh");
-    let limited = format!("ulimit -n {OPEN_FILES}; exec \"$0\" \"$@\"");
+    let limited = format!("ulimit {which} {OPEN_FILES}; exec \"$0\" \"$@\"");
     shell.args([
         "-c",
         &limited,
@@ -144,4 +149,12 @@ fn clients_of_the_http_port_that_do_nothing_keep_no_other_out_and_are_cut_off() 
     let mut answer = [0; 12];
     large.read_exact(&mut answer).unwrap();
     assert_eq!(&answer, b"HTTP/1.1 413");
+}
+
+#[test]
+fn the_soft_limit_is_raised() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start_with_limit(&dir.path().join("1"), "-Sn");
+    let connections: usize = metric(&node, "rocketmq_namesrv_connections_max");
+    assert!(connections > OPEN_FILES.parse().unwrap(), "{connections}");
 }

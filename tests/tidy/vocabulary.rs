@@ -5,7 +5,7 @@ use crate::{assert_none, rust_sources};
 use std::collections::BTreeMap;
 
 /// Words that no identifier and no file name may have as a part, each with what to write instead.
-const REFUSED_WORDS: [(&str, &str); 37] = [
+const REFUSED_WORDS: [(&str, &str); 38] = [
     ("anew", "again, renew"),
     ("apart", "partitioned"),
     ("birth", "bootstrap"),
@@ -39,6 +39,7 @@ const REFUSED_WORDS: [(&str, &str); 37] = [
     ("silence", "idle time"),
     ("silences", "idle times"),
     ("stranger", "unauthenticated peer"),
+    ("strangers", "unauthenticated peers"),
     ("telling", "reporting"),
     ("ticket", "request context"),
     ("told", "reported, notified, logged"),

@@ -91,7 +91,7 @@ struct MemberStart {
     start: Start,
     /// The process before, if it was seen.
     replaced: Option<u64>,
-    /// The newest vote that the node has told this one after it was durable.
+    /// The newest vote that the node has sent this one after it was durable.
     vote: Option<Vote>,
     /// The last entry that the node has acknowledged to this one, as a leader, and this one's vote.
     acknowledged: Option<(Vote, LogId)>,
@@ -251,7 +251,7 @@ impl Starts {
         is_known
     }
 
-    /// Notes a vote that a member's process has told after it was durable there.
+    /// Notes a vote that a member's process has sent after it was durable there.
     pub(crate) fn note_vote(&self, node_id: u64, process: Option<u64>, vote: Vote) {
         if let Some(known) = self.lock().get_mut(&node_id)
             && known.is_noted(process, vote)

@@ -159,7 +159,7 @@ impl Dialer {
                         "node {target} at {at} has another peer secret: it must be the same on all nodes"
                     ),
                 ),
-                // The rules of starts have told of refusals of a process.
+                // The rules of starts have reported refusals of a process.
                 HandshakeError::StartRefused(_)
                 | HandshakeError::OwnStartRefused(_)
                 | HandshakeError::Broken(_) => {}

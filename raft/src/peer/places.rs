@@ -78,7 +78,7 @@ impl State {
         self.taken.iter().map(|taken| &taken.by).filter(|by| matches!(by, By::Unproven { .. }))
     }
 
-    /// Takes the place of the oldest connection without a proof, of the address that has most of them: who opens many
+    /// Takes the place of the oldest connection without a proof, of the address that has most of them: a host that opens many
     /// takes places of its own.
     fn make_room_at_the_busiest_address(&mut self) -> bool {
         let of_address = |by: &&By| self.unproven().filter(|other| other == by).count();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_keeps_its_places_whatever_strangers_and_other_nodes_do() {
+    fn a_node_keeps_its_places_whatever_unauthenticated_peers_and_other_nodes_do() {
         let places = Arc::new(Places::default());
         let proven = |id, channel, member| {
             let (place, _) = places.take("10.0.0.1:1");
@@ -162,7 +162,8 @@ mod tests {
         };
         let of_member: Vec<_> = ChannelKind::ALL.map(|channel| proven(2, channel, true)).into();
         let again: Vec<_> = ChannelKind::ALL.map(|channel| proven(2, channel, true)).into();
-        let _strangers: Vec<_> = (0..200).map(|n| places.take(&format!("10.0.{n}.1:1")).0).collect();
+        let _unauthenticated_peers: Vec<_> =
+            (0..200).map(|n| places.take(&format!("10.0.{n}.1:1")).0).collect();
         let others: Vec<_> = (0..30).map(|n| proven(100 + n, ChannelKind::Call, false)).collect();
         assert_eq!((lost(&of_member), lost(&again)), (vec![], vec![]));
         assert_eq!(lost(&others), (0..6).collect::<Vec<_>>());

@@ -2,7 +2,7 @@
 //! other.
 //!
 //! ```text
-//! server → client   Stated     the server's start: at once, so that a node that only asks who is there need not answer
+//! server → client   Stated     the server's start: at once, so that a node that only asks which process is there need not answer
 //! client → server   Answer     the client's start, its refusal if any
 //! server → client   Decision   the server's refusal if any
 //! ```

@@ -17,6 +17,6 @@ mod members;
 mod real_disk;
 mod single;
 mod slow_disks;
-mod strangers;
 mod three;
+mod unauthenticated_peers;
 mod versions;

@@ -76,7 +76,7 @@ pub trait SnapshotWriter: Send {
     /// The chunk is too large, or the store cannot be written.
     fn chunk(&mut self, bytes: &[u8]) -> io::Result<()>;
 
-    /// The snapshot is of this cluster version: told before the commit. A store that keeps a marker notes it.
+    /// The snapshot is of this cluster version: call it before the commit. A store that keeps a marker notes it.
     fn of_version(&mut self, _version: ClusterVersion) {}
 
     /// Makes the snapshot durable; drops all but the newest two.

@@ -223,7 +223,7 @@ async fn a_copy_that_was_taken_for_the_node_is_forgotten_for_good_when_it_says_t
     // The node was down.
     assert_eq!(call(&copy, 1).await, Ok(own(&first)));
     until("it is kept", || kept.seen_starts().iter().any(|seen| Some(seen.process) == own(&copy))).await;
-    // Another node finds it out; before it has told this one it is killed and started again.
+    // Another node finds it out; before it has notified this one it is killed and started again.
     *copied.outdated.lock().unwrap() = copy.local().starts.set_outdated(Outdated::RunsTwice);
     let copy = process(2, &copied, &hosts);
     call(&copy, 1).await.unwrap_err();

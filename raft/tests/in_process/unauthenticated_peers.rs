@@ -25,7 +25,7 @@ async fn silent_peer(address: String) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn silent_strangers_keep_no_restarted_node_out() {
+async fn silent_unauthenticated_peers_keep_no_restarted_node_out() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let addresses: Vec<_> = cluster.options[0].members.iter().map(|member| member.address.clone()).collect();
     let mut silent = JoinSet::new();

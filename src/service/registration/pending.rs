@@ -94,6 +94,7 @@ impl PendingRegistration {
             Ok(parsed) => Arc::new(parsed),
             Err(reply) => return self.refuse(reply),
         };
+        let mut at_leader = None;
         for _ in 0..COMPARISONS_MAX {
             let comparison = match self.received.compare(&self.registrar, &mut parsed).await {
                 Ok(comparison) => comparison,
@@ -104,6 +105,12 @@ impl PendingRegistration {
                 return self.superseded();
             }
             let difference = match comparison.check {
+                // Another copy of it was faster. The leader has just answered with this very state: that confirms it.
+                RegistrationCheck::Unchanged if at_leader == Some(comparison.version) => {
+                    self.registrar.counters.unchanged.add_one();
+                    self.session_is_strong();
+                    return self.accept(Some(comparison.version.index));
+                }
                 RegistrationCheck::Unchanged => {
                     drop(parsed);
                     self.received.give_back();
@@ -120,6 +127,7 @@ impl PendingRegistration {
             match self.propose(difference).await {
                 Ok((Outcome::Conflict { group_version }, _)) => {
                     self.registrar.counters.conflicts.add_one();
+                    at_leader = Some(group_version);
                     let index = group_version.index;
                     if let Err(error) = self.registrar.node.wait_applied(index, self.deadline).await {
                         self.registrar.counters.no_leader.add_one();

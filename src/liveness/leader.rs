@@ -118,16 +118,18 @@ impl Leading {
         }
     }
 
-    /// A broker was heard then, at a node where its strongest session is this.
+    /// A broker was heard then, at another node or (`None`) at this one.
     pub(super) fn heartbeat(
         &mut self,
         broker: &BrokerKey,
         at: Duration,
-        strength: Option<Strength>,
+        node: Option<NodeId>,
         sessions: &mut Sessions,
     ) {
         self.leases.renew(broker, at);
-        if strength == Some(Strength::Strong) && self.disconnects.is_settled_by(broker, at) {
+        let strength =
+            || node.map_or_else(|| sessions.strength(broker), |node| self.nodes.session(node, broker));
+        if self.disconnects.is_settled_by(broker, at) && strength() == Some(Strength::Strong) {
             self.settle(broker, sessions);
         }
     }
@@ -150,8 +152,7 @@ impl Leading {
         }
         for (broker, idle_ms) in &report.heartbeats {
             let at = now.in_service.saturating_sub(Duration::from_millis(*idle_ms));
-            let strength = self.nodes.session(from, broker);
-            self.heartbeat(broker, at, strength, sessions);
+            self.heartbeat(broker, at, Some(from), sessions);
         }
         true
     }

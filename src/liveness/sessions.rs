@@ -81,6 +81,8 @@ pub(super) struct Sessions {
     /// Disconnects that the leader has not settled yet, with the registration that each session stood for. Beyond the
     /// limits a disconnect is reported as a change only: when that is lost, the broker leaves by its timeout.
     disconnects: Bounded<Position>,
+    /// Brokers with a session here that are not registered, by the leader's last answer; no REGISTER came since.
+    not_registered: BTreeSet<BrokerKey>,
     /// Pairs of a connection and a broker.
     sessions: usize,
     names_bytes: usize,
@@ -98,8 +100,6 @@ struct BrokerSessions {
     /// In-service time of the last heartbeat here.
     last_heartbeat: Duration,
     is_unreported: bool,
-    /// The leader's last answer said so, and no REGISTER came since.
-    not_registered: bool,
 }
 
 impl BrokerSessions {
@@ -132,12 +132,14 @@ impl Sessions {
         broker.last_heartbeat = at;
         broker.incarnation = broker.incarnation.max(incarnation);
         let newly_unreported = !std::mem::replace(&mut broker.is_unreported, true);
-        broker.not_registered &= strength == Strength::Weak;
         let had = broker.over.get(&session).copied();
         broker.over.insert(session, had.map_or(strength, |had| had.max(strength)));
         let change = (had < Some(strength)).then(|| broker.strength().unwrap_or(strength));
         if newly_unreported {
             self.unreported.push(key.clone());
+        }
+        if strength == Strength::Strong {
+            self.not_registered.remove(key);
         }
         if change.is_some() && strength == Strength::Strong {
             self.settle(key);
@@ -188,7 +190,7 @@ impl Sessions {
                 ClosedBy::Peer | ClosedBy::ThisNode => End::ByNode,
             };
             if left.is_none() {
-                let (last_heartbeat, registered) = (broker.last_heartbeat, !broker.not_registered);
+                let (last_heartbeat, registered) = (broker.last_heartbeat, !self.not_registered.remove(&key));
                 self.brokers.remove(&key);
                 if registered {
                     self.departed.insert(&key, (last_heartbeat, end != End::ByNode));
@@ -265,14 +267,16 @@ impl Sessions {
 
     /// The leader's answer on a broker that has a session here.
     pub(super) fn note_status(&mut self, key: &BrokerKey, registered: bool) {
-        if let Some(broker) = self.brokers.get_mut(key) {
-            broker.not_registered = !registered;
+        if registered {
+            self.not_registered.remove(key);
+        } else if self.brokers.contains_key(key) {
+            self.not_registered.insert(key.clone());
         }
     }
 
     /// Whether the leader's last answer said that a broker with a session here is not registered.
     pub(super) fn is_not_registered(&self, key: &BrokerKey) -> bool {
-        self.brokers.get(key).is_some_and(|broker| broker.not_registered)
+        self.not_registered.contains(key)
     }
 
     /// In-service time of a broker's last heartbeat here.

@@ -152,8 +152,7 @@ impl Tracker {
             self.changed(now, change);
         }
         if let Some(leading) = &mut self.leading {
-            let strength = self.sessions.strength(broker);
-            leading.heartbeat(broker, now.in_service, strength, &mut self.sessions);
+            leading.heartbeat(broker, now.in_service, None, &mut self.sessions);
         }
         Ok(())
     }

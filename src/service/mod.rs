@@ -162,9 +162,9 @@ impl Service {
         &self,
         session: SessionId,
         broker: &BrokerKey,
-        table: &RouteInfo,
+        is_registered: bool,
     ) -> Result<(), SessionsFull> {
-        if table.live(broker).is_none() {
+        if !is_registered {
             self.heartbeats_unknown.add_one();
         }
         self.liveness.heartbeat(session, broker, Strength::Weak)
@@ -267,7 +267,7 @@ impl Service {
             return Ok(());
         }
         match request {
-            Request::BrokerHeartbeat(_) => self.heartbeat(session.id, &broker, table),
+            Request::BrokerHeartbeat(_) => self.heartbeat(session.id, &broker, table.live(&broker).is_some()),
             _ => self.liveness.heartbeat(session.id, &broker, Strength::Weak),
         }
     }

@@ -88,11 +88,13 @@ impl<S: ClientStream> Connection<S> {
 
     /// Takes a heartbeat that repeats the last one, without decoding it.
     fn take_repeated_heartbeat(&mut self, table: &mut Option<Arc<RouteInfo>>) -> bool {
-        let Some((bytes, broker)) = self.heartbeat.matches(&self.stream.inbound.buffer) else { return false };
+        let Some(bytes) = self.heartbeat.matches(&self.stream.inbound.buffer) else { return false };
         self.shared.counters.requests.add_one(request::BROKER_HEARTBEAT);
         // It is oneway: a refusal is counted and gets no response.
         let table = table.get_or_insert_with(|| self.shared.service.table());
-        let _ = self.shared.service.heartbeat(self.id, broker, table);
+        if let Some((broker, is_registered)) = self.heartbeat.broker(table) {
+            let _ = self.shared.service.heartbeat(self.id, broker, is_registered);
+        }
         self.stream.inbound.buffer.advance(bytes);
         true
     }

@@ -3,8 +3,8 @@
 use super::{Plan, ReplyShape};
 use crate::printable::{Keep, printable};
 use crate::protocol::{Reply, properties, remarks};
-use raft::WarnLimit;
 use crate::wire::codes::result::{NO_PERMISSION, SUCCESS};
+use raft::WarnLimit;
 use std::collections::BTreeMap;
 use storage::RouteInfo;
 use storage::command::{Change, Name, UpdateSettings};

@@ -19,6 +19,7 @@ use openraft::raft::{
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use storage::limits::SNAPSHOT_MESSAGE_BYTES;
 use storage::snapshots::{SnapshotMeta, SnapshotReader, Snapshots};
@@ -188,10 +189,9 @@ impl RaftNetworkV2<Types> for PeerClient {
     ) -> Result<AppendEntriesResponse<Types>, RpcError> {
         let (leader, last) = (vote(&request.vote), request.entries.last().map(|entry| log_id(&entry.log_id)));
         let append = conversions::append(request).map_err(|e| unreachable(e.to_string()))?;
-        let request = Request::Append(append);
+        let (request, sent) = (Request::Append(append), Instant::now());
         let Answered { reply, process } = match self.append_channel {
             ChannelKind::Control => {
-                let sent = Instant::now();
                 let answered = self.control(request, &option, RPCTypes::AppendEntries).await?;
                 self.peer.round_trips.record(sent.elapsed());
                 answered
@@ -203,6 +203,8 @@ impl RaftNetworkV2<Types> for PeerClient {
                 // A reply to entries waits until they are durable; one to a heartbeat may not.
                 if let (Appended::Success, Some(last)) = (&appended, last) {
                     self.local.starts.note_acknowledged(self.peer.id, process, leader, last);
+                    let timeout = Duration::from_millis(self.local.options.timing.election_max_ms);
+                    self.peer.appends_slowly.store(sent.elapsed() > timeout, Ordering::Relaxed);
                 }
                 Ok(appended.into())
             }

@@ -4,8 +4,10 @@ use crate::consensus::raft::{Raft, committed, matched};
 use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
 use crate::membership::transfer::LeadershipTransfer;
+use crate::peer::peers::Peers;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use storage::LogId;
 use storage::disk::{SpaceLevel, Watchdog, WriteLevel, WriteLimits};
@@ -17,6 +19,8 @@ const LOOK_PAUSE: Duration = Duration::from_millis(500);
 const SLOW_LOOK_PAUSE: Duration = Duration::from_millis(100);
 /// A majority is faster than a slow disk when it is ahead for so long. Disks that nodes share are slow together.
 const BEHIND_MIN: Duration = Duration::from_millis(500);
+/// The same when that majority is slow itself: slow disks take turns at being ahead, by several syncs at a new segment.
+const BEHIND_SLOW_MIN: Duration = Duration::from_secs(15);
 /// A leader that could not transfer leadership for so many of the longest election timeouts stops its heartbeats, so that
 /// the others elect a leader.
 const SILENT_TIMEOUTS: u32 = 3;
@@ -42,6 +46,7 @@ pub(crate) struct DiskWatch {
     raft: Raft,
     leadership: Arc<Leadership>,
     transfer: Arc<LeadershipTransfer>,
+    peers: Arc<Peers>,
     slow: bool,
     /// The last entry that this node's disk has, while a majority has more, and since when.
     behind: Option<(Option<LogId>, Instant)>,
@@ -59,12 +64,14 @@ impl DiskWatch {
         raft: Raft,
         leadership: Arc<Leadership>,
         transfer: Arc<LeadershipTransfer>,
+        peers: Arc<Peers>,
     ) -> Self {
         Self {
             local,
             raft,
             leadership,
             transfer,
+            peers,
             slow: false,
             behind: None,
             hung_since: None,
@@ -137,7 +144,15 @@ impl DiskWatch {
             self.behind = Some((own, Instant::now()));
             return false;
         }
-        since.elapsed() >= BEHIND_MIN
+        since.elapsed() >= if self.fast_majority_is_beyond(own) { BEHIND_MIN } else { BEHIND_SLOW_MIN }
+    }
+
+    /// Whether a majority has more than this entry, and syncs fast enough for an election: a vote is synced too.
+    fn fast_majority_is_beyond(&self, own: Option<LogId>) -> bool {
+        let voters = &self.local.members.load().effective.voters;
+        let ahead = matched(&self.raft).into_iter().filter(|(id, last)| voters.contains(id) && *last > own);
+        let fast = ahead.filter(|(id, _)| !self.peers.peer(*id).appends_slowly.load(Ordering::Relaxed));
+        fast.count() * 2 > voters.len()
     }
 
     /// Stops the heartbeats of a leader that should be replaced and could not transfer its leadership.

@@ -329,7 +329,7 @@ impl Base {
 
     fn disk_watch(&self, transfer: &Arc<LeadershipTransfer>) -> DiskWatch {
         let Self { local, raft, leadership, .. } = self;
-        DiskWatch::new(local.clone(), raft.clone(), leadership.clone(), transfer.clone())
+        DiskWatch::new(local.clone(), raft.clone(), leadership.clone(), transfer.clone(), self.peers.clone())
     }
 
     fn member_watch(&self) -> Arc<MemberWatch> {

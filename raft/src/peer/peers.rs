@@ -8,6 +8,7 @@ use super::message::{Reply, Request};
 use super::node_info::NodeInfo;
 use crate::api::{Histogram, NodeId};
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use storage::ClusterVersion;
 
@@ -17,6 +18,8 @@ pub(crate) struct Peer {
     pub(crate) id: NodeId,
     /// How long it took to answer the heartbeats of this node.
     pub(crate) round_trips: Arc<Histogram>,
+    /// It took longer than an election timeout to acknowledge the last entries of this node.
+    pub(crate) appends_slowly: AtomicBool,
     directory: Arc<Mutex<Option<u128>>>,
     channels: BTreeMap<u8, PeerChannel>,
 }
@@ -104,7 +107,13 @@ impl Peers {
             let channel = PeerChannel::new(id, kind, Arc::clone(&self.dialer), Arc::clone(&directory));
             (key(kind), channel)
         });
-        Peer { id, round_trips: Arc::default(), directory, channels: BTreeMap::from(channels) }
+        Peer {
+            id,
+            round_trips: Arc::default(),
+            appends_slowly: AtomicBool::new(false),
+            directory,
+            channels: BTreeMap::from(channels),
+        }
     }
 
     /// Connects to a node at an address that may not be recorded yet, and must lead to it.

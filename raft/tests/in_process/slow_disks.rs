@@ -69,3 +69,23 @@ async fn slow_disks_at_the_leader_and_a_follower_cause_no_election() {
     writes_go_on(&cluster, [leader, cluster.follower_of(leader)]).await;
     cluster.stop().await;
 }
+
+/// The slow follower would have to sync its vote in time for another leader.
+#[tokio::test]
+async fn a_slow_leader_does_not_yield_to_a_slow_follower_that_is_ahead() {
+    let cluster = Cluster::started(3, |_| ()).await;
+    let leader = cluster.leader().await;
+    let node = cluster.node(leader);
+    let before = *node.leadership().borrow();
+    let logs = [cluster.follower_of(leader), leader].map(|id| &cluster.disks[id as usize - 1].log);
+    logs.iter().for_each(|log| log.hang(true));
+    let syncs = async {
+        for log in logs {
+            sleep(SYNC).await;
+            log.hang(false);
+        }
+    };
+    tokio::join!(node.propose(put("k", "v"), in_secs(20)), syncs).0.unwrap();
+    assert_eq!(*node.leadership().borrow(), before);
+    cluster.stop().await;
+}

@@ -6,7 +6,7 @@ pub struct BudgetLimits {
     /// Frames that have not arrived whole. Beyond, the connections with such frames are not read.
     pub incomplete_frames: usize,
     /// Registrations that are being parsed, compared and proposed, as large as their bodies are when inflated. Beyond,
-    /// they wait until their deadlines.
+    /// they wait until their deadlines. With many more at once, each takes so long that none ends in time.
     pub parsed_registrations: usize,
     /// Replies that peers have not taken. Beyond, connections with such replies are not read, and large replies are
     /// not made.
@@ -15,6 +15,6 @@ pub struct BudgetLimits {
 
 impl Default for BudgetLimits {
     fn default() -> Self {
-        Self { incomplete_frames: 256 << 20, parsed_registrations: 256 << 20, unsent_replies: 512 << 20 }
+        Self { incomplete_frames: 256 << 20, parsed_registrations: 32 << 20, unsent_replies: 512 << 20 }
     }
 }

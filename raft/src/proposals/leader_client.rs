@@ -43,6 +43,9 @@ impl LeaderClient {
         request: impl Fn(u64) -> Request,
         done: impl Fn(Reply) -> Result<T, Reply>,
     ) -> ProposalOutcome<T> {
+        if Instant::now() >= deadline {
+            return ProposalOutcome::Refused("its time was over before the leader was asked".into());
+        }
         let mut why = "no leader is known".to_owned();
         loop {
             if self.local.lifecycle.is_stopping() {

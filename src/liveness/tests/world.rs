@@ -182,7 +182,7 @@ impl World {
                 self.removed.push((BrokerKey { cluster, address }, cause));
             }
         }
-        let applied = AppliedEntry { id, events, replay: false, replaced: false };
+        let applied = AppliedEntry { id, events, origins: Vec::new(), replay: false, replaced: false };
         self.log.push(Entry { applied, table: self.table.clone() });
         self.follow_leader();
     }

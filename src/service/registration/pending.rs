@@ -94,9 +94,10 @@ impl PendingRegistration {
             Ok(parsed) => Arc::new(parsed),
             Err(reply) => return self.refuse(reply),
         };
+        self.received.give_back_skipped(&parsed);
         let mut at_leader = None;
         for _ in 0..COMPARISONS_MAX {
-            let comparison = match self.received.compare(&self.registrar, &mut parsed).await {
+            let comparison = match self.received.compare(&self.registrar, &mut parsed, self.deadline).await {
                 Ok(comparison) => comparison,
                 Err(reply) => return Progress::Done(reply),
             };
@@ -252,7 +253,7 @@ impl PendingRegistration {
 
     /// The log had another outcome.
     async fn applied(
-        self,
+        mut self,
         outcome: &Outcome,
         position: Position,
         mut parsed: Arc<ParsedRegistration>,
@@ -262,7 +263,7 @@ impl PendingRegistration {
         }
         self.session_is_strong();
         // The comparison remembers the digest, if nothing else has changed the broker name by now.
-        let _ = self.received.compare(&self.registrar, &mut parsed).await;
+        let _ = self.received.compare(&self.registrar, &mut parsed, self.deadline).await;
         self.accept(Some(position.index))
     }
 

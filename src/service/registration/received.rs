@@ -21,6 +21,8 @@ use tokio::time::Instant;
 const LARGE_BODY_BYTES: usize = 32 << 10;
 /// From this size on that holds even when most topics are known, bytes.
 const HUGE_BODY_BYTES: usize = 512 << 10;
+/// About as many topics as a body has that is not large.
+const FEW_TOPICS: usize = 200;
 /// A compressed body may be a thousand times larger inside.
 const LARGE_COMPRESSED_BYTES: usize = 512;
 
@@ -116,6 +118,15 @@ impl ReceivedRegistration {
         if self.charge.is_some() { Ok(()) } else { Err(Reply::busy()) }
     }
 
+    /// Gives the charge back if next to nothing was parsed: a small change that waits for a slow disk must not keep others
+    /// from sharing its entry.
+    pub(super) fn give_back_skipped(&mut self, parsed: &ParsedRegistration) {
+        let read = parsed.registration();
+        if !parsed.is_whole() && read.topics.len() <= FEW_TOPICS && read.static_infos.is_empty() {
+            self.give_back();
+        }
+    }
+
     /// Gives the charge back: nothing of the parsed body is left.
     pub(super) fn give_back(&mut self) {
         self.charge = None;
@@ -143,14 +154,16 @@ impl ReceivedRegistration {
 
     /// Compares it with the table, and remembers its digest if it changes nothing. Parses it whole if need be.
     pub(super) async fn compare(
-        &self,
+        &mut self,
         registrar: &Registrar,
         parsed: &mut Arc<ParsedRegistration>,
+        deadline: Instant,
     ) -> Result<Comparison, Reply> {
         loop {
             let (table, sent, whole) = (registrar.table(), Arc::clone(parsed), parsed.is_whole());
             let compared = self.compute(registrar, whole, move || sent.compare(&table)).await?;
             let Some(mut comparison) = compared else {
+                self.charge(registrar, deadline).await?;
                 *parsed = Arc::new(self.parse_whole(registrar).await?);
                 continue;
             };

@@ -78,6 +78,7 @@ impl NewCluster {
         unix_ms: u64,
     ) -> io::Result<()> {
         let Self { mut table, revision, member: Member { id, address } } = self;
+        table.forget_members();
         table.apply_entry(revision, &[]);
         let nodes = BTreeMap::from([(id, Contact { address, directory_id })]);
         let membership = Membership::new(vec![BTreeSet::from([id])], nodes).map_err(io::Error::other)?;

@@ -14,7 +14,7 @@ pub struct ClusterVersion(pub u8);
 impl ClusterVersion {
     /// That of a new cluster, and of a node that announces none.
     pub const FIRST: Self = Self(1);
-    /// Brings the published addresses of members, and acknowledged alerts.
+    /// Brings the published addresses of members, spent node ids, and acknowledged alerts.
     pub const SECOND: Self = Self(2);
     /// The newest that this build knows.
     pub const KNOWN: Self = Self::SECOND;

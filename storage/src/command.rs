@@ -60,6 +60,8 @@ pub enum Change {
     PublishAddresses(PublishAddresses),
     /// An operator knows of an alert.
     AcknowledgeAlert(AcknowledgeAlert),
+    /// The leader is about to remove or replace a member.
+    RetireNode(RetireNode),
     /// A kind that builds of the first version do not know. Only tests have it; it stays the last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
@@ -80,7 +82,9 @@ impl Change {
             | Self::DeleteKv(_)
             | Self::UpdateSettings(_)
             | Self::SetEvictionGuard(_) => ClusterVersion::FIRST,
-            Self::PublishAddresses(_) | Self::AcknowledgeAlert(_) => ClusterVersion::SECOND,
+            Self::PublishAddresses(_) | Self::AcknowledgeAlert(_) | Self::RetireNode(_) => {
+                ClusterVersion::SECOND
+            }
             // A node that does not know the version must not pass this entry.
             Self::RaiseClusterVersion(to) => *to,
             #[cfg(any(test, feature = "test-kit"))]
@@ -368,4 +372,13 @@ pub struct AcknowledgeAlert {
     pub key: Name,
     /// Until when, milliseconds since 1970; readers compare it with their clock. `None` takes it back.
     pub until_unix_ms: Option<u64>,
+}
+
+/// Spends the id of a member. Raft's membership forgets a node that is removed; this stays.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct RetireNode {
+    /// The member.
+    pub node: u64,
+    /// The node that takes its place: by this a later leader finishes the replacement.
+    pub successor: Option<u64>,
 }

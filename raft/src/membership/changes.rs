@@ -1,6 +1,7 @@
 //! Changes of the membership: learners join, voters are promoted, members are removed, addresses change.
 
 mod checks;
+mod removal;
 
 use super::addresses::AddressProof;
 use super::to_its_end;
@@ -14,6 +15,7 @@ use crate::peer::message::{Dial, Reply, Request, WireMemberChange};
 use crate::peer::peers::Peers;
 use crate::proposals::leader_client::LeaderClient;
 use crate::proposals::outcome::ProposalOutcome;
+use crate::proposals::proposer::Proposer;
 use openraft::ChangeMembers;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
@@ -71,32 +73,19 @@ enum Asked {
 
 /// Changes the membership.
 pub(crate) struct MemberChanges {
-    local: Arc<LocalNode>,
-    raft: Raft,
-    leadership: Arc<Leadership>,
-    peers: Arc<Peers>,
-    leader: Arc<LeaderClient>,
-    addresses: Arc<AddressProof>,
-    applied: Arc<AppliedStatePublisher>,
+    pub(crate) local: Arc<LocalNode>,
+    pub(crate) raft: Raft,
+    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) leader: Arc<LeaderClient>,
+    pub(crate) addresses: Arc<AddressProof>,
+    pub(crate) applied: Arc<AppliedStatePublisher>,
+    pub(crate) proposer: Arc<Proposer>,
     /// One change after the other: a change that is repeated finds the first one done, not half done.
-    turn: tokio::sync::Mutex<()>,
+    pub(crate) turn: tokio::sync::Mutex<()>,
 }
 
 impl MemberChanges {
-    /// The changes of this node.
-    pub(crate) fn new(
-        local: Arc<LocalNode>,
-        raft: Raft,
-        leadership: Arc<Leadership>,
-        peers: Arc<Peers>,
-        leader: Arc<LeaderClient>,
-        addresses: Arc<AddressProof>,
-        applied: Arc<AppliedStatePublisher>,
-    ) -> Self {
-        let turn = tokio::sync::Mutex::new(());
-        Self { local, raft, leadership, peers, leader, addresses, applied, turn }
-    }
-
     /// While it is held, this node changes no members.
     pub(super) async fn turn(&self) -> MutexGuard<'_, ()> {
         self.turn.lock().await
@@ -115,7 +104,11 @@ impl MemberChanges {
             let is_visible = this.wait_until_visible(&change, &outcome, deadline).await;
             match outcome {
                 // A leader that was lost had removed the node: the next one does not know it.
-                (ProposalOutcome::Refused(_), Asked::Again) if is_visible => ProposalOutcome::Done(()),
+                (ProposalOutcome::Refused(_), Asked::Again)
+                    if is_visible && matches!(change, WireMemberChange::Remove { .. }) =>
+                {
+                    ProposalOutcome::Done(())
+                }
                 (outcome, _) => outcome,
             }
         };
@@ -131,7 +124,17 @@ impl MemberChanges {
         let mut asked = Asked::Once;
         loop {
             let outcome = self.ask(change, deadline).await;
-            if !matches!(outcome, ProposalOutcome::Unknown(_)) || Instant::now() >= deadline {
+            let outcome = match outcome {
+                // An election takes long: what the lost leader has begun is not refused by that.
+                ProposalOutcome::Refused(why)
+                    if asked == Asked::Again && self.leadership.leader_to_ask().is_none() =>
+                {
+                    ProposalOutcome::Unknown(why)
+                }
+                outcome => outcome,
+            };
+            let is_over = Instant::now() >= deadline || self.local.lifecycle.is_stopping();
+            if !matches!(outcome, ProposalOutcome::Unknown(_)) || is_over {
                 return (outcome, asked);
             }
             asked = Asked::Again;
@@ -218,7 +221,9 @@ impl MemberChanges {
         self.wait_until_seen(deadline.min(Instant::now() + VISIBLE_MAX)).await;
         let what = change.to_string();
         let outcome = match change {
-            WireMemberChange::AddLearner { id, address } => self.add_learner(id, address, deadline).await,
+            WireMemberChange::AddLearner { id, address } => {
+                self.add_learner(id, address, None, deadline).await
+            }
             WireMemberChange::Promote { id } => self.promote(id, deadline).await,
             WireMemberChange::Remove { id } => self.remove(id, deadline).await,
             WireMemberChange::UpdateAddress { id, address } => {
@@ -239,16 +244,32 @@ impl MemberChanges {
         outcome
     }
 
-    async fn add_learner(&self, id: NodeId, address: String, deadline: Instant) -> ProposalOutcome<()> {
+    /// `replaced`: the member whose place the node is to take.
+    async fn add_learner(
+        &self,
+        id: NodeId,
+        address: String,
+        replaced: Option<NodeId>,
+        deadline: Instant,
+    ) -> ProposalOutcome<()> {
+        let retire = async || match replaced {
+            Some(old) => self.retire(old, Some(id), deadline).await,
+            None => ProposalOutcome::Done(()),
+        };
         if self.local.members.load().committed.nodes.get(&id).is_some_and(|known| known.address == address) {
-            return ProposalOutcome::Done(());
+            return retire().await;
         }
         let contact = match timeout_at(deadline, self.check_new(id, &address)).await {
             Ok(Ok(contact)) => contact,
             Ok(Err(reason)) => return ProposalOutcome::Refused(reason),
             Err(_) => return not_proven(id, &address),
         };
-        outcome(timeout_at(deadline, self.raft.add_learner(id, contact, false)).await)
+        match retire().await {
+            ProposalOutcome::Done(()) => {
+                outcome(timeout_at(deadline, self.raft.add_learner(id, contact, false)).await)
+            }
+            failed => failed,
+        }
     }
 
     async fn update_address(&self, id: NodeId, address: String, deadline: Instant) -> ProposalOutcome<()> {
@@ -292,56 +313,6 @@ impl MemberChanges {
         }
         let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
         outcome(timeout_at(deadline, self.raft.change_membership(change, true)).await)
-    }
-
-    async fn remove(&self, id: NodeId, deadline: Instant) -> ProposalOutcome<()> {
-        if let Err(reason) = self.check_removal(id) {
-            return ProposalOutcome::Refused(reason);
-        }
-        let ids = BTreeSet::from([id]);
-        let change = match self.local.members.load().is_voter(id) {
-            true => ChangeMembers::RemoveVoters(ids),
-            false => ChangeMembers::RemoveNodes(ids),
-        };
-        // Not kept as a learner: it gets nothing any more.
-        outcome(timeout_at(deadline, self.raft.change_membership(change, false)).await)
-    }
-
-    async fn replace(
-        &self,
-        old: NodeId,
-        id: NodeId,
-        address: String,
-        deadline: Instant,
-    ) -> ProposalOutcome<()> {
-        let members = self.local.members.load();
-        if members.contact(old).is_none() {
-            let new = members.committed.nodes.get(&id).filter(|_| members.committed.voters.contains(&id));
-            return match new {
-                Some(new) if new.address == address => ProposalOutcome::Done(()),
-                _ => ProposalOutcome::Refused(format!("node {old} is not a member")),
-            };
-        }
-        if old == self.local.id() {
-            let reason = format!("node {old} leads: transfer leadership first (`raft-namesrv transfer`)");
-            return ProposalOutcome::Refused(reason);
-        }
-        match self.add_learner(id, address, deadline).await {
-            ProposalOutcome::Done(()) => {}
-            failed => return failed,
-        }
-        while !self.has_caught_up(id) {
-            if Instant::now() >= deadline {
-                return ProposalOutcome::Unknown(format!(
-                    "node {id} is a learner now, but has not caught up in time: promote it later, then remove {old}"
-                ));
-            }
-            sleep(LOOK_PAUSE).await;
-        }
-        match self.promote(id, deadline).await {
-            ProposalOutcome::Done(()) => self.remove(old, deadline).await,
-            failed => failed,
-        }
     }
 }
 

@@ -68,6 +68,7 @@ pub(super) struct Tasks {
     bootstrap: Arc<Bootstrap>,
     announcement: AddressAnnouncement,
     joint_end: JointEnd,
+    changes: Arc<MemberChanges>,
     version_raise: VersionRaise,
     catch_up: CatchUp,
     leadership: Arc<Leadership>,
@@ -94,6 +95,7 @@ impl Tasks {
         tasks.spawn(self.state_check.run());
         tasks.spawn(self.bootstrap.run());
         tasks.spawn(self.announcement.run());
+        tasks.spawn(self.changes.finish_replacements());
         tasks.spawn(self.joint_end.run());
         tasks.spawn(self.version_raise.run());
         tasks.spawn(self.catch_up.run());
@@ -116,7 +118,7 @@ pub(super) async fn assemble(options: Options, parts: Parts) -> Result<(Node, Ta
     let (proposer, batcher) = base.proposals(&leader);
     let read_barrier = base.read_barrier(&leader);
     let transfer = base.transfer(&leader);
-    let changes = base.changes(&leader);
+    let changes = base.changes(&leader, &proposer);
     let state_check = base.state_check();
     let bootstrap = base.bootstrap(fingerprint);
     let member_watch = base.member_watch();
@@ -144,6 +146,7 @@ pub(super) async fn assemble(options: Options, parts: Parts) -> Result<(Node, Ta
         bootstrap,
         announcement: base.announcement(&changes),
         version_raise: base.version_raise(&changes),
+        changes: changes.clone(),
         joint_end: JointEnd::new(base.local.clone(), base.raft.clone(), base.leadership.clone()),
         leadership: base.leadership.clone(),
         lag: base.lag.clone(),
@@ -263,17 +266,18 @@ impl Base {
         ))
     }
 
-    fn changes(&self, leader: &Arc<LeaderClient>) -> Arc<MemberChanges> {
-        let Self { local, raft, leadership, peers, .. } = self;
-        Arc::new(MemberChanges::new(
-            local.clone(),
-            raft.clone(),
-            leadership.clone(),
-            peers.clone(),
-            leader.clone(),
-            self.addresses.clone(),
-            self.applied.clone(),
-        ))
+    fn changes(&self, leader: &Arc<LeaderClient>, proposer: &Arc<Proposer>) -> Arc<MemberChanges> {
+        Arc::new(MemberChanges {
+            local: self.local.clone(),
+            raft: self.raft.clone(),
+            leadership: self.leadership.clone(),
+            peers: self.peers.clone(),
+            leader: leader.clone(),
+            addresses: self.addresses.clone(),
+            applied: self.applied.clone(),
+            proposer: proposer.clone(),
+            turn: tokio::sync::Mutex::default(),
+        })
     }
 
     fn announcement(&self, changes: &Arc<MemberChanges>) -> AddressAnnouncement {

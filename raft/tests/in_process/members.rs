@@ -3,6 +3,7 @@
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::{Member, MemberChange, Node, Phase, ProposeError};
 use std::time::Duration;
+use storage::ClusterVersion;
 use storage::disk::SpaceLevel;
 
 #[tokio::test]
@@ -204,5 +205,56 @@ async fn a_change_that_would_lose_the_majority_is_refused() {
     let lost = cluster.node(leader).change_members(MemberChange::Remove(alive), in_secs(5)).await;
     assert!(matches!(lost, Err(ProposeError::Refused(_))), "{lost:?}");
     cluster.node(leader).propose(put("k", "v"), in_secs(5)).await.unwrap();
+    cluster.stop().await;
+}
+
+/// A cluster of the version that remembers spent ids.
+async fn current_cluster(count: usize) -> Cluster {
+    let cluster = Cluster::started(count, |options| options.known_version = ClusterVersion::KNOWN).await;
+    let is_raised = |id| cluster.node(id).table().cluster_version() == ClusterVersion::KNOWN;
+    eventually("the version is raised", || cluster.running().into_iter().all(is_raised)).await;
+    cluster
+}
+
+#[tokio::test]
+async fn a_spent_id_is_refused_and_no_node_replaces_itself() {
+    let cluster = current_cluster(3).await;
+    let leader = cluster.leader().await;
+    let id = cluster.follower_of(leader);
+    let member = Member { id, address: cluster.address(id) };
+    let change = async |change| cluster.node(leader).change_members(change, in_secs(20)).await;
+    let itself = change(MemberChange::Replace { old: id, new: member.clone() }).await.unwrap_err();
+    assert!(itself.to_string().contains("cannot replace itself"), "{itself}");
+    for _repeated in 0..2 {
+        change(MemberChange::Remove(id)).await.unwrap();
+    }
+    let again = change(MemberChange::AddLearner(member)).await.unwrap_err();
+    assert!(again.to_string().contains("its id is spent"), "{again}");
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_replacement_is_finished_though_the_leader_that_was_asked_dies() {
+    let mut cluster = current_cluster(5).await;
+    let leader = cluster.leader().await;
+    let old = cluster.follower_of(leader);
+    cluster.kill(old);
+    let rest: Vec<u64> = (1..=5).filter(|id| ![leader, old].contains(id)).collect();
+    let id = cluster.add_non_member();
+    let address = cluster.start(id).await;
+    // The new node cannot catch up, so the replacement waits after its first step.
+    let log = cluster.disks[id as usize - 1].log.clone();
+    log.hang(true);
+    let (node, replace) =
+        (cluster.node(leader).clone(), MemberChange::Replace { old, new: Member { id, address } });
+    let caller = tokio::spawn(async move { node.change_members(replace, in_secs(30)).await });
+    let votes = |node: &Node, id| node.status().members.iter().find(|m| m.member.id == id).map(|m| m.voter);
+    eventually("it is a learner", || rest.iter().all(|at| votes(cluster.node(*at), id).is_some())).await;
+    cluster.kill(leader);
+    caller.abort();
+    log.hang(false);
+    let node = cluster.node(rest[0]);
+    eventually("it has replaced the other", || (votes(node, id), votes(node, old)) == (Some(true), None))
+        .await;
     cluster.stop().await;
 }

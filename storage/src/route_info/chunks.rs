@@ -64,6 +64,8 @@ pub(super) enum Record {
     MemberAddresses(u64, MemberAddresses),
     /// An acknowledged alert and the end of that. From the second version on.
     Acknowledged(Name, u64),
+    /// A spent node id and its successor. From the second version on.
+    Retired(u64, Option<u64>),
 }
 
 /// What is not a table.
@@ -102,7 +104,8 @@ impl Record {
             Self::EvictionGuard(_) => 11,
             Self::MemberAddresses(..) => 12,
             Self::Acknowledged(..) => 13,
-            Self::End { .. } => 14,
+            Self::Retired(..) => 14,
+            Self::End { .. } => 15,
         }
     }
 }
@@ -183,6 +186,7 @@ impl RouteInfo {
             .chain(guard)
             .chain(addresses)
             .chain(acknowledged)
+            .chain(self.retired.iter().map(|(node, successor)| Record::Retired(*node, *successor)))
     }
 }
 

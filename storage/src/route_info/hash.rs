@@ -297,6 +297,12 @@ impl RouteInfo {
             h.text(&addresses.client);
             h.optional(addresses.http.as_ref());
         }
+        for (node, successor) in &self.retired {
+            h.text("retired");
+            h.number(*node);
+            h.flag(successor.is_some());
+            h.number(successor.unwrap_or_default());
+        }
         for (key, until) in &self.acknowledged {
             h.text("acknowledged");
             h.text(key);

@@ -107,6 +107,7 @@ impl RouteInfo {
             Change::SetEvictionGuard(guard) => self.set_eviction_guard(position, guard, events),
             Change::RaiseClusterVersion(to) => self.raise_cluster_version(*to),
             Change::PublishAddresses(publish) => self.publish_addresses(publish),
+            Change::RetireNode(retire) => self.retire_node(*retire),
             Change::AcknowledgeAlert(alert) => self.acknowledge_alert(alert),
             #[cfg(any(test, feature = "test-kit"))]
             Change::PutKvOfTheNextVersion(put) => self.put_kv(position, put, events),

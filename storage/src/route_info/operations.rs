@@ -1,7 +1,7 @@
-//! What the cluster remembers for its operators: the addresses of its members, and acknowledged alerts.
+//! What the cluster remembers for its operators: the addresses of its members, spent node ids, and acknowledged alerts.
 
 use super::RouteInfo;
-use crate::command::{AcknowledgeAlert, MemberAddresses, Name, PublishAddresses};
+use crate::command::{AcknowledgeAlert, MemberAddresses, Name, PublishAddresses, RetireNode};
 use crate::outcome::Outcome;
 
 /// Acknowledgements that are kept. Apply has no clock, so those that have ended stay until they give way.
@@ -22,6 +22,21 @@ impl RouteInfo {
     /// The keys of acknowledged alerts, each with its end in milliseconds since 1970.
     pub fn acknowledged_alerts(&self) -> impl Iterator<Item = (&Name, u64)> {
         self.acknowledged.iter().map(|(key, until)| (key, *until))
+    }
+
+    /// The nodes whose ids are spent. A node is still a member while its removal is under way.
+    pub fn retired_nodes(&self) -> impl Iterator<Item = RetireNode> {
+        self.retired.iter().map(|(node, successor)| RetireNode { node: *node, successor: *successor })
+    }
+
+    /// For the tables that a new cluster begins with: it has members of its own, and may use any id.
+    pub fn forget_members(&mut self) {
+        self.member_addresses.clear();
+        self.retired.clear();
+    }
+
+    pub(super) fn retire_node(&mut self, RetireNode { node, successor }: RetireNode) -> Outcome {
+        Outcome::Done { changed: self.retired.insert(node, successor) != Some(successor) }
     }
 
     pub(super) fn publication_changes(&self, publish: &PublishAddresses) -> bool {

@@ -46,6 +46,9 @@ impl RouteInfo {
             Change::PublishAddresses(publish) => {
                 (!self.publication_changes(publish)).then_some(Outcome::Done { changed: false })
             }
+            Change::RetireNode(retire) => {
+                self.retired_nodes().any(|known| known == *retire).then_some(Outcome::Done { changed: false })
+            }
             Change::AcknowledgeAlert(alert) => {
                 (!self.acknowledgement_changes(alert)).then_some(Outcome::Done { changed: false })
             }

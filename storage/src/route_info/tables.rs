@@ -2,8 +2,8 @@
 
 use super::queue_lists::QueueList;
 use super::topic_changes::TopicChanges;
-use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, QueueConfig, StaticTopicInfo};
 use super::topic_index::{TopicIndex, TopicNumber};
+use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, QueueConfig, StaticTopicInfo};
 use crate::outcome::Event;
 use crate::{ClusterVersion, LogId, Position, Settings};
 use imbl::{OrdMap, OrdSet, Vector};
@@ -154,6 +154,8 @@ pub struct RouteInfo {
     pub(super) member_addresses: OrdMap<u64, MemberAddresses>,
     /// See [`RouteInfo::acknowledged_alerts`].
     pub(super) acknowledged: OrdMap<Name, u64>,
+    /// Spent node id → its successor. Not bounded: each takes an operator's change of the members, and 24 bytes.
+    pub(super) retired: OrdMap<u64, Option<u64>>,
 }
 
 impl RouteInfo {

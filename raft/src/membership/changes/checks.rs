@@ -19,6 +19,11 @@ impl MemberChanges {
                  {id}=HOST:PEERPORT` changes its address"
             ));
         }
+        if self.is_retired(id) {
+            return Err(format!(
+                "node {id} was removed, and its id is spent: start the node with an id that was never used"
+            ));
+        }
         check_peer_address(address)?;
         let connection = self.peers.connect_at(id, address).await;
         let connection = connection.map_err(|e| format!("node {id} is not reached at {address}: {e}"))?;

@@ -135,12 +135,14 @@ fn changes_of_the_second_version_and_their_snapshot() {
     let addresses = MemberAddresses { client: "a:1".into(), http: Some("a:2".into()) };
     let publish = Change::PublishAddresses(PublishAddresses { node: 4, addresses, former_members: vec![3] });
     let alert = Change::AcknowledgeAlert(AcknowledgeAlert { key: "k".into(), until_unix_ms: Some(9) });
+    let retire = Change::RetireNode(crate::command::RetireNode { node: 3, successor: Some(4) });
     compare(vec![
+        ("retire_node", command(retire.clone())),
         ("publish_addresses", command(publish.clone())),
         ("acknowledge_alert", command(alert.clone())),
     ]);
     let mut w = world();
-    for change in [Change::RaiseClusterVersion(ClusterVersion::SECOND), publish, alert] {
+    for change in [Change::RaiseClusterVersion(ClusterVersion::SECOND), publish, alert, retire] {
         let before = w.table.state_hash();
         w.entry(vec![change]);
         assert_ne!(w.table.state_hash(), before);

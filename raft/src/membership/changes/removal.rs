@@ -1,0 +1,134 @@
+//! Removes and replaces members. An entry before the first step spends the id, and lets any later leader go on.
+
+use super::{LOOK_PAUSE, MemberChanges, outcome};
+use crate::api::NodeId;
+use crate::peer::message::WireMemberChange;
+use crate::proposals::outcome::ProposalOutcome;
+use openraft::ChangeMembers;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use storage::command::{Change, Command, Origin, RetireNode};
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// Between two looks for a replacement that is half done.
+const UNFINISHED_PAUSE: Duration = Duration::from_secs(1);
+/// For its remaining steps, and before the next attempt.
+const FINISH_WITHIN: Duration = Duration::from_secs(10);
+
+impl MemberChanges {
+    pub(super) async fn remove(&self, id: NodeId, deadline: Instant) -> ProposalOutcome<()> {
+        if self.is_retired(id) && self.local.members.load().contact(id).is_none() {
+            return ProposalOutcome::Done(());
+        }
+        if let Err(reason) = self.check_removal(id) {
+            return ProposalOutcome::Refused(reason);
+        }
+        match self.retire(id, None, deadline).await {
+            ProposalOutcome::Done(()) => {}
+            failed => return failed,
+        }
+        let ids = BTreeSet::from([id]);
+        let change = match self.local.members.load().is_voter(id) {
+            true => ChangeMembers::RemoveVoters(ids),
+            false => ChangeMembers::RemoveNodes(ids),
+        };
+        // Not kept as a learner: it gets nothing any more.
+        outcome(timeout_at(deadline, self.raft.change_membership(change, false)).await)
+    }
+
+    pub(super) async fn replace(
+        &self,
+        old: NodeId,
+        id: NodeId,
+        address: String,
+        deadline: Instant,
+    ) -> ProposalOutcome<()> {
+        if old == id {
+            return ProposalOutcome::Refused(format!(
+                "node {id} cannot replace itself: start the new node with an id that was never used"
+            ));
+        }
+        let members = self.local.members.load();
+        if members.contact(old).is_none() {
+            let new = members.committed.nodes.get(&id).filter(|_| members.committed.voters.contains(&id));
+            return match new {
+                Some(new) if new.address == address => ProposalOutcome::Done(()),
+                _ => ProposalOutcome::Refused(format!("node {old} is not a member")),
+            };
+        }
+        if old == self.local.id() {
+            let reason = format!("node {old} leads: transfer leadership first (`raft-namesrv transfer`)");
+            return ProposalOutcome::Refused(reason);
+        }
+        match self.add_learner(id, address, Some(old), deadline).await {
+            ProposalOutcome::Done(()) => {}
+            failed => return failed,
+        }
+        while !self.has_caught_up(id) {
+            if Instant::now() >= deadline {
+                return ProposalOutcome::Unknown(format!(
+                    "node {id} is a learner now, but has not caught up in time: repeat the command to wait on, or remove node {id}"
+                ));
+            }
+            sleep(LOOK_PAUSE).await;
+        }
+        match self.promote(id, deadline).await {
+            ProposalOutcome::Done(()) => self.remove(old, deadline).await,
+            failed => failed,
+        }
+    }
+
+    /// Whether the id of a node is spent.
+    pub(super) fn is_retired(&self, id: NodeId) -> bool {
+        self.applied.table().retired_nodes().any(|retired| retired.node == id)
+    }
+
+    pub(super) async fn retire(
+        &self,
+        node: NodeId,
+        successor: Option<NodeId>,
+        deadline: Instant,
+    ) -> ProposalOutcome<()> {
+        let change = Change::RetireNode(RetireNode { node, successor });
+        // A dead member keeps the cluster at its version, and must be removable all the same.
+        if self.applied.table().check_version(&change).is_err()
+            || (successor.is_none() && self.is_retired(node))
+        {
+            return ProposalOutcome::Done(());
+        }
+        let origin = Origin { node: self.local.id(), peer: "".into(), unix_ms: self.local.runtime.unix_ms() };
+        match self.proposer.submit(Command { origin, change }, None, deadline).await {
+            ProposalOutcome::Done(_) => ProposalOutcome::Done(()),
+            ProposalOutcome::Refused(reason) => ProposalOutcome::Refused(reason),
+            ProposalOutcome::NotLeader(reason) => ProposalOutcome::NotLeader(reason),
+            ProposalOutcome::Unknown(reason) => ProposalOutcome::Unknown(reason),
+        }
+    }
+
+    /// While this node leads: finishes replacements whose leader was lost, or whose time was over. Until the node stops.
+    pub(crate) async fn finish_replacements(self: Arc<Self>) {
+        let finish = async {
+            loop {
+                sleep(UNFINISHED_PAUSE).await;
+                if let Some(change) = self.unfinished_replacement() {
+                    self.carry_out(self.local.id(), change, Instant::now() + FINISH_WITHIN).await;
+                    sleep(FINISH_WITHIN).await;
+                }
+            }
+        };
+        self.local.lifecycle.stop.run_until_cancelled(finish).await;
+    }
+
+    /// One whose new node has caught up, if this node leads and changes no members now.
+    fn unfinished_replacement(&self) -> Option<WireMemberChange> {
+        self.leadership.lease().and(self.turn.try_lock().ok().map(drop))?;
+        let members = self.local.members.load();
+        self.applied.table().retired_nodes().find_map(|RetireNode { node: old, successor }| {
+            let id = successor.filter(|_| old != self.local.id() && members.contact(old).is_some())?;
+            let answers = id == self.local.id() || self.answering().contains(&id);
+            let new = members.contact(id).filter(|_| answers && self.has_caught_up(id))?;
+            Some(WireMemberChange::Replace { old, id, address: new.address.clone() })
+        })
+    }
+}

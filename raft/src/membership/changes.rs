@@ -221,9 +221,7 @@ impl MemberChanges {
         self.wait_until_seen(deadline.min(Instant::now() + VISIBLE_MAX)).await;
         let what = change.to_string();
         let outcome = match change {
-            WireMemberChange::AddLearner { id, address } => {
-                self.add_learner(id, address, None, deadline).await
-            }
+            WireMemberChange::AddLearner { id, address } => self.add_learner(id, address, deadline).await,
             WireMemberChange::Promote { id } => self.promote(id, deadline).await,
             WireMemberChange::Remove { id } => self.remove(id, deadline).await,
             WireMemberChange::UpdateAddress { id, address } => {
@@ -244,32 +242,16 @@ impl MemberChanges {
         outcome
     }
 
-    /// `replaced`: the member whose place the node is to take.
-    async fn add_learner(
-        &self,
-        id: NodeId,
-        address: String,
-        replaced: Option<NodeId>,
-        deadline: Instant,
-    ) -> ProposalOutcome<()> {
-        let retire = async || match replaced {
-            Some(old) => self.retire(old, Some(id), deadline).await,
-            None => ProposalOutcome::Done(()),
-        };
+    async fn add_learner(&self, id: NodeId, address: String, deadline: Instant) -> ProposalOutcome<()> {
         if self.local.members.load().committed.nodes.get(&id).is_some_and(|known| known.address == address) {
-            return retire().await;
+            return ProposalOutcome::Done(());
         }
         let contact = match timeout_at(deadline, self.check_new(id, &address)).await {
             Ok(Ok(contact)) => contact,
             Ok(Err(reason)) => return ProposalOutcome::Refused(reason),
             Err(_) => return not_proven(id, &address),
         };
-        match retire().await {
-            ProposalOutcome::Done(()) => {
-                outcome(timeout_at(deadline, self.raft.add_learner(id, contact, false)).await)
-            }
-            failed => failed,
-        }
+        outcome(timeout_at(deadline, self.raft.add_learner(id, contact, false)).await)
     }
 
     async fn update_address(&self, id: NodeId, address: String, deadline: Instant) -> ProposalOutcome<()> {

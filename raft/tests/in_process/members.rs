@@ -249,7 +249,7 @@ async fn a_replacement_is_finished_though_the_leader_that_was_asked_dies() {
         (cluster.node(leader).clone(), MemberChange::Replace { old, new: Member { id, address } });
     let caller = tokio::spawn(async move { node.change_members(replace, in_secs(30)).await });
     let votes = |node: &Node, id| node.status().members.iter().find(|m| m.member.id == id).map(|m| m.voter);
-    eventually("it is a learner", || rest.iter().all(|at| votes(cluster.node(*at), id).is_some())).await;
+    eventually("it is noted", || cluster.node(leader).table().retired_nodes().count() == 1).await;
     cluster.kill(leader);
     caller.abort();
     log.hang(false);

@@ -1,4 +1,4 @@
-//! Removes and replaces members. An entry before the first step spends the id, and lets any later leader go on.
+//! Removes and replaces members. An entry before the voters change spends the id, and lets any later leader go on.
 
 use super::{LOOK_PAUSE, MemberChanges, outcome};
 use crate::api::NodeId;
@@ -61,7 +61,12 @@ impl MemberChanges {
             let reason = format!("node {old} leads: transfer leadership first (`raft-namesrv transfer`)");
             return ProposalOutcome::Refused(reason);
         }
-        match self.add_learner(id, address, Some(old), deadline).await {
+        match self.add_learner(id, address, deadline).await {
+            ProposalOutcome::Done(()) => {}
+            failed => return failed,
+        }
+        // Only now: were the new node never added, one that takes its id much later would displace the old one.
+        match self.retire(old, Some(id), deadline).await {
             ProposalOutcome::Done(()) => {}
             failed => return failed,
         }
@@ -84,7 +89,7 @@ impl MemberChanges {
         self.applied.table().retired_nodes().any(|retired| retired.node == id)
     }
 
-    pub(super) async fn retire(
+    async fn retire(
         &self,
         node: NodeId,
         successor: Option<NodeId>,
@@ -127,7 +132,8 @@ impl MemberChanges {
         self.applied.table().retired_nodes().find_map(|RetireNode { node: old, successor }| {
             let id = successor.filter(|_| old != self.local.id() && members.contact(old).is_some())?;
             let answers = id == self.local.id() || self.answering().contains(&id);
-            let new = members.contact(id).filter(|_| answers && self.has_caught_up(id))?;
+            let new =
+                members.contact(id).filter(|_| answers && !self.is_retired(id) && self.has_caught_up(id))?;
             Some(WireMemberChange::Replace { old, id, address: new.address.clone() })
         })
     }

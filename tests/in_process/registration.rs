@@ -352,3 +352,15 @@ async fn a_registration_that_is_parsed_for_long_never_undoes_a_later_one() {
     assert_eq!(late.route("b_t0").await.unwrap()["queueDatas"][0]["readQueueNums"], json!(7));
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_registration_that_gets_system_busy_is_a_heartbeat_all_the_same() {
+    let node = Node::alone_with(|config| config.server.limits.in_flight_bytes = 16 << 10).await;
+    let mut client = Client::connect(node.address()).await;
+    client.done(&Broker::new("b", 2).register()).await;
+    let heartbeats = || node.running.liveness.totals().counters.heartbeats;
+    let before = heartbeats();
+    assert_eq!(client.ask(&Broker::new("b", 1_000).register()).await.code, 2);
+    assert_eq!(heartbeats(), before + 1);
+    node.stop().await;
+}

@@ -45,6 +45,14 @@ pub(in crate::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) ->
         deadline,
         conflicts: 0,
     };
+    // A large body may wait, and get SYSTEM_BUSY in the end. Most brokers send no other heartbeat, and must not expire since
+    // this node is overloaded.
+    if pending.found.is_some()
+        && pending.received.is_large()
+        && let Err(busy) = pending.heartbeat(Strength::Weak)
+    {
+        return pending.refuse(busy);
+    }
     Progress::Ordered(Box::pin(pending.check_digest()))
 }
 

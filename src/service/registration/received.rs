@@ -133,7 +133,7 @@ impl ReceivedRegistration {
     }
 
     /// Whether the body is, or may be once it is inflated, more than a few topics.
-    fn is_large(&self) -> bool {
+    pub(super) fn is_large(&self) -> bool {
         self.body.len() >= if self.header.compressed { LARGE_COMPRESSED_BYTES } else { LARGE_BODY_BYTES }
     }
 

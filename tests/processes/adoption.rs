@@ -65,9 +65,12 @@ fn after_the_limit_a_node_serves_with_an_alert_until_the_last_broker_comes() {
 }
 
 #[test]
-fn no_answer_is_not_an_empty_list_of_brokers() {
+fn neither_a_missing_answer_nor_an_empty_list_ends_the_wait() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path(), &["--adopt-from", "127.0.0.1:1"]);
+    let restarted = Node::start(&dir.path().join("old"), &[]);
+    let node =
+        Node::start(&dir.path().join("new"), &["--adopt-from", &format!("127.0.0.1:1;{}", restarted.at())]);
+    until_status_says(&node, "lists no broker");
     until_status_says(&node, "no old nameserver has answered");
     assert!(get(&node.http(), "/readyz").starts_with("HTTP/1.1 503"));
 }

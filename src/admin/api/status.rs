@@ -50,6 +50,9 @@ pub struct StatusView {
     pub since_leader_ms: Option<u64>,
     /// Index of the last applied entry.
     pub revision: Option<u64>,
+    /// Ids of removed members, which no node may take again.
+    #[serde(default)]
+    pub spent_node_ids: Vec<u64>,
     /// Index of the last entry of the log.
     pub last_index: Option<u64>,
     /// Index of the last entry known to be committed.
@@ -189,6 +192,7 @@ impl StatusView {
                 .since_leader_contact
                 .map(|d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX)),
             revision: index(table.revision()),
+            spent_node_ids: table.retired_nodes().map(|retired| retired.node).collect(),
             last_index: index(status.last),
             committed_index: index(status.committed),
             lag_entries: status.lag.entries,

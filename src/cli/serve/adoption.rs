@@ -101,6 +101,10 @@ impl OldNameservers {
         let mut failures = Vec::new();
         for (address, answer) in self.addresses.iter().zip(answers) {
             match answer {
+                // A Java nameserver that has just restarted knows no broker yet.
+                Ok(brokers) if brokers.is_empty() && !self.listed.contains_key(address) => {
+                    failures.push(format!("{address} lists no broker"))
+                }
                 Ok(brokers) => drop(self.listed.insert(address.clone(), brokers)),
                 Err(failure) => failures.push(failure.message),
             }
@@ -112,7 +116,7 @@ impl OldNameservers {
     fn missing(&self, table: &RouteInfo, failures: &[String]) -> Option<String> {
         if self.listed.is_empty() {
             return Some(format!(
-                "correct or remove adoptFrom: no old nameserver has answered: {}",
+                "correct or remove adoptFrom: no old nameserver has answered with brokers: {}",
                 failures.join(", ")
             ));
         }

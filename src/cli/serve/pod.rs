@@ -51,7 +51,13 @@ impl Pod {
             Some(marker) if marker.cluster_id.is_some() => Some(marker.node_id).filter(|id| self.owns(*id)),
             _ => self.leader().await.map(|Located { status: leader, .. }| {
                 let known = marker.and_then(|marker| id_of_directory(&leader.members, marker.directory_id));
-                known.unwrap_or_else(|| self.new_id(&leader.members, leader.last_index.unwrap_or_default()))
+                known.unwrap_or_else(|| {
+                    self.new_id(
+                        &leader.members,
+                        &leader.spent_node_ids,
+                        leader.last_index.unwrap_or_default(),
+                    )
+                })
             }),
         };
         let Some(id) = id else { return };
@@ -119,10 +125,15 @@ impl Pod {
 
     /// An id above all that this pod has had. Where the membership no longer shows one, the log's length bounds them:
     /// each of them took an entry.
-    fn new_id(&self, members: &[MemberView], last_index: u64) -> NodeId {
+    fn new_id(&self, members: &[MemberView], spent: &[NodeId], last_index: u64) -> NodeId {
         let newest = members.iter().map(|member| member.id).filter(|id| self.owns(*id)).max();
         let earlier = newest.map_or(last_index, |id| id / POD_ID_STEP);
-        earlier.saturating_add(1).saturating_mul(POD_ID_STEP).saturating_add(self.listed.id)
+        let spent = spent.iter().filter(|id| self.owns(**id)).map(|id| id / POD_ID_STEP);
+        spent
+            .fold(earlier, u64::max)
+            .saturating_add(1)
+            .saturating_mul(POD_ID_STEP)
+            .saturating_add(self.listed.id)
     }
 
     /// Adding comes first, since it proves that the address leads to this node now. Removing comes before promoting: with
@@ -180,9 +191,10 @@ mod tests {
 
     #[test]
     fn a_new_id_lies_above_all_earlier_ones_of_the_pod() {
-        assert_eq!(third_pod().new_id(&members(&[501, 2, 3], &[]), 70), 103);
-        assert_eq!(third_pod().new_id(&members(&[1, 2, 3], &[103]), 70), 203);
-        assert_eq!(third_pod().new_id(&members(&[1, 2], &[]), 70), 7103);
+        assert_eq!(third_pod().new_id(&members(&[501, 2, 3], &[]), &[], 70), 103);
+        assert_eq!(third_pod().new_id(&members(&[1, 2, 3], &[103]), &[], 70), 203);
+        assert_eq!(third_pod().new_id(&members(&[1, 2, 3], &[]), &[103, 501], 70), 203);
+        assert_eq!(third_pod().new_id(&members(&[1, 2], &[]), &[], 70), 7103);
     }
 
     #[test]

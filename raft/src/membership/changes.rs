@@ -281,7 +281,7 @@ impl MemberChanges {
         if self.local.members.load().committed.voters.contains(&id) {
             return ProposalOutcome::Done(());
         }
-        if let Err(reason) = self.check_promotion(id) {
+        if let Err(reason) = self.check_promotion(id).await {
             return ProposalOutcome::Refused(reason);
         }
         match timeout_at(deadline, self.check_addresses(id)).await {

@@ -51,6 +51,23 @@ async fn a_learner_follows_then_votes_then_goes() {
     cluster.stop().await;
 }
 
+#[tokio::test]
+async fn a_learner_that_lacks_few_entries_for_long_is_not_promoted() {
+    let mut cluster = Cluster::started(3, |_| ()).await;
+    let new = cluster.add_non_member();
+    let address = cluster.start(new).await;
+    let leader = cluster.node(cluster.leader().await);
+    leader.change_members(MemberChange::AddLearner(Member { id: new, address }), in_secs(10)).await.unwrap();
+    eventually("it has recovered", || cluster.node(new).status().phase == Phase::Recovered).await;
+    let log = &cluster.disks[new as usize - 1].log;
+    log.hang(true);
+    leader.propose(put("k", "v"), in_secs(5)).await.unwrap();
+    let refused = leader.change_members(MemberChange::Promote(new), in_secs(10)).await.unwrap_err();
+    assert!(refused.to_string().contains(MemberChange::NOT_CAUGHT_UP), "{refused}");
+    log.hang(false);
+    cluster.stop().await;
+}
+
 /// A former leader has connections of every kind, so no new one tells it by the way.
 #[tokio::test]
 async fn a_node_that_misses_the_entry_of_its_removal_learns_of_it_though_its_connections_are_open() {

@@ -1,14 +1,17 @@
 //! What must hold before the leader changes the membership.
 
-use super::MemberChanges;
+use super::{LOOK_PAUSE, MemberChanges};
 use crate::api::{MemberChange, NodeId, check_peer_address};
-use crate::consensus::raft::{answering, matched};
+use crate::consensus::raft::{answering, committed, matched};
 use crate::local::Contact;
 use crate::peer::message::Dial;
 use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
-/// A learner this close to the leader has caught up.
-const CAUGHT_UP_ENTRIES: u64 = 100;
+/// A learner that gets all committed entries in this time has caught up (the rounds of Ongaro's thesis, 4.2.1). A count of
+/// entries says little: one entry may hold megabytes.
+const CATCH_UP_ROUND_MAX: Duration = Duration::from_secs(1);
 
 impl MemberChanges {
     /// Connects to a node that is to join, and checks that it may.
@@ -51,12 +54,12 @@ impl MemberChanges {
         Ok(Contact { address, directory_id })
     }
 
-    pub(super) fn check_promotion(&self, id: NodeId) -> Result<(), String> {
-        let members = self.local.members.load();
+    pub(super) async fn check_promotion(&self, id: NodeId) -> Result<(), String> {
+        let members = self.local.members.snapshot();
         if members.contact(id).is_none() {
             return Err(format!("node {id} is not a member: add it first"));
         }
-        if !self.has_caught_up(id) {
+        if !self.has_caught_up(id).await {
             return Err(format!("node {id} {}: try again later", MemberChange::NOT_CAUGHT_UP));
         }
         let mut voters = members.effective.voters.clone();
@@ -89,11 +92,18 @@ impl MemberChanges {
         self.check_majority(&voters)
     }
 
-    /// On the leader: whether a member's log is nearly as long as this one's.
-    pub(super) fn has_caught_up(&self, id: NodeId) -> bool {
-        let last = self.local.log.state().last.map_or(0, |last| last.index);
-        let matched = matched(&self.raft).into_iter().find(|(member, _)| *member == id);
-        matched.and_then(|(_, at)| at).is_some_and(|at| at.index + CAUGHT_UP_ENTRIES >= last)
+    /// On the leader: whether a member gets what is committed now within [`CATCH_UP_ROUND_MAX`].
+    pub(super) async fn has_caught_up(&self, id: NodeId) -> bool {
+        let wanted = committed(&self.raft).map_or(0, |at| at.index);
+        let until = Instant::now() + CATCH_UP_ROUND_MAX;
+        let has_it = || {
+            let mut members = matched(&self.raft).into_iter();
+            members.any(|(member, at)| member == id && at.is_some_and(|at| at.index >= wanted))
+        };
+        while !has_it() && Instant::now() < until {
+            sleep(LOOK_PAUSE).await;
+        }
+        has_it()
     }
 
     /// The other members that answer this node, the leader, now.

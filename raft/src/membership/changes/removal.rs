@@ -1,6 +1,6 @@
 //! Removes and replaces members. An entry before the voters change spends the id, and lets any later leader go on.
 
-use super::{LOOK_PAUSE, MemberChanges, outcome};
+use super::{MemberChanges, outcome};
 use crate::api::NodeId;
 use crate::peer::message::WireMemberChange;
 use crate::proposals::outcome::ProposalOutcome;
@@ -70,13 +70,12 @@ impl MemberChanges {
             ProposalOutcome::Done(()) => {}
             failed => return failed,
         }
-        while !self.has_caught_up(id) {
+        while !self.has_caught_up(id).await {
             if Instant::now() >= deadline {
                 return ProposalOutcome::Unknown(format!(
                     "node {id} is a learner now, but has not caught up in time: repeat the command to wait on, or remove node {id}"
                 ));
             }
-            sleep(LOOK_PAUSE).await;
         }
         match self.promote(id, deadline).await {
             ProposalOutcome::Done(()) => self.remove(old, deadline).await,
@@ -116,7 +115,9 @@ impl MemberChanges {
         let finish = async {
             loop {
                 sleep(UNFINISHED_PAUSE).await;
-                if let Some(change) = self.unfinished_replacement() {
+                if let Some(change @ WireMemberChange::Replace { id, .. }) = self.unfinished_replacement()
+                    && self.has_caught_up(id).await
+                {
                     self.carry_out(self.local.id(), change, Instant::now() + FINISH_WITHIN).await;
                     sleep(FINISH_WITHIN).await;
                 }
@@ -125,15 +126,14 @@ impl MemberChanges {
         self.local.lifecycle.stop.run_until_cancelled(finish).await;
     }
 
-    /// One whose new node has caught up, if this node leads and changes no members now.
+    /// One whose new node answers, if this node leads and changes no members now.
     fn unfinished_replacement(&self) -> Option<WireMemberChange> {
         self.leadership.lease().and(self.turn.try_lock().ok().map(drop))?;
         let members = self.local.members.load();
         self.applied.table().retired_nodes().find_map(|RetireNode { node: old, successor }| {
             let id = successor.filter(|_| old != self.local.id() && members.contact(old).is_some())?;
             let answers = id == self.local.id() || self.answering().contains(&id);
-            let new =
-                members.contact(id).filter(|_| answers && !self.is_retired(id) && self.has_caught_up(id))?;
+            let new = members.contact(id).filter(|_| answers && !self.is_retired(id))?;
             Some(WireMemberChange::Replace { old, id, address: new.address.clone() })
         })
     }

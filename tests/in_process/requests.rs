@@ -175,14 +175,15 @@ async fn settings_are_shown_changed_and_guarded() {
         }
     }
     for ignored in ["", "listenPort=1\n", "noSuchKey=1\n", "waitSecondsForService=soon\n"] {
-        client.done(&update(ignored)).await;
+        assert_eq!(client.ask(&update(ignored)).await.code, 0, "{ignored}");
     }
     assert_eq!(shown(client.done(&request(code::GET_NAMESRV_CONFIG, &[])).await), before);
     let revision = node.revision();
-    client.done(&update("listenPort=1\n")).await;
+    let remark = client.ask(&update("listenPort=1\n")).await.remark.unwrap();
+    assert!(remark.starts_with("not changed: listenPort"), "{remark}");
     assert_eq!(node.revision(), revision, "what changes nothing writes nothing");
 
-    client.done(&update("enableAllTopicList=false\nserverWorkerThreads=3\n")).await;
+    assert_eq!(client.ask(&update("enableAllTopicList=false\nserverWorkerThreads=3\n")).await.code, 0);
     let after = shown(client.done(&request(code::GET_NAMESRV_CONFIG, &[])).await);
     assert!(
         after.contains("enableAllTopicList=false\n") && after.contains("serverWorkerThreads=3\n"),

@@ -46,11 +46,13 @@ async fn put_until_purged(client: &mut Client, nodes: &[Node]) {
     }
 }
 
-/// The directories of the snapshots of a stopped node, oldest first.
+/// The directories of the snapshots of a stopped node, oldest first. One that the stop cut short ends in `.new`.
 fn kept(node: &Stopped) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(node.data().join("snapshots")).unwrap();
-    let mut kept: Vec<PathBuf> =
-        entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect();
+    let mut kept: Vec<PathBuf> = entries
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.is_dir() && path.extension().is_none())
+        .collect();
     kept.sort();
     assert_eq!(kept.len(), 2, "{kept:?}");
     kept

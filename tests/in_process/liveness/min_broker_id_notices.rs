@@ -112,7 +112,7 @@ fn said(notice: &RemotingCommand) -> (i32, i64, Option<&str>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_change_causes_one_notice_and_a_restart_none() {
-    let nodes = nodes::cluster(3).await;
+    let mut nodes = nodes::cluster(3).await;
     let (mut one, mut two) = (Port::open().await, Port::open().await);
     let lowest = member(0, "127.0.0.1:9".parse().unwrap());
     let (first, second) = (member(1, one.address), member(2, two.address));
@@ -151,7 +151,12 @@ async fn each_change_causes_one_notice_and_a_restart_none() {
     }
     assert!(one.is_empty() && two.is_empty());
 
-    let stopped = futures_util::future::join_all(nodes.into_iter().map(Node::stop)).await;
+    // The leader stops last: a successor would send the last notice again.
+    nodes.sort_by_key(|node| node.running.node.status().leadership.leading);
+    let mut stopped = Vec::new();
+    for node in nodes {
+        stopped.push(node.stop().await);
+    }
     let nodes = futures_util::future::join_all(stopped.into_iter().map(|node| node.start())).await;
     for node in &nodes {
         node.ready().await;

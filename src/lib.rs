@@ -10,6 +10,7 @@
 //! - [`counter`]: a counter for metrics. [`budget`]: the bytes
 //!   that all client connections may hold together.
 //! - `printable`: text of others as a log or a terminal may show it. `logging`: the log of a node.
+//! - `peer_channels`: which messages between nodes take which channel.
 //! - [`wire`]: bytes ⇄ [`wire::RemotingCommand`].
 //! - [`protocol`]: [`wire::RemotingCommand`] ⇄ [`protocol::Request`] and [`protocol::Reply`], and their JSON bodies.
 //! - [`route_cache`]: encoded routes. [`handlers`]: the rules of a nameserver, synchronous.
@@ -37,6 +38,7 @@ pub mod liveness;
 mod logging;
 pub mod min_broker_id;
 pub mod node;
+mod peer_channels;
 mod printable;
 pub mod protocol;
 pub mod route_cache;

@@ -4,6 +4,7 @@
 use super::api::StatusView;
 use super::lists::Lookup;
 use crate::node::RunningNode;
+use crate::peer_channels;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -14,11 +15,11 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 /// A question with its channel. No message of liveness begins with a letter.
-const STATUS: (&[u8], u8) = (b"status", 2);
+const STATUS: (&[u8], u8) = (b"status", peer_channels::QUESTIONS);
 /// Hashing takes long, and a channel carries one question at a time.
-const STATUS_WITH_HASH: (&[u8], u8) = (b"status with hash", 3);
+const STATUS_WITH_HASH: (&[u8], u8) = (b"status with hash", peer_channels::SLOW_QUESTIONS);
 /// A [`Lookup`] is a JSON object. It shares the channel of what may take long.
-const LOOKUP: (&[u8], u8) = (b"{", 3);
+const LOOKUP: (&[u8], u8) = (b"{", peer_channels::SLOW_QUESTIONS);
 /// Questions that this node answers at one time.
 const QUESTIONS_MAX: usize = 8;
 

@@ -7,6 +7,7 @@ use super::{
     ClosedBy, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength, Totals,
     clock,
 };
+use crate::peer_channels;
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use raft::{Node, NodeId, PeerMessages};
@@ -18,11 +19,6 @@ use storage::runtime::Runtime;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-
-/// The channel of a node's stream: its messages arrive in order.
-pub(super) const CHANNEL_STREAM: u8 = 0;
-/// The channel of questions that must not hold a report up.
-const CHANNEL_QUESTIONS: u8 = 1;
 
 /// What [`Liveness::new`] makes.
 pub struct Parts {
@@ -123,7 +119,7 @@ impl Liveness {
         let node = self.driver.node.load_full();
         let leader = self.driver.with(|tracker, _| tracker.other_leader());
         if let (Some(node), Some(leader), Ok(question)) = (node, leader, Message::IdleTimes.encode())
-            && let Ok(reply) = node.message(leader, CHANNEL_QUESTIONS, question, deadline).await
+            && let Ok(reply) = node.message(leader, peer_channels::QUESTIONS, question, deadline).await
             && let Ok(Reply::IdleTimes(idle)) = Reply::decode(&reply)
         {
             return idle.into_iter().collect();

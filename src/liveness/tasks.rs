@@ -2,11 +2,12 @@
 //! messages.
 
 use super::clock::LATENESS_MAX;
-use super::driver::{CHANNEL_STREAM, Driver, Liveness};
+use super::driver::{Driver, Liveness};
 use super::leader::Decision;
 use super::messages::{Message, Reply};
 use super::removals::ProposalEnd;
 use super::tracker::Nothing;
+use crate::peer_channels;
 use raft::{AppliedEntry, Node, NodeId, ProposeError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -155,7 +156,7 @@ async fn wait(driver: &Driver, urgent: &mut watch::Receiver<()>, nothing: Nothin
 
 async fn deliver(node: &Node, to: NodeId, message: &Message) -> Result<Reply, String> {
     let bytes = message.encode().map_err(|error| error.to_string())?;
-    let reply = node.message(to, CHANNEL_STREAM, bytes, Instant::now() + MESSAGE_WITHIN).await;
+    let reply = node.message(to, peer_channels::LIVENESS, bytes, Instant::now() + MESSAGE_WITHIN).await;
     let reply = reply.map_err(|error| error.to_string())?;
     Reply::decode(&reply).map_err(|error| error.to_string())
 }

@@ -4,6 +4,7 @@
 //! so what one node has found out holds at all, whichever node leads by now. Without an answer a node parses the body.
 
 use super::digest_cache::DigestCache;
+use crate::peer_channels;
 use bytes::Bytes;
 use raft::{Node, NodeId, PeerMessages};
 use serde::{Deserialize, Serialize};
@@ -13,8 +14,6 @@ use storage::route_info::BrokerKey;
 use storage::{Position, format};
 use tokio::time::{Instant, sleep};
 
-/// The channel of these questions; liveness has 0 and 1.
-pub(super) const CHANNEL: u8 = 2;
 /// For one answer. A leader that takes longer saves no time.
 const ANSWER_WITHIN: Duration = Duration::from_millis(250);
 /// Before the first repetition of a question. Later pauses are a quarter of the time that has passed.
@@ -62,8 +61,12 @@ pub(super) async fn ask(
     let question = Question { digest, broker: broker.clone() };
     let (question, began) = (Bytes::from(format::encode("digest question", &question).ok()?), Instant::now());
     while Instant::now() < deadline {
-        let answer =
-            node.message(node.other_leader()?, CHANNEL, question.clone(), Instant::now() + ANSWER_WITHIN);
+        let answer = node.message(
+            node.other_leader()?,
+            peer_channels::DIGESTS,
+            question.clone(),
+            Instant::now() + ANSWER_WITHIN,
+        );
         match format::decode("digest answer", &answer.await.ok()?).ok()? {
             Answer::Unchanged(version) => return Some(version),
             Answer::Unknown => return None,

@@ -4,10 +4,10 @@ use super::conflict_log::ConflictLog;
 use super::counters::RegistrationCounters;
 use super::digest_cache::DigestCache;
 use super::implausible_addresses::ImplausibleAddresses;
-use super::leader_digests;
 use super::topic_flapping::TopicFlapping;
 use crate::budget::Budgets;
 use crate::liveness::Liveness;
+use crate::peer_channels;
 use crate::protocol::registration::RegistrationLimits;
 use crate::service::proposer::Proposer;
 use raft::Node;
@@ -42,7 +42,7 @@ impl Registrar {
     ) -> Self {
         let threads = std::thread::available_parallelism().map_or(2, usize::from);
         let digests = Arc::new(DigestCache::default());
-        node.answer_channel(leader_digests::CHANNEL, digests.clone());
+        node.answer_channel(peer_channels::DIGESTS, digests.clone());
         Self {
             node,
             liveness,

@@ -7,7 +7,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 /// Far more than the port has places for.
-const STRANGERS: usize = 200;
+const SILENT_CONNECTIONS: usize = 200;
 /// A restarted node needs a part of a second.
 const BACK_MAX: Duration = Duration::from_secs(3);
 
@@ -29,7 +29,7 @@ async fn silent_unauthenticated_peers_keep_no_restarted_node_out() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let addresses: Vec<_> = cluster.options[0].members.iter().map(|member| member.address.clone()).collect();
     let mut silent = JoinSet::new();
-    for address in addresses.iter().flat_map(|address| [address].repeat(STRANGERS)) {
+    for address in addresses.iter().flat_map(|address| [address].repeat(SILENT_CONNECTIONS)) {
         silent.spawn(silent_peer(address.clone()));
     }
     for round in 0..3 {

@@ -120,7 +120,15 @@ async fn without_a_received_snapshot_the_older_one_is_refused() {
     let mut nodes = nodes::cluster_with(3, often).await;
     let mut client = Client::connect(nodes[0].address()).await;
     put_until_purged(&mut client, &nodes).await;
+    let ahead = |node: &Node| {
+        let status = node.running.node.status();
+        let index = |id: Option<storage::LogId>| id.map_or(0, |id| id.index);
+        index(status.applied).saturating_sub(index(status.snapshot))
+    };
+    nodes::same_revision(&nodes).await;
     let away = nodes.pop().unwrap();
+    // Else it would make a snapshot of its own as soon as it is back.
+    until_status(&away, "a snapshot when it was due", |_| ahead(&away) < ENTRIES).await;
     let before = away.revision();
     let away = away.stop().await;
     let begun = Instant::now();
@@ -132,11 +140,6 @@ async fn without_a_received_snapshot_the_older_one_is_refused() {
     }
     // No node makes another one now: so the node that comes back has the leader's, and makes none itself. A snapshot that
     // is due is waited for without a put beside it.
-    let ahead = |node: &Node| {
-        let status = node.running.node.status();
-        let index = |id: Option<storage::LogId>| id.map_or(0, |id| id.index);
-        index(status.applied).saturating_sub(index(status.snapshot))
-    };
     while !nodes.iter().all(|node| ahead(node) < ENTRIES * 3 / 4) {
         put(&mut client, n).await;
         n += 1;

@@ -54,9 +54,10 @@ async fn a_learner_follows_then_votes_then_goes() {
 #[tokio::test]
 async fn a_learner_that_lacks_few_entries_for_long_is_not_promoted() {
     let mut cluster = Cluster::started(3, |_| ()).await;
+    let leader = cluster.leader().await;
     let new = cluster.add_non_member();
     let address = cluster.start(new).await;
-    let leader = cluster.node(cluster.leader().await);
+    let leader = cluster.node(leader);
     leader.change_members(MemberChange::AddLearner(Member { id: new, address }), in_secs(10)).await.unwrap();
     eventually("it has recovered", || cluster.node(new).status().phase == Phase::Recovered).await;
     let log = &cluster.disks[new as usize - 1].log;

@@ -57,9 +57,9 @@ fn topic_lists_that_a_client_does_not_read_take_the_memory_of_one() {
     });
     let grown = (node.peak_resident_kib() - before) / 1024;
     assert!(grown < 150, "{grown} MiB for 36 KB of requests; one answer has 10 MB");
-    let held = budget(&node, "replies");
-    assert!((10_000_000..20_000_000).contains(&held), "{held} bytes of answers are not sent");
-    assert!(client.next().unwrap().body.len() > 10_000_000, "the first one is answered");
+    until("one answer is held", || (10_000_000..20_000_000).contains(&budget(&node, "replies")));
+    // Refusals overtake an answer that takes long to make.
+    assert!((0..300).any(|_| client.next().unwrap().body.len() > 10_000_000), "one is answered");
     drop(client);
     until("all is given back", || budget(&node, "replies") == 0);
     until("the memory too", || node.resident_kib() < before + 50 * 1024);

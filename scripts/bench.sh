@@ -90,7 +90,7 @@ measure() {
   echo "$title: $server" >&2
   [ "$server" != bare ] || more=(--brokers 0)
   # The JVM compiles what runs often.
-  [ "$server" != java ] || bench "$@" >/dev/null
+  [ "$server" != java ] || seconds=$((3 * seconds)) bench "$@" >/dev/null
   report=$(bench "$@" "${more[@]}" --pid "${processes// /,}" | tr -d '\n')
   echo "{\"title\": \"$title\", \"command\": \"bench $*\", \"server\": \"$server\", \"report\": $report}" >>"$work/results"
 }

@@ -60,7 +60,7 @@ def page(by_title, commits, release, seconds):
     yield f"""# Benchmarks
 
 `scripts/bench.sh` wrote this page on {datetime.date.today()}. Servers and load shared one machine with {os.cpu_count()} cores, for {seconds} s
-each; RocketMQ {release} ran with the JVM's defaults, after the same load as a warm-up. Compare figures of one run only.
+each; RocketMQ {release} ran with the JVM's defaults, after a warm-up three times as long. Compare figures of one run only.
 
 Unless the command says otherwise, there are 8 brokers with 1,000 topics each, and 64 connections. A registration at three nodes is one
 request: the broker sends it to all three, and the CPU time is that of all three. Memory is that of the largest process. The bare server

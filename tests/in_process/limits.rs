@@ -1,9 +1,13 @@
 //! Names and values have limits in bytes: what is over them is refused in words, and changes nothing.
 
 use super::client::{Broker, Client, json_of, request};
-use super::nodes::Node;
+use super::nodes::{self, Node};
+use raft_namesrv::wire::RemotingCommand;
 use raft_namesrv::wire::codes::request as code;
-use storage::limits::{CLIENT_FRAME_BYTES_MAX, KV_NAMESPACE_BYTES_MAX, KV_VALUE_BYTES_MAX, TOPIC_BYTES_MAX};
+use serde_json::json;
+use storage::limits::{
+    CLIENT_FRAME_BYTES_MAX, KV_NAMESPACE_BYTES_MAX, KV_VALUE_BYTES_MAX, NAME_BYTES_MAX, TOPIC_BYTES_MAX,
+};
 
 const ORDER: &str = "ORDER_TOPIC_CONFIG";
 
@@ -64,4 +68,65 @@ async fn what_is_over_a_limit_is_refused_and_changes_nothing() {
     client.done(&with_longest.register()).await;
     assert!(client.route(&longest).await.is_ok());
     node.stop().await;
+}
+
+/// Every writing request, with `text` in the place of each of its names and values in turn.
+fn writes_with(text: &str) -> Vec<RemotingCommand> {
+    let brokers = [
+        Broker { name: text.into(), ..Broker::new("c", 2) },
+        Broker { cluster: text.into(), ..Broker::new("d", 2) },
+        Broker { address: text.into(), ..Broker::new("e", 2) },
+        Broker { topics: vec![(text.into(), 4)], ..Broker::new("b", 2) },
+    ];
+    let mut writes: Vec<_> =
+        brokers.iter().flat_map(|b| [b.register(), b.unregister(), b.register()]).collect();
+    for [namespace, key, value] in [[text, "k", "v"], ["n", text, "v"], ["n", "k", text]] {
+        let fields = [("namespace", namespace), ("key", key), ("value", value)];
+        writes.extend(
+            [code::PUT_KV_CONFIG, code::DELETE_KV_CONFIG, code::PUT_KV_CONFIG].map(|by| request(by, &fields)),
+        );
+    }
+    let queues =
+        json!({"queueDatas": [{"brokerName": "b", "readQueueNums": 1, "writeQueueNums": 1, "perm": 6}]});
+    writes.extend([
+        request(code::WIPE_WRITE_PERM_OF_BROKER, &[("brokerName", text)]),
+        request(code::ADD_WRITE_PERM_OF_BROKER, &[("brokerName", text)]),
+        request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "t"), ("clusterName", text)]),
+        request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", text)]),
+        request(code::REGISTER_TOPIC_IN_NAMESRV, &[("topic", text)]).with_body(queues.to_string()),
+        request(code::UPDATE_NAMESRV_CONFIG, &[]).with_body(format!("productEnvName={text}")),
+    ]);
+    writes
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_follower_takes_at_the_limits_reaches_a_node_that_catches_up_by_snapshot() {
+    let mut nodes = nodes::cluster_with(3, |config| config.snapshots.entries = 20).await;
+    nodes::leader(&nodes).await;
+    nodes.sort_by_key(|node| !node.running.node.status().leadership.leading);
+    let away = nodes.pop().unwrap().stop().await;
+    let mut client = Client::connect(nodes[1].address()).await;
+    for bytes in
+        [NAME_BYTES_MAX, TOPIC_BYTES_MAX, KV_VALUE_BYTES_MAX].into_iter().flat_map(|max| [max + 1, max])
+    {
+        for write in writes_with(&"x".repeat(bytes)) {
+            let answer = client.ask(&write).await;
+            assert!(answer.code == 0 || answer.remark.is_some(), "code {} with {bytes} bytes", write.code);
+        }
+    }
+    let (written, mut number) = (nodes::same_revision(&nodes).await, 0);
+    nodes::until("the log has none of it", async || {
+        number += 1;
+        let fields = [("namespace", "n"), ("key", "filler"), ("value", &number.to_string())];
+        client.ask(&request(code::PUT_KV_CONFIG, &fields)).await;
+        nodes.iter().all(|node| node.running.node.status().purged.is_some_and(|id| id.index >= written))
+    })
+    .await;
+    nodes.push(away.start().await);
+    let hash = |node: &Node| node.running.node.table().state_hash();
+    nodes::until("all have one state", async || nodes.iter().all(|node| hash(node) == hash(&nodes[0]))).await;
+    assert_eq!(nodes[2].running.node.table().kv("n", "k").map(|value| value.len()), Some(KV_VALUE_BYTES_MAX));
+    for node in nodes {
+        node.stop().await;
+    }
 }

@@ -19,7 +19,7 @@ FROM debian:bookworm-slim
 # A volume takes its owner from the folder that it covers.
 RUN groupadd --system --gid 9876 raft-namesrv \
  && useradd --system --uid 9876 --gid raft-namesrv --no-create-home --shell /usr/sbin/nologin raft-namesrv \
- && install -d -o raft-namesrv -g raft-namesrv -m 0750 /var/lib/raft-namesrv
+ && install -d -o raft-namesrv -g raft-namesrv -m 0750 /var/lib/raft-namesrv /etc/raft-namesrv
 COPY --from=binary --chmod=0755 /raft-namesrv /usr/local/bin/raft-namesrv
 USER raft-namesrv
 VOLUME /var/lib/raft-namesrv

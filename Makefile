@@ -15,8 +15,8 @@ DURATION_S ?= 60
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-.PHONY: verify fmt-check shellcheck deny lint doc test
-verify: fmt-check shellcheck deny lint doc test ## everything that must be green; changes nothing
+.PHONY: verify fmt-check shellcheck lint doc test
+verify: fmt-check shellcheck lint doc test ## everything that must be green; changes nothing
 
 fmt-check:
 	$(CARGO) fmt --all -- --check
@@ -24,10 +24,6 @@ fmt-check:
 shellcheck: # where shellcheck is installed
 	@if command -v shellcheck >/dev/null; then git ls-files -z '*.sh' .ci/run | xargs -0 shellcheck -x; \
 	 else echo "shellcheck: not installed, skipped"; fi
-
-deny: # where cargo-deny is installed
-	@if $(CARGO) deny --version >/dev/null 2>&1; then $(CARGO) deny --locked check bans licenses sources; \
-	 else echo "deny: cargo-deny is not installed, skipped (cargo install cargo-deny --locked)"; fi
 
 lint: ## clippy, warnings are errors
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
@@ -37,6 +33,10 @@ doc: ## the API pages, with no broken link
 
 test: ## all tests that need nothing but cargo
 	$(CARGO) test --workspace --locked
+
+.PHONY: supply-chain
+supply-chain: ## cargo deny, advisories too, and a software bill of materials
+	scripts/supply-chain.sh
 
 .PHONY: fix
 fix: ## let the tools rewrite what they can
@@ -64,6 +64,7 @@ page-test: ## the page in headless Chromium; screenshots go to target/screenshot
 interop: ## real brokers, Java and Go clients and mqadmin around three nodes
 	scripts/interop.sh --release $(JAVA_RELEASE)
 	scripts/interop.sh --release $(JAVA_RELEASE) --address-server
+	scripts/interop.sh --release $(JAVA_RELEASE) --secure
 
 .PHONY: compose-test
 compose-test: ## the image and docker-compose.yml, with a Docker daemon of their own (as root)
@@ -101,8 +102,4 @@ power-cut: ## what log and snapshots keep when the power goes (as root)
 
 .PHONY: fuzz
 fuzz: ## every parser, DURATION_S seconds each (nightly toolchain and cargo-fuzz)
-	FUZZ_CORPUS=$(CURDIR)/fuzz/corpus $(CARGO) test -q --workspace --locked seeds_pass
-	for target in fuzz/fuzz_targets/*.rs; do \
-	  $(CARGO) +nightly fuzz run "$$(basename "$$target" .rs)" -- \
-	    -max_total_time=$(DURATION_S) -malloc_limit_mb=32 || exit 1; \
-	done
+	scripts/fuzz.sh --seconds $(DURATION_S)

@@ -1,6 +1,7 @@
 # Three nodes on one machine: `docker-compose up -d` or `docker compose up -d`.
 # Clients and brokers on this machine: NAMESRV_ADDR='127.0.0.1:9876;127.0.0.1:9877;127.0.0.1:9878'. HTTP: 10076 to 10078.
-# A real cluster has its nodes on three machines; each then needs only its own service of this file.
+# Commands that change the cluster run inside a container: `docker compose exec node1 raft-namesrv transfer`.
+# A real cluster has its nodes on three machines; each then needs its own service of this file, and the same secret.
 
 x-node: &node
   build: .
@@ -8,31 +9,46 @@ x-node: &node
   # A node that finds its disk or its consensus dead exits on purpose, and its restart is the cure.
   restart: unless-stopped
   stop_grace_period: 10s
+  depends_on:
+    secret: { condition: service_completed_successfully }
+  environment:
+    RAFT_NAMESRV_PEER_SECRET_FILE: /etc/raft-namesrv/peer-secret
+    RAFT_NAMESRV_HTTP_LISTEN: 0.0.0.0:10076
+    RAFT_NAMESRV_HTTP_TRUST_LOOPBACK: "true"
 
 services:
+  # Draws the peer secret at the first start, and ends.
+  secret:
+    build: .
+    image: raft-namesrv
+    network_mode: none
+    working_dir: /etc/raft-namesrv
+    entrypoint: [sh, -ec, "umask 077; [ -s peer-secret ] || head -c 32 /dev/urandom | base64 >peer-secret"]
+    volumes: ["secret:/etc/raft-namesrv"]
   node1:
     <<: *node
     command: >-
       serve --data /var/lib/raft-namesrv --node-id 1 --members 1=node1:9976,2=node2:9976,3=node3:9976
       --advertise-address 127.0.0.1:9876 --advertise-http-address 127.0.0.1:10076
     ports: ["9876:9876", "127.0.0.1:10076:10076"]
-    volumes: ["node1:/var/lib/raft-namesrv"]
+    volumes: ["node1:/var/lib/raft-namesrv", "secret:/etc/raft-namesrv:ro"]
   node2:
     <<: *node
     command: >-
       serve --data /var/lib/raft-namesrv --node-id 2 --members 1=node1:9976,2=node2:9976,3=node3:9976
       --advertise-address 127.0.0.1:9877 --advertise-http-address 127.0.0.1:10077
     ports: ["9877:9876", "127.0.0.1:10077:10076"]
-    volumes: ["node2:/var/lib/raft-namesrv"]
+    volumes: ["node2:/var/lib/raft-namesrv", "secret:/etc/raft-namesrv:ro"]
   node3:
     <<: *node
     command: >-
       serve --data /var/lib/raft-namesrv --node-id 3 --members 1=node1:9976,2=node2:9976,3=node3:9976
       --advertise-address 127.0.0.1:9878 --advertise-http-address 127.0.0.1:10078
     ports: ["9878:9876", "127.0.0.1:10078:10076"]
-    volumes: ["node3:/var/lib/raft-namesrv"]
+    volumes: ["node3:/var/lib/raft-namesrv", "secret:/etc/raft-namesrv:ro"]
 
 volumes:
+  secret:
   node1:
   node2:
   node3:

@@ -9,7 +9,8 @@
 #   scripts/cluster.sh addresses      the nodes' addresses, joined with ';'
 # Environment: DIR (data/cluster) for data, logs and pid files; HOST (127.0.0.1), the address that all listen on;
 # BASE_PORT (9876) of node 1, node 2 has the next one; NODES (3); BIN, the server's binary (default: the release build);
-# NODE_ARGS, more arguments for each `serve`.
+# NODE_ARGS, more arguments for each `serve`. Programs on this host need no token. With a HOST beyond loopback the nodes
+# need a secret: export RAFT_NAMESRV_PEER_SECRET.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
@@ -19,6 +20,8 @@ BASE_PORT=${BASE_PORT:-9876}
 NODES=${NODES:-3}
 
 address() { echo "$HOST:$((BASE_PORT + $1 - 1))"; }
+
+http_address() { echo "$HOST:$((BASE_PORT + $1 - 1 + 200))"; }
 
 members() {
   local node list=
@@ -51,7 +54,7 @@ start_node() {
   mkdir -p "$DIR"
   # shellcheck disable=SC2086  # NODE_ARGS is a list of words
   nohup "$BIN" serve --node-id "$node" --data "$DIR/$node" --listen "$(address "$node")" --members "$(members)" \
-    ${NODE_ARGS:-} >>"$DIR/$node.log" 2>&1 </dev/null &
+    --http-listen "$(http_address "$node")" -DhttpTrustLoopback=true ${NODE_ARGS:-} >>"$DIR/$node.log" 2>&1 </dev/null &
   echo $! >"$DIR/$node.pid"
 }
 
@@ -80,7 +83,7 @@ all_ready_or_one_ended() {
 
 ended() { gone "$(cat "$DIR/$1.pid")"; }
 
-ready() { "$BIN" probe --http "$HOST:$((BASE_PORT + $1 - 1 + 200))"; }
+ready() { "$BIN" probe --http "$(http_address "$1")"; }
 
 stop_node() {
   local node=$1 signal=$2 pid

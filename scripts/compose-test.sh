@@ -77,6 +77,9 @@ check 'the restart policy brings it back' wait_until 30 restarted "$victim"
 check '  healthy' wait_until 60 healthy "$victim"
 check '  with what it missed' wait_until 5 value_at second 2 1 2 3
 
+check 'a change through the published port needs a token' prints 401 namesrv transfer --addr "$(address 1)"
+check '  and none inside a container' eventually 20 compose exec -T node1 raft-namesrv transfer
+
 check 'node 1 is stopped' compose stop node1
 check '  and node 3 shows that, with its published address' wait_until 20 status_shows 3 "$(address 1) .* no answer"
 check '  and commands find the HTTP port of node 2' namesrv members list --addr "$(address 2)"

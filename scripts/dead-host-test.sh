@@ -82,7 +82,8 @@ link() {
 node() {
   host "node-$1" "1$1"
   spawn "node-$1" ip netns exec "node-$1" "$BIN" serve --node-id "$1" --data "$work/node-$1" \
-    --listen "$network.1$1:9876" --members "$members" -c "$work/nodes.conf"
+    --listen "$network.1$1:9876" --members "$members" -c "$work/nodes.conf" \
+    --http-listen "$network.1$1:10076" --peer-secret only-for-this-test
 }
 
 ready() { "$BIN" probe --http "$network.1$1:10076"; }

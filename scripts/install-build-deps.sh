@@ -6,10 +6,12 @@
 #         recordings  Python 3, for the player of the recordings
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
 #         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
-#         interop     JDK 17, Maven, Go, for scripts/interop.sh
+#         interop     JDK 17, Maven, Go, OpenSSL, for scripts/interop.sh
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
 #         package     dpkg-shlibdeps; cargo-deb (by cargo), for scripts/package-test.sh
+#         supply-chain  jq; cargo-deny and syft (conda-forge, by micromamba), for scripts/supply-chain.sh
+#         fuzz        a C++ compiler; cargo-fuzz (by cargo), for scripts/fuzz.sh
 #         dead-host   ip and network namespaces, for scripts/dead-host-test.sh
 #         power-cut   mkfs.ext4 and loop devices, for scripts/power-cut.sh
 # Needs root only when something is missing. Rust itself comes from rustup (rust-toolchain.toml names the version).
@@ -49,6 +51,7 @@ for group in "$@"; do
       need javac openjdk-17-jdk-headless
       need mvn maven
       need go golang-go
+      need openssl openssl
       ;;
     containers)
       need dockerd docker.io
@@ -70,6 +73,15 @@ for group in "$@"; do
       # Not optimized: it compiles in a third of the time, and packs one file.
       [ -x "$cache/package/bin/cargo-deb" ] \
         || cargo install --quiet --locked --debug --root "$cache/package" --version 3.8.0 cargo-deb
+      ;;
+    supply-chain)
+      need jq jq
+      [ -x "$cache/supply-chain/bin/syft" ] || micromamba create --quiet --yes --prefix "$cache/supply-chain" \
+        --channel conda-forge cargo-deny=0.19 syft=1
+      ;;
+    fuzz)
+      need c++ g++
+      [ -x "$cache/fuzz/bin/cargo-fuzz" ] || cargo install --quiet --locked --debug --root "$cache/fuzz" --version 0.13.1 cargo-fuzz
       ;;
     dead-host)
       need ip iproute2

@@ -3,12 +3,13 @@
 # slave acts for a master that is killed; the leader is killed while messages flow, and hangs; two of three nodes die;
 # all nodes are restarted.
 #   scripts/interop.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
-#                      [--acting-master | --address-server]
+#                      [--acting-master | --address-server | --secure]
 # --release     which RocketMQ is started
 # --header      the header serialization that brokers and Java clients use
 # --nameserver  java: three of Java's own nameservers, to see that the checks are right
 # --acting-master  only what is checked of slaves that act for their master
 # --address-server  instead: a broker and clients that know only /rocketmq/nsaddr, while a node is replaced
+# --secure      instead: Java with TLS and Go without, all signing, while the certificate is replaced; forged requests
 # --keep        leave the working folder, with all logs
 # Needs JDK 17, Maven and Go (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the
 # release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
@@ -28,6 +29,7 @@ while [ $# -gt 0 ]; do
     --nameserver) nameserver=${2:?}; shift ;;
     --acting-master) parts="acting master" ;;
     --address-server) parts="address server" ;;
+    --secure) parts=secure ;;
     --keep) keep=yes ;;
     *) die "unknown argument $1; see --help" ;;
   esac
@@ -41,8 +43,14 @@ done
 . "$repository/scripts/lib/interop-rolling-restart.sh"
 . "$repository/scripts/lib/interop-acting-master.sh"
 . "$repository/scripts/lib/interop-address-server.sh"
+. "$repository/scripts/lib/interop-secure.sh"
 
 build
+if [ "$parts" = secure ]; then
+  check_secure
+  summary
+  exit
+fi
 start_nameservers
 if [ "$parts" = "address server" ]; then
   check_address_server
@@ -59,6 +67,7 @@ if [ "$parts" = all ]; then
   check_hung_node
   check_lost_quorum
   if [ "$nameserver" = ours ]; then
+    check_nodes_without_a_leader
     check_rolling_restart
     check_one_view
   fi

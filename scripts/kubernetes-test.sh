@@ -110,11 +110,12 @@ check '  with the key' have_the_key 0
 go_on
 
 old=$(of_pods status.podIP)
-check 'an upgrade restarts one pod after the other' upgrade --set settings.snapshotEntries=1000000
+check 'an upgrade restarts one pod after the other' upgrade --set 'settings.snapshotEntries=1000000,settings.tls\.server\.authClient=true'
 check '  all addresses have changed' all_addresses_changed "$old"
 check '  the ids have not' voters_are '2 3 101'
 check '  all have the key' have_the_key 0 1 2
 check '  and the new setting' prints '^snapshotEntries=1000000$' at 2 serve -p
+check '  also one with dots' prints '^tls.server.authClient=true$' at 2 serve -p
 check '  each was drained' no_hook_failed
 check 'status finds all healthy' eventually 60 at 0 status
 go_on

@@ -30,7 +30,7 @@ http() { echo "127.0.0.1:$((base_port + 200 + $1 - 1))"; }
 
 # serve NODE ADDRESS MEMBERS [ARGUMENT...]: with the file of the Java nameserver of that number.
 serve() {
-  spawn "node-$1" "$BIN" serve -c "$work/nameserver-$1/namesrv.conf" --node-id "$1" --data "$work/nodes/$1" \
+  spawn "node-$1" "$BIN" serve -DhttpTrustLoopback=true -c "$work/nameserver-$1/namesrv.conf" --node-id "$1" --data "$work/nodes/$1" \
     --listen "$2" --peer-listen "$(peer "$1")" --http-listen "$(http "$1")" --members "$3" "${@:4}"
 }
 

@@ -66,6 +66,7 @@ check '  under its own user' prints '^raft-namesrv$' on_host stat -c %U "/proc/$
 check '  with the id from its file' prints '^ *7 ' on_host raft-namesrv members list
 check '  and logs to the journal' eventually 30 prints 'boot success' on_host journalctl --unit raft-namesrv
 check 'a key is put' on_host raft-namesrv kv put TEST key kept
+check 'root makes a token' on_host sh -c 'umask 077; raft-namesrv token root --add-to /var/lib/raft-namesrv/http-tokens >token'
 
 on_host sh -c "kill -9 $(unit MainPID)"
 check 'systemd restarts a killed node' eventually 30 prints '^1$' unit NRestarts
@@ -77,6 +78,7 @@ check '  while the node runs on' prints "^$before$" unit MainPID
 check '  and keeps the settings' on_host grep -x nodeId=7 /etc/raft-namesrv/namesrv.properties
 check 'the node is restarted' on_host systemctl restart raft-namesrv
 check '  and has the key' has_the_key
+check '  and takes the token' on_host raft-namesrv backup first.backup --token-file token
 
 check 'the package is purged' on_host apt-get purge --yes raft-namesrv
 check '  which stops the node' prints '^inactive$' unit ActiveState

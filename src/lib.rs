@@ -12,6 +12,7 @@
 //! - `printable`: text of others as a log or a terminal may show it. `logging`: the log of a node.
 //! - `peer_channels`: which messages between nodes take which channel.
 //! - [`wire`]: bytes ⇄ [`wire::RemotingCommand`].
+//! - [`credentials`]: certificates, keys and tokens. [`access`]: who may send which request, and the audit log.
 //! - [`protocol`]: [`wire::RemotingCommand`] ⇄ [`protocol::Request`] and [`protocol::Reply`], and their JSON bodies.
 //! - [`route_cache`]: encoded routes. [`handlers`]: the rules of a nameserver, synchronous.
 //! - [`liveness`]: which brokers are alive.
@@ -23,6 +24,7 @@
 //! - [`admin`]: the HTTP port. `run`: starts and stops a node.
 //! - [`config`]: the settings of a node from flags, environment and file; [`cli`]: the command line.
 
+pub mod access;
 pub mod admin;
 pub mod budget;
 #[cfg(any(test, fuzzing))]
@@ -31,6 +33,7 @@ pub mod checks;
 pub mod cli;
 pub mod config;
 pub mod counter;
+pub mod credentials;
 mod data_directory;
 pub mod event_log;
 pub mod handlers;

@@ -1,7 +1,7 @@
 # Written by `make manifests`. README.md says how to use it.
 ---
 # Source: raft-namesrv/templates/network-policy.yaml
-# The HTTP port changes members without a password, so only the RocketMQ port is open to everyone.
+# The HTTP port shows routes and KV entries without a token, so only the RocketMQ port is open to everyone.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -142,6 +142,12 @@ spec:
               value: /var/lib/raft-namesrv/data
             - name: RAFT_NAMESRV_PEER_SECRET_FILE
               value: /etc/raft-namesrv/peer-secret
+            - name: RAFT_NAMESRV_HTTP_LISTEN
+              value: 0.0.0.0:10076
+            - name: RAFT_NAMESRV_HTTP_TOKEN_FILE
+              value: /etc/raft-namesrv/http-token-hashes
+            - name: RAFT_NAMESRV_TOKEN_FILE
+              value: /etc/raft-namesrv/http-token
           ports:
             - { name: rocketmq, containerPort: 9876 }
             - { name: peers, containerPort: 9976 }
@@ -162,7 +168,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [raft-namesrv, drain, --http, "127.0.0.1:10076"]
+                # With HTTPS: no certificate names this address, and the request stays in the pod.
+                command: [raft-namesrv, drain, --http, "127.0.0.1:10076", --insecure-skip-tls-verify]
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
             requests:
@@ -179,6 +186,7 @@ spec:
         - name: secret
           secret:
             secretName: raft-namesrv
+            defaultMode: 0440
   volumeClaimTemplates:
     - metadata:
         name: data

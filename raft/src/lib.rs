@@ -42,4 +42,4 @@ pub use api::*;
 pub use local::{SlowLog, WarnLimit, WarnLimits, background, niceness, set_niceness};
 pub use node::{Node, Parts};
 pub use offline::{NewCluster, StoredState};
-pub use peer::{BoxedStream, NetworkFuture, PeerNetwork, PeerStream, TcpPeers};
+pub use peer::{BoxedStream, NetworkFuture, PeerNetwork, PeerStream, TcpPeers, server_name};

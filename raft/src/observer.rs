@@ -112,6 +112,10 @@ impl RaftObserver {
         // A removal is effective first and committed later; between the two the node is still known.
         let gone: Vec<NodeId> = before.ids().difference(&members.ids()).copied().collect();
         self.local.members.store(members);
+        let table = self.applied.table();
+        self.local
+            .members
+            .add_retired(table.retired_nodes().map(|retired| retired.node).chain(gone.iter().copied()));
         for id in gone {
             self.peers.forget(id);
             self.local.alerts.clear(&node_key(id));

@@ -2,6 +2,9 @@
 # Sourced by the scripts: counted checks, child processes ended by pid, waiting for conditions, free ports.
 
 repository=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+# Where install-build-deps.sh puts the tools that Debian lacks.
+# shellcheck disable=SC2034  # the scripts that source this use it
+cache=${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/raft-namesrv
 
 die() {
   echo "${0##*/}: $*" >&2

@@ -15,7 +15,6 @@ prepare() {
   "$repository/scripts/install-build-deps.sh" "$1"
   binary
   work=$(mktemp -d)
-  cache=${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/raft-namesrv
   export DOCKER_HOST=unix://$work/docker.sock DOCKER_BUILDKIT=1 DOCKER_CONFIG=$work/config
   PATH=$cache/$1/bin:/usr/bin:$PATH:/usr/sbin:/sbin
 }

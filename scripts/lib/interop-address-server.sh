@@ -25,8 +25,4 @@ check_address_server() {
 }
 
 # has_registration HTTPPORT: a broker has sent a registration to that very node.
-has_registration() (
-  exec 3<>"/dev/tcp/127.0.0.1/$1"
-  printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3
-  grep -q '^rocketmq_namesrv_requests_total{code="103"} [1-9]' <&3
-)
+has_registration() { has_counted 'requests_total{code="103"}' "$1"; }

@@ -237,6 +237,27 @@ check_lost_quorum() {
   check 'no Java message was lost, no send failed' client traffic-stop
 }
 
+# --- one node of three has no leader, and holds no broker up
+
+check_nodes_without_a_leader() {
+  local node=$(($(leader) % 3 + 1))
+  local listen=${address[node - 1]}
+  check 'messages flow between Java clients' client traffic-start FlowJava
+  kill_nameserver "$node"
+  # Another secret cuts it off in both directions.
+  RAFT_NAMESRV_PEER_SECRET=not-that-of-the-others RAFT_NAMESRV_RECOVERY_WAIT_SECONDS=0 start_nameserver "$node"
+  check "node $node is cut off, and serves" prints stale "$BIN" probe --http "127.0.0.1:$((${listen#*:} + 200))"
+  check '  a new topic makes the broker register' create_topic WhileCutOff
+  check '  so does a new consumer group' client consume Survivor 100 interop_cut_off
+  kill_nameserver "$node"
+  spawn waiting "$BIN" serve --node-id 9 --data "$work/waiting" --listen "$listen" --members "8=127.0.0.1:$(free_base)"
+  check 'a node that waits for its cluster takes its place' wait_until 30 grep -q running "$work/waiting.out"
+  check '  a new consumer group makes the broker register' client consume Survivor 100 interop_waiting
+  end waiting
+  start_nameserver "$node"
+  check 'no Java message was lost, no send failed' client traffic-stop
+}
+
 # --- what Java's nameservers cannot do
 
 check_one_view() {

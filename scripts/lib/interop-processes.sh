@@ -93,6 +93,13 @@ leader() {
   if [ "$nameserver" = ours ]; then nodes leader; else echo 1; fi
 }
 
+# has_counted METRIC HTTPPORT
+has_counted() (
+  exec 3<>"/dev/tcp/127.0.0.1/$2"
+  printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3
+  grep -q "^rocketmq_namesrv_$1 [1-9]" <&3
+)
+
 # --- brokers
 
 # A broker listens on its port and on the port two below; replication has the next one.

@@ -26,8 +26,9 @@ pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
             here(running, move |table| of(table, &query))
         })
     };
-    let one = |running, lookup: Lookup| here(running, move |table| lookup.answer(table));
+    let one = |running: RunningNode, lookup: Lookup| here(running.clone(), move |_| lookup.answer(&running));
     Router::new()
+        .route("/api/v1/requests", get(|State(running), Query(query)| all(running, Lookup::Requests(query))))
         .route("/api/v1/changes", list(lists::changes))
         .route("/api/v1/kv/entries", list(lists::kv))
         .route("/api/v1/topics", get(move |State(running), Query(query)| one(running, Lookup::Topics(query))))

@@ -1,18 +1,17 @@
 //! The view of the whole cluster, and the acknowledgement of its alerts.
 
 use super::api::{AcknowledgeRequest, AlertView, ClusterView, NodeView, StatusView};
+use super::authorize::Operator;
 use super::member_status;
 use crate::node::RunningNode;
-use axum::Json;
-use axum::extract::{ConnectInfo, Query, State};
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
+use axum::{Extension, Json};
 use futures_util::future::join_all;
 use serde::Deserialize;
-use std::net::SocketAddr;
 use std::time::Duration;
-use storage::command::{AcknowledgeAlert, Origin};
+use storage::command::AcknowledgeAlert;
 use storage::limits::NAME_BYTES_MAX;
-use storage::runtime::{Runtime, SystemRuntime};
 use storage::{Change, Command};
 use tokio::time::Instant;
 
@@ -60,17 +59,17 @@ async fn fill(running: &RunningNode, node: &mut NodeView, with_hash: bool, deadl
 /// Acknowledges an alert for all nodes, or takes that back.
 pub(super) async fn acknowledge(
     State(running): State<RunningNode>,
-    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    Extension(operator): Extension<Operator>,
     Json(request): Json<AcknowledgeRequest>,
 ) -> Result<Json<AcknowledgeRequest>, (StatusCode, String)> {
     check(&request).map_err(|why| (StatusCode::BAD_REQUEST, why + "\n"))?;
-    let (key, seconds, unix_ms) = (request.key.as_str(), request.seconds, SystemRuntime.unix_ms());
-    let until_unix_ms = (seconds > 0).then_some(unix_ms + seconds * 1000);
+    let (key, seconds, origin) = (request.key.as_str(), request.seconds, operator.origin(&running.node));
+    let until_unix_ms = (seconds > 0).then_some(origin.unix_ms + seconds * 1000);
+    tracing::info!(peer = %origin.peer, key, seconds, "asked to acknowledge an alert");
     let command = Command {
-        origin: Origin { node: running.node.status().node_id, peer: peer.to_string().into(), unix_ms },
+        origin,
         change: Change::AcknowledgeAlert(AcknowledgeAlert { key: key.into(), until_unix_ms }),
     };
-    tracing::info!(%peer, key, seconds, "asked to acknowledge an alert");
     let proposed = running.node.propose(command, Instant::now() + PROPOSAL_MAX).await;
     proposed.map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))?;
     Ok(Json(request))

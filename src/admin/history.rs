@@ -90,6 +90,21 @@ impl HistoryView {
         )
     }
 
+    /// The same about a user.
+    #[must_use]
+    pub fn of_user(table: &RouteInfo, name: &str, limit: usize) -> Self {
+        let now = table.user(name).map(|(_, user)| format!("user {name} has the role {}", user.role));
+        let concerns =
+            |event: &Event| matches!(event, Event::UserChanged { access_key, .. } if **access_key == *name);
+        Self::collect(
+            table,
+            format!("user {name}"),
+            now.ok_or_else(|| format!("there is no user {name}")),
+            limit,
+            concerns,
+        )
+    }
+
     /// `now`: the sentence about what the tables hold, or the one that they hold nothing.
     fn collect(
         table: &RouteInfo,
@@ -160,6 +175,7 @@ impl<'a> Subject<'a> {
             | Event::MinBrokerIdChanged { .. }
             | Event::KvChanged { .. }
             | Event::SettingsChanged { .. }
+            | Event::UserChanged { .. }
             | Event::EvictionGuardChanged { .. } => false,
         }
     }
@@ -212,6 +228,7 @@ fn names(event: &Event) -> (Option<&Name>, Option<&Name>) {
         Event::ClusterGone { .. }
         | Event::KvChanged { .. }
         | Event::SettingsChanged { .. }
+        | Event::UserChanged { .. }
         | Event::EvictionGuardChanged { .. } => (None, None),
     }
 }
@@ -271,6 +288,10 @@ fn describe(event: &Event) -> Option<(&'static str, String)> {
         Event::EvictionGuardChanged { active } => {
             let what = if *active { "began: most brokers are gone at once" } else { "ended" };
             ("evictionGuardChanged", format!("the mass eviction guard {what}"))
+        }
+        Event::UserChanged { access_key, role } => {
+            let what = role.map_or_else(|| "deleted".to_owned(), |role| format!("set with role {role}"));
+            ("userChanged", format!("user {access_key} {what}"))
         }
         Event::ClusterGone { .. } | Event::MinBrokerIdChanged { .. } => return None,
     })

@@ -2,6 +2,8 @@
 
 use super::api::{route_body, route_json};
 use super::history::RecordView;
+use crate::access::AuditQuery;
+use crate::node::RunningNode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use storage::RouteInfo;
@@ -36,17 +38,20 @@ pub(super) struct RouteQuery {
     topic: String,
 }
 
-/// What nodes ask each other, as JSON, to compare their routes.
+/// What nodes ask each other, as JSON, to compare their routes and to collect their audit logs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Lookup {
     Topics(TopicsQuery),
     Route(RouteQuery),
+    Requests(AuditQuery),
 }
 
 impl Lookup {
-    pub(super) fn answer(&self, table: &RouteInfo) -> Value {
+    pub(super) fn answer(&self, running: &RunningNode) -> Value {
+        let table = &running.node.table();
         match self {
+            Self::Requests(query) => json!(running.service.audit.records(query)),
             Self::Topics(query) => topics(table, query),
             Self::Route(RouteQuery { topic }) => {
                 let route = route_json(&route_body(table, topic));

@@ -37,7 +37,7 @@ pub(super) async fn ask(
         .map_err(|_| "it runs an older build, which answers only if --addr or --http names it".to_owned())
 }
 
-/// Asks another member about its routes.
+/// Asks another member about its routes or its audit log.
 pub(super) async fn look_up(
     running: &RunningNode,
     id: NodeId,
@@ -52,8 +52,8 @@ pub(super) async fn look_up(
 
 /// The same at this node.
 pub(super) async fn look_up_here(running: &RunningNode, lookup: Lookup) -> Result<Value, String> {
-    let table = running.node.table();
-    raft::background(move || lookup.answer(&table)).await.map_err(|error| error.to_string())
+    let running = running.clone();
+    raft::background(move || lookup.answer(&running)).await.map_err(|error| error.to_string())
 }
 
 /// `None` for a question that this build does not understand.

@@ -5,6 +5,7 @@ mod consensus;
 mod disk;
 mod out;
 mod process;
+mod security;
 
 pub(super) use disk::DiskUsage;
 pub(super) use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
@@ -68,6 +69,7 @@ impl Collector for NodeMetrics {
         responses(&mut out, &running.server.counters().responses)?;
         budgets(&mut out, running.service.budgets())?;
         http(&mut out, &self.places)?;
+        security::write(&mut out, running)?;
         registrations(&mut out, running)?;
         liveness(&mut out, running)
     }

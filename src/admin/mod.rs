@@ -1,11 +1,13 @@
 //! The HTTP port: health, readiness, metrics and the JSON API. For operators and their tools; clients and brokers need
 //! it only if they fetch their list of nameservers here.
 //!
-//! [`server`] takes connections within the [`places`] that there are, [`routes`] answers their requests; [`page`] is
+//! [`server`] takes connections within the [`places`] that there are, [`authorize`] checks tokens,
+//! [`routes`] answers their requests; [`page`] is
 //! for people and reads [`browse`]; [`watch`] streams changes.
 
 mod address_server;
 pub mod api;
+pub(crate) mod authorize;
 mod backup;
 mod browse;
 mod cluster;
@@ -18,6 +20,7 @@ mod page;
 mod places;
 mod routes;
 mod server;
+mod users;
 pub(crate) mod watch;
 
 use crate::node::{NodeConfig, RunningNode};
@@ -35,9 +38,12 @@ pub(crate) async fn serve(listener: TcpListener, running: RunningNode, config: N
         disk: Arc::clone(&disk),
         state_bytes_max: config.state_bytes_max,
     };
+    let authorizer = authorize::Authorizer::new(&config, Arc::clone(&running.service.audit));
+    let tls = running.credentials.http.clone();
     let router = routes::router(running.clone(), metrics)
         .merge(watch::router(running.node.clone(), config.http_connections_max))
         .merge(browse::router(running, config.settings))
-        .merge(page::router());
-    tokio::join!(disk.follow(config.data), server::run(listener, router, places));
+        .merge(page::router())
+        .layer(axum::middleware::from_fn_with_state(authorizer, authorize::check));
+    tokio::join!(disk.follow(config.data), server::run(listener, tls, router, places));
 }

@@ -3,7 +3,7 @@
 use super::api::{self, MemberChangeRequest, MemberView, Readiness, StatusView};
 use super::history::HistoryView;
 use super::metrics::{self, NodeMetrics};
-use super::{address_server, cluster, drain};
+use super::{address_server, cluster, drain, users};
 use crate::node::RunningNode;
 use axum::Json;
 use axum::Router;
@@ -55,6 +55,7 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .route("/api/v1/history", get(history))
         .route("/api/v1/backup", get(super::backup::get))
         .route("/api/v1/kv", get(kv))
+        .route("/api/v1/users", get(users::list).post(users::change))
         .route("/api/v1/members", post(members))
         .route("/api/v1/transfer", post(transfer))
         .with_state(HttpPort { running, metrics: node_metrics })
@@ -124,6 +125,8 @@ struct HistoryQuery {
     about: Option<String>,
     /// Or a replicated setting.
     setting: Option<String>,
+    /// Or the access key of a user.
+    user: Option<String>,
     /// Or a KV entry.
     namespace: Option<String>,
     key: Option<String>,
@@ -138,12 +141,13 @@ async fn history(State(running): State<RunningNode>, Query(query): Query<History
     }
     let limit = query.limit.unwrap_or(HISTORY_LIMIT);
     let table = running.node.table();
-    let view = match (query.about, query.setting, query.namespace, query.key) {
+    let view = match (query.about, query.setting, query.user, query.namespace.zip(query.key)) {
         (Some(about), None, None, None) => HistoryView::new(&table, &about, limit),
         (None, Some(name), None, None) => HistoryView::of_setting(&table, &name, limit),
-        (None, None, Some(namespace), Some(key)) => HistoryView::of_kv(&table, &namespace, &key, limit),
+        (None, None, Some(user), None) => HistoryView::of_user(&table, &user, limit),
+        (None, None, None, Some((namespace, key))) => HistoryView::of_kv(&table, &namespace, &key, limit),
         _ => {
-            return (StatusCode::BAD_REQUEST, "give about, or setting, or namespace and key\n")
+            return (StatusCode::BAD_REQUEST, "give about, or setting, or user, or namespace and key\n")
                 .into_response();
         }
     };

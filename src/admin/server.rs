@@ -1,6 +1,8 @@
 //! Connections of the HTTP port: how many there may be, and how long head and body of a request may take.
 
 use super::places::{Place, Places};
+use crate::credentials::Current;
+use crate::wire::TLS_HANDSHAKE;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
@@ -12,15 +14,17 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use raft::WarnLimit;
+use raft::{BoxedStream, WarnLimit};
+use rustls::ServerConfig;
 use std::convert::Infallible;
-use std::io::Write;
+use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
 
 /// The head of a request takes no longer, and a connection without a request does not last longer.
 const HEAD_MAX: Duration = Duration::from_secs(10);
@@ -35,8 +39,16 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// To a client that finds no place.
 const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
 
+/// What a port with a certificate still answers without TLS: probes, and Java's clients, which fetch their list by `http://`.
+const PLAIN_PATHS: [&str; 3] = ["/livez", "/readyz", "/rocketmq/"];
+
 /// Serves connections until this is dropped; then they end too.
-pub(super) async fn run(listener: TcpListener, router: Router, places: Arc<Places>) {
+pub(super) async fn run(
+    listener: TcpListener,
+    tls: Option<Current<ServerConfig>>,
+    router: Router,
+    places: Arc<Places>,
+) {
     let (failed, refused) = (WarnLimit::new(), WarnLimit::new());
     let mut connections = JoinSet::new();
     loop {
@@ -47,7 +59,9 @@ pub(super) async fn run(listener: TcpListener, router: Router, places: Arc<Place
         };
         match accepted {
             Ok((stream, peer)) => match places.take() {
-                Some(place) => drop(connections.spawn(serve(stream, peer, router.clone(), place))),
+                Some(place) => {
+                    drop(connections.spawn(serve(stream, peer, tls.clone(), router.clone(), place)))
+                }
                 None => {
                     if let Some(held_back) = refused.allow() {
                         tracing::warn!(%peer, held_back, "HTTP connection refused: all others have requests under way");
@@ -72,13 +86,35 @@ fn refuse(stream: TcpStream) {
     }
 }
 
-async fn serve(stream: TcpStream, peer: SocketAddr, router: Router, place: Arc<Place>) {
-    let service = service_fn(|request| answer(request, peer, router.clone(), Arc::clone(&place)));
-    let connection = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_MAX)
-        .max_buf_size(HEAD_BYTES_MAX)
-        .serve_connection(TokioIo::new(stream), service);
+/// Goes through a TLS handshake if the client begins one. Also says whether the client has left out the TLS of this port.
+async fn open(stream: TcpStream, tls: Option<Current<ServerConfig>>) -> io::Result<(BoxedStream, bool)> {
+    let mut first = [0];
+    match tls {
+        Some(config) if stream.peek(&mut first).await? > 0 && first == [TLS_HANDSHAKE] => {
+            Ok((Box::new(TlsAcceptor::from(config.load_full()).accept(stream).await?), false))
+        }
+        _ => Ok((Box::new(stream), tls.is_some())),
+    }
+}
+
+async fn serve(
+    stream: TcpStream,
+    peer: SocketAddr,
+    tls: Option<Current<ServerConfig>>,
+    router: Router,
+    place: Arc<Place>,
+) {
+    let connection = async {
+        let (stream, lacks_tls) = timeout(HEAD_MAX, open(stream, tls)).await??;
+        let service =
+            service_fn(|request| answer(request, peer, lacks_tls, router.clone(), Arc::clone(&place)));
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(HEAD_MAX)
+            .max_buf_size(HEAD_BYTES_MAX)
+            .serve_connection(TokioIo::new(stream), service);
+        connection.await.map_err(io::Error::other)
+    };
     tokio::select! {
         biased;
         () = place.lost() => {}
@@ -94,10 +130,14 @@ async fn serve(stream: TcpStream, peer: SocketAddr, router: Router, place: Arc<P
 async fn answer(
     request: hyper::Request<Incoming>,
     peer: SocketAddr,
+    lacks_tls: bool,
     router: Router,
     place: Arc<Place>,
 ) -> Result<Response, Infallible> {
     let (mut head, body) = request.into_parts();
+    if lacks_tls && !PLAIN_PATHS.iter().any(|path| head.uri.path().starts_with(path)) {
+        return Ok((StatusCode::FORBIDDEN, "this port needs TLS: use https://, or --https\n").into_response());
+    }
     head.extensions.insert(ConnectInfo(peer));
     let too_large = || {
         let text = format!("the body has more than {BODY_BYTES_MAX} bytes\n");

@@ -3,8 +3,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a check fails by panicking")]
 
+mod security;
 #[cfg(test)]
 mod tests;
+
+pub use security::{signed_headers, tls_frames};
 
 use crate::protocol::registration::{
     FILTER_SERVERS_MAX, RegistrationHeader, RegistrationLimits, parse_registration,

@@ -123,6 +123,26 @@ fn seeds_pass() {
     seeds::keep("properties_text", &text).unwrap();
 }
 
+#[test]
+fn seeds_pass_inside_tls_and_signed() {
+    let request = RemotingCommand::request(105, 7)
+        .with("topic", "t")
+        .with("SecurityToken", "s")
+        .with("__ZONE_NAME", "z");
+    let signed = crate::access::signature::sign(request, "ops", &storage::user::Secret::new("a guess"));
+    let [json, binary] = [true, false].map(|json| encoded(&(signed.clone(), json)).to_vec());
+    let mut hello = Vec::new();
+    super::security::client().write_tls(&mut hello).unwrap();
+    checks::tls_frames(&json.repeat(1_000));
+    let all = [json, binary, hello, Vec::new()];
+    for seed in &all {
+        checks::tls_frames(seed);
+        checks::signed_headers(seed);
+    }
+    seeds::keep("tls_frames", &all).unwrap();
+    seeds::keep("signed_headers", &all[..2]).unwrap();
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(192))]
 

@@ -7,15 +7,21 @@ pub(crate) const IS_IT_READY: &str = "is it running? --addr or NAMESRV_ADDR name
     ready refuses connections at its RocketMQ port: /readyz of its HTTP port (200 more, unless set otherwise) says why, \
     as does `raft-namesrv probe --http HOST:PORT`";
 /// For a node that serves RocketMQ, and whose HTTP port is not found.
-pub(crate) const WHERE_IS_HTTP: &str =
-    "name its HTTP port with --http, or set advertiseHttpAddress at the node";
+pub(crate) const WHERE_IS_HTTP: &str = "name its HTTP port with --http, or set advertiseHttpAddress at the node. \
+    That port is on loopback unless httpListen says otherwise";
 /// For a cluster that has alerts.
 pub(crate) const ALERTS: &str = "docs/runbooks/alerts.md says what to do about each alert";
 /// For a cluster without a leader.
 pub(crate) const NO_LEADER: &str =
     "does a majority run? See docs/runbooks/lost-quorum.md, and `raft-namesrv status` for each node";
+/// For a change over HTTP without a token.
+const TOKEN: &str = "give one with --token-file. On the node's host, `raft-namesrv token NAME --add-to DATA/http-tokens` \
+    (or its httpTokenFile) makes one that counts at once; the node's log says why it refused";
+/// For a request without a signature.
+const SIGN: &str = "sign with --access-key and --secret-key-file";
 
 /// For the text of a refusal.
 pub(crate) fn about(answer: &str) -> Option<&'static str> {
-    answer.contains("no leader").then_some(NO_LEADER)
+    let all = [("no leader", NO_LEADER), ("needs a valid token", TOKEN), ("username cannot be null", SIGN)];
+    all.into_iter().find_map(|(part, advice)| answer.contains(part).then_some(advice))
 }

@@ -1,14 +1,15 @@
 //! A client of any nameserver, ours or Java's: one connection, one request at a time.
 
 use super::target::HTTP_SCHEME;
-use super::{Failure, advice};
+use super::{Failure, advice, identity};
+use crate::credentials::tls;
 use crate::wire::codes::{request, result};
 use crate::wire::{Decoder, RemotingCommand, Serialization, encode};
 use bytes::{Buf, BytesMut};
+use raft::BoxedStream;
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
 /// Room for one read, bytes.
@@ -17,7 +18,7 @@ const READ_BYTES: usize = 64 << 10;
 /// A connection to a nameserver.
 pub(crate) struct Client {
     address: String,
-    stream: TcpStream,
+    stream: BoxedStream,
     decoder: Decoder,
     received: BytesMut,
     opaque: i32,
@@ -31,14 +32,17 @@ impl Client {
     /// No connection in time.
     pub(crate) async fn connect(address: &str, timeout: Duration) -> Result<Self, Failure> {
         Self::check(address)?;
-        let (why, advice) = match tokio::time::timeout(timeout, TcpStream::connect(address)).await {
-            Ok(Ok(stream)) => return Ok(Self::over(stream, address, timeout)),
-            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
-                (error.to_string(), advice::IS_IT_READY)
-            }
-            Ok(Err(error)) => (error.to_string(), advice::IS_IT_RUNNING),
-            Err(_) => (format!("no answer in {} ms", timeout.as_millis()), advice::IS_IT_RUNNING),
-        };
+        let (why, advice) =
+            match tokio::time::timeout(timeout, tls::connect(address, identity::get().rocketmq_tls.clone()))
+                .await
+            {
+                Ok(Ok(stream)) => return Ok(Self::over(stream, address, timeout)),
+                Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
+                    (error.to_string(), advice::IS_IT_READY)
+                }
+                Ok(Err(error)) => (error.to_string(), advice::IS_IT_RUNNING),
+                Err(_) => (format!("no answer in {} ms", timeout.as_millis()), advice::IS_IT_RUNNING),
+            };
         let failure = Failure::refused(format!("cannot connect to {address}: {why}"));
         Err(failure.with(Some(advice)))
     }
@@ -53,9 +57,7 @@ impl Client {
         Ok(())
     }
 
-    fn over(stream: TcpStream, address: &str, timeout: Duration) -> Self {
-        // Without it a small request would wait for the acknowledgement of the one before.
-        drop(stream.set_nodelay(true));
+    fn over(stream: BoxedStream, address: &str, timeout: Duration) -> Self {
         Self {
             address: address.to_owned(),
             stream,
@@ -115,9 +117,9 @@ impl Client {
     /// # Errors
     /// The connection broke.
     pub(crate) async fn send(&mut self, command: &RemotingCommand) -> Result<(), Failure> {
-        let mut out = BytesMut::new();
+        let (command, mut out) = (identity::get().sign(command), BytesMut::new());
         encode(&command.head(), &command.body, Serialization::Json, &mut out);
-        let written = self.stream.write_all(&out).await;
+        let written = self.write(out).await;
         written.map_err(|e| Failure::refused(format!("request {} to {}: {e}", command.code, self.address)))
     }
 
@@ -134,9 +136,17 @@ impl Client {
         }
     }
 
+    async fn write(&mut self, mut frames: impl Buf) -> std::io::Result<()> {
+        self.stream.write_all_buf(&mut frames).await?;
+        self.stream.flush().await
+    }
+
     async fn read(&mut self) -> Result<(), String> {
         self.received.reserve(READ_BYTES);
         match self.stream.read_buf(&mut self.received).await {
+            Ok(0) if self.opaque == 1 && identity::get().rocketmq_tls.is_none() => {
+                Err("the connection was closed; does the node need --tls?".to_owned())
+            }
             Ok(0) => Err("the connection was closed".to_owned()),
             Ok(_) => Ok(()),
             Err(error) => Err(error.to_string()),
@@ -147,8 +157,8 @@ impl Client {
     ///
     /// # Errors
     /// The connection broke.
-    pub(crate) async fn send_encoded(&mut self, mut frames: impl Buf) -> Result<(), Failure> {
-        self.stream.write_all_buf(&mut frames).await.map_err(|e| self.broke(e))
+    pub(crate) async fn send_encoded(&mut self, frames: impl Buf) -> Result<(), Failure> {
+        self.write(frames).await.map_err(|e| self.broke(e))
     }
 
     /// Waits for the next answer, without a time limit, and gives whether its request has succeeded.

@@ -126,6 +126,7 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
         format!("--data={}", data.display()),
         format!("--listen={address}"),
         format!("--members={members}"),
+        "-DhttpTrustLoopback=true".to_owned(),
     ];
     let command_line = format!("{} {}", program.display(), flags.join(" "));
     let mut command = Command::new(program);

@@ -2,9 +2,11 @@
 
 use super::client::Client;
 use super::target::{HTTP_SCHEME, Target};
-use super::{Failure, advice};
+use super::{Failure, advice, identity};
 use crate::admin::api::StatusView;
+use crate::admin::authorize::needs_token;
 use crate::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
+use crate::credentials::tls;
 use crate::node::DIRECTORY_ID_KEY;
 use futures_util::future::select_ok;
 use http_body_util::{BodyExt, Full, Limited};
@@ -14,7 +16,6 @@ use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
 
 /// Largest answer that is read.
@@ -58,9 +59,14 @@ async fn request(
     path: &str,
     body: String,
 ) -> Result<(Response<Incoming>, AbortOnDropHandle<hyper::Result<()>>), Error> {
-    let stream = TcpStream::connect(address).await?;
+    let stream = tls::connect(address, identity::get().http_tls.clone()).await?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    let request = Request::builder()
+    let mut request = Request::builder();
+    // Not with every request: some go to addresses that are only guessed.
+    if let Some(token) = identity::get().token.as_ref().filter(|_| needs_token(&method, path)) {
+        request = request.header("authorization", [b"Bearer ", token.expose()].concat());
+    }
+    let request = request
         .method(method)
         .uri(path)
         .header("host", address)
@@ -101,9 +107,17 @@ pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, 
     let shown = async { Client::connect(address, timeout).await?.settings().await };
     match shown.await {
         Ok(shown) => by_settings(address, host, usual, &shown.into_iter().collect(), timeout).await,
-        // A node that is not ready refuses connections; its HTTP port answers nevertheless. A ready one is another node.
+        // A node that is not ready refuses connections; its HTTP port answers nevertheless.
         Err(failure) => match status_at(usual, timeout.saturating_sub(begun.elapsed())).await {
-            Ok(found) if !found.status.ready || found.status.client_address.as_deref() == Some(address) => {
+            Ok(found) if !found.status.ready => Ok(found),
+            // A ready node may refuse code 319 or plain text. With another port it is another node.
+            Ok(found)
+                if found
+                    .status
+                    .client_address
+                    .as_ref()
+                    .is_some_and(|at| at.ends_with(&format!(":{port}"))) =>
+            {
                 Ok(found)
             }
             _ => Err(failure.with(Some(advice::IS_IT_READY))),
@@ -131,15 +145,19 @@ async fn by_settings(
         advertised.into_iter().chain([format!("{host}:{port}")]).chain(guessed).collect();
     let attempts = candidates.iter().map(|http| {
         Box::pin(async move {
-            let found = status_at(http.clone(), timeout).await.map_err(drop)?;
+            let found = status_at(http.clone(), timeout).await.map_err(|failure| failure.message)?;
             let answered = (&found.status.node_id.to_string(), &found.status.directory_id);
-            if ids.is_none_or(|ids| ids == answered) { Ok(found) } else { Err(()) }
+            if ids.is_none_or(|ids| ids == answered) {
+                Ok(found)
+            } else {
+                Err("another node answers there".to_owned())
+            }
         })
     });
     let found = select_ok(attempts).await.map(|(found, _)| found);
-    found.map_err(|()| {
+    found.map_err(|why| {
         let tried = Vec::from_iter(candidates).join(" or ");
-        Failure::refused(format!("the node at {address} does not answer HTTP at {tried}"))
+        Failure::refused(format!("the node at {address} does not answer HTTP at {tried}: {why}"))
             .with(Some(advice::WHERE_IS_HTTP))
     })
 }

@@ -11,6 +11,7 @@ mod debug;
 mod dev;
 mod drain;
 mod http;
+mod identity;
 mod kv;
 mod members;
 mod output;
@@ -22,8 +23,10 @@ mod settings;
 mod status;
 mod survey;
 pub(crate) mod target;
+mod token;
 mod topics;
 mod transfer;
+mod users;
 mod watch;
 mod why;
 
@@ -40,6 +43,8 @@ use std::process::ExitCode;
 struct Cli {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    identity: identity::Args,
 }
 
 #[derive(Debug, Subcommand)]
@@ -62,7 +67,7 @@ enum Command {
     Topics(topics::Args),
     /// List the brokers with their idle time: the seconds since their last sign of life
     Brokers(brokers::Args),
-    /// Show what happened to a topic, a broker, a setting or a KV entry: when, why, and which address asked for it
+    /// Show what happened to a topic, a broker, a setting, a KV entry or a user, and who asked for it; or the audit log
     Why(why::Args),
     /// Print changes as they happen, of everything or of one topic; with --json one document per line
     Watch(watch::Args),
@@ -70,6 +75,10 @@ enum Command {
     Kv(kv::Args),
     /// Read and change the settings of the cluster
     Settings(settings::Args),
+    /// Show and change the users that sign requests to the RocketMQ port
+    Users(users::Args),
+    /// Make a token for the HTTP port: print it once, and add its hash to a file
+    Token(token::Args),
     /// Show and change the members of the Raft group
     Members(members::Args),
     /// Prepare a node for maintenance: it gives its leadership away and sends its clients to the others
@@ -182,6 +191,12 @@ pub fn main() -> ExitCode {
             error.exit()
         }
     };
+    // `token` may be about to fill the very file that the environment names.
+    if !matches!(cli.command, Command::Token(_))
+        && let Err(why) = cli.identity.load()
+    {
+        return end(&Failure::arguments(why));
+    }
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return end(&Failure::refused(format!("cannot start the runtime: {error}"))),
@@ -219,6 +234,8 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Watch(args) => watch::run(&args).await,
         Command::Kv(args) => kv::run(&args).await,
         Command::Settings(args) => settings::run(&args).await,
+        Command::Users(args) => users::run(args).await,
+        Command::Token(args) => token::run(&args),
         Command::Members(args) => members::run(&args).await,
         Command::Transfer(args) => transfer::run(&args).await,
         Command::Probe(args) => probe::run(&args).await,
@@ -276,7 +293,7 @@ mod tests {
     fn flags_of_settings_are_flags_of_serve() {
         let cli = Cli::command();
         let serve = cli.find_subcommand("serve").unwrap();
-        for (flag, variable) in crate::config::SETTINGS.iter().filter_map(|setting| setting.flag) {
+        for (flag, variable) in crate::config::settings().filter_map(|setting| setting.flag) {
             let named = serve.get_arguments().find(|argument| {
                 argument.get_long().is_some_and(|long| flag.strip_prefix("--") == Some(long))
             });

@@ -6,7 +6,7 @@ mod pod;
 use super::target::Addresses;
 use super::{Failure, output};
 use crate::config::{
-    Config, Flags, Members, PropertiesFile, parse_advertised, parse_listen, parse_node_id,
+    Config, Flags, Members, PropertiesFile, check_unknown, parse_advertised, parse_listen, parse_node_id,
     parse_serialization, settings_help, take_environment,
 };
 use crate::logging::{self, LogFormat};
@@ -32,6 +32,12 @@ pub(crate) struct Args {
     /// Properties file with Java's keys and ours; see the end of --help
     #[arg(short = 'c', long = "config", env = "RAFT_NAMESRV_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Any key of that file, as Java takes it: -Dtls.config.file=FILE. Beats file and environment
+    #[arg(short = 'D', value_name = "KEY=VALUE")]
+    properties: Vec<String>,
+    /// The secret that all nodes share; other users of this host can see a flag, so prefer -DpeerSecretFile=FILE
+    #[arg(long, env = "RAFT_NAMESRV_PEER_SECRET", hide_env_values = true, value_name = "SECRET")]
+    peer_secret: Option<String>,
     /// Print all settings of this node, as the file has them, and exit
     #[arg(short = 'p', long = "print-config")]
     print: bool,
@@ -47,7 +53,7 @@ pub(crate) struct Args {
     /// Where the other nodes connect [default: the RocketMQ port + 100]
     #[arg(long, env = "RAFT_NAMESRV_PEER_LISTEN", value_name = "HOST:PORT", value_parser = parse_listen)]
     peer_listen: Option<SocketAddr>,
-    /// Where operators look: health, metrics, JSON [default: the RocketMQ port + 200]
+    /// Where operators look: health, metrics, JSON [default: the RocketMQ port + 200 on loopback]
     #[arg(long, env = "RAFT_NAMESRV_HTTP_LISTEN", value_name = "HOST:PORT", value_parser = parse_listen)]
     http_listen: Option<SocketAddr>,
     /// Where clients reach this node, behind a published container port for instance [default: where it listens]
@@ -85,6 +91,7 @@ async fn serve(args: Args) -> Result<(), Failure> {
         None => PropertiesFile::default(),
     };
     let variables = take_environment(&mut file, std::env::vars_os()).map_err(Failure::refused)?;
+    args.put_properties(&mut file)?;
     let (print, log_format) = (args.print, args.log_format);
     let mut config = Config::new(args.flags(), file).map_err(Failure::refused)?;
     if print {
@@ -92,9 +99,11 @@ async fn serve(args: Args) -> Result<(), Failure> {
             config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         return Ok(output::text(&lines.join("\n"))?);
     }
+    config.check_security().map_err(Failure::refused)?;
     // Before the log starts, since each line names the id.
     let pod = Pod::of(&config);
     if let Some(pod) = &pod {
+        pod::check_http(&config)?;
         pod.choose_id(&mut config).await;
     }
     let _logging = logging::start(log_format, config.node.node_id).map_err(Failure::arguments)?;
@@ -104,7 +113,7 @@ async fn serve(args: Args) -> Result<(), Failure> {
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
-    warn_of_unknown(variables);
+    check_variables(variables).map_err(Failure::refused)?;
     let old_nameservers = OldNameservers::of(&config);
     config.node.service.adopting = old_nameservers.is_some();
     log_settings(&config)?;
@@ -156,16 +165,18 @@ async fn run_node(
 }
 
 /// Of the variables that belong to no setting, names those that belong to no flag either: they may be misspelt.
-fn warn_of_unknown(mut variables: Vec<String>) {
+fn check_variables(mut variables: Vec<String>) -> Result<(), String> {
     fn reads(command: &clap::Command, name: &str) -> bool {
         command.get_arguments().any(|argument| argument.get_env().is_some_and(|known| known == name))
             || command.get_subcommands().any(|command| reads(command, name))
     }
     let program = <super::Cli as clap::CommandFactory>::command();
     variables.retain(|name| name != logging::LOG_VARIABLE && !reads(&program, name));
+    variables.iter().try_for_each(|name| check_unknown(name))?;
     if !variables.is_empty() {
         tracing::warn!("unknown environment variables are ignored: {}", variables.join(", "));
     }
+    Ok(())
 }
 
 /// Scripts wait for this line of Java's, and connect: it comes when the node listens for the first time.
@@ -209,6 +220,19 @@ fn ignore_hangups() -> io::Result<AbortOnDropHandle<()>> {
 }
 
 impl Args {
+    fn put_properties(&self, file: &mut PropertiesFile) -> Result<(), Failure> {
+        if let Some(secret) = &self.peer_secret {
+            file.put("peerSecret", secret, "--peer-secret".to_owned());
+        }
+        for property in &self.properties {
+            let (key, text) = property
+                .split_once('=')
+                .ok_or_else(|| Failure::arguments("-D takes KEY=VALUE".to_owned()))?;
+            file.put(key, text.trim(), "-D".to_owned());
+        }
+        file.take_tls_file().map_err(Failure::refused)
+    }
+
     fn flags(self) -> Flags {
         Flags {
             node_id: self.node_id,

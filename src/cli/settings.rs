@@ -12,6 +12,7 @@ use storage::settings::{SettingKind, Settings};
 
 /// Flags of `settings`.
 #[derive(Debug, clap::Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct Args {
     #[command(subcommand)]
     action: Option<Action>,

@@ -36,6 +36,9 @@ impl FromStr for Addresses {
 }
 
 fn parse_http(text: &str) -> Result<Addresses, String> {
+    if text.contains("https://") {
+        return Err("give HOST:PORT, and --https for TLS".to_owned());
+    }
     let Addresses(list) = text.replace(HTTP_SCHEME, "").parse()?;
     Ok(Addresses(list.iter().map(|address| format!("{HTTP_SCHEME}{address}")).collect()))
 }

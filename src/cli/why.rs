@@ -1,6 +1,7 @@
 //! `why`: what happened to a topic, a broker, a setting or a KV entry, from the history of the cluster.
 
 use super::{Failure, http, output, output::Format, target::Target};
+use crate::access::RequestRecord;
 use crate::admin::history::HistoryView;
 use hyper::Method;
 use std::time::{Duration, UNIX_EPOCH};
@@ -11,9 +12,15 @@ const YEAR_10000_UNIX_MS: u64 = 253_402_300_800_000;
 /// Flags of `why`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// A topic, a broker name, or a broker's ip:port; or `setting NAME`; or `kv NAMESPACE KEY`
-    #[arg(required = true)]
+    /// A topic, a broker name, or a broker's ip:port; or `setting NAME`; or `kv NAMESPACE KEY`; or `user NAME`
+    #[arg(required_unless_present = "audit")]
     subject: Vec<String>,
+    /// Show the requests that the nodes refused, or would refuse; SUBJECT is then a part of a user, address or name
+    #[arg(long, group = "audit")]
+    refused: bool,
+    /// Show the changing requests that they allowed, with their results
+    #[arg(long, group = "audit")]
+    allowed: bool,
     /// How many records at most; the newest are shown
     #[arg(long, value_name = "N", default_value_t = 50)]
     limit: usize,
@@ -26,6 +33,9 @@ pub(crate) struct Args {
 /// # Errors
 /// No node answers, or the cluster knows nothing of that name.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
+    if args.refused || args.allowed {
+        return audit(args).await;
+    }
     let timeout = args.target.timeout();
     let path = path(&args.subject.iter().map(String::as_str).collect::<Vec<_>>(), args.limit)?;
     let ask = async |address: &str| http::api(address, Method::GET, &path, String::new(), timeout).await;
@@ -40,6 +50,40 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     Err(Failure::refused(format!("nothing is known of {}; {}", view.about, reach(&view))))
 }
 
+/// The records of one node, or why it gave none.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct NodeRecords {
+    id: u64,
+    #[serde(default)]
+    answer: Vec<RequestRecord>,
+    error: Option<String>,
+}
+
+/// Shows the audit logs of all members as one.
+async fn audit(args: &Args) -> Result<(), Failure> {
+    let about: String = form_urlencoded::byte_serialize(args.subject.join("/").as_bytes()).collect();
+    let path = format!("/api/v1/requests?about={about}&refused={}&limit={}", args.refused, args.limit);
+    let member = http::any_member(&args.target).await?;
+    let nodes: Vec<NodeRecords> =
+        http::api_at(&member.http, Method::GET, &path, String::new(), args.target.timeout()).await?;
+    if args.target.format() == Format::Json {
+        return Ok(output::json(&nodes)?);
+    }
+    let mut rows = Vec::new();
+    for NodeRecords { id, answer, error } in nodes {
+        if let Some(why) = error {
+            output::warning(&format!("the records of node {id} are missing: {why}"));
+        }
+        rows.extend(answer.into_iter().map(|r| {
+            let result = format!("{}: {} {}", r.verdict.text(), r.result, r.remark);
+            [time(r.unix_ms), id.to_string(), r.user, r.peer.to_string(), r.code, r.about, result]
+        }));
+    }
+    rows.sort_by(|a, b| a[0].cmp(&b[0]));
+    let newest = rows.split_off(rows.len().saturating_sub(args.limit));
+    Ok(output::table(["TIME", "NODE", "USER", "PEER", "CODE", "ABOUT", "RESULT"], newest)?)
+}
+
 fn reach(view: &HistoryView) -> String {
     view.since_unix_ms
         .map_or_else(|| "the history is empty".to_owned(), |ms| format!("the history begins at {}", time(ms)))
@@ -51,10 +95,12 @@ fn path(subject: &[&str], limit: usize) -> Result<String, Failure> {
     match subject {
         [name] => query.append_pair("about", name),
         ["setting", name] => query.append_pair("setting", name),
+        ["user", name] => query.append_pair("user", name),
         ["kv", namespace, key] => query.append_pair("namespace", namespace).append_pair("key", key),
         _ => {
             return Err(Failure::arguments(
-                "expected `why NAME`, `why setting NAME` or `why kv NAMESPACE KEY`".to_owned(),
+                "expected `why NAME`, `why user NAME`, `why setting NAME` or `why kv NAMESPACE KEY`"
+                    .to_owned(),
             ));
         }
     };

@@ -1,11 +1,11 @@
 //! Settings from environment variables: each key of the file has one.
 
-use super::{PropertiesFile, SETTINGS};
+use super::{PropertiesFile, settings};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use storage::settings::REPLICATED;
 
-const PREFIX: &str = "RAFT_NAMESRV_";
+pub(super) const PREFIX: &str = "RAFT_NAMESRV_";
 
 /// The variable of a key: `stateBytesMax` has `RAFT_NAMESRV_STATE_BYTES_MAX`.
 pub(super) fn variable(key: &str) -> String {
@@ -14,7 +14,7 @@ pub(super) fn variable(key: &str) -> String {
         if letter.is_ascii_uppercase() {
             name.push('_');
         }
-        name.push(letter.to_ascii_uppercase());
+        name.push(if letter == '.' { '_' } else { letter.to_ascii_uppercase() });
     }
     name
 }
@@ -31,8 +31,7 @@ pub(crate) fn take_environment(
     let named = variables.into_iter().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
     let mut ours: BTreeMap<_, _> =
         named.filter(|(name, value)| name.starts_with(PREFIX) && !value.is_empty()).collect();
-    for key in SETTINGS.iter().map(|setting| setting.key).chain(REPLICATED.iter().map(|setting| setting.name))
-    {
+    for key in settings().map(|setting| setting.key).chain(REPLICATED.iter().map(|setting| setting.name)) {
         let Some((name, value)) = ours.remove_entry(&variable(key)) else { continue };
         let text = value.to_str().ok_or_else(|| format!("the value of {name} is not UTF-8"))?;
         file.put(key, text.trim(), name);

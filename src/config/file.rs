@@ -4,13 +4,15 @@ use crate::protocol::properties;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+const JAVA_TLS_FILE: &str = "/etc/rocketmq/tls.properties";
+
 /// The properties of a file. Each is taken out once; those that are left at the end are not settings of a node.
 #[derive(Debug, Default)]
 pub struct PropertiesFile {
     path: PathBuf,
     properties: BTreeMap<String, String>,
-    /// By key: the environment variable that gave its value instead of the file.
-    variables: BTreeMap<String, String>,
+    /// By key: what gave its value instead of the file.
+    sources: BTreeMap<String, String>,
 }
 
 impl PropertiesFile {
@@ -28,18 +30,34 @@ impl PropertiesFile {
         let properties = properties::parse(text)
             .map_err(|_| format!("{} is no properties file: a broken \\u escape", path.display()))?;
         let properties = properties.into_iter().map(|(k, v)| (k.to_string(), v.trim().to_owned())).collect();
-        Ok(Self { path: path.to_owned(), properties, variables: BTreeMap::new() })
+        Ok(Self { path: path.to_owned(), properties, sources: BTreeMap::new() })
     }
 
-    /// Sets a key from an environment variable.
-    pub(super) fn put(&mut self, key: &str, text: &str, variable: String) {
+    /// Puts the `tls.*` keys of the file that `tls.config.file` names over all others, as Java does.
+    ///
+    /// # Errors
+    /// As [`PropertiesFile::read`].
+    pub(crate) fn take_tls_file(&mut self) -> Result<(), String> {
+        let named = self.properties.get("tls.config.file").filter(|path| !path.is_empty()).map(PathBuf::from);
+        let Some(path) = named.or_else(|| Some(PathBuf::from(JAVA_TLS_FILE)).filter(|path| path.exists()))
+        else {
+            return Ok(());
+        };
+        for (key, text) in Self::read(&path)?.rest().filter(|(key, _)| key.starts_with("tls.")) {
+            self.put(&key, &text, path.display().to_string());
+        }
+        Ok(())
+    }
+
+    /// Sets a key from another source: an environment variable, a flag, another file.
+    pub(crate) fn put(&mut self, key: &str, text: &str, source: String) {
         self.properties.insert(key.to_owned(), text.to_owned());
-        self.variables.insert(key.to_owned(), variable);
+        self.sources.insert(key.to_owned(), source);
     }
 
     /// Where the value of a key comes from, for error messages.
     pub(super) fn source(&self, key: &str) -> String {
-        self.variables.get(key).cloned().unwrap_or_else(|| self.path.display().to_string())
+        self.sources.get(key).cloned().unwrap_or_else(|| self.path.display().to_string())
     }
 
     /// Whether the file has the key and it was not taken yet.

@@ -1,7 +1,7 @@
 //! The settings as `serve --help` shows them.
 
 use super::setting::{Group, Setting};
-use super::{Config, Flags, PropertiesFile, SETTINGS};
+use super::{Config, Flags, PropertiesFile, settings};
 use std::fmt::Write;
 
 /// One line: clap breaks it where the terminal ends.
@@ -18,7 +18,7 @@ pub(crate) fn settings_help() -> String {
     let Ok(defaults) = Config::new(Flags::default(), PropertiesFile::default()) else { return text };
     for group in Group::ALL {
         text += &format!("\n\n{}:", group.title());
-        for setting in SETTINGS.iter().filter(|setting| setting.group == group) {
+        for setting in settings().filter(|setting| setting.group == group) {
             // Writing to a string does not fail.
             let _ = write!(
                 text,

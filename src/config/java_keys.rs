@@ -74,7 +74,7 @@ mod tests {
         assert!(UNUSED_KEYS.is_sorted());
         for key in UNUSED_KEYS.iter().chain(&JAVA_PATHS) {
             assert_eq!(Settings::kind(key), SettingKind::Unknown, "{key}");
-            assert!(super::super::SETTINGS.iter().all(|setting| setting.key != *key), "{key}");
+            assert!(super::super::settings().all(|setting| setting.key != *key), "{key}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The settings of a node: flag over environment over file over default, checked once.
 //!
-//! Three kinds. *Node* settings hold for this process: the rows of [`SETTINGS`]. *Replicated* ones are the cluster's
+//! Three kinds. *Node* settings hold for this process: the rows of [`settings`]. *Replicated* ones are the cluster's
 //! ([`storage::settings`]): the file counts only when the cluster is bootstrapped. Java's keys *without effect* are
 //! accepted, and named in one warning.
 
@@ -11,6 +11,7 @@ mod help;
 mod java_keys;
 mod members;
 mod pod;
+mod security;
 mod setting;
 mod table;
 
@@ -22,8 +23,10 @@ pub(crate) use help::settings_help;
 pub(crate) use members::parse_member;
 pub use members::{Members, parse_node_id};
 pub(crate) use pod::POD_ID_STEP;
-pub(crate) use table::SETTINGS;
+pub(crate) use security::check_unknown;
+pub(crate) use table::settings;
 
+use crate::credentials::TlsMode;
 use crate::handlers::NodeSettings;
 use crate::node::{Listeners, NodeConfig, RunError};
 use crate::wire::Serialization;
@@ -85,8 +88,10 @@ pub struct Config {
     pub peer_listen: SocketAddr,
     /// HTTP port.
     pub http_listen: SocketAddr,
-    /// `peerSecretFile`; empty: none. The secret itself is read from there and never shown.
-    pub secret_file: String,
+    /// `insecurePeers`.
+    pub insecure_peers: bool,
+    /// `tls.config.file`.
+    pub tls_file: String,
     /// `podName`; empty: this node is no pod of a StatefulSet.
     pub pod_name: String,
     /// `adoptFrom`.
@@ -116,18 +121,21 @@ impl Config {
         let id_given = flags.node_id.is_some() || file.has("nodeId");
         let peer_given = flags.peer_listen.is_some() || file.has("peerListen");
         let http_given = flags.http_listen.is_some() || file.has("httpListen");
+        let tls_enable_given = file.has("tls.enable");
         let mut config = Self::unset();
-        for setting in SETTINGS {
+        for setting in settings() {
             let Some(text) = file.take(setting.key) else { continue };
             let set = setting.set(&mut config, &text);
             set.map_err(|wrong| format!("{}: {wrong}", file.source(setting.key)))?;
         }
         config.take_flags(flags);
         if !peer_given {
-            config.peer_listen = beside(config.listen, PEER_PORT_DISTANCE, "peerListen")?;
+            let is_private = config.node.members.is_empty() && !config.may_open_peer_port();
+            let host = if is_private { on_loopback(config.listen) } else { config.listen };
+            config.peer_listen = beside(host, PEER_PORT_DISTANCE, "peerListen")?;
         }
         if !http_given {
-            config.http_listen = beside(config.listen, HTTP_PORT_DISTANCE, "httpListen")?;
+            config.http_listen = beside(on_loopback(config.listen), HTTP_PORT_DISTANCE, "httpListen")?;
         }
         config.check_ports()?;
         let given = id_given.then_some(config.node.node_id);
@@ -137,9 +145,10 @@ impl Config {
         });
         let wait = config.serve_after_recovery_wait.then_some(config.recovery_wait);
         config.node.service.readiness.recovery_wait = wait;
-        config.node.secret = read_secret(&config.secret_file)?;
+        let java = &mut config.node.credentials.java;
+        java.enable |= !tls_enable_given && java.mode == TlsMode::Enforcing;
         check_timing(&config.node.timing)?;
-        config.take_remaining(file);
+        config.take_remaining(file)?;
         Ok(config)
     }
 
@@ -159,7 +168,8 @@ impl Config {
             listen,
             peer_listen: listen,
             http_listen: listen,
-            secret_file: String::new(),
+            insecure_peers: false,
+            tls_file: String::new(),
             pod_name: String::new(),
             adopt_from: Vec::new(),
             adopt_wait: ADOPT_WAIT,
@@ -206,7 +216,7 @@ impl Config {
     }
 
     /// Replicated properties, keys without effect, and unknown keys.
-    fn take_remaining(&mut self, file: PropertiesFile) {
+    fn take_remaining(&mut self, file: PropertiesFile) -> Result<(), String> {
         let (mut without_effect, mut unknown) = (Vec::new(), Vec::new());
         for (key, text) in file.rest() {
             let kind = Settings::kind(&key);
@@ -229,6 +239,7 @@ impl Config {
         if !unknown.is_empty() {
             self.warnings.push(format!("unknown settings are ignored: {}", unknown.join(", ")));
         }
+        unknown.iter().try_for_each(|key| check_unknown(key))
     }
 
     /// What a node is started with, once its ports are known.
@@ -241,7 +252,7 @@ impl Config {
         };
         // The file may ask for any free port: code 319 shows the one that was bound.
         self.listen.set_port(listeners.clients.address().port());
-        let in_code_319 = SETTINGS.iter().filter(|setting| setting.in_code_319);
+        let in_code_319 = settings().filter(|setting| setting.in_code_319);
         let shown = in_code_319.map(|setting| (setting.key, setting.get(&self)));
         let mut settings = NodeSettings::new(shown, &self.black_list);
         settings.show(PEER_PORT_KEY, &port(&listeners.peers)?.to_string());
@@ -269,10 +280,10 @@ impl Config {
         Ok(self.node)
     }
 
-    /// All settings of the node under their keys in the file, in the order of [`SETTINGS`]. Never the secret itself.
+    /// All settings of the node under their keys in the file, in the order of [`settings`]. Never a secret.
     #[must_use]
     pub fn shown(&self) -> Vec<(&'static str, String)> {
-        SETTINGS.iter().map(|setting| (setting.key, setting.get(self))).collect()
+        settings().map(|setting| (setting.key, setting.get(self))).collect()
     }
 }
 
@@ -290,17 +301,8 @@ fn local_node_id(id: Option<NodeId>, members: &[Member]) -> Result<NodeId, Strin
     }
 }
 
-/// The secret stands in a file of its own, so that neither a list of processes nor `serve -p` shows it.
-fn read_secret(path: &str) -> Result<Vec<u8>, String> {
-    if path.is_empty() {
-        return Ok(Vec::new());
-    }
-    let text = std::fs::read(path).map_err(|e| format!("cannot read peerSecretFile={path}: {e}"))?;
-    let secret = text.trim_ascii();
-    if secret.is_empty() {
-        return Err(format!("peerSecretFile={path} is empty"));
-    }
-    Ok(secret.to_vec())
+fn on_loopback(address: SocketAddr) -> SocketAddr {
+    if address.ip().is_loopback() { address } else { (Ipv4Addr::LOCALHOST, address.port()).into() }
 }
 
 fn check_timing(timing: &raft::Timing) -> Result<(), String> {

@@ -3,15 +3,18 @@
 use super::address::{parse_advertised, parse_host, parse_listen, parse_nameservers};
 use super::members::Members;
 use super::{Config, parse_serialization};
+use crate::access::Networks;
 use crate::protocol::ReadMode;
 use crate::wire::Serialization;
+use clap::ValueEnum;
 use raft::{Member, NodeId};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
+use storage::user::Secret;
 
-/// A setting of a node: a row of [`super::SETTINGS`].
+/// A setting of a node: a row of [`super::settings`].
 #[derive(Debug)]
 pub(crate) struct Setting {
     /// The name in the properties file.
@@ -46,12 +49,28 @@ pub(crate) enum Group {
     Log,
     /// Between the nodes.
     Peers,
+    /// How the nodes prove themselves to each other.
+    PeerSecurity,
+    /// Java's `tls.*` keys.
+    Tls,
+    /// Who may do what.
+    Access,
 }
 
 impl Group {
     /// All, in their order.
-    pub(crate) const ALL: [Self; 7] =
-        [Self::Node, Self::DeadHosts, Self::Guard, Self::Limits, Self::Reads, Self::Log, Self::Peers];
+    pub(crate) const ALL: [Self; 10] = [
+        Self::Node,
+        Self::DeadHosts,
+        Self::Guard,
+        Self::Limits,
+        Self::Reads,
+        Self::Log,
+        Self::Peers,
+        Self::PeerSecurity,
+        Self::Tls,
+        Self::Access,
+    ];
 
     /// The heading.
     pub(crate) fn title(self) -> &'static str {
@@ -63,6 +82,9 @@ impl Group {
             Self::Reads => "Look-ups",
             Self::Log => "Log and snapshots",
             Self::Peers => "Other nodes",
+            Self::PeerSecurity => "Security of the peer port",
+            Self::Tls => "TLS with brokers and clients",
+            Self::Access => "Access to the RocketMQ and HTTP ports",
         }
     }
 }
@@ -198,6 +220,30 @@ pub(super) enum Slot<'a> {
     Members(&'a mut Vec<Member>),
     Serialization(&'a mut Serialization),
     ReadMode(&'a mut ReadMode),
+    /// Never shown.
+    Secret(&'a mut Secret),
+    Networks(&'a mut Networks),
+    Choice(&'a mut dyn Choice),
+}
+
+/// Stands for a secret where settings are shown.
+const HIDDEN: &str = "(hidden)";
+
+/// One of a few words.
+pub(super) trait Choice {
+    /// `None` for another word.
+    fn choose(&mut self, word: &str) -> Option<()>;
+    fn word(&self) -> String;
+}
+
+impl<T: ValueEnum> Choice for T {
+    fn choose(&mut self, word: &str) -> Option<()> {
+        T::from_str(word, true).ok().map(|chosen| *self = chosen)
+    }
+
+    fn word(&self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
 }
 
 impl Slot<'_> {
@@ -226,6 +272,10 @@ impl Slot<'_> {
                 *value = if text.is_empty() { Vec::new() } else { text.parse::<Members>().map_err(Some)?.0 };
             }
             Self::Serialization(value) => *value = parse_serialization(text).map_err(Some)?,
+            Self::Secret(_) if text == HIDDEN => return Err(Some("put the secret itself here".to_owned())),
+            Self::Secret(value) => *value = Secret::new(text),
+            Self::Networks(value) => *value = text.parse().map_err(Some)?,
+            Self::Choice(value) => value.choose(text).ok_or(None)?,
             Self::ReadMode(value) => {
                 *value = match text {
                     "local" => ReadMode::Local,
@@ -256,6 +306,10 @@ impl Slot<'_> {
             Self::Nameservers(addresses) => addresses.join(";"),
             Self::Members(members) => joined(members),
             Self::Serialization(value) => value.to_string(),
+            Self::Secret(value) if value.expose().is_empty() => String::new(),
+            Self::Secret(_) => HIDDEN.to_owned(),
+            Self::Networks(value) => value.to_string(),
+            Self::Choice(value) => value.word(),
             Self::ReadMode(ReadMode::Linearizable) => "linearizable".to_owned(),
             // Only a request asks for a revision, never a setting.
             Self::ReadMode(ReadMode::Local | ReadMode::MinRevision(_)) => "local".to_owned(),

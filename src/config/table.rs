@@ -1,6 +1,8 @@
 //! The settings of a node, each in one row. Reading the file, `serve -p`, code 319, `serve --help` and
 //! `docs/settings.md` come from here; the defaults are those of the options that a row names.
 
+mod security;
+
 use super::setting::{Group, Setting, Slot};
 
 const DAY_S: u64 = 86_400;
@@ -12,7 +14,11 @@ const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
 /// All settings of a node, in the order in which they are shown.
-pub(crate) const SETTINGS: &[Setting] = &[
+pub(crate) fn settings() -> impl Iterator<Item = &'static Setting> {
+    GENERAL.iter().chain(security::SECURITY)
+}
+
+const GENERAL: &[Setting] = &[
     Setting::text(
         Group::Node,
         "nodeId",
@@ -52,7 +58,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
         "peerListen",
         |c| Slot::Address(&mut c.peer_listen),
         "HOST:PORT",
-        "for the other nodes; by default the RocketMQ port + 100",
+        "for the other nodes; by default the RocketMQ port + 100, on loopback for a node alone without a secret",
     )
     .with_flag("--peer-listen", "RAFT_NAMESRV_PEER_LISTEN"),
     Setting::text(
@@ -60,7 +66,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
         "httpListen",
         |c| Slot::Address(&mut c.http_listen),
         "HOST:PORT",
-        "for operators: health, metrics, JSON; by default the RocketMQ port + 200",
+        "for operators: health, metrics, JSON; by default the RocketMQ port + 200 on loopback",
     )
     .with_flag("--http-listen", "RAFT_NAMESRV_HTTP_LISTEN"),
     Setting::text(
@@ -376,13 +382,6 @@ pub(crate) const SETTINGS: &[Setting] = &[
         (1, 65_536),
         "commands",
         "most commands in one log entry",
-    ),
-    Setting::text(
-        Group::Peers,
-        "peerSecretFile",
-        |c| Slot::Text(&mut c.secret_file),
-        "a file",
-        "a file with the secret that all nodes share; empty: none",
     ),
     Setting::number(
         Group::Peers,

@@ -26,12 +26,12 @@ fn a_flag_beats_the_file_and_the_file_beats_the_default() {
     assert_eq!(both.node.server.serialization, Serialization::RocketMq);
     let from_file = config(Flags::default(), text).unwrap();
     assert_eq!(from_file.listen.to_string(), "10.0.0.1:5555");
-    assert_eq!(from_file.peer_listen.to_string(), "10.0.0.1:5655");
+    assert_eq!(from_file.peer_listen.to_string(), "127.0.0.1:5655");
 }
 
 #[test]
 fn every_setting_has_a_variable() {
-    let keys = SETTINGS.iter().map(|setting| setting.key);
+    let keys = settings().map(|setting| setting.key);
     for key in keys.chain(storage::settings::REPLICATED.iter().map(|setting| setting.name)) {
         let (mut file, name) = (PropertiesFile::default(), environment::variable(key));
         assert!(name.chars().all(|c| c.is_ascii_uppercase() || c == '_'), "a shell cannot set {name}");
@@ -96,7 +96,6 @@ fn what_does_not_fit_is_refused_and_named() {
         ("heartbeatIntervalMillis=200", "do not fit"),
         ("readMode=fast", "readMode=fast"),
         ("serializeType=xml", "xml"),
-        ("peerSecretFile=/does/not/exist", "peerSecretFile=/does/not/exist"),
     ] {
         let error = config(Flags::default(), text).unwrap_err();
         assert!(error.contains(why), "{text}: {error}");
@@ -108,7 +107,7 @@ fn ports_that_are_one_are_refused_and_both_are_named() {
     for (text, why) in [
         (
             "listenPort=9876\npeerListen=0.0.0.0:10076",
-            "the peer port (0.0.0.0:10076) and the HTTP port (0.0.0.0:10076)",
+            "the peer port (0.0.0.0:10076) and the HTTP port (127.0.0.1:10076)",
         ),
         (
             "listenPort=9876\nhttpListen=127.0.0.1:9976",
@@ -129,17 +128,17 @@ fn shown(config: &Config) -> Vec<String> {
     config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect()
 }
 
-/// What `-p` prints can be given to `-c`, whatever the settings are.
+/// What `-p` prints can be given to `-c`, but for secrets.
 #[test]
 fn what_is_shown_is_read_again_as_it_is() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("secret");
-    std::fs::write(&path, "very-secret\n").unwrap();
+    let paths = "peerSecretFile peerTlsCertPath peerTlsKeyPath peerTlsTrustCertPath tls.config.file tls.server.certPath \
+        tls.server.keyPath tls.server.trustCertPath tls.client.certPath tls.client.keyPath tls.client.trustCertPath \
+        httpTokenFile httpTlsCertPath httpTlsKeyPath ".replace(' ', "=/a/file\n");
     let defaults = shown(&config(Flags::default(), "").unwrap());
     let others = format!(
         "nodeId=2\nmembers=1=a:1,2=b:2\ndataDirectory=/var/d\nbindAddress=127.0.0.1\nlistenPort=1\n\
          peerListen=127.0.0.2:2\nhttpListen=127.0.0.3:3\nserializeType=ROCKETMQ\nconfigBlackList=a;b\n\
-         readMode=linearizable\npeerSecretFile={}\nserverChannelMaxIdleTimeSeconds=1\nconnectionsMax=1\n\
+         readMode=linearizable\n{paths}serverChannelMaxIdleTimeSeconds=1\nconnectionsMax=1\n\
          requestsInFlightMax=1\nrequestsInFlightPerConnectionMax=1\nrequestsInFlightBytesMax=2000000\n\
          stateBytesMax=2000000\nincompleteFramesBytesMax=2000000\nparsedRegistrationsBytesMax=2000000\n\
          unsentRepliesBytesMax=2000000\nframeTimeoutSeconds=1\nadvertiseAddress=a:3\nadvertiseHttpAddress=a:4\n\
@@ -149,8 +148,10 @@ fn what_is_shown_is_read_again_as_it_is() {
          snapshotLogBytes=2000000\nsnapshotEntries=1\nsnapshotAgeSeconds=1\nlogBytesMax=2000000\n\
          recentLogBytesMax=1\nbatchCommandsMax=1\nrecoveryWaitSeconds=1\nstalenessMaxMillis=1\n\
          massEvictionGuard=false\nmassEvictionSharePercent=1\npodName=n-1\nadoptFrom=a:5;b:5\nadoptWaitSeconds=1\n\
-         heartbeatIntervalMillis=11\nelectionTimeoutMinMillis=31\nelectionTimeoutMaxMillis=61\n",
-        path.display()
+         heartbeatIntervalMillis=11\nelectionTimeoutMinMillis=31\nelectionTimeoutMaxMillis=61\n\
+         insecurePeers=true\ntls.server.mode=enforcing\ntls.test.mode.enable=false\ntls.server.authClient=true\n\
+         tls.server.need.client.auth=REQUIRE\ntls.client.authServer=true\naclMode=enforce\naclOpenReads=true\n\
+         writeNetworks=10.0.0.0/8;::1\ntrustedProxies=10.0.0.1\nhttpTrustLoopback=true\n"
     );
     let without_waiting = format!("{others}serveAfterRecoveryWait=false\n");
     for text in ["", &others, &without_waiting] {
@@ -159,30 +160,41 @@ fn what_is_shown_is_read_again_as_it_is() {
         assert_eq!(shown(&first), shown(&again));
         assert!(again.warnings.is_empty(), "{:?}", again.warnings);
         let same: Vec<_> = defaults.iter().filter(|line| shown(&first).contains(line)).collect();
-        let left = if text.is_empty() { defaults.len() } else { usize::from(text == others) };
+        let left =
+            if text.is_empty() { defaults.len() } else { SECRET_KEYS.len() + usize::from(text == others) };
         assert_eq!(same.len(), left, "not of another value: {same:?}");
-        assert_eq!((first.node.secret, first.node.members), (again.node.secret, again.node.members));
+        assert_eq!(first.node.members, again.node.members);
+    }
+}
+
+const SECRET_KEYS: [&str; 3] = ["peerSecret", "tls.server.keyPassword", "tls.client.keyPassword"];
+
+#[test]
+fn a_secret_is_never_shown_and_what_stands_for_it_is_not_taken_for_one() {
+    for key in SECRET_KEYS {
+        let set = config(Flags::default(), &format!("{key}=very-secret")).unwrap();
+        assert!(!format!("{:?} {set:?}", set.shown()).contains("very-secret"));
+        assert!(config(Flags::default(), &shown(&set).join("\n")).unwrap_err().contains("the secret itself"));
     }
 }
 
 #[test]
-fn the_secret_is_read_and_never_shown() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("secret");
-    std::fs::write(&path, "very-secret\n").unwrap();
-    let config = config(Flags::default(), &format!("peerSecretFile={}", path.display())).unwrap();
-    assert_eq!(config.node.secret, b"very-secret");
-    let shown = format!("{:?}", config.shown());
-    assert!(!shown.contains("very-secret") && shown.contains(path.to_str().unwrap()), "{shown}");
+fn only_the_rocketmq_port_is_open_by_default() {
+    let hosts = |text| {
+        let config = config(Flags::default(), text).unwrap();
+        [config.listen, config.peer_listen, config.http_listen].map(|at| at.ip().to_string())
+    };
+    assert_eq!(hosts(""), ["0.0.0.0", "127.0.0.1", "127.0.0.1"]);
+    assert_eq!(hosts("peerSecretFile=f"), ["0.0.0.0", "0.0.0.0", "127.0.0.1"]);
 }
 
 #[test]
 fn every_default_is_within_its_own_range_and_every_key_stands_once() {
     let defaults = config(Flags::default(), "").unwrap();
-    for (number, setting) in SETTINGS.iter().enumerate() {
+    for (number, setting) in settings().enumerate() {
         let text = setting.get(&defaults);
         assert_eq!(setting.set(&mut defaults.clone(), &text), Ok(()), "{}", setting.key);
-        assert!(SETTINGS.iter().skip(number + 1).all(|other| other.key != setting.key), "{}", setting.key);
+        assert!(settings().skip(number + 1).all(|other| other.key != setting.key), "{}", setting.key);
         assert_eq!(Settings::kind(setting.key), SettingKind::Unknown, "{} is not replicated", setting.key);
     }
 }

@@ -41,7 +41,7 @@ fn restrict(path: &Path) -> io::Result<()> {
 
 /// Gives what root has made, and all in it, to the owner of `model`: operators run `restore` and `recover` with sudo, and
 /// the node runs as a user of its own.
-pub(super) fn give_to_owner_of(model: &Path, path: &Path) -> io::Result<()> {
+pub(crate) fn give_to_owner_of(model: &Path, path: &Path) -> io::Result<()> {
     let owner = fs::metadata(model)?;
     if !rustix::process::geteuid().is_root() || owner.uid() == 0 {
         return Ok(());

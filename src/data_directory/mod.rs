@@ -10,6 +10,8 @@ mod raft_directory;
 
 pub(crate) use inspection::{Inspection, LockedDirectory};
 
+pub(crate) use access::give_to_owner_of;
+
 use crate::node::RunError;
 use disk_space::SharedLevel;
 use marked_snapshots::MarkedSnapshots;

@@ -126,6 +126,12 @@ fn log_other(revision: u64, event: &Event, leading: bool) {
         Event::MinBrokerIdChanged { broker, min_id, min_address, .. } => {
             log_at!(leading, revision, %broker, min_id, %min_address, "lowest broker id changed");
         }
+        Event::UserChanged { access_key, role: Some(role) } => {
+            log_at!(leading, revision, %access_key, %role, "user set")
+        }
+        Event::UserChanged { access_key, role: None } => {
+            log_at!(leading, revision, %access_key, "user deleted")
+        }
         Event::EvictionGuardChanged { active } => log_eviction_guard(revision, *active, leading),
         _ => {}
     }

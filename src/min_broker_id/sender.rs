@@ -1,17 +1,18 @@
 //! Sends notices to brokers, over a connection of its own to each.
 
 use super::{MinBrokerIdNotice, NoticeCounters};
+use crate::credentials::{Current, tls};
 use crate::protocol::notice::min_broker_id_changed;
 use crate::wire::{Serialization, encode};
 use bytes::{Bytes, BytesMut};
 use raft::WarnLimit;
+use rustls::ClientConfig;
 use std::collections::HashMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use storage::command::Name;
 use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, mpsc};
 
 /// Time limit of a connect, and of a send.
@@ -63,12 +64,13 @@ enum Begin {
 pub async fn send_all(
     mut notices: mpsc::Receiver<MinBrokerIdNotice>,
     serialization: Serialization,
+    tls: Option<Current<ClientConfig>>,
     concurrent_max: usize,
     counters: Arc<NoticeCounters>,
 ) {
     let permits = Arc::new(Semaphore::new(concurrent_max));
     let sender =
-        Arc::new(Sender { counters, pending: PendingSends::default(), warnings: WarnLimit::default() });
+        Arc::new(Sender { tls, counters, pending: PendingSends::default(), warnings: WarnLimit::default() });
     let mut opaque = 0;
     while let Some(notice) = notices.recv().await {
         opaque += 1;
@@ -92,6 +94,7 @@ pub async fn send_all(
 
 /// What all sends share.
 struct Sender {
+    tls: Option<Current<ClientConfig>>,
     counters: Arc<NoticeCounters>,
     pending: PendingSends,
     warnings: WarnLimit,
@@ -102,7 +105,7 @@ impl Sender {
     async fn send(&self, target: &Name, first: Bytes) {
         let mut next = Some(first);
         while let Some(frame) = next {
-            match send(target, &frame).await {
+            match send(target, &frame, self.tls.as_ref().map(|tls| tls.load_full())).await {
                 Ok(()) => self.counters.sent.add_one(),
                 Err(error) => {
                     self.counters.failed.add_one();
@@ -129,13 +132,22 @@ fn frame(notice: &MinBrokerIdNotice, opaque: i32, serialization: Serialization) 
     out.freeze()
 }
 
-async fn send(target: &str, frame: &[u8]) -> io::Result<()> {
-    let mut stream = tokio::time::timeout(STEP_TIMEOUT, TcpStream::connect(target)).await??;
+async fn send(target: &str, frame: &[u8], tls: Option<Arc<ClientConfig>>) -> io::Result<()> {
+    let is_encrypted = tls.is_some();
+    let mut stream = tokio::time::timeout(STEP_TIMEOUT, tls::connect(target, tls)).await??;
     tokio::time::timeout(STEP_TIMEOUT, async {
         stream.write_all(frame).await?;
         stream.shutdown().await
     })
-    .await?
+    .await??;
+    if !is_encrypted {
+        return Ok(());
+    }
+    // TLS 1.3 refuses a client's certificate only now. And a close with unread bytes would reset the connection.
+    match tokio::time::timeout(STEP_TIMEOUT, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await {
+        Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => Err(error),
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]
@@ -143,7 +155,7 @@ mod tests {
     use super::*;
     use storage::Position;
     use tokio::io::AsyncReadExt;
-    use tokio::net::{TcpListener, TcpSocket};
+    use tokio::net::{TcpListener, TcpSocket, TcpStream};
     use tokio::time::{Instant, timeout};
 
     fn notice(targets: Vec<String>) -> MinBrokerIdNotice {
@@ -178,7 +190,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (to, notices) = mpsc::channel(16);
         let counters = Arc::new(NoticeCounters::default());
-        let sending = tokio::spawn(send_all(notices, Serialization::Json, 1_024, Arc::clone(&counters)));
+        let sending =
+            tokio::spawn(send_all(notices, Serialization::Json, None, 1_024, Arc::clone(&counters)));
         let begun = Instant::now();
         let holes: Vec<_> =
             (0..300).map(|n| format!("127.0.{}.{}:{port}", 1 + n / 200, 1 + n % 200)).collect();

@@ -20,6 +20,9 @@ impl Advertised {
         http: Option<SocketAddr>,
         peer: Option<&str>,
     ) -> MemberAddresses {
+        // A node alone has its peer port on loopback. That says nothing to other hosts, if they can ask for the list.
+        let is_local = http.is_none_or(|http| http.ip().is_loopback());
+        let peer = peer.filter(|peer| is_local || !peer.starts_with("127."));
         let choose = |advertised: &str, listens: SocketAddr| -> Name {
             match peer.and_then(|peer| peer.rsplit_once(':')) {
                 _ if !advertised.is_empty() => advertised.into(),

@@ -1,6 +1,7 @@
 //! The settings of a node, parsed and checked.
 
 use super::Advertised;
+use crate::credentials::CredentialOptions;
 use crate::handlers::NodeSettings;
 use crate::liveness::LivenessOptions;
 use crate::server::ServerOptions;
@@ -25,8 +26,8 @@ pub struct NodeConfig {
     pub members: Vec<Member>,
     /// The addresses that it publishes.
     pub advertised: Advertised,
-    /// Shared secret of the peer protocol.
-    pub secret: Vec<u8>,
+    /// Its certificates, secrets and tokens.
+    pub credentials: CredentialOptions,
     /// Raft's heartbeats and elections.
     pub timing: Timing,
     /// When the node makes snapshots.
@@ -47,7 +48,7 @@ pub struct NodeConfig {
     pub shown_settings: BTreeMap<&'static str, String>,
     /// How requests are carried out.
     pub service: ServiceOptions,
-    /// The RocketMQ port.
+    /// The RocketMQ port; its TLS follows from `credentials`.
     pub server: ServerOptions,
     /// Connections of operators at one time, HTTP.
     pub http_connections_max: usize,
@@ -71,7 +72,7 @@ impl NodeConfig {
             data,
             members: Vec::new(),
             advertised: Advertised::default(),
-            secret: Vec::new(),
+            credentials: CredentialOptions::default(),
             timing: Timing::default(),
             snapshots: SnapshotPolicy::default(),
             batch_commands_max: raft::Options::BATCH_COMMANDS_MAX,

@@ -1,6 +1,7 @@
 //! The handles of a node's parts while it runs.
 
 use super::Advertised;
+use crate::credentials::Credentials;
 use crate::event_log::ConflictCounters;
 use crate::liveness::Liveness;
 use crate::min_broker_id::NoticeCounters;
@@ -26,6 +27,8 @@ pub struct RunningNode {
     pub(crate) advertised: Arc<Advertised>,
     /// The last sample of the free space on its disk.
     pub(crate) disk_free_bytes: watch::Receiver<Option<u64>>,
+    /// Its certificates and secrets.
+    pub(crate) credentials: Arc<Credentials>,
     /// Its snapshots.
     pub(crate) snapshots: Arc<dyn Snapshots>,
     /// Held while it gives its leadership away, so that it chooses one successor.

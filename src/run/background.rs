@@ -28,12 +28,14 @@ impl BackgroundTasks {
         let mut tasks = vec![
             tokio::spawn(async move { service.follow().await }),
             tokio::spawn(following),
+            tokio::spawn(Arc::clone(&running.credentials).follow()),
             tokio::spawn(publication::keep_published(running.clone())),
             tokio::spawn(questions.answer_all(running.clone())),
             tokio::spawn(drain::resign_while_drained(running.clone())),
             tokio::spawn(min_broker_id::send_all(
                 notices,
                 serialization,
+                running.credentials.notices.clone(),
                 config.notice_connections_max,
                 counters,
             )),

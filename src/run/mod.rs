@@ -6,6 +6,7 @@ mod publication;
 mod settings_mismatch;
 
 use crate::admin::{drain, member_status};
+use crate::credentials::{Credentials, TlsMode};
 use crate::data_directory::{self, DataDirectory};
 use crate::liveness::{self, Liveness};
 use crate::node::{DIRECTORY_ID_KEY, Listeners, NodeConfig, RunError, RunningNode};
@@ -41,7 +42,7 @@ pub async fn run(
     started: impl FnOnce(&RunningNode),
 ) -> Result<(), RunError> {
     let runtime: Arc<dyn Runtime> = Arc::new(SystemRuntime);
-    let address = listeners.clients.address();
+    let credentials = load_credentials(&mut config)?;
     let peer_address = local(&listeners.peers)?;
     let http_address = listeners.http.as_ref().map(local).transpose()?;
     let log = LogOptions { cache_bytes: config.recent_log_bytes, ..LogOptions::default() };
@@ -55,7 +56,7 @@ pub async fn run(
     let consensus = ConsensusRuntime::start()?;
     let peers = consensus.run(async { adopt(listeners.peers).map(TcpPeers::new).map(Arc::new) }).await??;
     let parts = raft_parts(&directory, Arc::clone(&runtime), Arc::clone(&peers), messages);
-    let opening = Box::pin(raft::Node::open(raft_options(&config, peer_address), parts));
+    let opening = Box::pin(raft::Node::open(raft_options(&config, &credentials, peer_address), parts));
     let node = consensus.run(opening).await??;
     liveness.start(node.clone());
 
@@ -67,7 +68,8 @@ pub async fn run(
         config.service.clone(),
     ));
     let running = RunningNode {
-        address,
+        address: listeners.clients.address(),
+        credentials,
         peer_address,
         http_address,
         advertised: Arc::new(config.advertised.clone()),
@@ -102,6 +104,14 @@ pub async fn run(
     ended.map_or(Ok(()), |why| Err(RunError::Failed(why)))
 }
 
+/// Reads the files, and gives the RocketMQ port its part.
+fn load_credentials(config: &mut NodeConfig) -> Result<Arc<Credentials>, RunError> {
+    let credentials = Credentials::load(&config.credentials).map_err(RunError::Refused)?;
+    config.server.tls.clone_from(&credentials.server);
+    config.server.tls_only = config.credentials.java.mode == TlsMode::Enforcing;
+    Ok(Arc::new(credentials))
+}
+
 fn local(listener: &TcpListener) -> Result<SocketAddr, RunError> {
     listener.local_addr().map_err(|error| RunError::Listen(error.to_string()))
 }
@@ -123,14 +133,14 @@ fn raft_parts(
     }
 }
 
-fn raft_options(config: &NodeConfig, peer_address: SocketAddr) -> raft::Options {
+fn raft_options(config: &NodeConfig, credentials: &Credentials, peer_address: SocketAddr) -> raft::Options {
     let alone = || vec![Member { id: config.node_id, address: peer_address.to_string() }];
     raft::Options {
         node_id: config.node_id,
         members: if config.members.is_empty() { alone() } else { config.members.clone() },
         listen_address: Some(peer_address.to_string()),
         timing: config.timing,
-        secret: config.secret.clone(),
+        credentials: Arc::clone(&credentials.peers),
         initial_commands: config.bootstrap.clone(),
         snapshots: config.snapshots,
         batch_commands_max: config.batch_commands_max,

@@ -16,9 +16,12 @@ const PROPOSAL_MAX: Duration = Duration::from_secs(5);
 
 /// Publishes the addresses whenever the tables have others. Runs until the task is dropped.
 pub(super) async fn keep_published(running: RunningNode) {
+    let has_version = || running.node.table().cluster_version() >= ClusterVersion::SECOND;
+    // Fails only when the node has ended.
+    drop(running.node.applied().wait_for(|_| has_version()).await);
     loop {
         let status = running.node.status();
-        if status.phase != Phase::Recovered || status.cluster_version < ClusterVersion::SECOND {
+        if status.phase != Phase::Recovered {
             sleep(WAIT_PAUSE).await;
             continue;
         }

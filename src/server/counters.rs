@@ -18,7 +18,9 @@ pub struct Counters {
     pub closed_idle: Counter,
     /// Connections closed for bytes that are no frame, or a frame over its limit.
     pub closed_broken_frame: Counter,
-    /// Connections that began with a TLS handshake.
+    /// Connections that began a TLS handshake.
+    pub tls_connections: Counter,
+    /// Connections closed since TLS failed, was missing, or is disabled.
     pub closed_tls: Counter,
     /// Connections closed since the peer did not read its responses: `Limits::write_buffer_bytes`.
     pub closed_slow_reader: Counter,

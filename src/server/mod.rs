@@ -5,6 +5,7 @@
 //! - [`admission`] is the one place that admits a connection or a request, [`socket`] the one that sets a socket up.
 
 mod admission;
+mod audited_change;
 mod connection;
 mod counters;
 mod drain;
@@ -17,6 +18,7 @@ mod repeated_heartbeat;
 mod response_times;
 mod shared;
 mod socket;
+pub(crate) mod tls_session;
 mod worker;
 
 pub use counters::{Counters, PerCode};
@@ -93,6 +95,12 @@ impl Server {
     #[must_use]
     pub fn connections_max(&self) -> usize {
         self.shared.options.limits.connections
+    }
+
+    /// Who may send which request.
+    #[must_use]
+    pub fn access(&self) -> &crate::access::AccessRules {
+        &self.shared.options.access
     }
 
     /// Whether its port takes connections, as it changes.

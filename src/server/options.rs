@@ -1,6 +1,8 @@
 //! Settings of the RocketMQ port.
 
 use super::limits::{DeadPeer, Limits};
+use crate::access::AccessRules;
+use crate::credentials::Current;
 use crate::wire::Serialization;
 
 /// Settings of a server.
@@ -12,4 +14,10 @@ pub struct ServerOptions {
     pub dead_peer: DeadPeer,
     /// How it writes responses and notices, whatever the serialization of the request.
     pub serialization: Serialization,
+    /// Who may send which request.
+    pub access: AccessRules,
+    /// `None`: it closes connections that begin with TLS.
+    pub tls: Option<Current<rustls::ServerConfig>>,
+    /// Whether it closes all others.
+    pub tls_only: bool,
 }

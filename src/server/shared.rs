@@ -41,6 +41,7 @@ pub enum Listening {
 #[derive(Debug, Default)]
 pub(super) struct Warnings {
     pub(super) broken_frame: WarnLimit,
+    pub(super) proxy: WarnLimit,
     pub(super) tls: WarnLimit,
     pub(super) refused: WarnLimit,
     pub(super) busy: WarnLimit,

@@ -2,9 +2,10 @@
 
 use super::limits::DeadPeer;
 use socket2::{SockRef, TcpKeepalive};
-use std::io;
+use std::io::{self, ErrorKind, IoSlice};
+use std::pin::Pin;
 use std::task::{Context, Poll};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 /// The stream of a connection: TCP, or that of a simulation.
@@ -39,6 +40,45 @@ impl ClientStream for TcpStream {
 
     fn detect_dead_peer(&mut self, settings: &DeadPeer) -> io::Result<()> {
         set_keepalive(self, settings)
+    }
+}
+
+/// A stream as rustls takes it: `WouldBlock` stands for pending, and the task of the context is woken then.
+pub(super) struct Polled<'a, 'c, S>(pub(super) &'a mut S, pub(super) &'a mut Context<'c>);
+
+impl<S: ClientStream> io::Read for Polled<'_, '_, S> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let mut buffer = ReadBuf::new(bytes);
+        would_block(Pin::new(&mut *self.0).poll_read(self.1, &mut buffer)).map(|()| buffer.filled().len())
+    }
+}
+
+impl<S: ClientStream> io::Write for Polled<'_, '_, S> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_vectored(&[IoSlice::new(bytes)])
+    }
+
+    fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        would_block(Pin::new(&mut *self.0).poll_write_vectored(self.1, parts))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn would_block<T>(polled: Poll<io::Result<T>>) -> io::Result<T> {
+    match polled {
+        Poll::Ready(result) => result,
+        Poll::Pending => Err(ErrorKind::WouldBlock.into()),
+    }
+}
+
+/// Turns the `WouldBlock` of a [`Polled`] stream back into pending.
+pub(super) fn pending<T>(result: io::Result<T>) -> Poll<io::Result<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Poll::Pending,
+        result => Poll::Ready(result),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Carries out the requests of one connection that need more than the tables of this node.
 
 use super::admission::RequestPermit;
+use super::audited_change::AuditedChange;
 use super::counters::Counters;
 use super::message::{Response, ToConnection};
 use crate::budget::{Budgets, Charge, SMALL_BYTES};
@@ -24,7 +25,6 @@ use tracing::Span;
 const FREE_RESPONSE_BYTES: usize = 1 << 10;
 
 /// What the worker needs of a request beside its work.
-#[derive(Debug)]
 pub(super) struct RequestContext {
     /// The request's opaque; `None` for a oneway request, which gets no response.
     pub(super) opaque: Option<i32>,
@@ -36,12 +36,16 @@ pub(super) struct RequestContext {
     pub(super) begun: Option<Instant>,
     pub(super) peer: Name,
     pub(super) span: Span,
+    pub(super) audited: Option<Box<AuditedChange>>,
 }
 
 impl RequestContext {
-    fn log_end(&self, result: i32) {
+    fn log_end(&mut self, reply: &Reply) {
         static REQUESTS: SlowLog = SlowLog::new("request");
-        let _entered = self.span.enter();
+        if let Some(change) = self.audited.take() {
+            change.end(reply);
+        }
+        let (_entered, result) = (self.span.enter(), reply.code);
         let parts = [("queue", self.received), ("work", self.begun.unwrap_or_else(Instant::now))];
         REQUESTS.note(format_args!("code {} from {}, result {result}", self.code, self.peer), &parts);
     }
@@ -87,7 +91,7 @@ struct Channels {
 
 impl Channels {
     /// Schedules the next step of a request, or sends its response.
-    fn schedule(&mut self, context: Option<RequestContext>, progress: Progress) {
+    fn schedule(&mut self, mut context: Option<RequestContext>, progress: Progress) {
         match progress {
             Progress::Ordered(work) => self.ordered.push_back(InProgress { work, begin_by: None, context }),
             Progress::OrderedUntil(by, work) => {
@@ -95,8 +99,8 @@ impl Channels {
             }
             Progress::Concurrent(work) => self.concurrent.push(InProgress { work, begin_by: None, context }),
             Progress::Done(reply) => {
-                if let Some(context) = &context {
-                    context.log_end(reply.code);
+                if let Some(context) = &mut context {
+                    context.log_end(&reply);
                 }
                 let Some(RequestContext { opaque: Some(opaque), permit, code, received, .. }) = context
                 else {

@@ -22,6 +22,7 @@ pub use readiness::{PortState, ReadinessOptions, Ready};
 pub use registration::RegistrationCounters;
 pub(crate) use session::Session;
 
+use crate::access::AuditLog;
 use crate::budget::Budgets;
 use crate::counter::Counter;
 use crate::handlers::{self, NodeSettings, Plan, ReplyShape, replies};
@@ -39,7 +40,7 @@ use registration::{Arrival, Registrar};
 use revision::with_revision;
 use std::sync::Arc;
 use storage::RouteInfo;
-use storage::command::Change;
+use storage::command::{Change, Name};
 use storage::route_info::BrokerKey;
 use storage::runtime::Runtime;
 use tokio::sync::watch;
@@ -55,6 +56,8 @@ pub struct Service {
     proposer: Arc<Proposer>,
     registrar: Arc<Registrar>,
     budgets: Arc<Budgets>,
+    /// Refused and changing requests.
+    pub audit: Arc<AuditLog>,
     /// Outcomes of registrations.
     pub registrations: Arc<RegistrationCounters>,
     /// BROKER_HEARTBEAT requests of brokers that are not in the table of this node.
@@ -72,6 +75,7 @@ impl Service {
         options: ServiceOptions,
     ) -> Self {
         let readiness = Arc::new(Readiness::default());
+        let audit = Arc::new(AuditLog::new(Arc::clone(&runtime)));
         let proposer = Arc::new(Proposer::new(node.clone(), options.node_id, runtime));
         let registrations = Arc::new(RegistrationCounters::default());
         let budgets = Arc::new(Budgets::new(&options.budgets));
@@ -82,6 +86,7 @@ impl Service {
             options.registration,
             Arc::clone(&budgets),
             Arc::clone(&registrations),
+            Arc::clone(&audit),
         );
         let reader = Reader {
             node: node.clone(),
@@ -102,6 +107,7 @@ impl Service {
             proposer,
             registrar: Arc::new(registrar),
             budgets,
+            audit,
             registrations,
             heartbeats_unknown: Counter::default(),
         }
@@ -170,10 +176,11 @@ impl Service {
         self.liveness.heartbeat(session, broker, Strength::Weak)
     }
 
-    /// Begins a request, and finishes it if the tables of this node suffice.
+    /// Begins a request, and finishes it if the tables of this node suffice. `user`: whose signature it has.
     pub(crate) fn begin(
         &self,
         session: &Arc<Session>,
+        user: Option<&Name>,
         command: RemotingCommand,
         table: &RouteInfo,
     ) -> Progress {
@@ -202,22 +209,16 @@ impl Service {
             Plan::Propose(..) | Plan::Register(_) if self.readiness.is_stopping() => {
                 Progress::Done(Reply::error("the node is stopping"))
             }
-            Plan::Propose(change, shape) => self.write(session, change, shape, options),
-            Plan::Register(header) => self.register(session, header, command, options),
+            Plan::Propose(change, shape) => self.write(session.origin(user), change, shape, options),
+            Plan::Register(header) => self.register(session, user, header, command, options),
         }
     }
 
-    fn write(
-        &self,
-        session: &Arc<Session>,
-        change: Change,
-        shape: ReplyShape,
-        options: ReadOptions,
-    ) -> Progress {
+    fn write(&self, origin: Name, change: Change, shape: ReplyShape, options: ReadOptions) -> Progress {
         let deadline = Instant::now() + self.options.request_deadline;
-        let (proposer, session) = (Arc::clone(&self.proposer), Arc::clone(session));
+        let proposer = Arc::clone(&self.proposer);
         let write = async move {
-            let reply = match proposer.propose(&session, change, deadline).await {
+            let reply = match proposer.propose(origin, change, deadline).await {
                 Ok(done) => {
                     let reply = replies::of_outcome(&done.outcome, shape);
                     with_revision(reply, options, Some(done.position.index))
@@ -232,12 +233,14 @@ impl Service {
     fn register(
         &self,
         session: &Arc<Session>,
+        user: Option<&Name>,
         header: RegistrationHeader,
         command: RemotingCommand,
         options: ReadOptions,
     ) -> Progress {
         let arrival = Arrival {
             session: Arc::clone(session),
+            user: user.cloned(),
             header,
             body: command.body,
             options,

@@ -1,6 +1,5 @@
 //! The one place where a request becomes a command and goes to Raft.
 
-use super::session::Session;
 use raft::{Node, NodeId, ProposeError, Proposed};
 use std::sync::Arc;
 use storage::Command;
@@ -24,12 +23,11 @@ impl Proposer {
     /// Proposes a change, and waits until this node has applied it.
     pub(super) async fn propose(
         &self,
-        session: &Session,
+        peer: Name,
         change: Change,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        let origin =
-            Origin { node: self.node_id, peer: Name::clone(&session.peer), unix_ms: self.runtime.unix_ms() };
+        let origin = Origin { node: self.node_id, peer, unix_ms: self.runtime.unix_ms() };
         self.node.propose(Command { origin, change }, deadline).await
     }
 }

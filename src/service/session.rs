@@ -28,6 +28,11 @@ impl Session {
         }
     }
 
+    /// The sender of a request, as the history names it.
+    pub(super) fn origin(&self, user: Option<&Name>) -> Name {
+        user.map_or_else(|| Name::clone(&self.peer), |user| format!("{user}@{}", self.peer).into())
+    }
+
     /// UNREGISTER requests that have come over the connection: a registration that came before one must not undo it.
     pub(super) fn unregister_count(&self) -> u64 {
         self.unregister_count.load(Ordering::Relaxed)

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 /// Bytes that a new connection must have sent before the decoder looks at them: the first 12 identify a PROXY header.
 const DETECT_BYTES: usize = 12;
 /// First byte of a TLS handshake.
-const TLS_HANDSHAKE: u8 = 0x16;
+pub const TLS_HANDSHAKE: u8 = 0x16;
 /// Size of the length field.
 const LENGTH_BYTES: usize = 4;
 /// Size of serialization and header length: the smallest length of a frame.
@@ -59,6 +59,15 @@ pub struct Decoder {
     proxied: Option<SocketAddr>,
 }
 
+/// What follows the PROXY header, or stands at the start of a connection that has none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Transport {
+    /// Frames.
+    Plain,
+    /// A TLS handshake.
+    Tls,
+}
+
 /// How far the connection has been decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -104,8 +113,12 @@ impl Decoder {
     /// # Errors
     /// Bytes that are no command. The connection must be closed; `buf` is not to be used any more.
     pub fn next(&mut self, buf: &mut BytesMut) -> Result<Option<RemotingCommand>, WireError> {
-        if self.stage != Stage::Frames && !self.begin(buf)? {
-            return Ok(None);
+        if !self.has_begun() {
+            match self.begin(buf)? {
+                None => return Ok(None),
+                Some(Transport::Tls) => return Err(WireError::Tls),
+                Some(Transport::Plain) => {}
+            }
         }
         let Some(length) = self.frame_length(buf)? else { return Ok(None) };
         let Some((serialization, header_length)) = mark(buf, length)? else { return Ok(None) };
@@ -124,14 +137,24 @@ impl Decoder {
         Ok(Some(command))
     }
 
-    /// Decodes the beginning of a connection; `false` when more bytes are needed.
-    fn begin(&mut self, buf: &mut BytesMut) -> Result<bool, WireError> {
+    /// Whether [`Decoder::begin`] has found the transport.
+    #[must_use]
+    pub fn has_begun(&self) -> bool {
+        self.stage == Stage::Frames
+    }
+
+    /// Decodes the beginning of a connection; `None` when more bytes are needed. A server that offers TLS calls this
+    /// first, and gives [`Decoder::next`] the decrypted bytes.
+    ///
+    /// # Errors
+    /// A broken PROXY header.
+    pub fn begin(&mut self, buf: &mut BytesMut) -> Result<Option<Transport>, WireError> {
         if self.stage == Stage::Detect {
             if buf.len() < DETECT_BYTES {
-                return Ok(false);
+                return Ok(None);
             }
             match proxy::parse(buf).map_err(WireError::Proxy)? {
-                proxy::Parsed::Incomplete => return Ok(false),
+                proxy::Parsed::Incomplete => return Ok(None),
                 proxy::Parsed::Absent => {}
                 proxy::Parsed::Present { length, source } => {
                     buf.advance(length);
@@ -140,12 +163,9 @@ impl Decoder {
             }
             self.stage = Stage::FirstByte;
         }
-        match buf.first() {
-            None => return Ok(false),
-            Some(&TLS_HANDSHAKE) => return Err(WireError::Tls),
-            Some(_) => self.stage = Stage::Frames,
-        }
-        Ok(true)
+        let Some(&first) = buf.first() else { return Ok(None) };
+        self.stage = Stage::Frames;
+        Ok(Some(if first == TLS_HANDSHAKE { Transport::Tls } else { Transport::Plain }))
     }
 
     /// Length of the frame at the front as soon as the length field is there, even if the frame is incomplete.

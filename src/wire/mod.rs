@@ -23,7 +23,7 @@ mod repeat;
 pub mod codes;
 
 pub use command::{FLAG_ONEWAY, FLAG_RESPONSE, Head, Language, RemotingCommand, Serialization};
-pub use decoder::{Decoder, WireError};
+pub use decoder::{Decoder, TLS_HANDSHAKE, Transport, WireError};
 pub use encode::{encode, encode_head};
 pub use ext_fields::ExtFields;
 pub use repeat::Repeat;

@@ -16,8 +16,10 @@ impl ClusterVersion {
     pub const FIRST: Self = Self(1);
     /// Brings the published addresses of members, spent node ids, and acknowledged alerts.
     pub const SECOND: Self = Self(2);
+    /// Brings users.
+    pub const THIRD: Self = Self(3);
     /// The newest that this build knows.
-    pub const KNOWN: Self = Self::SECOND;
+    pub const KNOWN: Self = Self::THIRD;
 
     /// The version to raise a cluster to: the newest that all members know. `known`: of each member, learners too; `None`
     /// for one that is not reached, which keeps the version where it is.

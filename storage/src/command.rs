@@ -3,6 +3,7 @@
 //! A [`Command`] is what a node proposes and what each node applies. Stored and sent forms are defined in
 //! [`crate::format`]; new variants of [`Change`] go at the end, fields are never reordered.
 
+use crate::user::User;
 use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ pub struct Command {
 pub struct Origin {
     /// The node that proposed it.
     pub node: u64,
-    /// Address of the peer whose request it was; empty when the node itself decided.
+    /// Address of the peer whose request it was, as `user@address` if it proved a user; empty when the node itself decided.
     pub peer: Name,
     /// Wall clock of the proposer, milliseconds since 1970.
     pub unix_ms: u64,
@@ -62,6 +63,8 @@ pub enum Change {
     AcknowledgeAlert(AcknowledgeAlert),
     /// The leader is about to remove or replace a member.
     RetireNode(RetireNode),
+    /// An operator adds, changes or deletes a user.
+    SetUser(SetUser),
     /// A kind that builds of the first version do not know. Only tests have it; it stays the last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
@@ -85,6 +88,7 @@ impl Change {
             Self::PublishAddresses(_) | Self::AcknowledgeAlert(_) | Self::RetireNode(_) => {
                 ClusterVersion::SECOND
             }
+            Self::SetUser(_) => ClusterVersion::THIRD,
             // A node that does not know the version must not pass this entry.
             Self::RaiseClusterVersion(to) => *to,
             #[cfg(any(test, feature = "test-kit"))]
@@ -381,4 +385,15 @@ pub struct RetireNode {
     pub node: u64,
     /// The node that takes its place: by this a later leader finishes the replacement.
     pub successor: Option<u64>,
+}
+
+/// Adds, changes or deletes a user.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct SetUser {
+    /// The name under which the user signs.
+    pub access_key: Name,
+    /// `None` deletes the user.
+    pub user: Option<User>,
+    /// Whether the last user may go, which opens the port to all. Apply decides that, since deletions may come together.
+    pub force: bool,
 }

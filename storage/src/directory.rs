@@ -29,6 +29,8 @@ pub const SNAPSHOTS_DIR: &str = "snapshots";
 pub const RESERVE_FILE: &str = "reserve";
 /// File that a process locks while it has the directory open.
 pub const LOCK_FILE: &str = "lock";
+/// The hashes of HTTP tokens, unless the settings name another file. An operator may put it there before the first start.
+pub const TOKENS_FILE: &str = "http-tokens";
 /// Folder in which `restore` and `recover` write a new cluster before they rename it into place.
 pub const STAGING_DIR: &str = "new-cluster";
 
@@ -204,7 +206,9 @@ fn sync_place(path: &Path, files: &dyn Files) -> io::Result<()> {
 /// What may lie in a directory that is new, or whose making was interrupted.
 #[must_use]
 pub fn is_leftover(name: &str) -> bool {
-    [LOCK_FILE, RESERVE_FILE, "lost+found"].contains(&name) || marker::is_marker_leftover(name)
+    name == TOKENS_FILE
+        || [LOCK_FILE, RESERVE_FILE, "lost+found"].contains(&name)
+        || marker::is_marker_leftover(name)
 }
 
 fn make(

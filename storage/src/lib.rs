@@ -8,6 +8,7 @@
 //!
 //! - [`command`]: every change of the cluster's state as data; [`Outcome`] is what it came to.
 //! - [`cluster_version`]: which kinds of them may be in the log; [`entry`]: commands as the bytes of a log entry.
+//! - [`user`]: users, roles and secrets.
 //! - [`removed`]: registrations that a removal on its way into the tables concerns.
 //! - [`route_info`]: the tables of a nameserver, with `apply` as the only door to change them.
 //! - [`log`]: entries, vote and bookkeeping, synced before they are acknowledged; [`log_place`]: a place in its files.
@@ -44,6 +45,7 @@ pub mod runtime;
 pub mod settings;
 pub mod snapshots;
 pub mod split_mix;
+pub mod user;
 
 pub use cluster_version::ClusterVersion;
 pub use command::{Change, Command};

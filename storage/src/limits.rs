@@ -35,6 +35,10 @@ pub const KV_VALUE_BYTES_MAX: usize = 1 << 20;
 pub const KV_NAMESPACE_BYTES_MAX: usize = 8 << 20;
 /// KV namespaces: a count, since each has a name of bounded length. RocketMQ has a handful. An emptied one stays known.
 pub const KV_NAMESPACES_MAX: usize = 1_024;
+/// Users of the RocketMQ port.
+pub const USERS_MAX: usize = 10_000;
+/// An access key or a secret key of a user.
+pub const USER_KEY_BYTES_MAX: usize = 128;
 /// The text of one UPDATE_NAMESRV_CONFIG. All settings of a Java nameserver together take about 2 KiB.
 pub const SETTINGS_TEXT_BYTES_MAX: usize = 64 << 10;
 

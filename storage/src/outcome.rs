@@ -2,6 +2,7 @@
 
 use crate::Position;
 use crate::command::{Cause, Name, QueueConfig};
+use crate::user::Role;
 use serde::{Deserialize, Serialize};
 
 /// The outcome of applying a command. Sent back to the node that proposed it.
@@ -181,6 +182,13 @@ pub enum Event {
         /// Whether it holds removals back now.
         active: bool,
     },
+    /// A user was added, changed or deleted.
+    UserChanged {
+        /// Its access key.
+        access_key: Name,
+        /// Its role now; `None` when it was deleted.
+        role: Option<Role>,
+    },
 }
 
 impl Event {
@@ -209,6 +217,7 @@ impl Event {
             Self::SettingsChanged { changes } => {
                 (changes.iter_mut().flat_map(|(name, old, new)| [name, old, new]).collect(), None)
             }
+            Self::UserChanged { access_key, .. } => (vec![access_key], None),
             Self::EvictionGuardChanged { .. } => (Vec::new(), None),
         };
         names.into_iter().chain(more).for_each(visit);

@@ -78,7 +78,7 @@ async fn broken_bytes_end_their_own_connection_only() {
     let node = Node::alone().await;
     let mut other = Client::connect(node.address()).await;
     let http = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n".to_vec();
-    let tls = [&[0x16, 3, 1, 2, 0, 1, 0, 1][..], &[0; 64]].concat();
+    let tls = [&[0x16, 3, 1, 0, 8, 1, 0, 0][..], &[0; 64]].concat();
     let mut too_long = (16u32 << 20).to_be_bytes().to_vec();
     too_long.extend([0; 16]);
     let claims = [vec![0, 0, 0, 16, 0, 0xFF, 0xFF, 0xFF], vec![b'{'; 16]].concat();

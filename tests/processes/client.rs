@@ -5,6 +5,7 @@ use bytes::BytesMut;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use raft_namesrv::wire::{Decoder, RemotingCommand, codes::request as code, encode};
+use rustls::ClientConnection;
 use serde_json::json;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -87,6 +88,7 @@ pub(crate) fn compressed_registration(
 /// A connection to a node.
 pub(crate) struct Client {
     stream: TcpStream,
+    tls: Option<ClientConnection>,
     decoder: Decoder,
     received: BytesMut,
 }
@@ -96,13 +98,26 @@ impl Client {
         let stream = TcpStream::connect(to)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(PATIENCE))?;
-        Ok(Self { stream, decoder: Decoder::for_client(), received: BytesMut::new() })
+        Ok(Self { stream, tls: None, decoder: Decoder::for_client(), received: BytesMut::new() })
+    }
+
+    /// Goes on with TLS.
+    pub(crate) fn with_tls(self, config: rustls::ClientConfig) -> Self {
+        let connection = ClientConnection::new(config.into(), "127.0.0.1".try_into().unwrap());
+        Self { tls: Some(connection.unwrap()), ..self }
     }
 
     pub(crate) fn send(&mut self, command: &RemotingCommand) -> io::Result<()> {
         let mut out = BytesMut::new();
         encode(&command.head(), &command.body, command.serialization, &mut out);
-        self.stream.write_all(&out)
+        self.send_bytes(&out)
+    }
+
+    pub(crate) fn send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match &mut self.tls {
+            Some(tls) => rustls::Stream::new(tls, &mut self.stream).write_all(bytes),
+            None => self.stream.write_all(bytes),
+        }
     }
 
     /// The next answer.
@@ -112,7 +127,11 @@ impl Client {
                 return Ok(answer);
             }
             let mut buffer = [0; 8192];
-            match self.stream.read(&mut buffer)? {
+            let read = match &mut self.tls {
+                Some(tls) => rustls::Stream::new(tls, &mut self.stream).read(&mut buffer),
+                None => self.stream.read(&mut buffer),
+            };
+            match read? {
                 0 => return Err(ErrorKind::UnexpectedEof.into()),
                 read => self.received.extend_from_slice(&buffer[..read]),
             }

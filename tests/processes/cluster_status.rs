@@ -67,7 +67,7 @@ fn no_answer_of_another_node_is_taken_for_that_of_a_member() {
 #[test]
 fn clients_get_the_advertised_address_and_never_a_wildcard() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path(), &["--listen", "0.0.0.0:0"]);
+    let node = Node::start(dir.path(), &["--listen", "0.0.0.0:0", "--http-listen", "0.0.0.0:0"]);
     until("it has published", || status(&node)["revision"].as_u64() >= Some(4));
     assert!(get(&node.http(), "/rocketmq/nsaddr").starts_with("HTTP/1.1 503"));
     node.kill();
@@ -104,4 +104,16 @@ fn each_failure_is_one_json_document() {
     for command in ["topics", "route t", "kv put a b c", "play", "status --no-such-flag"] {
         failure(2, format!("{command} --http {closed}"));
     }
+}
+
+#[test]
+fn full_tables_and_a_shared_address_are_one_alert_each() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = cluster_with(dir.path(), &["-DstateBytesMax=1048576", "--advertise-address", "ns.example:1"]);
+    alerted(&nodes[0], &["same-address"]);
+    let kv = |command: String| until_exits(0, &format!("kv {command} -n {}", nodes[0].at()));
+    (0..15).for_each(|key| drop(kv(format!("put n {key} {}", "v".repeat(60_000)))));
+    alerted(&nodes[1], &["state-limit", "same-address"]);
+    (0..5).for_each(|key| drop(kv(format!("delete n {key}"))));
+    alerted(&nodes[2], &["same-address"]);
 }

@@ -6,7 +6,7 @@ use crate::process::{cluster_with, failure_of, get, program_by, run, stdout_of, 
 fn a_bundle_has_all_nodes_that_run_and_no_secret() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    std::fs::write(path("secret"), "sesame-of-peers").unwrap();
+    crate::security::Files(dir.path()).write("secret", "sesame-of-all-peers");
     let settings = format!(
         "peerSecretFile={}\ntls.server.keyPassword=sesame-of-java\nsnapshotEntries=4711\n",
         path("secret")

@@ -149,6 +149,11 @@ fn a_copy_that_runs_beside_its_node_is_kept_out_and_the_node_goes_on() {
     let clone = start_on_other_ports(&ended, &copied);
     until_alerted([&clone], &[&format!("another process ran as node {id}"), "stop this process"]);
     until_alerted(&nodes, &[&format!("two processes call themselves node {id}"), "Stop the one"]);
+    crate::operator::until_prints(
+        5,
+        &format!("alerts --http {}", nodes[0].http()),
+        &format!("identity-{id}: "),
+    );
     // The node itself is a voter as before: writes go on with it alone beside the leader.
     let leading = leader(&nodes);
     let _third = nodes.remove(1 - leading).kill();

@@ -37,8 +37,7 @@ fn cause_lines(client: &mut Client) {
 /// Asks a node for a transfer, and does not wait for the answer.
 fn transfer_leadership(http: &str) -> TcpStream {
     let mut stream = TcpStream::connect(http).unwrap();
-    let head =
-        "POST /api/v1/transfer HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 11";
+    let head = "POST /api/v1/transfer HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 11";
     write!(stream, "{head}\r\n\r\n{{\"to\":null}}").unwrap();
     stream
 }

@@ -40,6 +40,7 @@ mod recover;
 mod registration_load;
 mod replacement;
 mod runbook_commands;
+mod security;
 mod serving;
 mod settings;
 mod starting;

@@ -20,13 +20,14 @@ fn all_write(nodes: &[Node]) {
     }
 }
 
-/// Without options a node listens at all addresses of its host, and no other node can use `0.0.0.0`.
+/// A node may listen at all addresses of its host, and no other node can use `0.0.0.0`.
 #[test]
 fn nodes_join_a_node_that_was_started_alone_at_a_wildcard() {
     let dir = tempfile::tempdir().unwrap();
     let reached_at = free_address();
     let wildcard = reached_at.replace("127.0.0.1", "0.0.0.0");
-    let mut nodes = vec![Node::start(&dir.path().join("1"), &["--peer-listen", &wildcard])];
+    let mut nodes =
+        vec![Node::start(&dir.path().join("1"), &["--peer-listen", &wildcard, "-DinsecurePeers=true"])];
     let (at, contact) = (nodes[0].at(), format!("1={reached_at}"));
     for id in ["2", "3"] {
         let node = Node::start_unready(&dir.path().join(id), &["--node-id", id, "--members", &contact]);

@@ -51,7 +51,7 @@ fn post(address: &str, path: &str, body: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     let length = body.len();
-    let head = "Host: x\r\nConnection: close\r\nContent-Type: application/json";
+    let head = "Host: localhost\r\nConnection: close\r\nContent-Type: application/json";
     write!(stream, "POST {path} HTTP/1.1\r\n{head}\r\nContent-Length: {length}\r\n\r\n{body}").unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
@@ -138,13 +138,14 @@ fn clients_of_the_http_port_that_do_nothing_keep_no_other_out_and_are_cut_off() 
     assert!(gave_way > IDLE_HTTP / 2, "{gave_way}");
 
     let mut silent_body = TcpStream::connect(http).unwrap();
-    let head = "POST /api/v1/transfer HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{";
+    let head = "POST /api/v1/transfer HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{";
     silent_body.write_all(head.as_bytes()).unwrap();
     let (answer, _) = until_closed(silent_body);
     assert!(answer.starts_with("HTTP/1.1 408"), "{answer}");
 
     let mut large = TcpStream::connect(http).unwrap();
-    write!(large, "POST /api/v1/members HTTP/1.1\r\nHost: x\r\nContent-Length: 100000000\r\n\r\n").unwrap();
+    write!(large, "POST /api/v1/members HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000000\r\n\r\n")
+        .unwrap();
     large.set_read_timeout(Some(PATIENCE)).unwrap();
     let mut answer = [0; 12];
     large.read_exact(&mut answer).unwrap();

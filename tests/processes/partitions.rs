@@ -1,5 +1,6 @@
 //! Partitions between nodes, while brokers go on at all of them.
 
+use crate::operator::until_prints;
 use crate::process::{
     Node, Play, brokers, cluster_behind, json_of, leader, removed, status, stay_for, until, until_there_are,
 };
@@ -70,6 +71,7 @@ fn a_partitioned_follower_or_leader_takes_no_broker_with_it() {
         until_partitioned(at, &nodes);
         stay_for(TIMEOUT * 3, &nodes, BROKERS);
         assert_eq!(status(&nodes[at])["stale"], true, "it was partitioned all the time");
+        until_prints(5, &format!("alerts -n {}", addresses.join(",")), &format!("stale-{}: ", at + 1));
         partition(at, false, &nodes, &proxies);
         until("it knows the leader", || status(&nodes[at])["stale"] == false);
         stay_for(TIMEOUT, &nodes, BROKERS);

@@ -25,6 +25,8 @@ pub(crate) fn program_by(path: &str) -> Command {
     for (name, _) in std::env::vars().filter(|(name, _)| read(name)) {
         command.env_remove(name);
     }
+    // The tests in `security` turn it off again.
+    command.env("RAFT_NAMESRV_HTTP_TRUST_LOOPBACK", "true");
     command.stdin(Stdio::null());
     command
 }
@@ -508,7 +510,7 @@ pub(crate) fn brokers(at: &str) -> Vec<String> {
 pub(crate) fn get(address: &str, path: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").unwrap();
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     answer

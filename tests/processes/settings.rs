@@ -52,3 +52,10 @@ fn javas_paths_and_keys_of_other_parts_are_shown_as_the_file_has_them() {
         assert!(holds(&node, line), "{line} in {}", stdout_of(&["settings", "-n", &node.at()]));
     }
 }
+
+#[test]
+fn an_address_before_the_action_is_refused_and_not_ignored() {
+    let (code, text) =
+        crate::process::failure_of(&["settings", "--addr", "127.0.0.1:1", "set", "enableTopicList", "false"]);
+    assert_eq!(code, 2, "{text}");
+}

@@ -38,6 +38,8 @@ struct Shared {
     /// Processes that it blocks, whatever its state.
     blocked_processes: BTreeSet<u32>,
     streams: Vec<TcpStream>,
+    /// All that it has forwarded, if a test wants to know.
+    recorded: Option<Vec<u8>>,
 }
 
 impl TcpProxy {
@@ -60,6 +62,7 @@ impl TcpProxy {
                 state: State::Open,
                 blocked_processes: BTreeSet::new(),
                 streams: Vec::new(),
+                recorded: None,
             }),
             changed: Condvar::new(),
             answered: AtomicU64::new(0),
@@ -95,6 +98,11 @@ impl TcpProxy {
             shared.blocked_processes.remove(&process);
         }
         self.inside.changed.notify_all();
+    }
+
+    /// What an eavesdropper has seen since the last such call.
+    pub(crate) fn record(&self) -> Vec<u8> {
+        self.inside.shared.lock().unwrap().recorded.replace(Vec::new()).unwrap_or_default()
     }
 
     /// Whether the node behind it ever answered.
@@ -144,6 +152,9 @@ impl Inside {
         let mut bytes = [0; 16 << 10];
         loop {
             let read = from.read(&mut bytes).unwrap_or(0);
+            if let Some(recorded) = &mut self.shared.lock().unwrap().recorded {
+                recorded.extend_from_slice(&bytes[..read]);
+            }
             if !self.passes(process) || read == 0 || to.write_all(&bytes[..read]).is_err() {
                 let _ = from.shutdown(Shutdown::Both);
                 let _ = to.shutdown(Shutdown::Both);

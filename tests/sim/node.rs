@@ -284,7 +284,7 @@ impl Starting {
             members: members.to_vec(),
             listen_address: None,
             timing: Timing::default(),
-            secret: b"secret".to_vec(),
+            credentials: raft::PeerCredentials::unencrypted(b"secret"),
             initial_commands: vec![tells_lowest_ids()],
             snapshots: SnapshotPolicy { entries, log_bytes_max: 32 << 10, ..SnapshotPolicy::default() },
             batch_commands_max: Options::BATCH_COMMANDS_MAX,

@@ -8,9 +8,13 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# A Secret with the key `peer-secret`. Empty: the chart draws one and keeps it over upgrades. Set it when a tool renders the
+# A Secret with the keys `peer-secret`, `http-token` and `http-token-hashes` (../README.md makes one).
+# Empty: the chart draws one and keeps it over upgrades. Set it when a tool renders the
 # chart without access to the cluster (helm template, Argo CD), since each rendering would draw another one.
 existingSecret: ""
+
+# A Secret with certificates and keys. It is mounted at /etc/tls, for settings such as `tls.server.certPath`.
+tlsSecret: ""
 
 # Keys of docs/settings.md, for example `orderMessageEnable: true`; also `log: debug` and `logFormat: json`.
 settings: {}

@@ -3,6 +3,7 @@
 mod address;
 mod alert;
 mod applied;
+mod credentials;
 mod directory;
 mod histogram;
 mod member;
@@ -16,6 +17,7 @@ mod status;
 pub use address::{check_address, check_peer_address};
 pub use alert::Alert;
 pub use applied::AppliedEntry;
+pub use credentials::{PeerCredentials, PeerTls};
 pub use directory::Directory;
 pub use histogram::Histogram;
 pub use member::{Member, MemberChange, NodeId};

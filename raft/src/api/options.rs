@@ -1,6 +1,8 @@
 //! How a node takes part.
 
-use crate::api::{Member, NodeId};
+use crate::api::{Member, NodeId, PeerCredentials};
+use arc_swap::ArcSwap;
+use std::sync::Arc;
 use std::time::Duration;
 use storage::{ClusterVersion, Command};
 
@@ -16,8 +18,8 @@ pub struct Options {
     pub listen_address: Option<String>,
     /// Heartbeats and elections.
     pub timing: Timing,
-    /// Shared secret of the peer protocol; all nodes must have the same.
-    pub secret: Vec<u8>,
+    /// What this node proves itself with; its owner may replace them at any time.
+    pub credentials: Arc<ArcSwap<PeerCredentials>>,
     /// The first commands of a new cluster; must be the same on all nodes at the bootstrap.
     pub initial_commands: Vec<Command>,
     /// When snapshots are made and the log is purged.

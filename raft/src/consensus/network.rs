@@ -19,7 +19,6 @@ use openraft::raft::{
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use storage::limits::SNAPSHOT_MESSAGE_BYTES;
 use storage::snapshots::{SnapshotMeta, SnapshotReader, Snapshots};
@@ -204,7 +203,9 @@ impl RaftNetworkV2<Types> for PeerClient {
                 if let (Appended::Success, Some(last)) = (&appended, last) {
                     self.local.starts.note_acknowledged(self.peer.id, process, leader, last);
                     let timeout = Duration::from_millis(self.local.options.timing.election_max_ms);
-                    self.peer.appends_slowly.store(sent.elapsed() > timeout, Ordering::Relaxed);
+                    if sent.elapsed() > timeout {
+                        self.peer.note_slow_append();
+                    }
                 }
                 Ok(appended.into())
             }

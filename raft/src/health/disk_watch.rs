@@ -7,7 +7,6 @@ use crate::membership::transfer::LeadershipTransfer;
 use crate::peer::peers::Peers;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use storage::LogId;
 use storage::disk::{SpaceLevel, Watchdog, WriteLevel, WriteLimits};
@@ -151,7 +150,7 @@ impl DiskWatch {
     fn fast_majority_is_beyond(&self, own: Option<LogId>) -> bool {
         let voters = &self.local.members.load().effective.voters;
         let ahead = matched(&self.raft).into_iter().filter(|(id, last)| voters.contains(id) && *last > own);
-        let fast = ahead.filter(|(id, _)| !self.peers.peer(*id).appends_slowly.load(Ordering::Relaxed));
+        let fast = ahead.filter(|(id, _)| !self.peers.peer(*id).appends_slowly());
         fast.count() * 2 > voters.len()
     }
 

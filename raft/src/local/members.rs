@@ -57,6 +57,8 @@ impl Members {
 #[derive(Default)]
 pub(crate) struct MemberView {
     current: ArcSwap<Members>,
+    /// Ids that have left the membership, or are about to.
+    retired: ArcSwap<BTreeSet<NodeId>>,
     /// This node was removed from the cluster.
     removed: AtomicBool,
 }
@@ -75,6 +77,16 @@ impl MemberView {
     /// Replaces the members.
     pub(crate) fn store(&self, members: Members) {
         self.current.store(Arc::new(members));
+    }
+
+    /// Notes ids that have left the membership, or are about to.
+    pub(crate) fn add_retired(&self, ids: impl Iterator<Item = NodeId>) {
+        self.retired.store(Arc::new(self.retired.load().iter().copied().chain(ids).collect()));
+    }
+
+    /// Whether a node was a member and is none now. `--members` may still name it.
+    pub(crate) fn is_former(&self, id: NodeId) -> bool {
+        self.retired.load().contains(&id) && self.load().contact(id).is_none()
     }
 
     /// Whether this node was removed from the cluster.

@@ -85,7 +85,7 @@ async fn follower() -> Follower {
         members: vec![Member { id: 1, address: "nowhere".into() }],
         listen_address: None,
         timing: Timing { heartbeat_ms: 1000, election_min_ms: 20_000, election_max_ms: 40_000 },
-        secret: Vec::new(),
+        credentials: Arc::default(),
         initial_commands: Vec::new(),
         snapshots: SnapshotPolicy::default(),
         batch_commands_max: Options::BATCH_COMMANDS_MAX,

@@ -94,6 +94,10 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
             let text = other_version(me, target, address, *theirs);
             return local.alerts.set_while_repeated(&version_key(target), text);
         }
+        Refusal::CallerName => format!(
+            "node {target} at {address} refuses the certificate of node {me}: it must name the host that node {target} has \
+             for it, in the membership or in --members"
+        ),
         Refusal::NoCluster | Refusal::CallerUnknown => return,
     };
     local.alerts.set_while_repeated(&node_key(target), text);

@@ -1,11 +1,12 @@
 //! The handshake with a node that calls, and whether its process is the node that it says it is.
 
-use super::authorize::{authorize, log_other_version, log_truncated_tail};
+use super::authorize::{authorize, is_member, log_other_version, log_truncated_tail};
 use super::connector::{Connector, HANDSHAKE_MAX, Shaken};
-use super::handshake::{self, ChannelKind, HandshakeError, PROTOCOL, Refusal, Server};
+use super::handshake::{self, ChannelKind, HandshakeError, Hello, PROTOCOL, Refusal, Server};
 use super::node_info::NodeInfo;
 use super::start_check::{PeerProcess, exchange_with_client};
 use super::stream::BoxedStream;
+use super::tls::{self, CallerCertificate};
 use crate::local::{LocalNode, blocking};
 use std::io;
 use std::sync::Arc;
@@ -18,6 +19,16 @@ pub(crate) struct Caller {
     pub(crate) info: NodeInfo,
     /// Its process, if both count their starts.
     pub(crate) process: Option<u64>,
+    /// The certificate of a node that was not known at the handshake, so that no name could be checked.
+    unchecked: Option<CallerCertificate>,
+}
+
+impl Caller {
+    /// Whether it is a member now.
+    pub(crate) fn is_member(&self, local: &LocalNode) -> bool {
+        let is_named = |certificate: &CallerCertificate| certificate.names(local, self.info.node_id);
+        is_member(local, &self.info) && self.unchecked.as_ref().is_none_or(is_named)
+    }
 }
 
 /// Its connection, after the handshake.
@@ -33,6 +44,8 @@ pub(super) struct CallerConnection {
 struct Wanted {
     channel: ChannelKind,
     target_directory: Option<u128>,
+    /// See [`Caller`].
+    unchecked: Option<CallerCertificate>,
 }
 
 /// Shakes hands with a caller. `None`: it is refused, or gone.
@@ -60,6 +73,10 @@ pub(super) async fn shake_hands(
             );
             return None;
         }
+        Ok(Err(e @ (HandshakeError::Tls(_) | HandshakeError::Intercepted))) => {
+            local.alerts.log("unauthenticated peers", format!("{from} is refused at the peer port: {e}"));
+            return None;
+        }
         Ok(Err(e)) => {
             tracing::debug!("handshake with {from} broke: {e}");
             return None;
@@ -72,31 +89,54 @@ pub(super) async fn shake_hands(
         return None;
     }
     let PeerProcess { id, ended } = process;
-    let caller = Caller { info, process: id };
+    let caller = Caller { info, process: id, unchecked: wanted.unchecked };
     Some(CallerConnection { stream, caller, channel: wanted.channel, ended })
 }
 
 async fn accept(
     local: &LocalNode,
-    mut stream: BoxedStream,
+    stream: BoxedStream,
     from: &str,
 ) -> Result<(Shaken, Wanted), HandshakeError> {
+    let credentials = local.options.credentials.load_full();
+    let (mut stream, mut unchecked) = tls::accept_mutual(&credentials, stream).await?;
     let server = Server {
         protocol: PROTOCOL,
-        secret: &local.options.secret,
+        secrets: credentials.accepted_secrets(),
         nonce: handshake::nonce(local.runtime.as_ref()),
     };
     let accepted = handshake::accept(&mut stream, server, |hello| {
         let me = NodeInfo::of(local);
-        let refusal = authorize(local, hello, &me);
+        let refusal =
+            check_certificate(local, hello, &mut unchecked).or_else(|| authorize(local, hello, &me));
         if let Some(Refusal::OtherVersion(_)) = refusal {
             log_other_version(local, hello, from);
         }
         (me, refusal)
     });
     let (hello, session) = accepted.await?;
-    let wanted = Wanted { channel: hello.channel, target_directory: hello.target_directory };
+    let wanted = Wanted { channel: hello.channel, target_directory: hello.target_directory, unchecked };
+    if let Some(tls) = tls::after_proof(local, &credentials, &hello.info) {
+        stream = tls::accept_bound(tls, stream, &session).await?;
+    }
     Ok((Shaken { stream, info: hello.info, session }, wanted))
+}
+
+/// Checks the certificate of a caller against the member list, and takes it if that could be done.
+fn check_certificate(
+    local: &LocalNode,
+    hello: &Hello,
+    certificate: &mut Option<CallerCertificate>,
+) -> Option<Refusal> {
+    let id = hello.info.node_id;
+    // Whatever it states of its membership: its certificate outlives its removal.
+    if certificate.is_some() && local.members.is_former(id) {
+        let is_ours = hello.info.cluster_id == local.directory.cluster_id();
+        return Some(if is_ours { Refusal::CallerRemoved } else { Refusal::CallerUnknown });
+    }
+    // A node that is about to be added has no name here yet. Until it has, its calls can only ask about the cluster.
+    let only_asks = hello.channel == ChannelKind::Call && local.addresses(id).is_empty();
+    (!certificate.take_if(|_| !only_asks)?.names(local, id)).then_some(Refusal::CallerName)
 }
 
 /// A node without a cluster joins the first one whose membership names its data directory.

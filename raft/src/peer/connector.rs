@@ -3,6 +3,7 @@
 use super::handshake::{self, ChannelKind, Client, HandshakeError, PROTOCOL, Refusal, Session};
 use super::node_info::NodeInfo;
 use super::stream::{BoxedStream, PeerNetwork};
+use super::tls;
 use crate::api::NodeId;
 use crate::local::LocalNode;
 use std::sync::Arc;
@@ -59,26 +60,44 @@ impl Connector {
         Ok(resolved.map_err(|_| broken("the name is not resolved in time"))??)
     }
 
-    /// Connects to one address, which must lead to the target.
-    pub(super) async fn shake_hands(&self, target: Target, address: &str) -> Result<Shaken, HandshakeError> {
-        let local = &self.local;
-        let mut stream = timeout(CONNECT_MAX, self.network.connect(address))
+    /// Connects to one of the addresses that `name` stands for. It must lead to the target.
+    pub(super) async fn shake_hands(
+        &self,
+        target: Target,
+        name: &str,
+        address: &str,
+    ) -> Result<Shaken, HandshakeError> {
+        let stream = timeout(CONNECT_MAX, self.network.connect(address))
             .await
             .map_err(|_| broken("not connected in time"))??;
+        timeout(HANDSHAKE_MAX, self.authenticate(target, name, stream))
+            .await
+            .map_err(|_| broken("what listens there has not finished the handshake in time"))?
+    }
+
+    async fn authenticate(
+        &self,
+        target: Target,
+        name: &str,
+        stream: BoxedStream,
+    ) -> Result<Shaken, HandshakeError> {
+        let (local, credentials) = (&self.local, self.local.options.credentials.load_full());
+        let mut stream = tls::connect_mutual(&credentials, stream, name).await?;
         let client = Client {
             protocol: PROTOCOL,
-            secret: &local.options.secret,
+            secret: credentials.own_secret(),
             channel: target.channel,
             target: target.id,
             target_directory: target.directory,
             info: NodeInfo::of(local),
             nonce: handshake::nonce(local.runtime.as_ref()),
         };
-        let (info, session) = timeout(HANDSHAKE_MAX, handshake::connect(&mut stream, client))
-            .await
-            .map_err(|_| broken("what listens there has not finished the handshake in time"))??;
+        let (info, session) = handshake::connect(&mut stream, client).await?;
         if info.node_id != target.id {
             return Err(HandshakeError::Refused(Refusal::OtherNode(info.node_id), Box::new(info)));
+        }
+        if let Some(tls) = tls::after_proof(local, &credentials, &info) {
+            stream = tls::connect_bound(tls, stream, &session).await?;
         }
         Ok(Shaken { stream, info, session })
     }

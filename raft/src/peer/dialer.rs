@@ -114,7 +114,7 @@ impl Dialer {
         places.truncate(ADDRESSES_MAX);
         let mut failed = Vec::new();
         for place in places {
-            match self.try_address(target, &place.address).await {
+            match self.try_address(target, &place).await {
                 Ok(connection) => {
                     self.lock_worked().insert(target.id, place);
                     return Ok(connection);
@@ -134,8 +134,12 @@ impl Dialer {
     }
 
     /// Connects to one address, which must lead to the target, and to a process that this node talks to.
-    async fn try_address(&self, target: Target, address: &str) -> Result<Connection, HandshakeError> {
-        let mut shaken = self.connector.shake_hands(target, address).await?;
+    async fn try_address(
+        &self,
+        target: Target,
+        Place { name, address }: &Place,
+    ) -> Result<Connection, HandshakeError> {
+        let mut shaken = self.connector.shake_hands(target, name, address).await?;
         let process = exchange_with_server(&self.connector, &mut shaken, address).await?;
         let Shaken { stream, info, .. } = shaken;
         Ok(Connection::new(stream, info, process, &self.local().lifecycle.tasks))
@@ -158,6 +162,10 @@ impl Dialer {
                     format!(
                         "node {target} at {at} has another peer secret: it must be the same on all nodes"
                     ),
+                ),
+                HandshakeError::Tls(_) | HandshakeError::Intercepted => local.alerts.set_while_repeated(
+                    &node_key(target),
+                    format!("check the peerTls settings and certificates of this node and of node {target} at {at}: {error}"),
                 ),
                 // The rules of starts have reported refusals of a process.
                 HandshakeError::StartRefused(_)

@@ -125,6 +125,9 @@ pub(crate) enum Refusal {
     /// The server does not speak the client's version of the protocol, but this one.
     #[error("the node speaks version {0} of the peer protocol")]
     OtherVersion(u16),
+    /// The caller's certificate does not name the host of its node.
+    #[error("this node's certificate does not name the host that the member list has for it")]
+    CallerName,
 }
 
 /// Why a handshake failed.
@@ -132,7 +135,13 @@ pub(crate) enum Refusal {
 pub(crate) enum HandshakeError {
     /// The connection broke, or its bytes are no handshake.
     #[error("{0}")]
-    Broken(#[from] io::Error),
+    Broken(io::Error),
+    /// One end refused the TLS of the other.
+    #[error("TLS failed: {0}")]
+    Tls(#[from] rustls::Error),
+    /// The two nodes are ends of different TLS sessions.
+    #[error("something between the nodes intercepts TLS")]
+    Intercepted,
     /// The peer does not know the secret.
     #[error("the peer has another secret")]
     Secret,
@@ -145,6 +154,12 @@ pub(crate) enum HandshakeError {
     /// The peer refused this node's process.
     #[error("this node is refused: {0}")]
     OwnStartRefused(StartRefusal),
+}
+
+impl From<io::Error> for HandshakeError {
+    fn from(error: io::Error) -> Self {
+        error.downcast().map_or_else(Self::Broken, Self::Tls)
+    }
 }
 
 /// What both ends know after a handshake: proves the messages that follow it.
@@ -277,8 +292,8 @@ fn closed_early(e: io::Error) -> io::Error {
 pub(crate) struct Server<'a> {
     /// Newest version it speaks.
     pub(crate) protocol: u16,
-    /// The shared secret.
-    pub(crate) secret: &'a [u8],
+    /// The secrets that it accepts. It answers with the one that the client proves.
+    pub(crate) secrets: Vec<&'a [u8]>,
     /// A new random number.
     pub(crate) nonce: Nonce,
 }
@@ -292,14 +307,15 @@ pub(crate) async fn accept<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let Server { protocol, secret, nonce } = server;
+    let Server { protocol, secrets, nonce } = server;
     let challenge_bytes = encode("challenge", &Challenge { magic: MAGIC, protocol, nonce })?;
     frame::write_sized(stream, &challenge_bytes).await?;
     let received = frame::read(stream, HANDSHAKE_BYTES_MAX, || ()).await?;
     let (hello_bytes, proof) = split_proof(&received)?;
-    prove(secret, "client", &challenge_bytes, &[hello_bytes])
-        .verify_slice(proof)
-        .map_err(|_| HandshakeError::Secret)?;
+    let is_proved = |secret: &&[u8]| {
+        prove(secret, "client", &challenge_bytes, &[hello_bytes]).verify_slice(proof).is_ok()
+    };
+    let secret = secrets.into_iter().find(is_proved).ok_or(HandshakeError::Secret)?;
     let hello: Hello = decode("hello", hello_bytes)?;
     let (info, refused) = authorize(&hello);
     let welcome_bytes = encode("welcome", &Welcome { info, refused: refused.clone() })?;

@@ -10,6 +10,7 @@
 //! - [`frame`]: a length, then that many bytes.
 //! - [`node_info`]: what a node states of itself.
 //! - [`handshake`]: which node is at the other end, proved by the shared secret.
+//! - [`tls`]: encryption, and the names in certificates.
 //! - [`start_exchange`]: the starts of both, after the handshake.
 //! - [`start_rules`]: what follows when a process is not the node that it says it is, but runs on a copy.
 //! - [`connector`]: connects to one address and shakes hands.
@@ -45,5 +46,7 @@ pub(crate) mod start_rules;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod tls;
 
 pub use stream::{BoxedStream, NetworkFuture, PeerNetwork, PeerStream, TcpPeers};
+pub use tls::server_name;

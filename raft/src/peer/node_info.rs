@@ -7,6 +7,8 @@ use storage::{ClusterVersion, LogId, Vote};
 /// The node counts the starts of its data directory, and says more after the handshake
 /// ([`super::start_exchange`]) to a node that does so too.
 pub(crate) const COUNTS_STARTS: u64 = 1;
+/// The node goes on with TLS after the handshake, with a node that does so too.
+pub(crate) const ENCRYPTS: u64 = 2;
 /// Bits 8 to 15 of [`NodeInfo::capabilities`] hold the newest cluster version that the node knows, 0 for the first: so a
 /// node of a build that announces none knows that one. The other bits are what it can do beyond the protocol's base.
 const KNOWN_VERSION_SHIFT: u32 = 8;
@@ -40,7 +42,7 @@ impl NodeInfo {
             cluster_id: local.directory.cluster_id(),
             node_id: local.id(),
             directory_id: local.directory_id,
-            capabilities: capabilities(local.options.known_version) | counts_starts(local),
+            capabilities: capabilities(local.options.known_version) | counts_starts(local) | encrypts(local),
             vote: log.vote,
             last: log.last,
             members_at: local.members.load().committed.at,
@@ -57,6 +59,10 @@ impl NodeInfo {
 
 fn counts_starts(local: &LocalNode) -> u64 {
     if local.starts.own().is_some() { COUNTS_STARTS } else { 0 }
+}
+
+fn encrypts(local: &LocalNode) -> u64 {
+    local.options.credentials.load().tls_after_proof().map_or(0, |_| ENCRYPTS)
 }
 
 fn capabilities(known: ClusterVersion) -> u64 {

@@ -8,9 +8,14 @@ use super::message::{Reply, Request};
 use super::node_info::NodeInfo;
 use crate::api::{Histogram, NodeId};
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 use storage::ClusterVersion;
+use tokio::time::Instant;
+
+/// A peer counts as slow for so long after a slow append. Disks that were slow together recover a sync or two apart, and
+/// that is no reason for an election.
+const SLOW_FOR: Duration = Duration::from_secs(10);
 
 /// One peer: its channels.
 pub(crate) struct Peer {
@@ -18,13 +23,26 @@ pub(crate) struct Peer {
     pub(crate) id: NodeId,
     /// How long it took to answer the heartbeats of this node.
     pub(crate) round_trips: Arc<Histogram>,
-    /// It took longer than an election timeout to acknowledge the last entries of this node.
-    pub(crate) appends_slowly: AtomicBool,
+    /// When it last took longer than an election timeout to acknowledge entries of this node.
+    slow_append: Mutex<Option<Instant>>,
     directory: Arc<Mutex<Option<u128>>>,
     channels: BTreeMap<u8, PeerChannel>,
 }
 
 impl Peer {
+    /// It has just taken longer than an election timeout to acknowledge entries.
+    pub(crate) fn note_slow_append(&self) {
+        *self.slow_append.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    /// Whether that happened of late.
+    pub(crate) fn appends_slowly(&self) -> bool {
+        self.slow_append
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .is_some_and(|at| at.elapsed() < SLOW_FOR)
+    }
+
     /// Sends a request on a channel, and waits for the reply.
     pub(crate) async fn call(
         &self,
@@ -110,7 +128,7 @@ impl Peers {
         Peer {
             id,
             round_trips: Arc::default(),
-            appends_slowly: AtomicBool::new(false),
+            slow_append: Mutex::default(),
             directory,
             channels: BTreeMap::from(channels),
         }

@@ -1,6 +1,5 @@
 //! The peer port: takes connections of other nodes, and answers their requests.
 
-use super::authorize::is_member;
 use super::callers::{Caller, CallerConnection, shake_hands};
 use super::connection::{OUT_FRAMES_MAX, write_frames};
 use super::connector::Connector;
@@ -94,7 +93,7 @@ async fn serve(
 ) {
     let Some(shaken) = shake_hands(connector, stream, from).await else { return };
     let (local, CallerConnection { stream, caller, channel, ended }) = (connector.local(), shaken);
-    place.proven(caller.info.node_id, channel, is_member(local, &caller.info));
+    place.proven(caller.info.node_id, channel, caller.is_member(local));
     let handler = handler.connection(caller, channel);
     tokio::select! {
         biased;

@@ -166,7 +166,8 @@ async fn others(connector: &Connector, stated: &StatedStart, place: Place<'_>) -
         let Ok(Ok(mut addresses)) = resolved else { return Vec::new() };
         addresses.truncate(ADDRESSES_MAX);
         addresses.retain(|address| Some(address.as_str()) != here);
-        let asked = addresses.iter().map(|address| timeout_at(by, process_at(connector, target, address)));
+        let asked =
+            addresses.iter().map(|address| timeout_at(by, process_at(connector, target, name, address)));
         join_all(asked).await.into_iter().filter_map(Result::ok).flatten().collect()
     });
     let mut there = join_all(asked).await.concat();
@@ -175,8 +176,8 @@ async fn others(connector: &Connector, stated: &StatedStart, place: Place<'_>) -
 }
 
 /// Which process of a node answers at an address, if one does. Says nothing of this node's own start.
-async fn process_at(connector: &Connector, target: Target, address: &str) -> Option<StatedStart> {
-    let Shaken { mut stream, info, session } = connector.shake_hands(target, address).await.ok()?;
+async fn process_at(connector: &Connector, target: Target, name: &str, address: &str) -> Option<StatedStart> {
+    let Shaken { mut stream, info, session } = connector.shake_hands(target, name, address).await.ok()?;
     if !both_count(connector.local(), &info) {
         return None;
     }

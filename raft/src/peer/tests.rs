@@ -40,7 +40,7 @@ fn node(id: u64) -> Arc<LocalNode> {
         members: vec![Member { id: 2, address: "b:9976".into() }],
         listen_address: None,
         timing: Timing::default(),
-        secret: SECRET.to_vec(),
+        credentials: crate::PeerCredentials::unencrypted(SECRET),
         initial_commands: Vec::new(),
         snapshots: SnapshotPolicy::default(),
         batch_commands_max: Options::BATCH_COMMANDS_MAX,

@@ -17,6 +17,16 @@ pub(crate) enum ProposalOutcome<T> {
 }
 
 impl<T> ProposalOutcome<T> {
+    /// The same outcome with another value for `Done`.
+    pub(crate) fn map<U>(self, convert: impl FnOnce(T) -> U) -> ProposalOutcome<U> {
+        match self {
+            Self::Done(value) => ProposalOutcome::Done(convert(value)),
+            Self::Refused(reason) => ProposalOutcome::Refused(reason),
+            Self::NotLeader(reason) => ProposalOutcome::NotLeader(reason),
+            Self::Unknown(reason) => ProposalOutcome::Unknown(reason),
+        }
+    }
+
     /// The result for a caller of the façade, for which no leader is the same as a refusal.
     pub(crate) fn into_result(self) -> Result<T, ProposeError> {
         match self {

@@ -7,9 +7,8 @@ use crate::membership::addresses::AddressProof;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::changes::MemberChanges;
 use crate::membership::transfer::LeadershipTransfer;
-use crate::peer::authorize::is_member;
+use crate::peer::callers::Caller;
 use crate::peer::message::{Reply, Request};
-use crate::peer::node_info::NodeInfo;
 use crate::proposals::proposer::Proposer;
 use crate::proposals::read_barrier::ReadBarrier;
 use crate::proposals::wire;
@@ -32,11 +31,11 @@ pub(crate) struct CallRpc {
 
 impl CallRpc {
     /// Handles one call. Nothing is forwarded a second time: a node that does not lead replies so.
-    pub(crate) async fn handle(&self, from: &NodeInfo, request: Request) -> Reply {
+    pub(crate) async fn handle(&self, caller: &Caller, request: Request) -> Reply {
         if matches!(request, Request::BootstrapInfo) {
             return Reply::BootstrapInfo(self.bootstrap.info());
         }
-        let is_member = is_member(&self.local, from);
+        let (from, is_member) = (&caller.info, caller.is_member(&self.local));
         // A node without a cluster knows no members: those that bootstrap one with it, or add it, ask.
         if let Request::Dial(dial) = &request
             && (is_member || self.local.directory.cluster_id().is_none())

@@ -52,13 +52,13 @@ impl ConnectionHandler for PeerConnection {
                 && candidate.vote.node == self.from.info.node_id
             {
                 // A candidate has its own vote on disk before it asks for others.
-                let Caller { info, process } = &self.from;
+                let Caller { info, process, .. } = &self.from;
                 rpc.raft.local.starts.note_vote(info.node_id, *process, candidate.vote);
             }
             match self.channel {
                 ChannelKind::Control | ChannelKind::Append => rpc.raft.handle(request).await,
                 ChannelKind::Snapshot => rpc.snapshots.handle(&self.from.info, &self.snapshot, request).await,
-                ChannelKind::Call => rpc.calls.handle(&self.from.info, request).await,
+                ChannelKind::Call => rpc.calls.handle(&self.from, request).await,
                 ChannelKind::Message(channel) => match request {
                     Request::Message(message) => {
                         Reply::Message(rpc.messages.of(channel).handle(self.from.info.node_id, message).await)

@@ -136,7 +136,8 @@ impl RaftRpc {
     /// Notes that openraft accepted a message of the leader of a term.
     fn record_contact(&self, term: u64) {
         self.leadership.record_contact(term);
-        self.local.members.set_removed(false);
+        // A message that was on its way must not undo a removal that this node has seen committed.
+        self.local.members.set_removed(self.local.members.is_former(self.local.id()));
         self.local.alerts.clear(Alert::OWN_DIRECTORY);
     }
 }

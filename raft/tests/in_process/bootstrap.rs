@@ -101,7 +101,7 @@ async fn nodes_with_other_members_or_other_initial_commands_wait() {
 #[tokio::test]
 async fn unauthenticated_peers_are_refused() {
     let mut cluster = Cluster::new(2, |_| ());
-    cluster.options[1].secret = b"guessed".to_vec();
+    cluster.options[1].credentials = raft::PeerCredentials::unencrypted(b"guessed");
     cluster.start(1).await;
     cluster.start(2).await;
     a_while().await;

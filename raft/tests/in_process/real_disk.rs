@@ -68,7 +68,7 @@ fn three(timing: Timing, snapshots: SnapshotPolicy) -> (Vec<TempDir>, Vec<Option
         members: members.clone(),
         listen_address: None,
         timing,
-        secret: b"secret".to_vec(),
+        credentials: raft::PeerCredentials::unencrypted(b"secret"),
         initial_commands: Vec::new(),
         snapshots,
         batch_commands_max: Options::BATCH_COMMANDS_MAX,

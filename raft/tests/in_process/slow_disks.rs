@@ -89,3 +89,22 @@ async fn a_slow_leader_does_not_yield_to_a_slow_follower_that_is_ahead() {
     assert_eq!(*node.leadership().borrow(), before);
     cluster.stop().await;
 }
+
+#[tokio::test]
+async fn disks_that_recover_a_sync_after_each_other_cause_no_election() {
+    let cluster = Cluster::started(3, |_| ()).await;
+    let leader = cluster.leader().await;
+    let node = cluster.node(leader);
+    let before = *node.leadership().borrow();
+    let logs = [cluster.follower_of(leader), leader].map(|id| &cluster.disks[id as usize - 1].log);
+    for slow in [&logs[..], &logs[1..]] {
+        slow.iter().for_each(|log| log.hang(true));
+        let sync = async {
+            sleep(2 * SYNC).await;
+            slow.iter().for_each(|log| log.hang(false));
+        };
+        tokio::join!(node.propose(put("k", &slow.len().to_string()), in_secs(20)), sync).0.unwrap();
+    }
+    assert_eq!(*node.leadership().borrow(), before);
+    cluster.stop().await;
+}

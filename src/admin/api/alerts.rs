@@ -1,7 +1,7 @@
 //! The alerts of a cluster: each cause once, however many nodes report it. `docs/runbooks/alerts.md` has the keys.
 
 use super::node::NodeView;
-use super::status::{ADOPTION, EVICTION_GUARD, StatusView};
+use super::status::{ADOPTION, EVICTION_GUARD, NO_USERS, StatusView};
 use raft::Alert;
 use serde::{Deserialize, Serialize};
 
@@ -103,7 +103,7 @@ fn of_condition(node: &NodeView, has_leader: bool) -> Option<AlertView> {
 fn cluster_key(key: &str, reporter: u64) -> String {
     let about_another = key.rsplit_once(' ').and_then(|(kind, id)| Some((kind, id.parse().ok()?)));
     let key = match about_another.unwrap_or((key, reporter)) {
-        (Alert::STATE_LIMIT | Alert::JOINT | Alert::UNREACHED | EVICTION_GUARD | ADOPTION, _) => {
+        (Alert::STATE_LIMIT | Alert::JOINT | Alert::UNREACHED | EVICTION_GUARD | ADOPTION | NO_USERS, _) => {
             key.to_owned()
         }
         (Alert::STATE_OF, _) => STATE_MISMATCH.to_owned(),

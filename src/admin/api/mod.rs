@@ -8,6 +8,7 @@ mod node;
 mod readiness;
 mod route;
 mod status;
+mod users;
 
 pub use alerts::{AcknowledgeRequest, AlertView};
 pub use brokers::{BrokerView, brokers};
@@ -17,6 +18,7 @@ pub use node::NodeView;
 pub use readiness::Readiness;
 pub(crate) use route::{route_body, route_json};
 pub use status::{CountsView, NodeAlert, StatusView};
+pub use users::{UserChangeRequest, UserView};
 
 /// A time in seconds with tenths, for people.
 pub(crate) fn seconds(ms: u64) -> String {

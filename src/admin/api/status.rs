@@ -2,6 +2,7 @@
 
 use super::members::MemberView;
 use super::readiness::Readiness;
+use crate::access::AclMode;
 use crate::liveness::GuardStatus;
 use crate::node::RunningNode;
 use raft::{Phase, Status};
@@ -12,6 +13,8 @@ use storage::{ClusterVersion, RouteInfo};
 
 /// Alert key: brokers of the old nameservers are missing.
 pub(super) const ADOPTION: &str = "adoption";
+/// Alert key: `aclMode=enforce` has no effect.
+pub(super) const NO_USERS: &str = "no users";
 
 /// `GET /api/v1/status`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -101,6 +104,11 @@ pub struct StatusView {
     pub disk_free_bytes: Option<u64>,
     /// Age of its newest snapshot.
     pub snapshot_age_seconds: Option<u64>,
+    /// Its `aclMode`.
+    pub acl_mode: Option<AclMode>,
+    /// When its certificates expire, by their use, seconds since 1970.
+    #[serde(default)]
+    pub certificates_not_after: BTreeMap<String, u64>,
 }
 
 /// An alert as one node has it.
@@ -141,8 +149,15 @@ impl StatusView {
         let table = running.node.table();
         let (guard, addresses, now) =
             (running.liveness.totals().guard, running.addresses(), SystemRuntime.unix_ms());
-        let alerts =
-            running.node.alerts().into_iter().map(|raft::Alert { key, text }| NodeAlert { key, text });
+        let acl_mode = running.server.access().mode;
+        let alerts = running.node.alerts().into_iter().chain(running.credentials.alerts(now));
+        let alerts = alerts.map(|raft::Alert { key, text }| NodeAlert { key, text });
+        let is_open = acl_mode == AclMode::Enforce && table.user_count() == 0 && running.node.is_current();
+        let of_users = is_open.then(|| NodeAlert {
+            key: NO_USERS.to_owned(),
+            text: "add a user (`raft-namesrv users put`): aclMode=enforce refuses nothing without one"
+                .to_owned(),
+        });
         let of_guard = guard_alert(guard).map(|text| NodeAlert { key: EVICTION_GUARD.to_owned(), text });
         let of_adoption =
             running.service.adoption().alert().map(|text| NodeAlert { key: ADOPTION.to_owned(), text });
@@ -151,7 +166,9 @@ impl StatusView {
             .filter_map(|(key, until)| Some((key.to_string(), until.checked_sub(now)? / 1000)))
             .collect();
         let mut view = Self {
-            alerts: alerts.chain(of_guard).chain(of_adoption).collect(),
+            alerts: alerts.chain(of_guard).chain(of_adoption).chain(of_users).collect(),
+            acl_mode: Some(acl_mode),
+            certificates_not_after: running.credentials.certificate_ends().collect(),
             acknowledged,
             client_address: Some(addresses.client.to_string()),
             http_address: addresses.http.as_deref().map(str::to_owned),

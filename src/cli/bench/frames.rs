@@ -1,5 +1,6 @@
 //! The requests of a benchmark, encoded before it begins: the load must cost less than the nameserver.
 
+use crate::cli::identity;
 use crate::wire::codes::request;
 use crate::wire::{RemotingCommand, Serialization, encode_head};
 use bytes::{Bytes, BytesMut};
@@ -16,9 +17,9 @@ pub(super) struct Frame {
 
 impl From<RemotingCommand> for Frame {
     fn from(command: RemotingCommand) -> Self {
-        let mut head = BytesMut::new();
+        let (command, mut head) = (identity::get().sign(&command), BytesMut::new());
         encode_head(&command.head(), command.body.len(), Serialization::Json, &mut head);
-        Self { head: head.freeze(), body: command.body }
+        Self { head: head.freeze(), body: command.body.clone() }
     }
 }
 

@@ -4,7 +4,7 @@
 //! Each step follows from the leader's membership alone, so a pod that restarts halfway goes on where it was.
 
 use crate::admin::api::{MemberChangeRequest, MemberView, StatusView};
-use crate::cli::{Failure, http, http::Located};
+use crate::cli::{Failure, http, http::Located, identity};
 use crate::config::{Config, POD_ID_STEP};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -148,6 +148,24 @@ impl Pod {
             None => (!this.voter).then_some(MemberChangeRequest::Promote { id }),
         }
     }
+}
+
+/// Checks that the pods can ask each other. Otherwise the mistake would show only when a volume is lost.
+pub(super) fn check_http(config: &Config) -> Result<(), Failure> {
+    let (own, credentials) = (identity::get(), &config.node.credentials);
+    let on_one_host = config.peer_listen.ip().is_loopback();
+    let needed = if !on_one_host && config.http_listen.ip().is_loopback() {
+        "httpListen beyond loopback"
+    } else if !on_one_host && own.token.is_none() {
+        "--token-file"
+    } else if !credentials.http.certificate.is_empty() && own.http_tls.is_none() {
+        "--https and --cacert"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::refused(format!(
+        "podName needs {needed}: a pod asks the HTTP ports of the others to replace it"
+    )))
 }
 
 /// Whether a node's own membership places it on the host that was asked.

@@ -2,7 +2,7 @@
 
 use super::config;
 use crate::config::setting::{Group, Setting};
-use crate::config::{Config, Flags, SETTINGS, java_keys};
+use crate::config::{Config, Flags, java_keys, settings};
 use crate::handlers::JAVA_PATHS;
 use std::fmt::Write;
 use std::path::Path;
@@ -16,7 +16,7 @@ A test writes this page from the tables of the code (`src/config/table.rs`, `sto
 
 There are three kinds of settings:
 
-- **Settings of a node** hold for one process. A flag beats an environment variable, that beats the properties file
+- **Settings of a node** hold for one process. A flag (`-DKEY=VALUE` takes any key) beats an environment variable, that beats the properties file
   (`serve -c FILE`), and that beats the default. `serve -p` prints the values that hold, as the file takes them.
 - **Settings of the cluster** are replicated: they have one value, the same at all nodes. The file counts only when the
   cluster is bootstrapped. After that `raft-namesrv settings` shows them and `raft-namesrv settings set KEY VALUE` (or
@@ -25,7 +25,7 @@ There are three kinds of settings:
   start names them.
 
 Each setting of a node or of the cluster has an environment variable: `RAFT_NAMESRV_` and the words of its key in capitals, so
-`stateBytesMax` has `RAFT_NAMESRV_STATE_BYTES_MAX`. It counts like a line of the file and beats that line. An empty variable counts as
+`stateBytesMax` has `RAFT_NAMESRV_STATE_BYTES_MAX`, and a dot becomes `_`. It counts like a line of the file and beats that line. An empty variable counts as
 none, and a warning at the start names misspelt ones. Where a table names the variable of a flag, that one beats both.
 ";
 
@@ -53,7 +53,7 @@ fn of_a_node(page: &mut String, defaults: &Config) {
         let _ = write!(page, "\n### {}\n\n", group.title());
         page.push_str(&row(&["key", "default", "values", "what it does"]));
         page.push_str(&row(&["---", "---", "---", "---"]));
-        for setting in SETTINGS.iter().filter(|setting| setting.group == group) {
+        for setting in settings().filter(|setting| setting.group == group) {
             let mark = if setting.in_code_319 { " *" } else { "" };
             let flag = setting.flag.map(|(flag, variable)| format!("; `{flag}`, `{variable}`"));
             let help = format!("{}{}", setting.help, flag.unwrap_or_default());

@@ -4,19 +4,22 @@ use super::inbound::Inbound;
 use super::outbound::Outbound;
 use crate::budget::Budgets;
 use crate::server::counters::Counters;
-use crate::server::socket::ClientStream;
+use crate::server::socket::{ClientStream, Polled, pending};
+use crate::server::tls_session::TlsSession;
 use crate::wire::Decoder;
 use std::future::Future;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
 
 /// Reads into one buffer and writes from the other. An idle connection has neither.
 pub(super) struct BufferedStream<S> {
     pub(super) socket: S,
+    /// Both buffers hold plain bytes, with TLS too.
+    pub(super) tls: Option<Box<TlsSession>>,
     /// Received bytes that are not decoded yet.
     pub(super) inbound: Inbound,
     /// Responses that the socket has not taken yet.
@@ -30,6 +33,7 @@ impl<S: ClientStream> BufferedStream<S> {
     pub(super) fn new(socket: S, counters: Arc<Counters>, budgets: &Arc<Budgets>) -> Self {
         Self {
             socket,
+            tls: None,
             inbound: Inbound::new(Arc::clone(budgets)),
             outbound: Outbound::new(Arc::clone(budgets)),
             last_moved: Instant::now(),
@@ -40,11 +44,14 @@ impl<S: ClientStream> BufferedStream<S> {
     /// Reads what has arrived; 0 bytes: the peer has closed. The buffer is allocated only when something has arrived, and
     /// nothing is read while the budget has no room for more of a large frame.
     pub(super) fn poll_read(&mut self, cx: &mut Context<'_>, decoder: &Decoder) -> Poll<io::Result<usize>> {
-        if self.inbound.buffer.capacity() == 0 {
+        if self.inbound.buffer.capacity() == 0 && self.tls.as_ref().is_none_or(|tls| !tls.has_work()) {
             std::task::ready!(self.socket.poll_read_ready(cx))?;
         }
         std::task::ready!(self.inbound.poll_room(cx, |received| decoder.front_bytes(received)));
-        let read = std::task::ready!(pin!(self.socket.read_buf(&mut self.inbound.buffer)).poll(cx));
+        let read = std::task::ready!(match &mut self.tls {
+            None => pin!(self.socket.read_buf(&mut self.inbound.buffer)).poll(cx),
+            Some(tls) => pending(tls.read(&mut Polled(&mut self.socket, cx), &mut self.inbound.buffer)),
+        });
         if let Ok(bytes @ 1..) = read {
             self.last_moved = Instant::now();
             self.counters.received_bytes.add(bytes as u64);
@@ -57,14 +64,17 @@ impl<S: ClientStream> BufferedStream<S> {
         if self.outbound.len() == 0 {
             return Poll::Pending;
         }
-        let written = std::task::ready!(Pin::new(&mut self.socket).poll_write(cx, self.outbound.front()));
+        let written = std::task::ready!(match &mut self.tls {
+            None => Pin::new(&mut self.socket).poll_write(cx, self.outbound.front()),
+            Some(tls) => pending(tls.write(&mut Polled(&mut self.socket, cx), self.outbound.front())),
+        });
         Poll::Ready(written.map(|bytes| self.written(bytes)))
     }
 
     /// Writes as much as the socket takes now.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         while self.outbound.len() > 0 {
-            match self.socket.try_write(self.outbound.front()) {
+            match self.try_write() {
                 Ok(bytes) => self.written(bytes),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(()),
                 Err(error) => return Err(error),
@@ -72,6 +82,22 @@ impl<S: ClientStream> BufferedStream<S> {
         }
         self.outbound.shrink();
         Ok(())
+    }
+
+    fn try_write(&mut self) -> io::Result<usize> {
+        let Some(tls) = &mut self.tls else { return self.socket.try_write(self.outbound.front()) };
+        // No waker is needed: `poll_write` follows for what is left.
+        tls.write(
+            &mut Polled(&mut self.socket, &mut Context::from_waker(Waker::noop())),
+            self.outbound.front(),
+        )
+    }
+
+    /// Closes the socket.
+    pub(super) fn close(mut self) {
+        if let Some(tls) = &mut self.tls {
+            tls.close(&mut Polled(&mut self.socket, &mut Context::from_waker(Waker::noop())));
+        }
     }
 
     /// Frees the buffers that are empty.

@@ -15,6 +15,8 @@ pub(super) enum EndReason {
     Idle,
     /// The peer sent bytes that are no requests.
     BrokenFrame(WireError),
+    /// TLS failed, or the mode does not allow the transport; why.
+    Tls(String),
     /// The peer does not read its responses.
     SlowReader,
     /// A frame was not there whole in time.
@@ -24,6 +26,10 @@ pub(super) enum EndReason {
 }
 
 impl EndReason {
+    pub(super) fn of_tls(error: rustls::Error) -> Self {
+        Self::Tls(format!("TLS failed: {error}"))
+    }
+
     /// Counts and logs the end. Returns whether the peer or this node ended the connection.
     pub(super) fn record(self, shared: &Shared, peer: SocketAddr) -> ClosedBy {
         let (counters, warnings) = (&shared.counters, &shared.warnings);
@@ -36,10 +42,10 @@ impl EndReason {
                 counters.closed_idle.add_one();
                 tracing::debug!(%peer, "connection closed: idle");
             }
-            Self::BrokenFrame(WireError::Tls) => {
+            Self::Tls(why) => {
                 counters.closed_tls.add_one();
                 if let Some(held_back) = warnings.tls.allow() {
-                    tracing::warn!(%peer, held_back, "connection closed: {}", WireError::Tls);
+                    tracing::warn!(%peer, held_back, "connection closed: {why}");
                 }
             }
             Self::BrokenFrame(error) => {

@@ -4,6 +4,7 @@
 mod buffered_stream;
 mod end_reason;
 mod inbound;
+mod opening;
 mod outbound;
 mod requests;
 
@@ -45,6 +46,7 @@ enum Event {
 struct Connection<S> {
     shared: Arc<Shared>,
     stream: BufferedStream<S>,
+    /// The other end of the socket, or the client that a trusted proxy names.
     peer: SocketAddr,
     id: SessionId,
     permit: ConnectionPermit,
@@ -110,7 +112,10 @@ impl<S: ClientStream> Connection<S> {
                         return reason;
                     }
                 }
-                Event::Read(Ok(0) | Err(_)) | Event::Written(Err(_)) => return EndReason::Peer,
+                Event::Read(Ok(0)) | Event::Written(Err(_)) => return EndReason::Peer,
+                Event::Read(Err(error)) => {
+                    return error.downcast().map_or(EndReason::Peer, EndReason::of_tls);
+                }
                 Event::Read(Ok(_)) => self.undecoded = true,
                 Event::Written(Ok(())) => {}
                 Event::Timer => {
@@ -129,6 +134,9 @@ impl<S: ClientStream> Connection<S> {
     /// Writes the responses of the worker and takes the requests that have arrived, those that had to wait among them, as
     /// far as the peer reads.
     fn go_on(&mut self) -> Result<(), EndReason> {
+        if !self.decoder.has_begun() {
+            self.open()?;
+        }
         self.stream.flush().map_err(|_| EndReason::Peer)?;
         while !self.is_blocked() && (self.undecoded || !self.responses.is_empty()) {
             self.write_responses();
@@ -214,6 +222,9 @@ impl<S: ClientStream> Connection<S> {
         if self.frame_begun.is_some_and(|begun| begun.elapsed() >= limits.frame_time) {
             return Some(EndReason::SlowFrame);
         }
+        if self.handshake_due().is_some_and(|due| Instant::now() >= due) {
+            return Some(EndReason::Tls("the TLS handshake was not complete in time".into()));
+        }
         if idle >= FREE_BUFFERS_AFTER {
             self.stream.free_buffers();
         }
@@ -232,6 +243,8 @@ impl<S: ClientStream> Connection<S> {
             self.stream.last_moved + limits.write_stall
         } else if let Some(begun) = self.frame_begun {
             begun + limits.frame_time
+        } else if let Some(due) = self.handshake_due() {
+            due
         } else {
             return;
         };
@@ -246,7 +259,8 @@ impl<S: ClientStream> Connection<S> {
         shared.registry.remove(id);
         // Counted before the socket closes, so that a peer that sees the close finds it counted.
         let by = reason.record(&shared, peer);
-        drop((stream, messages));
+        stream.close();
+        drop(messages);
         if let Some((tasks, running)) = worker {
             drop(tasks);
             let _ = running.await;

@@ -1,18 +1,21 @@
 //! The requests of a connection: decodes them, answers look-ups at once, and hands the rest to the worker.
 
 use super::Connection;
+use crate::access::{AuditedRequest, Checked, Verdict};
 use crate::handlers::is_from_broker;
 use crate::protocol::Reply;
+use crate::server::audited_change::AuditedChange;
 use crate::server::message::{CloseReason, ToConnection};
 use crate::server::response_times::ResponseRun;
 use crate::server::socket::ClientStream;
 use crate::server::worker::{self, RequestContext, Task};
 use crate::service::{Progress, Session};
-use crate::wire::codes::request;
+use crate::wire::codes::{request, result};
 use crate::wire::{RemotingCommand, Repeat, WireError};
 use bytes::Buf;
 use std::sync::Arc;
 use storage::RouteInfo;
+use storage::command::Name;
 use tokio::sync::mpsc;
 use tracing::level_filters::LevelFilter;
 use tracing::span::{EnteredSpan, Span};
@@ -46,15 +49,21 @@ impl<S: ClientStream> Connection<S> {
             };
             let bytes = before - inbound.len();
             taken = true;
-            if let Some(frame) = frame {
-                self.heartbeat.remember(&frame, &command);
-            }
             if command.is_response() {
                 continue;
             }
             // One clone per buffer: all connections share the reference count.
             let table = table.get_or_insert_with(|| self.shared.service.table());
-            self.begin(command, bytes, table, run);
+            self.shared.counters.requests.add_one(command.code);
+            match self.authorize(&command, table) {
+                Ok(user) => {
+                    if let Some(frame) = frame {
+                        self.heartbeat.remember(&frame, &command);
+                    }
+                    self.begin(command, user, bytes, table, run);
+                }
+                Err(refusal) => self.answer(command.code, opaque_of(&command), &refusal, run),
+            }
             if self.stream.outbound.len() >= FLUSH_BYTES && self.stream.flush().is_err() {
                 break; // the next read or write reports the error
             }
@@ -89,9 +98,13 @@ impl<S: ClientStream> Connection<S> {
     /// Takes a heartbeat that repeats the last one, without decoding it.
     fn take_repeated_heartbeat(&mut self, table: &mut Option<Arc<RouteInfo>>) -> bool {
         let Some(bytes) = self.heartbeat.matches(&self.stream.inbound.buffer) else { return false };
+        let table = table.get_or_insert_with(|| self.shared.service.table());
+        // Its user may have been deleted since.
+        if self.shared.options.access.checks_users(table) {
+            return false;
+        }
         self.shared.counters.requests.add_one(request::BROKER_HEARTBEAT);
         // It is oneway: a refusal is counted and gets no response.
-        let table = table.get_or_insert_with(|| self.shared.service.table());
         if let Some((broker, is_registered)) = self.heartbeat.broker(table) {
             let _ = self.shared.service.heartbeat(self.id, broker, is_registered);
         }
@@ -99,9 +112,32 @@ impl<S: ClientStream> Connection<S> {
         true
     }
 
+    /// Gives the user whose signature a request has, or the reply that refuses it.
+    fn authorize<'t>(
+        &mut self,
+        command: &RemotingCommand,
+        table: &'t RouteInfo,
+    ) -> Result<Option<&'t Name>, Reply> {
+        let Checked { user, objection } = self.shared.options.access.check(command, self.peer.ip(), table);
+        let Some((verdict, remark)) = objection else { return Ok(user) };
+        let request = AuditedRequest::of(command, &self.session().peer, user);
+        self.shared.service.audit.record(request, verdict, result::NO_PERMISSION, &remark);
+        if verdict == Verdict::Refused {
+            Err(Reply::refused(result::NO_PERMISSION, remark))
+        } else {
+            Ok(user)
+        }
+    }
+
     /// Begins a request that came in a frame of `bytes`.
-    fn begin(&mut self, command: RemotingCommand, bytes: usize, table: &RouteInfo, run: &mut ResponseRun) {
-        self.shared.counters.requests.add_one(command.code);
+    fn begin(
+        &mut self,
+        command: RemotingCommand,
+        user: Option<&Name>,
+        bytes: usize,
+        table: &RouteInfo,
+        run: &mut ResponseRun,
+    ) {
         let session = self.session();
         if !self.of_broker && is_from_broker(command.code) {
             self.of_broker = true;
@@ -113,11 +149,11 @@ impl<S: ClientStream> Connection<S> {
             // The port is open for brokers. A client tries another nameserver only when its connection ends.
             let _ = self.to_self.send(ToConnection::CloseUnlessBroker(CloseReason::NotReady));
         }
-        let opaque = (!command.is_oneway()).then_some(command.opaque);
-        let code = command.code;
+        let (code, opaque) = (command.code, opaque_of(&command));
+        let audited = AuditedChange::of(&self.shared.service.audit, &command, &session.peer, user);
         // At the default level a look-up pays for this comparison, and for no span.
         let span = (LevelFilter::current() >= LevelFilter::DEBUG).then(|| enter_span(&session, &command));
-        let reply = match self.shared.service.begin(&session, command, table) {
+        let reply = match self.shared.service.begin(&session, user, command, table) {
             Progress::Done(reply) => reply,
             progress => match self.shared.admission.request(&self.permit, bytes) {
                 Some(permit) => {
@@ -129,6 +165,7 @@ impl<S: ClientStream> Connection<S> {
                         begun: None,
                         peer: Arc::clone(&session.peer),
                         span: span.map_or_else(Span::none, EnteredSpan::exit),
+                        audited,
                     };
                     return self.send_to_worker(Task { context, progress });
                 }
@@ -138,16 +175,22 @@ impl<S: ClientStream> Connection<S> {
         if span.is_some() {
             tracing::debug!(result = reply.code, "request answered at once");
         }
+        if let Some(change) = audited {
+            change.end(&reply);
+        }
+        self.answer(code, opaque, &reply, run);
+    }
+
+    /// Responds at once.
+    fn answer(&mut self, code: i32, opaque: Option<i32>, reply: &Reply, run: &mut ResponseRun) {
         if opaque.is_some() {
             run.add(code, reply.code, &self.shared.counters.responses);
         }
-        self.respond(opaque, &reply);
+        self.respond(opaque, reply);
     }
 
     fn session(&mut self) -> Arc<Session> {
-        let (id, peer, proxied) = (self.id, self.peer, self.decoder.proxied());
-        let make = || Arc::new(Session::new(id, proxied.unwrap_or(peer)));
-        Arc::clone(self.session.get_or_insert_with(make))
+        Arc::clone(self.session.get_or_insert_with(|| Arc::new(Session::new(self.id, self.peer))))
     }
 
     /// Appends a response to the outbound buffer, unless the request was oneway.
@@ -175,6 +218,11 @@ impl<S: ClientStream> Connection<S> {
         // The permits bound the channel. The worker lives as long as this sender.
         let _ = tasks.send(task);
     }
+}
+
+/// `None` for a oneway request.
+fn opaque_of(command: &RemotingCommand) -> Option<i32> {
+    (!command.is_oneway()).then_some(command.opaque)
 }
 
 #[cold]

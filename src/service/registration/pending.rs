@@ -3,6 +3,7 @@
 use super::parsed::ParsedRegistration;
 use super::received::ReceivedRegistration;
 use super::registrar::Registrar;
+use crate::access::{AuditedRequest, Verdict};
 use crate::event_log::describe_conflict;
 use crate::handlers::{ReplyShape, broker, replies};
 use crate::liveness::{RegistrationStatus, Strength};
@@ -12,9 +13,10 @@ use crate::service::progress::Progress;
 use crate::service::reader::charged;
 use crate::service::revision::with_revision;
 use crate::service::session::Session;
+use crate::wire::codes::{request, result};
 use bytes::Bytes;
 use std::sync::Arc;
-use storage::command::{Change, Registration};
+use storage::command::{Change, Name, Registration};
 use storage::outcome::ConflictKind;
 use storage::route_info::{BrokerLiveInfo, RegistrationCheck};
 use storage::{Outcome, Position};
@@ -26,6 +28,7 @@ const COMPARISONS_MAX: u32 = 2;
 /// A registration as it arrives.
 pub(in crate::service) struct Arrival {
     pub(in crate::service) session: Arc<Session>,
+    pub(in crate::service) user: Option<Name>,
     pub(in crate::service) header: RegistrationHeader,
     pub(in crate::service) body: Bytes,
     pub(in crate::service) options: ReadOptions,
@@ -34,11 +37,12 @@ pub(in crate::service) struct Arrival {
 
 /// Begins a registration.
 pub(in crate::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) -> Progress {
-    let Arrival { session, header, body, options, deadline } = arrival;
+    let Arrival { session, user, header, body, options, deadline } = arrival;
     let pending = PendingRegistration {
         registrar: Arc::clone(registrar),
         unregister_count: session.unregister_count(),
         session,
+        user,
         found: registrar.table().live(&header.key).cloned(),
         received: ReceivedRegistration::new(header, body),
         options,
@@ -60,6 +64,8 @@ pub(in crate::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) ->
 struct PendingRegistration {
     registrar: Arc<Registrar>,
     session: Arc<Session>,
+    /// The user whose signature it has.
+    user: Option<Name>,
     received: ReceivedRegistration,
     options: ReadOptions,
     deadline: Instant,
@@ -322,11 +328,26 @@ impl PendingRegistration {
         Progress::Done(reply)
     }
 
+    /// Only this place knows that a success was a change and no heartbeat. The server records failures.
+    fn audit_change(&self) {
+        let (user, code) = (self.user.as_deref().unwrap_or_default(), request::REGISTER_BROKER.to_string());
+        let request =
+            AuditedRequest::new(user, Name::clone(&self.session.peer), &code, self.received.broker());
+        self.registrar.audit.record(request, Verdict::Allowed, result::SUCCESS, "");
+    }
+
     async fn propose(&self, registration: Registration) -> Result<(Outcome, Position), Reply> {
         // The broker is alive, whatever becomes of the proposal.
         self.heartbeat(Strength::Weak)?;
         let change = Change::RegisterBroker(Box::new(registration));
-        let proposed = self.registrar.proposer.propose(&self.session, change, self.deadline).await;
+        let proposed = self
+            .registrar
+            .proposer
+            .propose(self.session.origin(self.user.as_ref()), change, self.deadline)
+            .await;
+        if proposed.as_ref().is_ok_and(|done| done.outcome == Outcome::Done { changed: true }) {
+            self.audit_change();
+        }
         proposed.map(|done| (done.outcome, done.position)).map_err(|error| {
             self.registrar.counters.no_leader.add_one();
             replies::of_propose_error(&error)

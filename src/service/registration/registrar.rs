@@ -5,6 +5,7 @@ use super::counters::RegistrationCounters;
 use super::digest_cache::DigestCache;
 use super::implausible_addresses::ImplausibleAddresses;
 use super::topic_flapping::TopicFlapping;
+use crate::access::AuditLog;
 use crate::budget::Budgets;
 use crate::liveness::Liveness;
 use crate::peer_channels;
@@ -26,6 +27,7 @@ pub(in crate::service) struct Registrar {
     pub(super) budgets: Arc<Budgets>,
     pub(super) digests: Arc<DigestCache>,
     pub(super) counters: Arc<RegistrationCounters>,
+    pub(super) audit: Arc<AuditLog>,
     pub(super) conflicts: ConflictLog,
     pub(super) flapping: TopicFlapping,
     pub(super) addresses: ImplausibleAddresses,
@@ -39,6 +41,7 @@ impl Registrar {
         limits: RegistrationLimits,
         budgets: Arc<Budgets>,
         counters: Arc<RegistrationCounters>,
+        audit: Arc<AuditLog>,
     ) -> Self {
         let threads = std::thread::available_parallelism().map_or(2, usize::from);
         let digests = Arc::new(DigestCache::default());
@@ -52,6 +55,7 @@ impl Registrar {
             budgets,
             digests,
             counters,
+            audit,
             conflicts: ConflictLog::default(),
             flapping: TopicFlapping::default(),
             addresses: ImplausibleAddresses::default(),

@@ -10,6 +10,7 @@ use super::{AuditRecord, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, State
 use crate::command::{MemberAddresses, Name, StaticTopicInfo};
 use crate::format::{self, FormatError};
 use crate::snapshots::CHUNK_BYTES_MAX;
+use crate::user::User;
 use crate::{ClusterVersion, LogId, Position, Settings};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -66,6 +67,8 @@ pub(super) enum Record {
     Acknowledged(Name, u64),
     /// A spent node id and its successor. From the second version on.
     Retired(u64, Option<u64>),
+    /// An access key and its user. From the third version on.
+    User(Name, User),
 }
 
 /// What is not a table.
@@ -105,7 +108,8 @@ impl Record {
             Self::MemberAddresses(..) => 12,
             Self::Acknowledged(..) => 13,
             Self::Retired(..) => 14,
-            Self::End { .. } => 15,
+            Self::User(..) => 15,
+            Self::End { .. } => 16,
         }
     }
 }
@@ -187,6 +191,7 @@ impl RouteInfo {
             .chain(addresses)
             .chain(acknowledged)
             .chain(self.retired.iter().map(|(node, successor)| Record::Retired(*node, *successor)))
+            .chain(self.users.iter().map(|(key, user)| Record::User(key.clone(), user.clone())))
     }
 }
 

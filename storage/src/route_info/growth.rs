@@ -5,7 +5,7 @@
 use super::size::{names_bytes, static_info_bytes};
 use super::{BrokerKey, RouteInfo, kv};
 use crate::command::{Change, Name, PutKv, Registration};
-use crate::limits::{BROKERS_MAX, KV_NAMESPACE_BYTES_MAX, KV_NAMESPACES_MAX};
+use crate::limits::{BROKERS_MAX, KV_NAMESPACE_BYTES_MAX, KV_NAMESPACES_MAX, USERS_MAX};
 
 impl Change {
     /// The KV namespace that the change adds to, and how much at most.
@@ -41,6 +41,9 @@ impl RouteInfo {
         match change {
             Change::PutKv(put) => self.check_kv_growth(put, kv_in_flight),
             Change::RegisterBroker(registration) => self.check_broker_growth(registration),
+            Change::SetUser(set) if self.users.len() >= USERS_MAX && self.user(&set.access_key).is_none() => {
+                Err(format!("there are {} users, at most {USERS_MAX} are allowed", self.users.len()))
+            }
             _ => Ok(()),
         }
     }

@@ -303,6 +303,13 @@ impl RouteInfo {
             h.flag(successor.is_some());
             h.number(successor.unwrap_or_default());
         }
+        // The secrets stay out: `status` shows this hash, and it would confirm a guess.
+        for (key, user) in &self.users {
+            h.text("user");
+            h.text(key);
+            h.number(user.role as u64);
+            h.number(user.secrets.len() as u64);
+        }
         for (key, until) in &self.acknowledged {
             h.text("acknowledged");
             h.text(key);

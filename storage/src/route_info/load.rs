@@ -247,6 +247,7 @@ impl Loader {
                 append(&mut state.deleted, topic, at)
             }
             Record::MemberAddresses(node, addresses) => append(&mut state.member_addresses, node, addresses),
+            Record::User(key, user) => append(&mut state.users, key, user),
             Record::Retired(node, successor) => append(&mut state.retired, node, successor),
             Record::Acknowledged(key, until) => append(&mut state.acknowledged, key, until),
             _ => false,

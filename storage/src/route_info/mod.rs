@@ -10,7 +10,7 @@
 //! - `plan`, `register`, `difference`, `conflicts`: registrations, whole or as the difference to the table;
 //! - `topic_changes`: the topics that the last registrations changed, to compare only those again;
 //! - `remove`: removals of brokers, one or hundreds at once;
-//! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`: the other changes; `queue_lists`: what topics share;
+//! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`: the other changes; `queue_lists`: what topics share;
 //! - `topic_index`: the topics of each broker name;
 //! - `growth`: what the leader refuses since the tables would grow too large; `size`: how large they are;
 //! - `effort`: how much work a change is;
@@ -46,6 +46,7 @@ mod tests;
 mod topic_changes;
 mod topic_index;
 mod topics;
+mod users;
 
 pub use audit::{AUDIT_RECORDS_MAX, may_lack_topics};
 pub use chunks::{CHUNK_FORMAT, Chunks};
@@ -107,6 +108,7 @@ impl RouteInfo {
             Change::SetEvictionGuard(guard) => self.set_eviction_guard(position, guard, events),
             Change::RaiseClusterVersion(to) => self.raise_cluster_version(*to),
             Change::PublishAddresses(publish) => self.publish_addresses(publish),
+            Change::SetUser(set) => self.set_user(set, events),
             Change::RetireNode(retire) => self.retire_node(*retire),
             Change::AcknowledgeAlert(alert) => self.acknowledge_alert(alert),
             #[cfg(any(test, feature = "test-kit"))]

@@ -46,6 +46,7 @@ impl RouteInfo {
             Change::PublishAddresses(publish) => {
                 (!self.publication_changes(publish)).then_some(Outcome::Done { changed: false })
             }
+            Change::SetUser(set) => (!self.user_changes(set)).then_some(Outcome::Done { changed: false }),
             Change::RetireNode(retire) => {
                 self.retired_nodes().any(|known| known == *retire).then_some(Outcome::Done { changed: false })
             }

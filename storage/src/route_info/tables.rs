@@ -5,6 +5,7 @@ use super::topic_changes::TopicChanges;
 use super::topic_index::{TopicIndex, TopicNumber};
 use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, QueueConfig, StaticTopicInfo};
 use crate::outcome::Event;
+use crate::user::User;
 use crate::{ClusterVersion, LogId, Position, Settings};
 use imbl::{OrdMap, OrdSet, Vector};
 use serde::{Deserialize, Serialize};
@@ -156,6 +157,8 @@ pub struct RouteInfo {
     pub(super) acknowledged: OrdMap<Name, u64>,
     /// Spent node id → its successor. Not bounded: each takes an operator's change of the members, and 24 bytes.
     pub(super) retired: OrdMap<u64, Option<u64>>,
+    /// Access key → user.
+    pub(super) users: OrdMap<Name, User>,
 }
 
 impl RouteInfo {

@@ -130,16 +130,22 @@ func traffic(nameservers []string, topic, group string) (bool, error) {
 }
 
 func startProducer(nameservers []string) (rocketmq.Producer, error) {
-	p, err := rocketmq.NewProducer(producer.WithNameServer(nameservers), producer.WithGroupName("interop_producer_go"), producer.WithRetry(2))
+	p, err := rocketmq.NewProducer(producer.WithNameServer(nameservers), producer.WithGroupName("interop_producer_go"), producer.WithRetry(2),
+		producer.WithCredentials(credentials()))
 	if err != nil {
 		return nil, err
 	}
 	return p, p.Start()
 }
 
+// Without a secret in the environment the client signs nothing. It sends the token unsigned.
+func credentials() primitive.Credentials {
+	return primitive.Credentials{AccessKey: "client", SecretKey: os.Getenv("CLIENT_SECRET"), SecurityToken: "unused"}
+}
+
 func startConsumer(nameservers []string, topic, group string, each func(*primitive.MessageExt)) (rocketmq.PushConsumer, error) {
 	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer(nameservers), consumer.WithGroupName(group),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), consumer.WithCredentials(credentials()))
 	if err != nil {
 		return nil, err
 	}

@@ -1,5 +1,5 @@
 {{- if .Values.networkPolicy.enabled }}
-# The HTTP port changes members without a password, so only the RocketMQ port is open to everyone.
+# The HTTP port shows routes and KV entries without a token, so only the RocketMQ port is open to everyone.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -70,8 +70,14 @@ spec:
               value: /var/lib/raft-namesrv/data
             - name: RAFT_NAMESRV_PEER_SECRET_FILE
               value: /etc/raft-namesrv/peer-secret
+            - name: RAFT_NAMESRV_HTTP_LISTEN
+              value: 0.0.0.0:10076
+            - name: RAFT_NAMESRV_HTTP_TOKEN_FILE
+              value: /etc/raft-namesrv/http-token-hashes
+            - name: RAFT_NAMESRV_TOKEN_FILE
+              value: /etc/raft-namesrv/http-token
             {{- range $key, $value := .Values.settings }}
-            - name: RAFT_NAMESRV_{{ snakecase $key | upper }}
+            - name: RAFT_NAMESRV_{{ regexReplaceAll "([A-Z])" $key "_${1}" | replace "." "_" | upper }}
               {{- /* Helm would print a large number as 1e+06. */}}
               value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
             {{- end }}
@@ -95,7 +101,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [raft-namesrv, drain, --http, "127.0.0.1:10076"]
+                # With HTTPS: no certificate names this address, and the request stays in the pod.
+                command: [raft-namesrv, drain, --http, "127.0.0.1:10076", --insecure-skip-tls-verify]
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
@@ -106,10 +113,18 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/raft-namesrv }
             - { name: secret, mountPath: /etc/raft-namesrv, readOnly: true }
+            {{- if .Values.tlsSecret }}
+            - { name: tls, mountPath: /etc/tls, readOnly: true }
+            {{- end }}
       volumes:
         - name: secret
           secret:
             secretName: {{ .Values.existingSecret | default $name }}
+            defaultMode: 0440
+        {{- with .Values.tlsSecret }}
+        - name: tls
+          secret: { secretName: {{ . }}, defaultMode: 0440 }
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

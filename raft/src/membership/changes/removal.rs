@@ -102,12 +102,7 @@ impl MemberChanges {
             return ProposalOutcome::Done(());
         }
         let origin = Origin { node: self.local.id(), peer: "".into(), unix_ms: self.local.runtime.unix_ms() };
-        match self.proposer.submit(Command { origin, change }, None, deadline).await {
-            ProposalOutcome::Done(_) => ProposalOutcome::Done(()),
-            ProposalOutcome::Refused(reason) => ProposalOutcome::Refused(reason),
-            ProposalOutcome::NotLeader(reason) => ProposalOutcome::NotLeader(reason),
-            ProposalOutcome::Unknown(reason) => ProposalOutcome::Unknown(reason),
-        }
+        self.proposer.submit(Command { origin, change }, None, deadline).await.map(drop)
     }
 
     /// While this node leads: finishes replacements whose leader was lost, or whose time was over. Until the node stops.

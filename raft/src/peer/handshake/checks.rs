@@ -33,7 +33,7 @@ pub(crate) fn client(secret: &[u8]) -> Client<'_> {
 }
 
 pub(crate) fn server(secret: &[u8]) -> Server<'_> {
-    Server { protocol: PROTOCOL, secret, nonce: NONCE }
+    Server { protocol: PROTOCOL, secrets: vec![secret], nonce: NONCE }
 }
 
 /// The message of [`client`], on a channel.

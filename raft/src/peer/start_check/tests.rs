@@ -106,7 +106,7 @@ fn process(id: u64, directory: &Arc<Kept>, hosts: &Arc<Hosts>) -> Connector {
         members: [(1, "n1"), (2, "n2")].map(|(id, name)| Member { id, address: name.into() }).into(),
         listen_address: None,
         timing: Timing::default(),
-        secret: SECRET.to_vec(),
+        credentials: crate::PeerCredentials::unencrypted(SECRET),
         initial_commands: Vec::new(),
         snapshots: SnapshotPolicy::default(),
         batch_commands_max: Options::BATCH_COMMANDS_MAX,

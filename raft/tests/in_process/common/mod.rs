@@ -200,7 +200,7 @@ impl Cluster {
                     members: members.clone(),
                     listen_address: None,
                     timing: quick(),
-                    secret: b"secret".to_vec(),
+                    credentials: raft::PeerCredentials::unencrypted(b"secret"),
                     initial_commands: Vec::new(),
                     snapshots: SnapshotPolicy::default(),
                     batch_commands_max: Options::BATCH_COMMANDS_MAX,

@@ -153,6 +153,26 @@ fn changes_of_the_second_version_and_their_snapshot() {
 }
 
 #[test]
+fn a_user_keeps_its_bytes_and_its_secret_through_a_snapshot() {
+    use crate::user::{Role, Secret, User};
+    let user = User { role: Role::Broker, secrets: vec![Secret::new("s")] };
+    let set = Change::SetUser(crate::command::SetUser {
+        access_key: "k".into(),
+        user: Some(user.clone()),
+        force: false,
+    });
+    assert_eq!(crate::format::encode("change", &set).unwrap(), [1, 13, 1, b'k', 1, 1, 1, 1, b's', 0]);
+    assert!(format!("{set:?}").contains("secrets: [(hidden)]"));
+    let mut w = world();
+    w.entry(vec![Change::RaiseClusterVersion(ClusterVersion::SECOND)]);
+    assert!(w.table.check_version(&set).is_err());
+    w.entry(vec![Change::RaiseClusterVersion(ClusterVersion::THIRD), set]);
+    let mut loader = Loader::new();
+    loader.chunk(&w.table.chunks().next().unwrap().unwrap()).unwrap();
+    assert_eq!(loader.finish().unwrap().user("k").unwrap().1, &user);
+}
+
+#[test]
 fn outcomes() {
     compare(vec![
         ("outcome.done", Outcome::Done { changed: true }),

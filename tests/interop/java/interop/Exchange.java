@@ -7,6 +7,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
+import org.apache.rocketmq.acl.common.AclClientRPCHook;
+import org.apache.rocketmq.acl.common.SessionCredentials;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
@@ -79,7 +81,7 @@ final class Exchange {
     }
 
     static DefaultMQProducer startProducer(String nameservers) throws MQClientException {
-        DefaultMQProducer producer = new DefaultMQProducer("interop_producer");
+        DefaultMQProducer producer = new DefaultMQProducer("interop_producer", signer());
         producer.setNamesrvAddr(nameservers);
         producer.setInstanceName("producer-" + System.nanoTime());
         producer.setPollNameServerInterval(POLL_INTERVAL_MS);
@@ -111,7 +113,7 @@ final class Exchange {
 
     private static DefaultMQPushConsumer newConsumer(String nameservers, String topic, String group,
         Consumer<MessageExt> each) throws MQClientException {
-        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group);
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group, signer());
         consumer.setNamesrvAddr(nameservers);
         consumer.setInstanceName("consumer-" + System.nanoTime());
         consumer.setPollNameServerInterval(POLL_INTERVAL_MS);
@@ -129,5 +131,11 @@ final class Exchange {
 
     static Message message(String topic, String key) {
         return new Message(topic, "interop", key, key.getBytes(StandardCharsets.UTF_8));
+    }
+
+    /** Signs as the user "client" if the environment has its secret. */
+    private static AclClientRPCHook signer() {
+        String secret = System.getenv("CLIENT_SECRET");
+        return secret == null ? null : new AclClientRPCHook(new SessionCredentials("client", secret));
     }
 }

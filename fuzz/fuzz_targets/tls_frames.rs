@@ -1,0 +1,4 @@
+//! Frames inside TLS, and bytes in place of TLS.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| raft_namesrv::checks::tls_frames(bytes));

@@ -1,0 +1,153 @@
+//! TLS between nodes: mutual from the first byte, or after the proof of the secret.
+//!
+//! After a proof the certificate says nothing. Instead each end proves, with the key of the handshake, a value that only the
+//! two ends of this TLS session know (RFC 9266). An attacker in the middle has two sessions, and can prove neither value.
+
+use super::frame::{self, HANDSHAKE_BYTES_MAX};
+use super::handshake::{HandshakeError, Session};
+use super::node_info::{ENCRYPTS, NodeInfo};
+use super::stream::BoxedStream;
+use crate::api::{NodeId, PeerCredentials, PeerTls};
+use crate::local::LocalNode;
+use rustls::client::verify_server_name;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::ParsedCertificate;
+use std::io;
+use std::sync::Arc;
+use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
+
+const BINDING_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
+const CLIENT_BINDING: &str = "binding of the client";
+const SERVER_BINDING: &str = "binding of the server";
+
+/// The certificate of a caller, signed by the cluster's authority.
+pub(crate) struct CallerCertificate(CertificateDer<'static>);
+
+impl CallerCertificate {
+    /// Whether it names the host of that node. This node may not know the id yet, since it is behind: then the host of any
+    /// node that it knows counts, unless that was removed.
+    pub(crate) fn names(&self, local: &LocalNode, id: NodeId) -> bool {
+        let mut addresses = local.addresses(id);
+        if addresses.is_empty() {
+            let others = local.other_nodes().into_iter().filter(|member| !local.members.is_former(member.id));
+            addresses.extend(others.map(|member| member.address));
+        }
+        let Ok(parsed) = ParsedCertificate::try_from(&self.0) else { return false };
+        addresses.iter().flat_map(|at| server_name(at)).any(|name| verify_server_name(&parsed, &name).is_ok())
+    }
+}
+
+/// The host of `host:port`, as a certificate names it.
+///
+/// # Errors
+/// The host is neither a DNS name nor an IP address.
+pub fn server_name(address: &str) -> io::Result<ServerName<'static>> {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
+    ServerName::try_from(host.to_owned())
+        .map_err(|_| io::Error::other(format!("no certificate can name {host}")))
+}
+
+/// With mutual TLS: connects to a node whose certificate names the host of `name`.
+pub(super) async fn connect_mutual(
+    credentials: &PeerCredentials,
+    stream: BoxedStream,
+    name: &str,
+) -> Result<BoxedStream, HandshakeError> {
+    let Some(tls) = credentials.mutual_tls() else { return Ok(stream) };
+    Ok(connect(tls, stream, name).await?)
+}
+
+/// With mutual TLS: accepts a caller that has a certificate.
+pub(super) async fn accept_mutual(
+    credentials: &PeerCredentials,
+    stream: BoxedStream,
+) -> Result<(BoxedStream, Option<CallerCertificate>), HandshakeError> {
+    let Some(tls) = credentials.mutual_tls() else { return Ok((stream, None)) };
+    let stream = accept(tls, stream).await?;
+    let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+    let certificate = certificate.ok_or(HandshakeError::Tls(rustls::Error::NoCertificatesPresented))?;
+    Ok((stream, Some(CallerCertificate(certificate))))
+}
+
+/// The configuration for TLS after the proof, if both nodes encrypt. The proof covers what the peer states, so only an
+/// older build can turn encryption off, and no attacker.
+pub(super) fn after_proof<'a>(
+    local: &LocalNode,
+    credentials: &'a PeerCredentials,
+    peer: &NodeInfo,
+) -> Option<&'a PeerTls> {
+    let tls = credentials.tls_after_proof()?;
+    if peer.capabilities & ENCRYPTS == 0 {
+        let text =
+            format!("upgrade node {}: its build does not encrypt connections between nodes", peer.node_id);
+        local.alerts.log("unencrypted peers", text);
+        return None;
+    }
+    Some(tls)
+}
+
+/// The client's part of TLS after the proof.
+pub(super) async fn connect_bound(
+    tls: &PeerTls,
+    stream: BoxedStream,
+    session: &Session,
+) -> Result<BoxedStream, HandshakeError> {
+    let stream = connect(tls, stream, "localhost").await?;
+    let binding = stream.get_ref().1.export_keying_material([0; 32], BINDING_LABEL, None)?;
+    bind(stream, session, &binding, [CLIENT_BINDING, SERVER_BINDING]).await
+}
+
+/// The server's part.
+pub(super) async fn accept_bound(
+    tls: &PeerTls,
+    stream: BoxedStream,
+    session: &Session,
+) -> Result<BoxedStream, HandshakeError> {
+    let stream = accept(tls, stream).await?;
+    let binding = stream.get_ref().1.export_keying_material([0; 32], BINDING_LABEL, None)?;
+    bind(stream, session, &binding, [SERVER_BINDING, CLIENT_BINDING]).await
+}
+
+async fn bind(
+    mut stream: BoxedStream,
+    session: &Session,
+    binding: &[u8],
+    [own, other]: [&str; 2],
+) -> Result<BoxedStream, HandshakeError> {
+    frame::write_sized(&mut stream, &[binding, &session.prove(own, binding)].concat()).await?;
+    let received = frame::read(&mut stream, HANDSHAKE_BYTES_MAX, || ()).await?;
+    if session.verify(other, &received)? == binding { Ok(stream) } else { Err(HandshakeError::Intercepted) }
+}
+
+// The state of TLS takes kilobytes: boxed, it does not enlarge the future of each call to a peer.
+async fn connect(
+    tls: &PeerTls,
+    stream: BoxedStream,
+    name: &str,
+) -> io::Result<Box<client::TlsStream<BoxedStream>>> {
+    Box::pin(TlsConnector::from(Arc::clone(&tls.client)).connect(server_name(name)?, stream))
+        .await
+        .map(Box::new)
+}
+
+async fn accept(tls: &PeerTls, stream: BoxedStream) -> io::Result<Box<server::TlsStream<BoxedStream>>> {
+    Box::pin(TlsAcceptor::from(Arc::clone(&tls.server)).accept(stream)).await.map(Box::new)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn ends_of_two_tls_sessions_and_a_mirror_are_refused() {
+        let session = Session::of([7; 32]);
+        let accepts = async |binding: &[u8], names| {
+            let (near, far) = tokio::io::duplex(4096);
+            let client = bind(Box::new(near), &session, b"one", [CLIENT_BINDING, SERVER_BINDING]);
+            tokio::join!(client, bind(Box::new(far), &session, binding, names)).0.is_ok()
+        };
+        assert!(accepts(b"one", [SERVER_BINDING, CLIENT_BINDING]).await);
+        assert!(!accepts(b"another", [SERVER_BINDING, CLIENT_BINDING]).await);
+        assert!(!accepts(b"one", [CLIENT_BINDING, CLIENT_BINDING]).await);
+    }
+}

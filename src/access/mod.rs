@@ -1,0 +1,145 @@
+//! Who may send which request to the RocketMQ port, and the record of what was refused or changed.
+//!
+//! [`AccessRules::check`] is pure: it goes by the peer's address ([`Networks`]), the request's [`signature`], and the users
+//! in the tables. [`AuditLog`] keeps the records of this node, those of its HTTP port too.
+
+mod audit;
+mod networks;
+pub mod signature;
+
+pub(crate) use audit::AuditedRequest;
+pub use audit::{AuditLog, AuditQuery, RequestRecord, Verdict};
+pub use networks::Networks;
+
+use crate::wire::RemotingCommand;
+use crate::wire::codes::request as code;
+use serde::{Deserialize, Serialize};
+use std::net::IpAddr;
+use storage::RouteInfo;
+use storage::command::Name;
+use storage::user::Role;
+
+/// What becomes of a request that lacks a signature or a role, once there are users.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum AclMode {
+    /// Nothing is checked.
+    Off,
+    /// It is recorded, and carried out. The default, so that the first user locks no broker out.
+    #[default]
+    Warn,
+    /// It is refused.
+    Enforce,
+}
+
+/// The settings of a node about access to its RocketMQ port.
+#[derive(Debug, Clone, Default)]
+pub struct AccessRules {
+    /// `aclMode`.
+    pub mode: AclMode,
+    /// `aclOpenReads`: what the role `client` may do needs no user.
+    pub open_reads: bool,
+    /// `writeNetworks`; empty: all.
+    pub write_networks: Networks,
+    /// `trustedProxies`.
+    pub trusted_proxies: Networks,
+}
+
+/// What the rules say of a request.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Checked<'t> {
+    /// The user whose signature it has.
+    pub(crate) user: Option<&'t Name>,
+    /// [`Verdict::Refused`] or [`Verdict::WouldBeRefused`], with the remark.
+    pub(crate) objection: Option<(Verdict, String)>,
+}
+
+impl AccessRules {
+    /// Whether signatures count now.
+    pub(crate) fn checks_users(&self, table: &RouteInfo) -> bool {
+        self.mode != AclMode::Off && table.user_count() > 0
+    }
+
+    /// Checks a request before anything else reads it.
+    pub(crate) fn check<'t>(
+        &self,
+        command: &RemotingCommand,
+        peer: IpAddr,
+        table: &'t RouteInfo,
+    ) -> Checked<'t> {
+        let (code, needed) = (command.code, role_for(command.code));
+        // A heartbeat counts as writing: it keeps a broker in the routes.
+        let writes = needed == Role::Broker || is_change(code);
+        if writes && !self.write_networks.is_empty() && !self.write_networks.contains(peer) {
+            let remark =
+                format!("{peer} has no permission for request code {code}: it is not in writeNetworks.");
+            return Checked { user: None, objection: Some((Verdict::Refused, remark)) };
+        }
+        if !self.checks_users(table) || (self.open_reads && needed == Role::Client) {
+            return Checked::default();
+        }
+        let (user, remark) = match authenticate(command, table) {
+            Ok((user, role)) if role >= needed => return Checked { user: Some(user), objection: None },
+            Ok((user, _)) => (
+                Some(user),
+                format!("User:{user} has no permission for request code {code}: it needs the role {needed}."),
+            ),
+            Err(remark) => (None, remark),
+        };
+        let verdict = if self.mode == AclMode::Enforce { Verdict::Refused } else { Verdict::WouldBeRefused };
+        Checked { user, objection: Some((verdict, remark)) }
+    }
+}
+
+/// The remarks are those of a broker of RocketMQ 5.3 and later.
+fn authenticate<'t>(command: &RemotingCommand, table: &'t RouteInfo) -> Result<(&'t Name, Role), String> {
+    let key = command
+        .field(signature::ACCESS_KEY)
+        .filter(|key| !key.is_empty())
+        .ok_or("username cannot be null.")?;
+    let (name, user) =
+        table.user(key).ok_or_else(|| format!("User:{} is not found.", audit::shortened(key)))?;
+    if !user.secrets.iter().any(|secret| signature::verify(command, secret)) {
+        return Err("check signature failed.".to_owned());
+    }
+    Ok((name, user.role))
+}
+
+/// The least role for a request code. A code that is not named here needs the highest.
+fn role_for(request_code: i32) -> Role {
+    match request_code {
+        code::GET_ROUTEINFO_BY_TOPIC
+        | code::GET_BROKER_CLUSTER_INFO
+        | code::GET_BROKER_MEMBER_GROUP
+        | code::GET_KV_CONFIG
+        | code::GET_KVLIST_BY_NAMESPACE
+        | code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER
+        | code::GET_TOPICS_BY_CLUSTER
+        | code::GET_SYSTEM_TOPIC_LIST_FROM_NS
+        | code::GET_UNIT_TOPIC_LIST
+        | code::GET_HAS_UNIT_SUB_TOPIC_LIST
+        | code::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => Role::Client,
+        code::REGISTER_BROKER
+        | code::UNREGISTER_BROKER
+        | code::QUERY_DATA_VERSION
+        | code::BROKER_HEARTBEAT
+        | code::REGISTER_TOPIC_IN_NAMESRV => Role::Broker,
+        _ => Role::Admin,
+    }
+}
+
+/// Whether a request of this code may change the tables.
+pub(crate) fn is_change(request_code: i32) -> bool {
+    matches!(
+        request_code,
+        code::PUT_KV_CONFIG
+            | code::DELETE_KV_CONFIG
+            | code::REGISTER_BROKER
+            | code::UNREGISTER_BROKER
+            | code::WIPE_WRITE_PERM_OF_BROKER
+            | code::ADD_WRITE_PERM_OF_BROKER
+            | code::DELETE_TOPIC_IN_NAMESRV
+            | code::REGISTER_TOPIC_IN_NAMESRV
+            | code::UPDATE_NAMESRV_CONFIG
+    )
+}

@@ -1,0 +1,123 @@
+//! Which requests of the HTTP port need a token, and its check. Every such request goes into the audit log.
+
+use crate::access::{AuditLog, AuditedRequest, Verdict};
+use crate::credentials::tokens::Tokens;
+use crate::node::NodeConfig;
+use axum::extract::{ConnectInfo, Request, State};
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use storage::command::{Name, Origin};
+use storage::directory::TOKENS_FILE;
+use storage::runtime::{Runtime, SystemRuntime};
+
+/// What is not for all readers: a backup holds the secrets of the users, the others say who does what.
+const PRIVATE_PATHS: [&str; 4] = ["/api/v1/backup", "/api/v1/log", "/api/v1/users", "/api/v1/requests"];
+/// A request with one of these comes from a web page or through a proxy, whatever its address is.
+const FOREIGN_HEADERS: [&str; 6] =
+    ["origin", "sec-fetch-site", "forwarded", "x-forwarded-for", "x-real-ip", "via"];
+
+/// Whether a request needs a token. `path` may have a query.
+pub(crate) fn needs_token(method: &Method, path: &str) -> bool {
+    !matches!(*method, Method::GET | Method::HEAD)
+        || PRIVATE_PATHS.iter().any(|private| path.starts_with(private))
+}
+
+/// The sender of a request that was let in, as `name@address`.
+#[derive(Debug, Clone)]
+pub(super) struct Operator(Name);
+
+impl Operator {
+    /// The origin of a command that a node proposes for it now.
+    pub(super) fn origin(self, node: &raft::Node) -> Origin {
+        Origin { node: node.status().node_id, peer: self.0, unix_ms: SystemRuntime.unix_ms() }
+    }
+}
+
+/// Checks the requests of one node.
+pub(super) struct Authorizer {
+    token_file: String,
+    trust_loopback: bool,
+    audit: Arc<AuditLog>,
+}
+
+impl Authorizer {
+    pub(super) fn new(config: &NodeConfig, audit: Arc<AuditLog>) -> Arc<Self> {
+        let token_file = match config.credentials.http_token_file.as_str() {
+            "" => config.data.join(TOKENS_FILE).display().to_string(),
+            path => path.to_owned(),
+        };
+        Arc::new(Self { token_file, trust_loopback: config.credentials.http_trust_loopback, audit })
+    }
+
+    /// The name of the sender, or why it has none. Reads the file each time, so that a revocation counts at once.
+    async fn authenticate(&self, peer: SocketAddr, headers: &HeaderMap) -> Result<String, String> {
+        let Some(value) = headers.get(header::AUTHORIZATION) else {
+            let is_trusted = self.trust_loopback && is_local(peer, headers);
+            return is_trusted.then(|| "loopback".to_owned()).ok_or_else(|| "no token".to_owned());
+        };
+        let parts = value.to_str().unwrap_or_default().split_once(' ');
+        let (_, token) =
+            parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).ok_or("no bearer token")?;
+        let path = self.token_file.clone();
+        let tokens =
+            tokio::task::spawn_blocking(move || Tokens::read(&path)).await.map_err(|e| e.to_string())??;
+        Ok(tokens.name_of(token.trim()).ok_or("unknown token")?.to_owned())
+    }
+}
+
+/// Whether a program on this host asks for itself. A web page can make the browser call a loopback address too, but only
+/// under the page's own host name or with headers that say so.
+fn is_local(peer: SocketAddr, headers: &HeaderMap) -> bool {
+    let host = headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    let is_literal =
+        |host: &str| host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    peer.ip().to_canonical().is_loopback()
+        && host.is_some_and(|host| is_literal(host.host()))
+        && !FOREIGN_HEADERS.iter().any(|name| headers.contains_key(*name))
+}
+
+/// Stands before all handlers.
+pub(super) async fn check(
+    State(authorizer): State<Arc<Authorizer>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    if !needs_token(request.method(), request.uri().path()) {
+        return next.run(request).await;
+    }
+    let user = authorizer.authenticate(peer, request.headers()).await;
+    let name = user.as_deref().unwrap_or_default();
+    let audited =
+        AuditedRequest::new(name, peer.to_string().into(), request.method().as_str(), request.uri().path());
+    if let Err(why) = &user {
+        let status = StatusCode::UNAUTHORIZED;
+        authorizer.audit.record(audited, Verdict::Refused, status.as_u16().into(), why);
+        return (status, [(header::WWW_AUTHENTICATE, "Bearer")], "this request needs a valid token\n")
+            .into_response();
+    }
+    request.extensions_mut().insert(Operator(format!("{name}@{peer}").into()));
+    // In a task, so that a sender that hangs up does not escape the record.
+    let answered = tokio::spawn(async move {
+        let response = next.run(request).await;
+        authorizer.audit.record(audited, Verdict::Allowed, response.status().as_u16().into(), "");
+        response
+    });
+    answered.await.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_loopback_address_is_local() {
+        let headers = HeaderMap::from_iter([(header::HOST, "127.0.0.1:1".parse().unwrap())]);
+        let peers = ["127.0.0.1:1", "[::1]:1", "[::ffff:127.0.0.1]:1", "10.0.0.1:1"];
+        assert_eq!(peers.map(|peer| is_local(peer.parse().unwrap(), &headers)), [true, true, true, false]);
+    }
+}

@@ -1,0 +1,76 @@
+//! `/api/v1/users`: lists and changes the users of the RocketMQ port. No answer holds a secret.
+
+use super::api::{UserChangeRequest, UserView};
+use super::authorize::Operator;
+use crate::credentials::files;
+use crate::node::RunningNode;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::{Extension, Json};
+use std::time::Duration;
+use storage::command::SetUser;
+use storage::limits::USER_KEY_BYTES_MAX;
+use storage::user::User;
+use storage::{Change, Command, Outcome};
+use tokio::time::Instant;
+
+/// For the proposal.
+const CHANGE_MAX: Duration = Duration::from_millis(2500);
+/// Brokers and clients often have their secret already, and ACL 1.0 takes any of more than six characters.
+const SECRET_BYTES_MIN: usize = 7;
+
+pub(super) async fn list(State(running): State<RunningNode>) -> Json<Vec<UserView>> {
+    let table = running.node.table();
+    let views = table.users().map(|(key, user)| UserView {
+        access_key: key.to_string(),
+        role: user.role,
+        secret_count: user.secrets.len(),
+    });
+    Json(views.collect())
+}
+
+pub(super) async fn change(
+    State(running): State<RunningNode>,
+    Extension(operator): Extension<Operator>,
+    Json(request): Json<UserChangeRequest>,
+) -> Result<Json<Vec<UserView>>, (StatusCode, String)> {
+    let set = parse(request).map_err(|why| (StatusCode::BAD_REQUEST, why + "\n"))?;
+    carry_out(&running, operator, set).await.map_err(|why| (StatusCode::CONFLICT, why + "\n"))?;
+    Ok(list(State(running)).await)
+}
+
+async fn carry_out(running: &RunningNode, operator: Operator, set: SetUser) -> Result<(), String> {
+    let (node, key, deletes) = (&running.node, set.access_key.clone(), set.user.is_none());
+    let command = Command { origin: operator.origin(node), change: Change::SetUser(set) };
+    let done = node.propose(command, Instant::now() + CHANGE_MAX).await.map_err(|error| error.to_string())?;
+    if !deletes || done.outcome == (Outcome::Done { changed: true }) {
+        Ok(())
+    } else if node.table().user(&key).is_some() {
+        Err(format!(
+            "{key} is the last user, and without any the port is open to all: add another first, or use --force"
+        ))
+    } else {
+        // A misspelt name must not look like a revocation.
+        Err(format!("there is no user {key}"))
+    }
+}
+
+fn parse(request: UserChangeRequest) -> Result<SetUser, String> {
+    let (access_key, user, force) = match request {
+        UserChangeRequest::Delete { access_key, force } => (access_key, None, force),
+        UserChangeRequest::Put { access_key, role, secrets } => {
+            let secrets = files::secrets("the user", secrets.as_bytes(), SECRET_BYTES_MIN)?;
+            if secrets.iter().any(|secret| secret.expose().len() > USER_KEY_BYTES_MAX) {
+                return Err(format!("a secret key has at most {USER_KEY_BYTES_MAX} bytes"));
+            }
+            (access_key, Some(User { role, secrets }), false)
+        }
+    };
+    let is_plain = access_key.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'?');
+    if !is_plain || !(1..=USER_KEY_BYTES_MAX).contains(&access_key.len()) {
+        return Err(format!(
+            "an access key has 1 to {USER_KEY_BYTES_MAX} ASCII characters, without spaces and '?'"
+        ));
+    }
+    Ok(SetUser { access_key: access_key.into(), user, force })
+}

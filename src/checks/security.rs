@@ -1,0 +1,106 @@
+//! The same for TLS and for signatures.
+
+use super::decode_in;
+use crate::access::{AccessRules, AclMode, AuditedRequest, signature};
+use crate::credentials::tls::{self, ClientCheck, ServerCheck};
+use crate::server::tls_session::TlsSession;
+use bytes::{Bytes, BytesMut};
+use rustls::{ClientConnection, ServerConfig};
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind, Read, Write};
+use std::sync::{Arc, LazyLock};
+use storage::command::{Origin, SetUser};
+use storage::user::{Role, Secret, User};
+use storage::{Change, Command, LogId, RouteInfo};
+
+static SERVER: LazyLock<Arc<ServerConfig>> =
+    LazyLock::new(|| tls::server(tls::self_signed().unwrap(), ClientCheck::None).unwrap().into());
+
+/// The server's end of a connection that moves few bytes at a time.
+struct Socket {
+    received: VecDeque<u8>,
+    sent: VecDeque<u8>,
+    piece_bytes: usize,
+}
+
+impl Read for Socket {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let read = (&mut self.received).take(self.piece_bytes as u64).read(bytes)?;
+        if read == 0 { Err(ErrorKind::WouldBlock.into()) } else { Ok(read) }
+    }
+}
+
+impl Write for Socket {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let room = bytes.len().min(self.piece_bytes - self.sent.len());
+        if room == 0 { Err(ErrorKind::WouldBlock.into()) } else { self.sent.write(&bytes[..room]) }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Frames mean the same inside TLS, wherever records and packets end, and arrive whole through a socket that blocks. The
+/// same bytes in place of a handshake, or injected into the session, give no plain byte.
+pub fn tls_frames(bytes: &[u8]) {
+    let piece_bytes = 16 + usize::from(bytes.last().copied().unwrap_or_default());
+    let socket = || Socket { received: VecDeque::new(), sent: VecDeque::new(), piece_bytes };
+    let mut raw = TlsSession::new(Arc::clone(&SERVER), Bytes::copy_from_slice(bytes)).unwrap();
+    assert!(read_all(&mut raw, &mut socket()).is_empty());
+
+    let (mut session, mut socket) = (TlsSession::new(Arc::clone(&SERVER), Bytes::new()).unwrap(), socket());
+    let mut client = client();
+    bytes.chunks(3 * piece_bytes).for_each(|record| client.writer().write_all(record).unwrap());
+    let (mut pieces, mut echoed, mut written) = (Vec::new(), Vec::new(), 0);
+    while client.is_handshaking() || client.wants_write() || written < bytes.len() {
+        while client.write_tls(&mut socket.received).unwrap() > 0 {}
+        pieces.extend(read_all(&mut session, &mut socket));
+        if !pieces.is_empty() {
+            written += session.write(&mut socket, &bytes[written..]).unwrap_or_default();
+        }
+        while !socket.sent.is_empty() {
+            client.read_tls(&mut socket.sent).unwrap();
+            client.process_new_packets().unwrap();
+            drop(client.reader().read_to_end(&mut echoed));
+        }
+    }
+    assert_eq!((&*pieces.concat(), &*echoed), (bytes, bytes));
+    assert_eq!(decode_in(pieces), decode_in([bytes]));
+    socket.received.extend(bytes);
+    assert!(read_all(&mut session, &mut socket).is_empty());
+}
+
+pub(super) fn client() -> ClientConnection {
+    let config = Arc::new(tls::client(None, ServerCheck::None).unwrap());
+    let mut client = ClientConnection::new(config, "localhost".try_into().unwrap()).unwrap();
+    client.set_buffer_limit(None);
+    client
+}
+
+fn read_all(session: &mut TlsSession, socket: &mut Socket) -> Vec<Vec<u8>> {
+    let read = || {
+        let mut buffer = BytesMut::with_capacity(2 * socket.piece_bytes);
+        session.read(socket, &mut buffer).ok().filter(|bytes| *bytes > 0).map(|_| buffer.to_vec())
+    };
+    std::iter::from_fn(read).collect()
+}
+
+/// No request passes without the secret; each passes with it, and none after a change.
+pub fn signed_headers(bytes: &[u8]) {
+    let (secret, mut table) = (Secret::new("not in any seed"), RouteInfo::default());
+    let user = Some(User { role: Role::Admin, secrets: vec![secret.clone()] });
+    let change = Change::SetUser(SetUser { access_key: "ops".into(), user, force: false });
+    table.apply_entry(LogId { term: 1, index: 1 }, &[Command { origin: Origin::default(), change }]);
+    let rules = AccessRules { mode: AclMode::Enforce, ..AccessRules::default() };
+    let passes = |command: &_| rules.check(command, [127, 0, 0, 1].into(), &table).objection.is_none();
+    for command in decode_in([bytes]).0 {
+        assert!(!passes(&command));
+        AuditedRequest::of(&command, &"a:1".into(), None);
+        let signed = signature::sign(command, "ops", &secret);
+        assert_eq!(passes(&signed), signed.ext.as_ref().unwrap().len() <= signature::FIELDS_MAX);
+        // Longer than any field that may go unsigned: the signature does not cover where a value ends.
+        let more = "x".repeat(bytes.len() * 3 + 1);
+        assert!(!passes(&signed.clone().with("topic", &more)) && !passes(&signed.with_body(more)));
+    }
+}

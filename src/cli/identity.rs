@@ -1,0 +1,106 @@
+//! What this process proves itself with as a client, and whom it trusts. The flags hold for all commands.
+
+use crate::access::signature;
+use crate::credentials::TlsFiles;
+use crate::credentials::files::Reader;
+use crate::credentials::tls::{self, ServerCheck};
+use crate::wire::RemotingCommand;
+use rustls::ClientConfig;
+use std::borrow::Cow;
+use std::sync::{Arc, OnceLock};
+use storage::user::Secret;
+
+static IDENTITY: OnceLock<Identity> = OnceLock::new();
+
+#[derive(Debug, clap::Args)]
+#[group(id = "identity")]
+#[command(next_help_heading = "As a client of secured nodes")]
+pub(super) struct Args {
+    /// File with a token for the HTTP port, which changes and backups need
+    #[arg(long, global = true, env = "RAFT_NAMESRV_TOKEN_FILE", value_name = "FILE")]
+    token_file: Option<String>,
+    /// The user that signs requests to the RocketMQ port
+    #[arg(long, global = true, env = "RAFT_NAMESRV_ACCESS_KEY", value_name = "NAME")]
+    access_key: Option<String>,
+    /// File with that user's secret key
+    #[arg(long, global = true, env = "RAFT_NAMESRV_SECRET_KEY_FILE", value_name = "FILE")]
+    secret_key_file: Option<String>,
+    /// Connect to RocketMQ ports with TLS
+    #[arg(long, global = true, env = "RAFT_NAMESRV_TLS")]
+    tls: bool,
+    /// Connect to HTTP ports with TLS
+    #[arg(long, global = true, env = "RAFT_NAMESRV_HTTPS")]
+    https: bool,
+    /// PEM file with the authorities that sign the certificates of the nodes
+    #[arg(long, global = true, env = "RAFT_NAMESRV_CACERT", value_name = "FILE")]
+    cacert: Option<String>,
+    /// Accept any certificate instead, such as the self-signed one of a node without files
+    #[arg(long, global = true, env = "RAFT_NAMESRV_INSECURE_SKIP_TLS_VERIFY")]
+    insecure_skip_tls_verify: bool,
+    /// PEM file with a client certificate
+    #[arg(long, global = true, env = "RAFT_NAMESRV_CERT", value_name = "FILE")]
+    cert: Option<String>,
+    /// PEM file with its key [default: that of --cert]
+    #[arg(long, global = true, env = "RAFT_NAMESRV_CERT_KEY", value_name = "FILE")]
+    cert_key: Option<String>,
+}
+
+/// What the flags name.
+#[derive(Default)]
+pub(super) struct Identity {
+    pub(super) token: Option<Secret>,
+    user: Option<(String, Secret)>,
+    pub(super) rocketmq_tls: Option<Arc<ClientConfig>>,
+    pub(super) http_tls: Option<Arc<ClientConfig>>,
+}
+
+/// The identity of this process.
+pub(super) fn get() -> &'static Identity {
+    IDENTITY.get_or_init(Identity::default)
+}
+
+impl Identity {
+    /// The request with the user's signature, if there is a user.
+    pub(super) fn sign<'c>(&self, command: &'c RemotingCommand) -> Cow<'c, RemotingCommand> {
+        match &self.user {
+            Some((access_key, secret)) => Cow::Owned(signature::sign(command.clone(), access_key, secret)),
+            None => Cow::Borrowed(command),
+        }
+    }
+}
+
+impl Args {
+    /// Reads the files, before any command runs.
+    pub(super) fn load(&self) -> Result<(), String> {
+        let user = match (&self.access_key, &self.secret_key_file) {
+            (Some(access_key), Some(path)) => Some((access_key.clone(), first_line(path)?)),
+            (None, None) => None,
+            _ => return Err("give --access-key and --secret-key-file together".to_owned()),
+        };
+        let token = self.token_file.as_deref().map(first_line).transpose()?;
+        let config = self.tls_config()?.map(Arc::new);
+        let (rocketmq_tls, http_tls) = (config.clone().filter(|_| self.tls), config.filter(|_| self.https));
+        IDENTITY.get_or_init(|| Identity { token, user, rocketmq_tls, http_tls });
+        Ok(())
+    }
+
+    fn tls_config(&self) -> Result<Option<ClientConfig>, String> {
+        let mut files = Reader::default();
+        let check = match (self.tls || self.https, &self.cacert) {
+            (false, None) if self.cert.is_none() => return Ok(None),
+            (false, _) => return Err("--cacert and --cert need --tls, --https or both".to_owned()),
+            (true, _) if self.insecure_skip_tls_verify => ServerCheck::None,
+            (true, Some(path)) => ServerCheck::NamedBy(files.authorities(path)?),
+            (true, None) => return Err("TLS needs --cacert FILE, or --insecure-skip-tls-verify".to_owned()),
+        };
+        let certificate = self.cert.clone().unwrap_or_default();
+        let key = self.cert_key.clone().unwrap_or_else(|| certificate.clone());
+        tls::client(files.optional_identity(&TlsFiles { certificate, key, ..TlsFiles::default() })?, check)
+            .map(Some)
+    }
+}
+
+fn first_line(path: &str) -> Result<Secret, String> {
+    let text = std::fs::read_to_string(path).map_err(|error| format!("cannot read {path}: {error}"))?;
+    text.trim().lines().next().map(|line| Secret::new(line.trim())).ok_or_else(|| format!("{path} is empty"))
+}

@@ -1,0 +1,59 @@
+//! `token`: makes a token for the HTTP port.
+
+use super::{Failure, output};
+use crate::credentials::tokens::{self, Tokens};
+use crate::data_directory::give_to_owner_of;
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use storage::runtime::{Runtime, SystemRuntime};
+
+/// Flags of `token`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Who gets the token, as the audit log will say
+    name: String,
+    /// Add its hash to this file: a node's httpTokenFile, by default http-tokens in its data directory
+    #[arg(long, value_name = "FILE")]
+    add_to: String,
+    /// Print one JSON document
+    #[arg(long)]
+    json: bool,
+}
+
+/// Prints a new token, and keeps only its hash.
+///
+/// # Errors
+/// The file is no file of tokens, or cannot be written.
+pub(crate) fn run(Args { name, add_to, json }: &Args) -> Result<(), Failure> {
+    if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(Failure::arguments("the name of a token is one word of ASCII characters".to_owned()));
+    }
+    if Path::new(add_to).exists() {
+        Tokens::read(add_to).map_err(Failure::refused)?;
+    }
+    let token = format!("{:032x}{:032x}", SystemRuntime.random_id(), SystemRuntime.random_id());
+    append(add_to, &format!("{} {name}\n", tokens::hash(&token)))
+        .map_err(|error| Failure::refused(format!("cannot add a token to {add_to}: {error}")))?;
+    if *json {
+        return Ok(output::json(&serde_json::json!({ "name": name, "token": token }))?);
+    }
+    Ok(output::line(&token)?)
+}
+
+fn append(path: &str, line: &str) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let before = std::fs::read(&path).ok();
+    let mut file = std::fs::File::options().append(true).create_new(before.is_none()).open(&path)?;
+    match before {
+        // The node's user must read it, and hashes are no secret.
+        None => {
+            file.set_permissions(PermissionsExt::from_mode(0o644))?;
+            give_to_owner_of(path.parent().unwrap_or(&path), &path)?;
+        }
+        Some(text) if text.last().is_some_and(|last| *last != b'\n') => file.write_all(b"\n")?,
+        Some(_) => {}
+    }
+    file.write_all(line.as_bytes())?;
+    file.sync_all()
+}

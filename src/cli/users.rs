@@ -1,0 +1,85 @@
+//! `users`: the users of the RocketMQ port.
+
+use super::{Failure, http, output, output::Format, target::Target};
+use crate::admin::api::{ClusterView, UserChangeRequest, UserView};
+use hyper::Method;
+use serde_json::json;
+use std::collections::BTreeMap;
+use storage::user::Role;
+
+/// Flags of `users`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Show the users without their secrets, and the aclMode of each node
+    List(Target),
+    /// Add a user, or replace its role and secrets
+    Put {
+        /// Its access key
+        name: String,
+        /// client (reads), broker (also registers) or admin (everything)
+        #[arg(long)]
+        role: Role,
+        /// File with its secret key, or /dev/stdin; a second line is accepted too, for a rotation
+        #[arg(long, value_name = "FILE")]
+        secret_from: String,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Delete a user
+    Delete {
+        /// Its access key
+        name: String,
+        /// Also the last one, which opens the port to all
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+/// Makes the change, if any, and shows the users.
+///
+/// # Errors
+/// No member answers, or it refuses.
+pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    let (target, change) = match args.action {
+        Action::List(target) => (target, None),
+        Action::Delete { name, force, target } => {
+            (target, Some(UserChangeRequest::Delete { access_key: name, force }))
+        }
+        Action::Put { name, role, secret_from, target } => {
+            let secrets = std::fs::read_to_string(&secret_from)
+                .map_err(|error| Failure::refused(format!("cannot read {secret_from}: {error}")))?;
+            (target, Some(UserChangeRequest::Put { access_key: name, role, secrets }))
+        }
+    };
+    let (at, timeout) = (http::any_member(&target).await?.http, target.timeout());
+    // First, so that no failure follows a change that was made.
+    let cluster: ClusterView =
+        http::api_at(&at, Method::GET, "/api/v1/cluster", String::new(), timeout).await?;
+    let modes: BTreeMap<_, _> = cluster
+        .nodes
+        .into_iter()
+        .map(|node| (node.id, json!(node.status.and_then(|status| status.acl_mode))))
+        .collect();
+    let (method, body) =
+        change.map_or((Method::GET, String::new()), |change| (Method::POST, json!(change).to_string()));
+    let users: Vec<UserView> = http::api_at(&at, method, "/api/v1/users", body, timeout).await?;
+    if target.format() == Format::Json {
+        return Ok(output::json(&json!({ "users": users, "aclModes": modes }))?);
+    }
+    if users.is_empty() {
+        return Ok(output::line("There are no users: no request needs a signature.")?);
+    }
+    let rows =
+        users.into_iter().map(|user| [user.access_key, user.role.to_string(), user.secret_count.to_string()]);
+    output::table(["ACCESS KEY", "ROLE", "SECRETS"], rows.collect())?;
+    let modes = modes.iter().map(|(id, mode)| format!("{} at node {id}", mode.as_str().unwrap_or("unknown")));
+    Ok(output::line(&format!("aclMode is {}", modes.collect::<Vec<_>>().join(", ")))?)
+}

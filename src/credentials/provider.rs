@@ -1,0 +1,13 @@
+//! The cryptography behind rustls, chosen in this one place.
+
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::{self, kx_group};
+use std::sync::Arc;
+
+/// The cheapest key exchange comes first: nodes shake hands on the thread of consensus.
+#[must_use]
+#[expect(deprecated, reason = "ring lacks post-quantum key exchange; docs/decisions/013 says why it stays")]
+pub fn provider() -> Arc<CryptoProvider> {
+    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() })
+}

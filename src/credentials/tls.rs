@@ -1,0 +1,116 @@
+//! Configurations of rustls, and the client's end of a connection.
+
+use super::provider::provider;
+use super::verifier::LenientVerifier;
+use raft::BoxedStream;
+use rustls::client::Resumption;
+use rustls::crypto::ring::sign::any_supported_type;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
+use rustls::version::TLS13;
+use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use std::io;
+use std::sync::Arc;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+/// What a server asks of a client's certificate.
+pub(crate) enum ClientCheck {
+    None,
+    AnyCertificate { required: bool },
+    SignedBy { roots: Arc<RootCertStore>, required: bool },
+}
+
+/// What a client asks of a server's certificate.
+pub(crate) enum ServerCheck {
+    None,
+    /// Whatever it names, as Java's clients have it.
+    SignedBy(Arc<RootCertStore>),
+    /// It must also name the host.
+    NamedBy(Arc<RootCertStore>),
+}
+
+pub(super) fn signing_key(key: PrivateKeyDer<'_>) -> Result<Arc<dyn SigningKey>, String> {
+    any_supported_type(&key)
+        .map_err(|_| "it is not RSA of 2048 to 4096 bits, P-256, P-384 or Ed25519".to_owned())
+}
+
+/// A new key with a certificate for `localhost`.
+pub(crate) fn self_signed() -> Result<CertifiedKey, String> {
+    let make = || {
+        let mut parameters = rcgen::CertificateParams::new(["localhost".to_owned()])?;
+        parameters.distinguished_name.push(rcgen::DnType::CommonName, "localhost");
+        let key = rcgen::KeyPair::generate()?;
+        Ok((parameters.self_signed(&key)?, key))
+    };
+    let (certificate, key) =
+        make().map_err(|error: rcgen::Error| format!("cannot make a certificate: {error}"))?;
+    Ok(CertifiedKey::new(vec![certificate.into()], signing_key(key.into())?))
+}
+
+/// TLS 1.2 and 1.3. No session is resumed: connections last, and each proves its certificate.
+pub(crate) fn server(identity: CertifiedKey, check: ClientCheck) -> Result<ServerConfig, String> {
+    let verifier: Arc<dyn ClientCertVerifier> = match check {
+        ClientCheck::None => WebPkiClientVerifier::no_client_auth(),
+        ClientCheck::AnyCertificate { required } => Arc::new(LenientVerifier::of_clients(required)),
+        ClientCheck::SignedBy { roots, required } => {
+            let builder = WebPkiClientVerifier::builder_with_provider(roots, provider());
+            let builder = if required { builder } else { builder.allow_unauthenticated() };
+            builder.build().map_err(|error| format!("cannot check certificates: {error}"))?
+        }
+    };
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())?
+        .with_client_cert_verifier(verifier)
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
+    (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+    Ok(config)
+}
+
+/// The same for a client.
+pub(crate) fn client(identity: Option<CertifiedKey>, check: ServerCheck) -> Result<ClientConfig, String> {
+    client_of_versions(rustls::DEFAULT_VERSIONS, identity, check)
+}
+
+fn client_of_versions(
+    versions: &[&'static SupportedProtocolVersion],
+    identity: Option<CertifiedKey>,
+    check: ServerCheck,
+) -> Result<ClientConfig, String> {
+    let builder = ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(versions)
+        .map_err(|error| error.to_string())?;
+    let lenient = |roots| {
+        builder.clone().dangerous().with_custom_certificate_verifier(LenientVerifier::of_servers(roots))
+    };
+    let builder = match check {
+        ServerCheck::None => lenient(None),
+        ServerCheck::SignedBy(roots) => lenient(Some(roots)),
+        ServerCheck::NamedBy(roots) => builder.with_root_certificates(roots),
+    };
+    let mut config = match identity {
+        Some(identity) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
+        None => builder.with_no_client_auth(),
+    };
+    config.resumption = Resumption::disabled();
+    Ok(config)
+}
+
+/// Both ends of a session that a shared secret proves afterwards. Only TLS 1.3 makes that binding unique by itself.
+pub(super) fn for_channel_binding() -> Result<(ClientConfig, ServerConfig), String> {
+    let client = client_of_versions(&[&TLS13], None, ServerCheck::None)?;
+    Ok((client, server(self_signed()?, ClientCheck::None)?))
+}
+
+/// Connects to `host:port`, with TLS if there is a configuration. The caller must flush what it writes.
+pub(crate) async fn connect(address: &str, tls: Option<Arc<ClientConfig>>) -> io::Result<BoxedStream> {
+    let stream = TcpStream::connect(address).await?;
+    // Without it a small request would wait for the acknowledgement of the one before.
+    stream.set_nodelay(true)?;
+    let Some(config) = tls else { return Ok(Box::new(stream)) };
+    let connected = Box::pin(TlsConnector::from(config).connect(raft::server_name(address)?, stream)).await;
+    Ok(Box::new(connected.map_err(|error| io::Error::new(error.kind(), format!("TLS failed: {error}")))?))
+}

@@ -1,0 +1,51 @@
+//! The tokens of the HTTP port. Their file has a line for each: its SHA-256 in hexadecimal, then a name.
+//!
+//! A token is long and random, so a fast hash protects it as well as a slow one would.
+
+use super::files;
+use sha2::{Digest, Sha256};
+use subtle::ConstantTimeEq;
+
+/// A shorter token is never accepted: a hash of an empty variable must not open the port.
+const TOKEN_BYTES_MIN: usize = 16;
+const WRITABLE_BY_OTHERS: u32 = 0o022;
+
+/// The hash of a token as its file has it.
+pub(crate) fn hash(token: &str) -> String {
+    format!("{:x}", Sha256::digest(token))
+}
+
+/// The hashes of a file with their names.
+pub(crate) struct Tokens(Vec<(String, String)>);
+
+impl Tokens {
+    /// Reads a file. Blocks.
+    pub(crate) fn read(path: &str) -> Result<Self, String> {
+        let (text, mode) = files::read(path)?;
+        if mode & WRITABLE_BY_OTHERS != 0 {
+            return Err(format!("{path} has mode {mode:04o}, so other users can add tokens: chmod go-w"));
+        }
+        let text = String::from_utf8_lossy(text.expose());
+        let lines = text
+            .lines()
+            .map(str::trim)
+            .zip(1..)
+            .filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
+        let parsed = lines.map(|(line, number)| match line.split_once(char::is_whitespace) {
+            Some((hash, name)) if hash.len() == 64 && hash.bytes().all(|digit| digit.is_ascii_hexdigit()) => {
+                Ok((hash.to_ascii_lowercase(), name.trim().to_owned()))
+            }
+            _ => Err(format!(
+                "line {number} of {path} is not a SHA-256 and a name: `raft-namesrv token` writes such lines"
+            )),
+        });
+        parsed.collect::<Result<_, _>>().map(Self)
+    }
+
+    /// The name of a token that is among them.
+    pub(crate) fn name_of(&self, token: &str) -> Option<&str> {
+        let presented = hash(token);
+        let found = self.0.iter().find(|(known, _)| known.as_bytes().ct_eq(presented.as_bytes()).into());
+        found.filter(|_| token.len() >= TOKEN_BYTES_MIN).map(|(_, name)| name.as_str())
+    }
+}

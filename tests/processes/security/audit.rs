@@ -1,0 +1,41 @@
+//! Who was refused and who changed what, in the log and in `why`.
+
+use super::{Files, connect, signed};
+use crate::client::{registration, request};
+use crate::operator::{until_exits, until_prints};
+use crate::process::{cluster_with, until};
+
+#[test]
+fn one_node_shows_the_records_of_all_with_user_peer_code_and_result() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let nodes = cluster_with(dir.path(), &["-DaclMode=enforce"]);
+    files.add_user(&nodes[1], "broker");
+    let mut client = connect(&nodes[1]);
+    let registered = signed(registration("broker-a", "0", "10.0.0.1:10911", &["orders", "u"]), "broker");
+    (0..3).for_each(|_| until("it registers", || client.ask(&registered).unwrap().code == 0));
+    for user in ["broker", "mallory\nforged"] {
+        assert_eq!(client.ask(&signed(request(216, &[("topic", "orders")]), user)).unwrap().code, 16);
+    }
+    let line = nodes[1].logged_until("mallory").pop().unwrap();
+    assert!(
+        ["audit: refused", "peer=127.0.0.1:", "code=216", "result=16"].iter().all(|part| line.contains(part)),
+        "{line}"
+    );
+
+    let why = |what: &str| format!("why {what} --http {}", nodes[0].http());
+    let rows = |what: &str, last: &str| {
+        let table = until_prints(0, &why(what), last);
+        let cells =
+            |row: &str| [1, 2, 4, 5, 6, 7].map(|at| row.split_whitespace().nth(at).unwrap()).join(" ");
+        table.lines().skip(1).map(cells).collect::<Vec<_>>()
+    };
+    let refused = rows("--refused orders", "mallory");
+    assert_eq!(refused, ["2 broker 216 orders refused: 16", "2 mallory\\nforged? 216 orders refused: 16"]);
+    let allowed = rows("--allowed", "broker-a");
+    assert!(allowed.contains(&"2 loopback POST /api/v1/users allowed: 200".to_owned()), "{allowed:?}");
+    let registrations = allowed.iter().filter(|row| *row == "2 broker 103 broker-a allowed: 0");
+    assert_eq!(registrations.count(), 1, "the others were heartbeats: {allowed:?}");
+    until_prints(0, &why("orders"), "broker@127.0.0.1:");
+    assert!(until_exits(0, &why("user broker")).contains("loopback@127.0.0.1:"));
+}

@@ -1,0 +1,134 @@
+//! Secrets and certificates at the peer port.
+
+use super::{Authority, Files, words};
+use crate::operator::{healthy, until_exits, until_prints};
+use crate::process::{Node, cluster_behind, cluster_with, status, until};
+use crate::tcp_proxy::TcpProxy;
+use std::os::unix::fs::PermissionsExt;
+
+const OLD: &str = "sesame-of-last-year";
+const NEW: &str = "sesame-of-this-year";
+
+fn mutual_flags(own: &str, trust: &str) -> String {
+    format!("-DpeerTlsCertPath={own} -DpeerTlsKeyPath={own} -DpeerTlsTrustCertPath={trust}")
+}
+
+/// Starts a node again with more flags.
+fn restart(node: Node, flags: &str) -> Node {
+    let ended = node.stop();
+    Node::start_unready(ended.data(), &words(&format!("{} {flags}", ended.arguments().join(" "))))
+}
+
+/// A write through one node reaches all.
+fn replicates(nodes: &[Node], value: &str) {
+    until_exits(0, &format!("kv put n k {value} -n {}", nodes[0].at()));
+    nodes.iter().for_each(|node| drop(until_prints(0, &format!("kv get n k -n {}", node.at()), value)));
+}
+
+fn until_alert(node: &Node, text: &str) {
+    until(text, || status(node)["alerts"].to_string().contains(text));
+}
+
+#[test]
+fn an_open_peer_port_and_weak_secrets_are_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let (open, readable) = ("--peer-listen 0.0.0.0:0", files.write("readable", OLD));
+    std::fs::set_permissions(&readable, PermissionsExt::from_mode(0o644)).unwrap();
+    for (flags, said) in [
+        (open, "insecurePeers=true"),
+        ("--peer-secret sesame-15-bytes", "less than 16 bytes"),
+        (&format!("-DpeerSecretFile={readable}"), "mode 0644"),
+        (&format!("{open} -DpeerSecretFile={}", files.write("empty", " \n")), "has 0 lines"),
+        ("-DpeerSecretFile=/missing", "cannot read /missing"),
+        ("-DpeerTlsKeyPath=key", "together"),
+    ] {
+        let refusal = files.refusal(flags);
+        assert!(refusal.contains(said) && !refusal.contains("sesame"), "{flags}: {refusal}");
+    }
+    assert!(
+        files.node(&format!("{open} -DinsecurePeers=true")).begun.concat().contains("can pass for a node")
+    );
+    let mut program = crate::process::program();
+    program.env("RAFT_NAMESRV_PEER_SECRET", OLD);
+    program.args(words(&format!("serve --data {} --listen 127.0.0.1:0 {open}", files.path("data"))));
+    let node = Node::start_as(program);
+    assert!(node.begun.concat().contains("peerSecret=(hidden)"));
+}
+
+#[test]
+fn an_eavesdropper_reads_entries_only_without_secret_and_certificates() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let ca = Authority::new();
+    let mutual = mutual_flags(&files.write("own", &ca.issue("127.0.0.1")), &files.write("ca", &ca.0.pem()));
+    for (name, flags) in [("plain", ""), ("secret", &format!("--peer-secret {OLD}")), ("mutual", &mutual)] {
+        let mut proxies = Vec::new();
+        let nodes = cluster_behind(&dir.path().join(name), &words(flags), |_, own| {
+            proxies.push(TcpProxy::to(own));
+            proxies[proxies.len() - 1].address
+        });
+        let recorded = || proxies.iter().flat_map(TcpProxy::record).collect::<Vec<_>>();
+        recorded();
+        replicates(&nodes, "confidential");
+        assert_eq!(String::from_utf8_lossy(&recorded()).contains("confidential"), name == "plain", "{name}");
+    }
+}
+
+#[test]
+fn the_secret_is_rotated_while_the_cluster_runs_and_the_old_one_is_then_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let mut nodes = cluster_with(dir.path(), &[&format!("-DpeerSecretFile={}", files.write("of-two", OLD))]);
+    let steps = [OLD.to_owned(), format!("{OLD}\n{NEW}"), format!("{NEW}\n{OLD}"), NEW.to_owned()];
+    // The third node stays one step behind, and its restart makes new connections in both directions.
+    for (number, [before, now]) in steps.array_windows().enumerate() {
+        files.write("of-two", now);
+        nodes[..2].iter().for_each(|node| drop(node.logged_until("credentials for peers reloaded")));
+        let third =
+            restart(nodes.pop().unwrap(), &format!("-DpeerSecretFile={}", files.write("of-third", before)));
+        nodes.push(third);
+        replicates(&nodes, &format!("step-{number}"));
+        healthy(&nodes[2]);
+    }
+    files.write("of-third", OLD);
+    let third = restart(nodes.pop().unwrap(), "");
+    nodes[0].logged_until("does not know the peer secret");
+    assert_eq!(status(&third)["ready"], false);
+    files.write("of-third", NEW);
+    healthy(&third);
+}
+
+#[test]
+fn a_certificate_must_come_from_the_authority_and_name_the_member() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let ca = Authority::new();
+    let trust = files.write("ca", &ca.0.pem());
+    let flags = mutual_flags(&files.write("own", &ca.issue("127.0.0.1")), &trust);
+    let mut nodes = cluster_with(dir.path(), &words(&flags));
+    let third =
+        restart(nodes.pop().unwrap(), &mutual_flags(&files.write("third", &ca.issue("a.example")), &trust));
+    until_alert(&third, "refuses the certificate of node 3");
+    until_prints(5, &format!("status --http {}", nodes[0].http()), "not valid for name");
+    files.write("third", &Authority::new().issue("127.0.0.1"));
+    until_alert(&third, "TLS failed");
+    assert_eq!(status(&third)["ready"], false);
+    files.write("third", &ca.issue("127.0.0.1"));
+    healthy(&third);
+
+    let members = format!("1={},2={},3={}", nodes[0].peers(), nodes[1].peers(), third.peers());
+    let fourth = Node::start_unready(
+        &dir.path().join("4"),
+        &words(&format!("{flags} --node-id 4 --members {members}")),
+    );
+    until_exits(0, &format!("members add 4={} -n {}", fourth.peers(), third.at()));
+    let others = [fourth, third];
+    replicates(&others, "joined");
+
+    // A process with the removed member's id and certificate claims to know of no membership.
+    let [_, third] = others;
+    let ended = third.stop();
+    until_exits(0, &format!("members remove 3 -n {}", nodes[0].at()));
+    until_alert(&ended.wiped().start_unready(), "this node is not a member");
+}

@@ -1,0 +1,161 @@
+//! TLS at the RocketMQ port.
+
+use super::{Authority, Files, connect, server_flags, words};
+use crate::client::{Client, registration, request};
+use crate::operator::{alerted, healthy};
+use crate::process::{Node, metric, run, until};
+
+fn is_served(client: &mut Client) -> bool {
+    client.ask(&request(106, &[])).is_ok_and(|answer| answer.code == 0)
+}
+
+fn lists_topics(node: &Node, flags: &str) -> bool {
+    run(&words(&format!("topics --timeout-ms 20000 -n {} {flags}", node.at()))).status.success()
+}
+
+const ANY_TLS: &str = "--tls --insecure-skip-tls-verify";
+
+#[test]
+fn the_mode_says_which_connections_are_served_and_needs_no_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let java = files.write("tls.properties", "tls.server.mode=enforcing\n");
+    for (flags, served) in [
+        ("", [true, true]),
+        ("-Dtls.server.mode=disabled", [true, false]),
+        (&format!("-Dtls.server.mode=disabled -Dtls.config.file={java}"), [false, true]),
+    ] {
+        let node = files.node(flags);
+        assert_eq!(["", ANY_TLS].map(|flags| lists_topics(&node, flags)), served, "{flags}");
+    }
+}
+
+#[test]
+fn client_certificates_count_as_in_java() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let ca = Authority::new();
+    let (server, trust) = (files.write("server", &ca.issue("127.0.0.1")), files.write("ca", &ca.0.pem()));
+    // None, a good one, a foreign one, an expired one.
+    let identities = [String::new(), ca.issue("a"), Authority::new().issue("a"), ca.issue_until("a", 2001)];
+    for (need, checked, served) in [
+        ("none", true, [true, true, true, true]),
+        ("optional", false, [true, true, true, true]),
+        ("optional", true, [true, true, false, false]),
+        ("require", false, [false, true, true, true]),
+        ("REQUIRE", true, [false, true, false, false]),
+    ] {
+        let node = files.node(&format!(
+            "{} -Dtls.server.need.client.auth={need} -Dtls.server.authClient={checked} -Dtls.server.trustCertPath={trust}",
+            server_flags(&server)
+        ));
+        let tried = identities.each_ref().map(|own| is_served(&mut connect(&node).with_tls(ca.client(own))));
+        assert_eq!(tried, served, "{need} {checked}");
+        let own = files.write("client", &identities[1]);
+        assert!(lists_topics(&node, &format!("--tls --cacert {trust} --cert {own}")));
+    }
+}
+
+#[test]
+fn files_of_openssl_work_and_each_mistake_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let data = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/data/tls");
+    let with = |key: &str, password: &str| {
+        let key = files.write(key, &std::fs::read_to_string(format!("{data}/{key}")).unwrap());
+        let certificate = files.write("certificate", include_str!("../data/tls/version-1.pem"));
+        format!(
+            "{} -Dtls.server.keyPath={key} -Dtls.server.keyPassword={password}",
+            server_flags(&certificate)
+        )
+    };
+    for flags in [with("pkcs1.key", ""), with("pkcs1.key", "unused"), with("pbes2.key", "server")] {
+        assert!(lists_topics(&files.node(&flags), ANY_TLS), "{flags}");
+    }
+    let other = files.write("other", &Authority::new().issue("a"));
+    for (flags, said) in [
+        (&*with("pbes2.key", ""), "no keyPassword"),
+        (&with("pbes2.key", "sesame"), "keyPassword is wrong"),
+        (&with("pbes1.key", "server"), "openssl pkcs8"),
+        (&format!("{} -Dtls.server.certPath={other}", with("pkcs1.key", "")), "does not belong"),
+        (&server_flags("/missing"), "cannot read /missing"),
+        ("-Dtls.test.mode.enable=false", "needs tls.server.certPath"),
+        ("-Dtls.server.need.client.auth=required", "is not none, optional or require"),
+        ("-Dtls.server.need.client.auth=require", "needs tls.test.mode.enable=false"),
+        ("-Dtls.server.mode=enforce", "is not disabled, permissive or enforcing"),
+        ("-Dtls.sever.mode=enforcing", "is no setting"),
+    ] {
+        let refusal = files.refusal(flags);
+        assert!(refusal.contains(said) && !refusal.contains("sesame"), "{flags}: {refusal}");
+    }
+}
+
+#[test]
+fn a_certificate_is_replaced_under_an_open_connection_and_a_wrong_one_is_not_taken() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let (old, new) = (Authority::new(), Authority::new());
+    let (certificate, key) = (files.write("certificate", &old.issue("127.0.0.1")), files.path("key"));
+    std::fs::copy(&certificate, &key).unwrap();
+    let node = files.node(&format!("{} -Dtls.server.keyPath={key}", server_flags(&certificate)));
+    let shows = |ca: &Authority| is_served(&mut connect(&node).with_tls(ca.client("")));
+    let mut lasting = connect(&node).with_tls(old.client(""));
+    assert!(is_served(&mut lasting));
+
+    files.write("certificate", &new.issue_until("127.0.0.1", 2100));
+    node.logged_until("does not belong");
+    alerted(&node, &["credentials-rocketmq-1"]);
+    assert!(shows(&old) && !shows(&new));
+    // As Kubernetes does it.
+    std::os::unix::fs::symlink(&certificate, files.path("link")).unwrap();
+    std::fs::rename(files.path("link"), &key).unwrap();
+    healthy(&node);
+    assert!(shows(&new) && !shows(&old) && is_served(&mut lasting));
+    let expiry: u64 =
+        metric(&node, "rocketmq_namesrv_certificate_expiry_timestamp_seconds{use=\"rocketmq\"}");
+    assert_eq!(expiry, 4_102_444_800);
+
+    for (wrong, said) in [(new.issue_until("127.0.0.1", 2001), "expired"), (String::new(), "no whole PEM")] {
+        files.write("certificate", &wrong);
+        node.logged_until(said);
+        assert!(shows(&new) && is_served(&mut lasting));
+    }
+}
+
+#[test]
+fn large_frames_pass_to_a_late_reader_and_a_broker_leaves_with_its_connection() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let ca = Authority::new();
+    let node = files.node(&server_flags(&files.write("server", &ca.issue("127.0.0.1"))));
+    let topics: Vec<_> = (0..2_000).map(|number| format!("{number:0200}")).collect();
+    let mut broker = connect(&node).with_tls(ca.client(""));
+    broker.done(&registration(
+        "a",
+        "0",
+        "10.0.0.1:10911",
+        &topics.iter().map(String::as_str).collect::<Vec<_>>(),
+    ));
+    let list = connect(&node).done(&request(206, &[])).body;
+    // More than the sockets hold.
+    (0..40).for_each(|_| broker.send(&request(206, &[])).unwrap());
+    (0..40).for_each(|_| assert!(broker.next().unwrap().body == list));
+    drop(broker);
+    until("it is gone", || crate::process::removed(&node) == (0, 1));
+}
+
+#[test]
+fn a_handshake_has_limits_of_time_and_size() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let node = files.node("-DframeTimeoutSeconds=1");
+    let record = [&[0x16, 3, 1, 0x40, 0, 1, 0, 0xff, 0][..], &[0; (16 << 10) - 4]].concat();
+    for (closed, bytes) in [(1, &*record.repeat(2)), (2, &record[..20])] {
+        let mut stream = std::net::TcpStream::connect(node.address).unwrap();
+        drop(std::io::Write::write_all(&mut stream, bytes));
+        until("it is closed", || {
+            metric::<u8>(&node, "rocketmq_namesrv_connections_closed_total{reason=\"tls\"}") == closed
+        });
+    }
+    node.logged_until("HandshakePayloadTooLarge");
+}

@@ -6,7 +6,7 @@
 #         recordings  Python 3, for the player of the recordings
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
 #         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
-#         interop     JDK 17, Maven, Go, OpenSSL, for scripts/interop.sh
+#         interop     JDK 17, Maven, Go, Python 3, OpenSSL, for scripts/interop.sh
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
 #         package     dpkg-shlibdeps; cargo-deb (by cargo), for scripts/package-test.sh
@@ -51,6 +51,7 @@ for group in "$@"; do
       need javac openjdk-17-jdk-headless
       need mvn maven
       need go golang-go
+      need python3 python3
       need openssl openssl
       ;;
     containers)

@@ -53,6 +53,7 @@ count_lines() { "$@" | tee /dev/stderr | wc -l; }
 # start_signing_broker NAME ID SECRET
 start_signing_broker() {
   start_broker "$1" "$2" "$addresses" "innerClientAuthenticationCredentials={\"accessKey\":\"broker\",\"secretKey\":\"$3\"}" \
+    enableSlaveActingMaster=true \
     authenticationMetadataProvider=org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider
 }
 
@@ -110,6 +111,8 @@ check_forgeries() {
   check '  and unsigned' refused 'CODE: 16 .*username cannot be null' topicRoute -t FlowGo
   CLIENT_SECRET=a-wrong-secret go_client produce FlowGo 1 >/dev/null 2>&1 || true
   check 'a Go client with a wrong secret is refused' prints 'client\? .* 105 +FlowGo .*check signature failed' refusals
-  check 'so is a broker' eventually 60 prints 'broker\? .* 103 +broker-forged .*check signature failed' refusals
+  check "a recorded look-up of that client passes again, but not for another topic or as a deletion" prints '^0 16 16$' \
+    python3 "$interop/replay_signed.py" "${address[0]}" "$work/go-client" FlowGo
+  check 'a broker with a wrong secret is refused' eventually 60 prints 'broker\? .* 103 +broker-forged .*check signature failed' refusals
   check '  which is not in the table' prints 'nothing is known' over_http why broker-forged
 }

@@ -4,10 +4,10 @@ use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::{self, kx_group};
 use std::sync::Arc;
 
-/// The cheapest key exchange comes first: nodes shake hands on the thread of consensus.
+/// No key exchange by P-384: rustls would prefer it, and it takes over a millisecond, between nodes on the thread of consensus.
 #[must_use]
 #[expect(deprecated, reason = "ring lacks post-quantum key exchange; docs/decisions/013 says why it stays")]
 pub fn provider() -> Arc<CryptoProvider> {
-    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
     Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() })
 }

@@ -13,8 +13,12 @@ use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
 use std::io;
 use std::sync::Arc;
+use tokio::io::BufReader;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+
+/// Room for one read of a client, bytes.
+const READ_BYTES: usize = 32 << 10;
 
 /// What a server asks of a client's certificate.
 pub(crate) enum ClientCheck {
@@ -42,7 +46,7 @@ pub(crate) fn self_signed() -> Result<CertifiedKey, String> {
     let make = || {
         let mut parameters = rcgen::CertificateParams::new(["localhost".to_owned()])?;
         parameters.distinguished_name.push(rcgen::DnType::CommonName, "localhost");
-        let key = rcgen::KeyPair::generate()?;
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         Ok((parameters.self_signed(&key)?, key))
     };
     let (certificate, key) =
@@ -111,6 +115,8 @@ pub(crate) async fn connect(address: &str, tls: Option<Arc<ClientConfig>>) -> io
     // Without it a small request would wait for the acknowledgement of the one before.
     stream.set_nodelay(true)?;
     let Some(config) = tls else { return Ok(Box::new(stream)) };
+    // rustls reads 4 KiB at a time.
+    let stream = BufReader::with_capacity(READ_BYTES, stream);
     let connected = Box::pin(TlsConnector::from(config).connect(raft::server_name(address)?, stream)).await;
     Ok(Box::new(connected.map_err(|error| io::Error::new(error.kind(), format!("TLS failed: {error}")))?))
 }

@@ -21,7 +21,7 @@ use tokio::time::{Instant, MissedTickBehavior, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Between two ticks.
-const TICK_EVERY: Duration = Duration::from_millis(50);
+const TICK_EVERY: Duration = Duration::from_millis(90);
 const _: () = assert!(TICK_EVERY.as_millis() * 2 < LATENESS_MAX.as_millis(), "a tick is no pause");
 /// Between two looks at the members, once some are known.
 const MEMBERS_EVERY: Duration = Duration::from_secs(1);

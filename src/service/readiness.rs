@@ -51,7 +51,7 @@ impl Default for ReadinessOptions {
 /// Between two checks while not ready.
 const CHECK_SOON: Duration = Duration::from_millis(10);
 /// Between two checks otherwise.
-const CHECK: Duration = Duration::from_millis(100);
+const CHECK: Duration = Duration::from_millis(200);
 
 /// The readiness as of the last check.
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 /// Between two looks.
-const LOOK_PAUSE: Duration = Duration::from_millis(100);
+const LOOK_PAUSE: Duration = Duration::from_millis(250);
 /// A node that lacks an entry for longer after it was committed is behind.
 const BEHIND_AFTER: Duration = Duration::from_secs(3);
 /// A node that is behind has caught up once it lacks no entry for longer.

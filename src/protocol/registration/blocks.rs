@@ -5,7 +5,8 @@
 //! knows.
 
 use storage::command::Name;
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+use twox_hash::XxHash3_128;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Topics of a block.
 const BLOCK_TOPICS: usize = 16;
@@ -195,6 +196,6 @@ fn name_digest(name: &Name) -> u32 {
 
 #[allow(clippy::cast_possible_truncation)]
 fn digest(text: &[u8]) -> [u64; 2] {
-    let hash = xxh3_128(text);
+    let hash = XxHash3_128::oneshot(text);
     [hash as u64, (hash >> 64) as u64]
 }

@@ -4,7 +4,7 @@ use crate::protocol::{Reply, remarks};
 use crate::wire::{ExtFields, RemotingCommand};
 use storage::command::Name;
 use storage::route_info::BrokerKey;
-use xxhash_rust::xxh3::Xxh3;
+use twox_hash::XxHash3_128;
 
 /// First byte of a zlib stream with the usual window of 32 KiB. No JSON begins with it.
 const ZLIB_FIRST_BYTE: u8 = 0x78;
@@ -81,10 +81,10 @@ impl RegistrationHeader {
     /// header fields, but not opaque and checksum. Equal digests mean the same registration.
     #[must_use]
     pub fn body_digest(&self, body: &[u8]) -> u128 {
-        let mut hash = Xxh3::new();
-        hash.update(&self.digest.to_le_bytes());
-        hash.update(body);
-        hash.digest128()
+        let mut hash = XxHash3_128::new();
+        hash.write(&self.digest.to_le_bytes());
+        hash.write(body);
+        hash.finish_128()
     }
 
     /// Checks that the header has all that a registration cannot do without, and returns the broker id.
@@ -140,8 +140,8 @@ impl<'a> Texts<'a> {
     }
 
     fn digest(&self, version: i32) -> u128 {
-        let mut hash = Xxh3::new();
-        hash.update(&version.to_le_bytes());
+        let mut hash = XxHash3_128::new();
+        hash.write(&version.to_le_bytes());
         for text in [
             self.broker,
             self.address,
@@ -154,9 +154,9 @@ impl<'a> Texts<'a> {
             self.zone,
         ] {
             // With its length, so that no text can pass for the end of one field and the beginning of the next.
-            hash.update(&text.map_or(u64::MAX, |text| text.len() as u64).to_le_bytes());
-            hash.update(text.unwrap_or_default().as_bytes());
+            hash.write(&text.map_or(u64::MAX, |text| text.len() as u64).to_le_bytes());
+            hash.write(text.unwrap_or_default().as_bytes());
         }
-        hash.digest128()
+        hash.finish_128()
     }
 }

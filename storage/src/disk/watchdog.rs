@@ -132,7 +132,7 @@ pub struct Watchdog {
 
 impl Watchdog {
     /// How often it looks.
-    pub const INTERVAL: Duration = Duration::from_millis(100);
+    pub const INTERVAL: Duration = Duration::from_millis(250);
 
     /// Starts the thread. `oldest_wait` is [`Log::oldest_wait`](crate::log::Log::oldest_wait); it must not block.
     ///

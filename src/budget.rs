@@ -33,6 +33,8 @@ pub struct Budgets {
     pub frames: Arc<Budget>,
     /// The same, of frames up to 64 KiB.
     pub small_frames: Arc<Budget>,
+    /// Instead of both, for peers that are not known to be allowed to write: they must not hold up the frames of brokers.
+    pub unproven_frames: Arc<Budget>,
     /// Registrations that are being parsed, compared and proposed, by the size of their inflated bodies.
     pub registrations: Arc<Budget>,
     /// Bodies of replies above 64 KiB, from before they are encoded until they are sent.
@@ -49,6 +51,7 @@ impl Budgets {
         Self {
             frames: Budget::new("frames", frames - frames / 8),
             small_frames: Budget::new("small_frames", frames / 8),
+            unproven_frames: Budget::new("unproven_frames", frames / 4),
             registrations: Budget::new("registrations", limits.parsed_registrations),
             replies: Budget::new("replies", replies - replies / 8),
             small_replies: Budget::new("small_replies", replies / 8),
@@ -57,8 +60,15 @@ impl Budgets {
 
     /// All of them, for metrics.
     #[must_use]
-    pub fn all(&self) -> [&Budget; 5] {
-        [&self.frames, &self.small_frames, &self.registrations, &self.replies, &self.small_replies]
+    pub fn all(&self) -> [&Budget; 6] {
+        [
+            &self.frames,
+            &self.small_frames,
+            &self.unproven_frames,
+            &self.registrations,
+            &self.replies,
+            &self.small_replies,
+        ]
     }
 }
 

@@ -1,8 +1,9 @@
 //! The record of refused and changing requests, in the log and in the memory of this node.
 //!
-//! It is not replicated: a refusal must cost no log entry. Each verdict has a ring and an allowance of log lines of its
-//! own, so that a flood of refusals hides no change.
+//! It is not replicated: a refusal must cost no log entry. Each verdict has a ring and an allowance of log lines for
+//! changes, and another for reads, so that clients without credentials hide no change and no attempt at one.
 
+use super::is_change;
 use super::signature::ACCESS_KEY;
 use crate::wire::RemotingCommand;
 use serde::{Deserialize, Serialize};
@@ -13,11 +14,11 @@ use storage::command::Name;
 use storage::runtime::Runtime;
 use tokio::time::Instant;
 
-/// Records of one verdict. With the limit of their texts they take less than 1 MiB.
+/// Records of one ring. With the limit of their texts they take less than 1 MiB.
 const RECORDS_MAX: usize = 1_000;
 /// Of one text of a record.
 const TEXT_BYTES_MAX: usize = 200;
-/// Log lines of one verdict within [`LINES_INTERVAL`].
+/// Log lines of one ring within [`LINES_INTERVAL`].
 const LINES_MAX: u32 = 100;
 const LINES_INTERVAL: Duration = Duration::from_secs(10);
 /// The fields that name what a request is about. No value of a KV entry or a setting is among them.
@@ -54,12 +55,13 @@ pub(crate) struct AuditedRequest {
     peer: Name,
     code: String,
     about: String,
+    is_read: bool,
 }
 
 impl AuditedRequest {
     /// An empty `user` stands for none.
     pub(crate) fn new(user: &str, peer: Name, code: &str, about: &str) -> Self {
-        Self { user: shortened(user), peer, code: shortened(code), about: shortened(about) }
+        Self { user: shortened(user), peer, code: shortened(code), about: shortened(about), is_read: false }
     }
 
     /// A request at the RocketMQ port. An access key that was not proved gets a `?`, which no real one has.
@@ -72,6 +74,7 @@ impl AuditedRequest {
             peer: Name::clone(peer),
             code: command.code.to_string(),
             about: shortened(&about.join("/")),
+            is_read: !is_change(command.code),
         }
     }
 }
@@ -112,7 +115,7 @@ pub struct AuditQuery {
 
 /// The records of this node since its start.
 pub struct AuditLog {
-    rings: [Mutex<Ring>; 3],
+    rings: [[Mutex<Ring>; 2]; 3],
     runtime: Arc<dyn Runtime>,
 }
 
@@ -145,9 +148,9 @@ impl AuditLog {
     }
 
     pub(crate) fn record(&self, request: AuditedRequest, verdict: Verdict, result: i32, remark: &str) {
-        let AuditedRequest { user, peer, code, about } = request;
+        let AuditedRequest { user, peer, code, about, is_read } = request;
         let (unix_ms, remark) = (self.runtime.unix_ms(), shortened(remark));
-        let mut ring = self.ring(verdict);
+        let mut ring = self.ring(verdict, is_read);
         match (ring.allow_line(Instant::now()), verdict) {
             (None, _) => {}
             (Some(held_back), Verdict::Allowed) => {
@@ -172,7 +175,9 @@ impl AuditLog {
         for verdict in
             Verdict::ALL.into_iter().filter(|verdict| (*verdict != Verdict::Allowed) == query.refused)
         {
-            found.extend(self.ring(verdict).records.iter().filter(is_wanted).cloned());
+            for is_read in [false, true] {
+                found.extend(self.ring(verdict, is_read).records.iter().filter(is_wanted).cloned());
+            }
         }
         found.sort_by_key(|record| record.unix_ms);
         found.split_off(found.len().saturating_sub(query.limit.unwrap_or(usize::MAX)))
@@ -180,11 +185,11 @@ impl AuditLog {
 
     /// All records of a verdict, those that are no longer kept too.
     pub(crate) fn total(&self, verdict: Verdict) -> u64 {
-        self.ring(verdict).total
+        [false, true].map(|is_read| self.ring(verdict, is_read).total).iter().sum()
     }
 
-    fn ring(&self, verdict: Verdict) -> MutexGuard<'_, Ring> {
-        self.rings[verdict as usize].lock().unwrap_or_else(PoisonError::into_inner)
+    fn ring(&self, verdict: Verdict, is_read: bool) -> MutexGuard<'_, Ring> {
+        self.rings[verdict as usize][usize::from(is_read)].lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -210,7 +215,10 @@ mod tests {
         assert_eq!((refused.len(), log.total(Verdict::Refused)), (RECORDS_MAX, 3_000));
         assert!(serde_json::to_vec(&refused).unwrap().len() < 1 << 20);
         assert_eq!(log.records(&AuditQuery::default())[0].user, "ops");
-        assert_eq!(log.ring(Verdict::Allowed).allow_line(Instant::now()), Some(0));
-        assert_eq!(log.ring(Verdict::Refused).allow_line(Instant::now() + LINES_INTERVAL), Some(2_900));
+        assert_eq!(log.ring(Verdict::Allowed, false).allow_line(Instant::now()), Some(0));
+        assert_eq!(
+            log.ring(Verdict::Refused, false).allow_line(Instant::now() + LINES_INTERVAL),
+            Some(2_900)
+        );
     }
 }

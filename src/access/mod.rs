@@ -6,10 +6,12 @@
 mod audit;
 mod networks;
 pub mod signature;
+mod writers;
 
 pub(crate) use audit::AuditedRequest;
 pub use audit::{AuditLog, AuditQuery, RequestRecord, Verdict};
 pub use networks::Networks;
+pub(crate) use writers::KnownWriters;
 
 use crate::wire::RemotingCommand;
 use crate::wire::codes::request as code;
@@ -60,6 +62,15 @@ impl AccessRules {
         self.mode != AclMode::Off && table.user_count() > 0
     }
 
+    /// Whether a new connection counts as one that may write, before it has sent anything.
+    pub(crate) fn expects_writes(&self, peer: IpAddr, known: &KnownWriters, table: &RouteInfo) -> bool {
+        if self.write_networks.is_empty() {
+            self.mode != AclMode::Enforce || table.user_count() == 0 || known.contains(peer)
+        } else {
+            self.write_networks.contains(peer)
+        }
+    }
+
     /// Checks a request before anything else reads it.
     pub(crate) fn check<'t>(
         &self,
@@ -68,9 +79,7 @@ impl AccessRules {
         table: &'t RouteInfo,
     ) -> Checked<'t> {
         let (code, needed) = (command.code, role_for(command.code));
-        // A heartbeat counts as writing: it keeps a broker in the routes.
-        let writes = needed == Role::Broker || is_change(code);
-        if writes && !self.write_networks.is_empty() && !self.write_networks.contains(peer) {
+        if writes(code) && !self.write_networks.is_empty() && !self.write_networks.contains(peer) {
             let remark =
                 format!("{peer} has no permission for request code {code}: it is not in writeNetworks.");
             return Checked { user: None, objection: Some((Verdict::Refused, remark)) };
@@ -126,6 +135,11 @@ fn role_for(request_code: i32) -> Role {
         | code::REGISTER_TOPIC_IN_NAMESRV => Role::Broker,
         _ => Role::Admin,
     }
+}
+
+/// A heartbeat counts as writing: it keeps a broker in the routes.
+pub(crate) fn writes(request_code: i32) -> bool {
+    role_for(request_code) == Role::Broker || is_change(request_code)
 }
 
 /// Whether a request of this code may change the tables.

@@ -130,6 +130,11 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
         .await?;
     let value_now = now.iter().find(|(k, _)| k == key).map(|(_, v)| v.as_str());
     match value_now {
+        None if crate::config::settings().any(|setting| setting.key == key) => {
+            Err(Failure::refused(format!(
+                "{key} is a setting of each node: put it into their files, and restart one at a time; nothing was changed"
+            )))
+        }
         None => Err(Failure::refused(format!("no setting is named {key}; nothing was changed"))),
         Some(held) if held == value => {
             let text = format!("{key}={held}");

@@ -208,7 +208,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.service.budgets.incomplete_frames),
         (MIB, 64 * GIB),
         "bytes",
-        "frames of all connections that have not arrived whole; beyond, such connections are not read",
+        "frames of all connections that have not arrived whole, and a quarter more for peers that may not write; beyond, such connections are not read",
     ),
     Setting::number(
         Group::Limits,

@@ -30,6 +30,7 @@ pub use response_times::ResponseTimes;
 pub use shared::Listening;
 pub use socket::ClientStream;
 
+use crate::access::{AccessRules, KnownWriters};
 use crate::liveness::SessionId;
 use crate::service::{PortState, Service};
 use admission::Admission;
@@ -77,6 +78,7 @@ impl Server {
             counters,
             admission,
             registry: Registry::default(),
+            writers: KnownWriters::default(),
             next_session: AtomicU64::new(1),
             warnings: Warnings::default(),
             listening: watch::Sender::default(),
@@ -99,7 +101,7 @@ impl Server {
 
     /// Who may send which request.
     #[must_use]
-    pub fn access(&self) -> &crate::access::AccessRules {
+    pub fn access(&self) -> &AccessRules {
         &self.shared.options.access
     }
 

@@ -4,6 +4,7 @@ use super::admission::Admission;
 use super::counters::Counters;
 use super::options::ServerOptions;
 use super::registry::Registry;
+use crate::access::KnownWriters;
 use crate::service::Service;
 use raft::WarnLimit;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ pub(super) struct Shared {
     pub(super) counters: Arc<Counters>,
     pub(super) admission: Admission,
     pub(super) registry: Registry,
+    pub(super) writers: KnownWriters,
     /// Number of the next session.
     pub(super) next_session: AtomicU64,
     pub(super) warnings: Warnings,

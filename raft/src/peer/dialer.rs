@@ -163,10 +163,11 @@ impl Dialer {
                         "node {target} at {at} has another peer secret: it must be the same on all nodes"
                     ),
                 ),
-                HandshakeError::Tls(_) | HandshakeError::Intercepted => local.alerts.set_while_repeated(
+                HandshakeError::Tls(_) => local.alerts.set_while_repeated(
                     &node_key(target),
-                    format!("check the peerTls settings and certificates of this node and of node {target} at {at}: {error}"),
+                    format!("check that this node and node {target} at {at} both have certificates, and trust each other's: {error}"),
                 ),
+                HandshakeError::Intercepted => local.alerts.set_while_repeated(&node_key(target), format!("check the network to node {target} at {at}: {error}")),
                 // The rules of starts have reported refusals of a process.
                 HandshakeError::StartRefused(_)
                 | HandshakeError::OwnStartRefused(_)

@@ -15,6 +15,8 @@ const READ_BYTES: usize = 8 << 10;
 /// charged before it grows, and given back with the frame that needed it.
 pub(super) struct Inbound {
     pub(super) buffer: BytesMut,
+    /// Whether the peer is known to be allowed to write. It changes only between frames.
+    pub(super) of_writer: bool,
     charge: Option<Charge>,
     /// What the last charged frame took, bytes.
     last_charged: usize,
@@ -25,7 +27,14 @@ pub(super) struct Inbound {
 
 impl Inbound {
     pub(super) fn new(budgets: Arc<Budgets>) -> Self {
-        Self { buffer: BytesMut::new(), charge: None, last_charged: 0, waiting: None, budgets }
+        Self {
+            buffer: BytesMut::new(),
+            of_writer: false,
+            charge: None,
+            last_charged: 0,
+            waiting: None,
+            budgets,
+        }
     }
 
     /// Makes room for a read; pending while the budget has none. `frame_bytes`: size of the frame at the front, once its
@@ -49,8 +58,11 @@ impl Inbound {
             self.buffer.reserve(READ_BYTES);
             return Poll::Ready(());
         }
-        let small = frame_bytes <= SMALL_BYTES;
-        let budget = if small { &self.budgets.small_frames } else { &self.budgets.frames };
+        let budget = match (self.of_writer, frame_bytes <= SMALL_BYTES) {
+            (false, _) => &self.budgets.unproven_frames,
+            (true, true) => &self.budgets.small_frames,
+            (true, false) => &self.budgets.frames,
+        };
         std::task::ready!(poll_charge(&mut self.charge, &mut self.waiting, budget, capacity, cx));
         // Grows in place: the kernel moves pages, and gets them back at the end.
         self.buffer.reserve(capacity - received);
@@ -59,6 +71,8 @@ impl Inbound {
 
     /// The frame at the front was taken: its body has the bytes now, and counts as a request in flight.
     pub(super) fn frame_taken(&mut self) {
+        // The next frame may belong to another budget.
+        self.waiting = None;
         if let Some(charge) = self.charge.take() {
             self.last_charged = charge.bytes();
             self.buffer = BytesMut::from(&self.buffer[..]);

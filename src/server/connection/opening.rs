@@ -18,6 +18,8 @@ impl<S: ClientStream> Connection<S> {
         let Some(transport) = begun else { return Ok(()) };
         self.take_proxied_address();
         let options = &self.shared.options;
+        self.stream.inbound.of_writer =
+            options.access.expects_writes(self.peer.ip(), &self.shared.writers, &self.shared.service.table());
         match (transport, &options.tls) {
             (Transport::Plain, _) if options.tls_only => {
                 Err(EndReason::Tls("the peer does not use TLS, and tls.server.mode is enforcing".into()))

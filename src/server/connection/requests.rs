@@ -1,7 +1,7 @@
 //! The requests of a connection: decodes them, answers look-ups at once, and hands the rest to the worker.
 
 use super::Connection;
-use crate::access::{AuditedRequest, Checked, Verdict};
+use crate::access::{AuditedRequest, Checked, Verdict, writes};
 use crate::handlers::is_from_broker;
 use crate::protocol::Reply;
 use crate::server::audited_change::AuditedChange;
@@ -119,7 +119,13 @@ impl<S: ClientStream> Connection<S> {
         table: &'t RouteInfo,
     ) -> Result<Option<&'t Name>, Reply> {
         let Checked { user, objection } = self.shared.options.access.check(command, self.peer.ip(), table);
-        let Some((verdict, remark)) = objection else { return Ok(user) };
+        let Some((verdict, remark)) = objection else {
+            if user.is_some() && writes(command.code) {
+                self.stream.inbound.of_writer = true;
+                self.shared.writers.add(self.peer.ip());
+            }
+            return Ok(user);
+        };
         let request = AuditedRequest::of(command, &self.session().peer, user);
         self.shared.service.audit.record(request, verdict, result::NO_PERMISSION, &remark);
         if verdict == Verdict::Refused {

@@ -17,6 +17,7 @@ fn one_node_shows_the_records_of_all_with_user_peer_code_and_result() {
     for user in ["broker", "mallory\nforged"] {
         assert_eq!(client.ask(&signed(request(216, &[("topic", "orders")]), user)).unwrap().code, 16);
     }
+    (0..1_100).for_each(|_| assert_eq!(client.ask(&request(106, &[])).unwrap().code, 16));
     let line = nodes[1].logged_until("mallory").pop().unwrap();
     assert!(
         ["audit: refused", "peer=127.0.0.1:", "code=216", "result=16"].iter().all(|part| line.contains(part)),

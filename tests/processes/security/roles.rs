@@ -108,6 +108,11 @@ fn the_modes_ignore_record_or_refuse() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     files.add_user(&files.node(""), "admin");
+    assert!(
+        failure_of(&["settings", "set", "aclMode", "off", "-n", &files.node("").at()])
+            .1
+            .contains("of each node")
+    );
     for (flags, results, recorded) in [
         ("-DaclMode=off", [0, 0], [0, 0]),
         ("", [0, 0], [2, 0]),
@@ -232,4 +237,27 @@ fn a_misspelt_variable_does_not_leave_the_port_open() {
         String::from_utf8_lossy(&output.stderr).contains("RAFT_NAMESRV_ACLMODE is no setting"),
         "{output:?}"
     );
+}
+
+#[test]
+fn unfinished_frames_of_other_hosts_hold_up_no_registration() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    for closed_by in ["-DaclMode=enforce", "-DwriteNetworks=127.0.0.1"] {
+        let limits = "-DincompleteFramesBytesMax=1048576 -DframeTimeoutSeconds=600";
+        let node = files.node(&format!("{closed_by} {limits} -DtrustedProxies=127.0.0.1"));
+        files.add_user(&node, "broker");
+        connect(&node).done(&signed(sample(904), "broker"));
+        let unfinished =
+            [&b"PROXY TCP4 11.0.0.1 10.0.0.1 1 2\r\n\0\xff\0\0\0\0\0\x02{}"[..], &vec![0; 70_000]].concat();
+        let mut attackers = [(); 30].map(|()| connect(&node));
+        attackers.iter_mut().for_each(|attacker| attacker.send_bytes(&unfinished).unwrap());
+        until("their budget is full", || {
+            metric::<u64>(&node, "rocketmq_namesrv_budget_waits_total{kind=\"unproven_frames\"}") > 0
+        });
+        let topics: Vec<_> = (0..2_000).map(|number| number.to_string()).collect();
+        let large =
+            registration("a", "0", "10.0.0.1:10911", &topics.iter().map(String::as_str).collect::<Vec<_>>());
+        connect(&node).done(&signed(large, "broker"));
+    }
 }

@@ -1,0 +1,29 @@
+//! The addresses from which a broker or an admin has signed a request.
+//!
+//! A signature covers the body, so a node must receive a frame before it knows the sender. This knowledge decides only
+//! which budget pays for that, never what is allowed.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
+
+/// Beyond, all are forgotten: connections that are open keep their budget.
+const ADDRESSES_MAX: usize = 16_384;
+
+/// Since the start of this node.
+#[derive(Debug, Default)]
+pub(crate) struct KnownWriters(Mutex<BTreeSet<IpAddr>>);
+
+impl KnownWriters {
+    pub(crate) fn add(&self, address: IpAddr) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if all.len() == ADDRESSES_MAX {
+            all.clear();
+        }
+        all.insert(address);
+    }
+
+    pub(super) fn contains(&self, address: IpAddr) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&address)
+    }
+}

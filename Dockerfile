@@ -23,7 +23,7 @@ RUN groupadd --system --gid 9876 raft-namesrv \
 COPY --from=binary --chmod=0755 /raft-namesrv /usr/local/bin/raft-namesrv
 USER raft-namesrv
 VOLUME /var/lib/raft-namesrv
-# RocketMQ, peers, HTTP.
+# RocketMQ, peers, HTTP. The last is on loopback until RAFT_NAMESRV_HTTP_LISTEN=0.0.0.0:10076.
 EXPOSE 9876 9976 10076
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 CMD ["raft-namesrv", "probe"]
 ENTRYPOINT ["raft-namesrv"]

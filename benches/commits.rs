@@ -18,7 +18,10 @@ use tokio::time::{Instant, sleep};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-const DURATION: Duration = Duration::from_secs(4);
+/// `cargo test` only shows that it runs.
+const DURATION: Duration = Duration::from_secs(if cfg!(debug_assertions) { 1 } else { 4 });
+/// For the first command of each writer: a busy machine may cause an election.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 #[tokio::main]
 async fn main() {
@@ -60,7 +63,7 @@ async fn write(leader: &Node, writers: usize) -> Vec<Duration> {
     let end = Instant::now() + DURATION;
     let writer = async move |leader: Node, key: Name| {
         let mut latencies = Vec::new();
-        while Instant::now() < end {
+        while Instant::now() < end || latencies.is_empty() {
             let put = PutKv {
                 namespace: "bench".into(),
                 key: key.clone(),
@@ -68,8 +71,13 @@ async fn write(leader: &Node, writers: usize) -> Vec<Duration> {
             };
             let (command, began) =
                 (Command { origin: Origin::default(), change: Change::PutKv(put) }, Instant::now());
-            leader.propose(command, began + DURATION).await.unwrap();
-            latencies.push(began.elapsed());
+            match leader.propose(command, began + PATIENCE).await {
+                Ok(_) => latencies.push(began.elapsed()),
+                Err(error) => {
+                    assert!(began < end + PATIENCE, "{error}");
+                    sleep(Duration::from_millis(10)).await;
+                }
+            }
         }
         latencies
     };

@@ -11,7 +11,8 @@ use std::fmt::Write;
 use std::hint::black_box;
 use std::time::Instant;
 
-const ROUNDS: usize = 15;
+/// `cargo test` only shows that it runs.
+const ROUNDS: usize = if cfg!(debug_assertions) { 1 } else { 15 };
 
 /// Runs `work` and prints the best round's time for one.
 fn measure(what: &str, repeats: u32, mut work: impl FnMut()) {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Measures Java's nameserver, one node, three nodes and a bare server in one run, and writes a table and a plot.
 #   scripts/bench.sh [--seconds N] [--out DIR] [--release VERSION] [PART...]        without a part: all
-# lookups        8 brokers x 1,000 topics; 64 connections with 1 and with 16 requests each under way
+# lookups        8 brokers x 1,000 topics; 64 connections with 1 and with 16 requests each under way, and over TLS
 # registrations  the same brokers over and over: unchanged, and with one topic changed
 # large          8 brokers x 60,000 topics and 300 x 10,000, each at new processes: memory and look-ups
 # commits        durable writes at three nodes, beside one sync of the same disk (benches/commits.rs)
@@ -100,6 +100,7 @@ lookups() {
     start "$server"
     measure "$server" 'Look-ups, one at a time' lookups
     measure "$server" 'Look-ups, 16 at a time' lookups --depth 16
+    [ "$server" = bare ] || measure "$server" 'The same over TLS' lookups --depth 16 --tls --insecure-skip-tls-verify
   done
 }
 

@@ -9,8 +9,8 @@
 #   scripts/cluster.sh addresses      the nodes' addresses, joined with ';'
 # Environment: DIR (data/cluster) for data, logs and pid files; HOST (127.0.0.1), the address that all listen on;
 # BASE_PORT (9876) of node 1, node 2 has the next one; NODES (3); BIN, the server's binary (default: the release build);
-# NODE_ARGS, more arguments for each `serve`. Programs on this host need no token. With a HOST beyond loopback the nodes
-# need a secret: export RAFT_NAMESRV_PEER_SECRET.
+# NODE_ARGS, more arguments for each `serve`. With a HOST beyond loopback the nodes need a secret (export
+# RAFT_NAMESRV_PEER_SECRET), and changes need a token.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 

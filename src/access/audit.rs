@@ -61,7 +61,13 @@ pub(crate) struct AuditedRequest {
 impl AuditedRequest {
     /// An empty `user` stands for none.
     pub(crate) fn new(user: &str, peer: Name, code: &str, about: &str) -> Self {
-        Self { user: shortened(user), peer, code: shortened(code), about: shortened(about), is_read: false }
+        Self {
+            user: shortened(user),
+            peer,
+            code: shortened(code),
+            about: shortened(about),
+            is_read: matches!(code, "GET" | "HEAD"),
+        }
     }
 
     /// A request at the RocketMQ port. An access key that was not proved gets a `?`, which no real one has.

@@ -17,7 +17,7 @@ pub(crate) struct KnownWriters(Mutex<BTreeSet<IpAddr>>);
 impl KnownWriters {
     pub(crate) fn add(&self, address: IpAddr) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if all.len() == ADDRESSES_MAX {
+        if all.len() == ADDRESSES_MAX && !all.contains(&address) {
             all.clear();
         }
         all.insert(address);

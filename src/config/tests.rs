@@ -111,7 +111,7 @@ fn ports_that_are_one_are_refused_and_both_are_named() {
         ),
         (
             "listenPort=9876\nhttpListen=127.0.0.1:9976",
-            "the peer port (0.0.0.0:9976) and the HTTP port (127.0.0.1:9976)",
+            "the peer port (127.0.0.1:9976) and the HTTP port (127.0.0.1:9976)",
         ),
         ("listenPort=9876\npeerListen=127.0.0.1:9876", "the RocketMQ port (0.0.0.0:9876) and the peer port"),
         ("listenPort=65400", "65400 + 200 is no port"),

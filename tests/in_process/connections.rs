@@ -2,6 +2,7 @@
 
 use super::client::{Broker, Client, bytes_of, request};
 use super::nodes::{Node, PATIENCE, until};
+use raft_namesrv::credentials::TlsMode;
 use raft_namesrv::wire::codes::request as code;
 use std::time::Duration;
 use storage::route_info::BrokerKey;
@@ -29,7 +30,8 @@ async fn a_frame_may_come_in_any_pieces() {
 /// Behind a load balancer all connections come from one address.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_client_of_a_proxy_header_is_the_peer_of_its_requests() {
-    let node = Node::alone().await;
+    let node =
+        Node::alone_with(|config| config.server.access.trusted_proxies = "127.0.0.1".parse().unwrap()).await;
     let mut header = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c".to_vec();
     header.extend([203, 0, 113, 7, 127, 0, 0, 1]);
     header.extend([40_000_u16, 9876].map(u16::to_be_bytes).concat());
@@ -75,10 +77,10 @@ async fn many_requests_in_one_write_are_all_answered() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broken_bytes_end_their_own_connection_only() {
-    let node = Node::alone().await;
+    let node = Node::alone_with(|config| config.credentials.java.mode = TlsMode::Disabled).await;
     let mut other = Client::connect(node.address()).await;
     let http = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n".to_vec();
-    let tls = [&[0x16, 3, 1, 0, 8, 1, 0, 0][..], &[0; 64]].concat();
+    let tls = [&[0x16, 3, 1, 2, 0, 1, 0, 1][..], &[0; 64]].concat();
     let mut too_long = (16u32 << 20).to_be_bytes().to_vec();
     too_long.extend([0; 16]);
     let claims = [vec![0, 0, 0, 16, 0, 0xFF, 0xFF, 0xFF], vec![b'{'; 16]].concat();

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 
 const FIRST: ClusterVersion = ClusterVersion::FIRST;
-const NEXT: ClusterVersion = ClusterVersion(2);
+const NEXT: ClusterVersion = ClusterVersion::KNOWN;
 
 fn command(change: Change) -> Command {
     Command { origin: Origin::default(), change }
@@ -68,8 +68,8 @@ async fn refused_by_an_older_build(stopped: Stopped) -> Stopped {
     let stopped = stopped.knowing(FIRST);
     let why = stopped.refusal().await;
     let expected = format!(
-        "data directory {} is refused: its file marker says that the cluster has version 2, and this build knows 1; run a \
-         build of raft-namesrv that knows version 2, or a later one",
+        "data directory {} is refused: its file marker says that the cluster has version {NEXT}, and this build knows 1; run a \
+         build of raft-namesrv that knows version {NEXT}, or a later one",
         stopped.data().display()
     );
     assert_eq!(why, expected);
@@ -142,18 +142,24 @@ async fn a_directory_of_a_killed_node_is_refused_by_an_older_build_too() {
     node.stop().await;
 }
 
-/// A directory with two snapshots and a log behind them that a build wrote which knew no cluster version.
+/// Directories with two snapshots and a log behind them, as the builds of earlier cluster versions wrote them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_of_the_first_version_is_opened_and_kept() {
+async fn a_directory_of_each_earlier_version_is_opened_and_kept() {
+    for version in 1..NEXT.0 {
+        opens_and_keeps(version).await;
+    }
+}
+
+async fn opens_and_keeps(version: u8) {
     let dir = TempDir::new().unwrap();
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/in_process/data/version-1.tar.gz");
+    let archive =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/in_process/data/version-{version}.tar.gz"));
     let unpacked = Program::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
     assert!(unpacked.unwrap().success());
     let node = Node::on(dir).await;
     holds_what_was_written(&node);
     put(&node, "later").await;
     let stopped = node.stop().await;
-    // A build that knows more takes it as well, and raises it.
     let node = stopped.knowing(NEXT).start().await;
     node.ready().await;
     until("it has the version", async || node.running.node.status().cluster_version == NEXT).await;

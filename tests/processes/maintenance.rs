@@ -3,9 +3,10 @@
 use crate::client::{Client, request};
 use crate::operator::{address_list, alerted, commands_of, healthy, until_exits, until_listed, until_prints};
 use crate::process::{
-    Node, Play, all_ready, cluster, failure_of, json_of, leader, metric, program_by, status, until,
-    until_there_are,
+    Node, Play, all_ready, cluster, cluster_with, failure_of, json_of, leader, metric, program_by, status,
+    until, until_there_are,
 };
+use crate::security::Files;
 use raft_namesrv::wire::codes::request as code;
 use serde_json::Value;
 use std::sync::mpsc::{Sender, TryRecvError, channel};
@@ -94,7 +95,10 @@ fn a_rolling_restart_fails_no_look_up_and_loses_no_write() {
 fn the_runbook_upgrades_a_cluster_that_takes_writes() {
     let former = std::env::var("FORMER_BIN").ok();
     let dir = tempfile::tempdir().unwrap();
-    let mut nodes = cluster(dir.path());
+    // A former build may not encrypt, and may not know `-D`.
+    let files = Files(dir.path());
+    let secret = format!("peerSecretFile={}", files.write("secret", "sesame-of-all-peers"));
+    let mut nodes = cluster_with(dir.path(), &["-c", &files.write("settings", &secret)]);
     let known = status(&nodes[0])["knownVersion"].as_u64();
     if let Some(former) = &former {
         let empty: Vec<_> = nodes.drain(..).map(|node| node.kill().wiped()).collect();

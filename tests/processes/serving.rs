@@ -182,7 +182,7 @@ fn the_binary_header_is_chosen_by_a_flag() {
 #[test]
 fn the_help_of_serve_knows_all_settings() {
     let help = stdout_of(&["serve", "--help"]);
-    let printed = stdout_of(&["serve", "-p"]);
+    let printed = stdout_of(&["serve", "-p", "-DhttpTrustLoopback=false"]);
     for line in printed.lines() {
         assert!(help.contains(line), "{line} in {help}");
     }

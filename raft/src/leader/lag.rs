@@ -202,7 +202,7 @@ mod tests {
             assert_eq!(age, LOOK_PAUSE * u32::try_from(looks).unwrap());
         }
         // It catches up with what was committed a minute before the end, and while it does more is committed.
-        let left = backlog.look(LOOK_PAUSE, 10_100, 9_499);
+        let left = backlog.look(LOOK_PAUSE, 10_100, 10_099 - 60_000 / LOOK_PAUSE.as_millis() as u64);
         assert!(left > Duration::from_secs(59) && left < Duration::from_secs(61), "{left:?}");
         let left = backlog.look(LOOK_PAUSE, 10_101, 10_099);
         assert!(left < 2 * MARK_INTERVAL, "{left:?}");

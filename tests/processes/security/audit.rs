@@ -35,8 +35,11 @@ fn one_node_shows_the_records_of_all_with_user_peer_code_and_result() {
     assert_eq!(refused, ["2 broker 216 orders refused: 16", "2 mallory\\nforged? 216 orders refused: 16"]);
     let allowed = rows("--allowed", "broker-a");
     assert!(allowed.contains(&"2 loopback POST /api/v1/users allowed: 200".to_owned()), "{allowed:?}");
-    let registrations = allowed.iter().filter(|row| *row == "2 broker 103 broker-a allowed: 0");
-    assert_eq!(registrations.count(), 1, "the others were heartbeats: {allowed:?}");
+    let count = |result| {
+        allowed.iter().filter(|row| **row == format!("2 broker 103 broker-a allowed: {result}")).count()
+    };
+    // After an election the one change may be recorded with an unknown outcome.
+    assert!(matches!((count(0), count(1)), (1, _) | (0, 1..)), "the others were heartbeats: {allowed:?}");
     until_prints(0, &why("orders"), "broker@127.0.0.1:");
     assert!(until_exits(0, &why("user broker")).contains("loopback@127.0.0.1:"));
 }

@@ -165,9 +165,15 @@ impl Dialer {
                 ),
                 HandshakeError::Tls(_) => local.alerts.set_while_repeated(
                     &node_key(target),
-                    format!("check that this node and node {target} at {at} both have certificates, and trust each other's: {error}"),
+                    format!(
+                        "check that this node and node {target} at {at} both have certificates, and trust \
+                         each other's: {error}"
+                    ),
                 ),
-                HandshakeError::Intercepted => local.alerts.set_while_repeated(&node_key(target), format!("check the network to node {target} at {at}: {error}")),
+                HandshakeError::Intercepted => local.alerts.set_while_repeated(
+                    &node_key(target),
+                    format!("check the network to node {target} at {at}: {error}"),
+                ),
                 // The rules of starts have reported refusals of a process.
                 HandshakeError::StartRefused(_)
                 | HandshakeError::OwnStartRefused(_)

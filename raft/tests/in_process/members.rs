@@ -1,10 +1,22 @@
 //! Members come and go.
 
 use crate::common::{Cluster, eventually, in_secs, put};
-use raft::{Member, MemberChange, Node, Phase, ProposeError};
+use raft::{Member, MemberChange, Node, NodeId, Phase, ProposeError};
 use std::time::Duration;
 use storage::ClusterVersion;
 use storage::disk::SpaceLevel;
+
+/// Kills a follower, and gives its id. Waits until the leader misses it: a voter that still counts as alive must confirm
+/// the address of a new member.
+async fn kill_follower(cluster: &mut Cluster, leader: NodeId) -> NodeId {
+    let dead = cluster.follower_of(leader);
+    cluster.kill(dead);
+    eventually("the leader misses it", || {
+        cluster.node(leader).status().members.iter().any(|m| m.member.id == dead && !m.reachable)
+    })
+    .await;
+    dead
+}
 
 #[tokio::test]
 async fn a_learner_follows_then_votes_then_goes() {
@@ -89,8 +101,7 @@ async fn a_dead_member_is_replaced() {
     for i in 0..50 {
         cluster.node(leader).propose(put(&format!("k{i}"), "v"), in_secs(5)).await.unwrap();
     }
-    let dead = cluster.follower_of(leader);
-    cluster.kill(dead);
+    let dead = kill_follower(&mut cluster, leader).await;
     let id = cluster.add_non_member();
     let address = cluster.start(id).await;
     let replace = MemberChange::Replace { old: dead, new: Member { id, address } };
@@ -109,8 +120,7 @@ async fn a_dead_member_is_replaced() {
 async fn the_next_leader_finishes_a_replacement() {
     let mut cluster = Cluster::started(5, |_| ()).await;
     let leader = cluster.leader().await;
-    let dead = cluster.follower_of(leader);
-    cluster.kill(dead);
+    let dead = kill_follower(&mut cluster, leader).await;
     let asked_at = (1..=5).find(|id| ![leader, dead].contains(id)).unwrap();
     let id = cluster.add_non_member();
     let address = cluster.start(id).await;
@@ -121,7 +131,8 @@ async fn the_next_leader_finishes_a_replacement() {
         let members = cluster.node(asked_at).status().members;
         members.iter().map(|member| (member.member.id, member.voter)).collect()
     };
-    eventually("the new node is known", || voters(&cluster).iter().any(|(member, _)| *member == id)).await;
+    let is_known = || voters(&cluster).iter().any(|(member, _)| *member == id);
+    eventually("the new node is known or refused", || is_known() || replacing.is_finished()).await;
     cluster.kill(leader);
     replacing.await.unwrap().unwrap();
     let mut expected: Vec<_> =
@@ -213,13 +224,8 @@ async fn a_new_leader_ends_a_joint_configuration() {
 async fn a_change_that_would_lose_the_majority_is_refused() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
-    let dead = cluster.follower_of(leader);
+    let dead = kill_follower(&mut cluster, leader).await;
     let alive = (1..=3).find(|id| *id != leader && *id != dead).unwrap();
-    cluster.kill(dead);
-    eventually("the leader knows", || {
-        cluster.node(leader).status().members.iter().any(|m| m.member.id == dead && !m.reachable)
-    })
-    .await;
     let lost = cluster.node(leader).change_members(MemberChange::Remove(alive), in_secs(5)).await;
     assert!(matches!(lost, Err(ProposeError::Refused(_))), "{lost:?}");
     cluster.node(leader).propose(put("k", "v"), in_secs(5)).await.unwrap();
@@ -255,8 +261,7 @@ async fn a_spent_id_is_refused_and_no_node_replaces_itself() {
 async fn a_replacement_is_finished_though_the_leader_that_was_asked_dies() {
     let mut cluster = current_cluster(5).await;
     let leader = cluster.leader().await;
-    let old = cluster.follower_of(leader);
-    cluster.kill(old);
+    let old = kill_follower(&mut cluster, leader).await;
     let rest: Vec<u64> = (1..=5).filter(|id| ![leader, old].contains(id)).collect();
     let id = cluster.add_non_member();
     let address = cluster.start(id).await;

@@ -27,6 +27,14 @@ fn slow_down(log: &Arc<MemoryLog>) -> JoinHandle<()> {
     })
 }
 
+/// Asks every node: one whose disk hangs is the last to learn of an election.
+fn assert_all_follow(cluster: &Cluster, leader: NodeId, term: u64) {
+    for id in 1..=3 {
+        let state = *cluster.node(id).leadership().borrow();
+        assert_eq!((state.leader, state.term), (Some(leader), term), "at node {id}");
+    }
+}
+
 /// Writes go on, in one term, while two nodes are slow.
 async fn writes_go_on(cluster: &Cluster, slow: [NodeId; 2]) {
     let leader = cluster.leader().await;
@@ -38,10 +46,7 @@ async fn writes_go_on(cluster: &Cluster, slow: [NodeId; 2]) {
         let written = cluster.node(leader).propose(put(&key, "v"), begin + WRITE_MAX).await;
         assert!(written.is_ok(), "write {number}, with slow disks at {slow:?}: {written:?}");
     }
-    for id in 1..=3 {
-        let state = *cluster.node(id).leadership().borrow();
-        assert_eq!((state.leader, state.term), (Some(leader), term), "at node {id}, slow {slow:?}");
-    }
+    assert_all_follow(cluster, leader, term);
     slowed.iter().for_each(JoinHandle::abort);
     for id in slow {
         cluster.disks[id as usize - 1].log.hang(false);
@@ -76,7 +81,7 @@ async fn a_slow_leader_does_not_yield_to_a_slow_follower_that_is_ahead() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let node = cluster.node(leader);
-    let before = *node.leadership().borrow();
+    let term = node.leadership().borrow().term;
     let logs = [cluster.follower_of(leader), leader].map(|id| &cluster.disks[id as usize - 1].log);
     logs.iter().for_each(|log| log.hang(true));
     let syncs = async {
@@ -86,7 +91,7 @@ async fn a_slow_leader_does_not_yield_to_a_slow_follower_that_is_ahead() {
         }
     };
     tokio::join!(node.propose(put("k", "v"), in_secs(20)), syncs).0.unwrap();
-    assert_eq!(*node.leadership().borrow(), before);
+    assert_all_follow(&cluster, leader, term);
     cluster.stop().await;
 }
 
@@ -95,7 +100,7 @@ async fn disks_that_recover_a_sync_after_each_other_cause_no_election() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let node = cluster.node(leader);
-    let before = *node.leadership().borrow();
+    let term = node.leadership().borrow().term;
     let logs = [cluster.follower_of(leader), leader].map(|id| &cluster.disks[id as usize - 1].log);
     for slow in [&logs[..], &logs[1..]] {
         slow.iter().for_each(|log| log.hang(true));
@@ -105,6 +110,6 @@ async fn disks_that_recover_a_sync_after_each_other_cause_no_election() {
         };
         tokio::join!(node.propose(put("k", &slow.len().to_string()), in_secs(20)), sync).0.unwrap();
     }
-    assert_eq!(*node.leadership().borrow(), before);
+    assert_all_follow(&cluster, leader, term);
     cluster.stop().await;
 }

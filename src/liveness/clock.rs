@@ -1,7 +1,5 @@
-//! The in-service clock: by it every idle time is measured. And the contact with other nodes that it depends on.
+//! The in-service clock: by it every idle time is measured.
 
-use raft::NodeId;
-use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -14,19 +12,10 @@ pub(super) const LATENESS_MAX: Duration = Duration::from_millis(200);
 const LONG_PAUSE: Duration = Duration::from_secs(3);
 /// Contact with a leader or with a majority lasts this long after its last proof.
 pub(super) const CONTACT_FOR: Duration = Duration::from_secs(1);
-/// A node that has not reached its leader for this long pings the voters.
-pub(super) const PING_AFTER: Duration = Duration::from_millis(400);
-/// Between two pings of one voter.
-const PING_EVERY: Duration = Duration::from_millis(200);
 /// After a cut, TCP delivers what a peer sent before it this late: it sends again at growing intervals.
 const LATE_AFTER_CUT: Duration = Duration::from_secs(10);
 /// After a pause, this node reads what waits in its sockets this late.
 const LATE_AFTER_PAUSE: Duration = Duration::from_secs(2);
-
-/// Whole milliseconds, as they are sent.
-pub(super) fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}
 
 /// What the clock shows at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,20 +26,33 @@ pub(super) struct Now {
     pub(super) in_service: Duration,
 }
 
+impl Now {
+    /// The idle time of a broker that was heard at that in-service time, in whole milliseconds.
+    pub(super) fn idle_ms(self, heartbeat: Duration) -> u64 {
+        u64::try_from(self.in_service.saturating_sub(heartbeat).as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// The in-service time at which a broker with this idle time was heard.
+    pub(super) fn before(self, idle_ms: u64) -> Duration {
+        self.in_service.saturating_sub(Duration::from_millis(idle_ms))
+    }
+}
+
 /// Turns monotonic time into running time and in-service time.
 ///
-/// Every call into the tracker goes through [`advance`](Self::advance), a tick at the latest. A longer gap between two
+/// The driver calls [`advance`](Self::advance) before each input, a tick at the latest. A longer gap between two
 /// calls means that the process was stopped, starved or suspended and could hear no broker.
 #[derive(Debug)]
 pub(super) struct InServiceClock {
     last: Instant,
-    now: Now,
+    pub(super) now: Now,
     /// Running time of the last proof that a leader with a quorum is reached.
     leader_contact: Option<Duration>,
     /// Running time of the last proof that a majority of the voters is reached.
     majority_contact: Option<Duration>,
     trust_disconnects_after: Duration,
-    pauses: u64,
+    /// How often the process did not run.
+    pub(super) pauses: u64,
     /// Before its first reading nothing asked the clock regularly.
     read: bool,
 }
@@ -93,7 +95,7 @@ impl InServiceClock {
 
     /// A majority of the voters, this node included, has answered within [`CONTACT_FOR`].
     pub(super) fn reach_majority(&mut self) {
-        if self.majority_contact.is_some() && !self.has_majority() {
+        if self.lost_majority() {
             self.distrust_disconnects_for(LATE_AFTER_CUT);
         }
         self.majority_contact = Some(self.now.running);
@@ -104,8 +106,8 @@ impl InServiceClock {
         self.leader_contact.is_some_and(|at| self.now.running <= at + age)
     }
 
-    fn has_majority(&self) -> bool {
-        self.majority_contact.is_some_and(|at| self.now.running <= at + CONTACT_FOR)
+    fn lost_majority(&self) -> bool {
+        self.majority_contact.is_some_and(|at| self.now.running > at + CONTACT_FOR)
     }
 
     fn distrust_disconnects_for(&mut self, time: Duration) {
@@ -119,49 +121,7 @@ impl InServiceClock {
     /// again: this node then finds the old end, and maybe old heartbeats before it, sooner than the new connection. A
     /// process that has not reached a majority yet trusts all ends: its connections are as young as it is.
     pub(super) fn trust_disconnects_after(&self) -> Duration {
-        if self.majority_contact.is_some() && !self.has_majority() {
-            return Duration::MAX;
-        }
-        self.trust_disconnects_after
-    }
-
-    /// How often the process did not run.
-    pub(super) fn pauses(&self) -> u64 {
-        self.pauses
-    }
-}
-
-/// When the other nodes answered this one: whether it reaches a majority while it has no leader. During an election it
-/// does, when it is cut off it does not.
-#[derive(Debug, Default)]
-pub(super) struct Contact {
-    /// Running time of each node's last answer.
-    answers: BTreeMap<NodeId, Duration>,
-    /// Running time of the last ping to each voter.
-    pings: BTreeMap<NodeId, Duration>,
-}
-
-impl Contact {
-    /// Whether a ping of a voter is due; if so it counts as sent.
-    pub(super) fn ping(&mut self, now: Now, to: NodeId) -> bool {
-        let due = self.pings.get(&to).is_none_or(|at| now.running >= *at + PING_EVERY);
-        if due {
-            self.pings.insert(to, now.running);
-        }
-        due
-    }
-
-    /// A node answered a message.
-    pub(super) fn answered(&mut self, now: Now, from: NodeId) {
-        self.answers.insert(from, now.running);
-    }
-
-    /// Whether a majority of the voters, this node included if it is one, has answered within [`CONTACT_FOR`].
-    pub(super) fn has_majority(&self, now: Now, this_node: NodeId, members: &[(NodeId, bool)]) -> bool {
-        let lately = |at: &Duration| now.running <= *at + CONTACT_FOR;
-        let reached = |node: NodeId| node == this_node || self.answers.get(&node).is_some_and(lately);
-        let voters = members.iter().filter(|(_, votes)| *votes).map(|(node, _)| *node);
-        voters.clone().filter(|node| reached(*node)).count() * 2 > voters.count()
+        if self.lost_majority() { Duration::MAX } else { self.trust_disconnects_after }
     }
 }
 
@@ -212,7 +172,7 @@ mod tests {
         assert_eq!(read.shows(), (ms(700), ms(700)));
         let earlier = read.at - ms(5_000);
         read.clock.advance(earlier);
-        assert_eq!((read.shows(), read.clock.pauses()), ((ms(700), ms(700)), 1), "it never goes back");
+        assert_eq!((read.shows(), read.clock.pauses), ((ms(700), ms(700)), 1), "it never goes back");
     }
 
     #[test]
@@ -254,29 +214,5 @@ mod tests {
         let mut late = InServiceClock::new(read.at);
         late.advance(read.at + LONG_PAUSE);
         assert_eq!(late.trust_disconnects_after(), Duration::ZERO, "it was not read yet");
-    }
-
-    fn now(n: u64) -> Now {
-        Now { running: ms(n), in_service: ms(0) }
-    }
-
-    #[test]
-    fn a_majority_of_the_voters_must_have_answered_lately() {
-        let mut contact = Contact::default();
-        let members = [(1, true), (2, true), (3, true), (4, false)];
-        contact.answered(now(100), 4);
-        assert!(!contact.has_majority(now(100), 1, &members), "a learner is no voter");
-        contact.answered(now(100), 3);
-        assert!(contact.has_majority(now(1_100), 1, &members));
-        assert!(!contact.has_majority(now(1_101), 1, &members));
-        assert!(!contact.has_majority(now(100), 4, &members), "a learner needs two voters");
-        assert!(Contact::default().has_majority(now(0), 1, &[(1, true)]), "a node alone is its majority");
-    }
-
-    #[test]
-    fn pings_are_paced() {
-        let mut contact = Contact::default();
-        let due = [(0, 2), (0, 3), (199, 2), (200, 2)].map(|(at, to)| contact.ping(now(at), to));
-        assert_eq!(due, [true, true, false, true]);
     }
 }

@@ -1,24 +1,40 @@
-//! The handle of liveness. It locks the tracker, reads the clock, looks at consensus, takes messages.
+//! The handle of liveness and its one task. They lock the tracker, read the clock, follow consensus, send and propose.
 
-use super::leader::Leader;
-use super::messages::{Message, Reply};
-use super::tracker::Tracker;
+use super::clock::LATENESS_MAX;
+use super::messages::{Message, Reply, decode, encode};
+use super::removals::ProposalEnd;
+use super::tracker::{LeaderTable, Tracker};
 use super::{
     ClosedBy, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength, Totals,
-    clock,
 };
-use crate::peer_channels;
+use crate::peer_channels::{LIVENESS, QUESTIONS};
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
-use raft::{Node, NodeId, PeerMessages};
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use raft::{Node, NodeId, PeerMessages, ProposeError};
 use std::collections::BTreeMap;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use storage::command::Origin;
 use storage::route_info::BrokerKey;
 use storage::runtime::Runtime;
-use tokio::sync::{Notify, mpsc, watch};
-use tokio::time::Instant;
+use storage::{Change, Command};
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
+
+/// Between two ticks at most. Regular reports fall on every other one, and need no wake-up of their own.
+const TICK_EVERY: Duration = Duration::from_millis(100);
+const _: () = assert!(TICK_EVERY.as_millis() * 2 <= LATENESS_MAX.as_millis(), "a tick is no pause");
+/// Between two looks at the members, once some are known.
+const MEMBERS_EVERY: Duration = Duration::from_secs(1);
+/// For a message and its answer.
+const MESSAGE_WITHIN: Duration = Duration::from_secs(1);
+const PROPOSE_WITHIN: Duration = Duration::from_millis(2_500);
+/// After an unknown outcome: from then on nothing more of the proposal can enter the log.
+const DOUBT_FOR: Duration = Duration::from_secs(1);
 
 /// What [`Liveness::new`] makes.
 pub struct Parts {
@@ -38,7 +54,7 @@ pub struct Parts {
 /// [`close`](Self::close) comes last of all.
 #[derive(Clone)]
 pub struct Liveness {
-    pub(super) driver: Arc<Driver>,
+    driver: Arc<Driver>,
 }
 
 impl Liveness {
@@ -52,16 +68,21 @@ impl Liveness {
             node: ArcSwapOption::empty(),
             node_id: options.node_id,
             runtime,
-            decider: Notify::new(),
-            urgent: watch::Sender::new(()),
-            report: Notify::new(),
+            wake: Notify::new(),
             stop: CancellationToken::new(),
             expired: expired_to,
         });
         Parts { liveness: Self { driver: driver.clone() }, messages: driver, expired }
     }
 
-    /// Ends its tasks: nothing is reported or decided any more.
+    /// Starts reporting and deciding; a second call does nothing. Must be called within a Tokio runtime.
+    pub fn start(&self, node: Node) {
+        if self.driver.node.swap(Some(Arc::new(node.clone()))).is_none() {
+            tokio::spawn(self.driver.stop.clone().run_until_cancelled_owned(self.driver.clone().run(node)));
+        }
+    }
+
+    /// Ends its task: nothing is reported or decided any more.
     pub fn stop(&self) {
         self.driver.stop.cancel();
         self.driver.node.store(None);
@@ -81,14 +102,13 @@ impl Liveness {
         // A strong session stands for the registration that this node's table has.
         let registered = || Some(self.driver.node.load().as_ref()?.table().live(broker)?.incarnation);
         let incarnation = if strength == Strength::Strong { registered() } else { None };
-        self.driver.with(|tracker, now| tracker.heartbeat(now, session, broker, strength, incarnation))
+        self.driver.with(|tracker| tracker.heartbeat(session, broker, strength, incarnation))
     }
 
     /// Asks the leader for the registration status of a broker: an unchanged REGISTER is answered only when it is
     /// registered. Goes out at once; asks again until there is an answer or the deadline has come.
     pub async fn confirm(&self, broker: &BrokerKey, deadline: Instant) -> RegistrationStatus {
-        let asked = self.driver.with_leader(|tracker, now, leader| tracker.confirm(now, broker, leader));
-        match asked {
+        match self.driver.with_table(|tracker, table| tracker.confirm(broker, table)) {
             Ok(status) => status,
             Err(answer) => match tokio::time::timeout_at(deadline, answer).await {
                 Ok(Ok(status)) => status,
@@ -100,115 +120,180 @@ impl Liveness {
     /// Whether the leader said last that a broker with a session here is not registered. Asks nothing.
     #[must_use]
     pub fn is_not_registered(&self, broker: &BrokerKey) -> bool {
-        self.driver.with_leader(|tracker, _, leader| tracker.is_not_registered(broker, leader))
+        self.driver.with_table(|tracker, table| tracker.is_not_registered(broker, table))
     }
 
     /// A connection is over, and all registrations that were in flight on it have their outcome.
     pub fn close(&self, session: SessionId, by: ClosedBy) {
-        self.driver.with(|tracker, now| tracker.close(now, session, by));
+        self.driver.with(|tracker| tracker.close(session, by));
     }
 
     /// Milliseconds since a broker's last heartbeat: anywhere at the leader, over a connection of this node otherwise.
+    /// Looks at all brokers.
     #[must_use]
     pub fn idle_ms(&self, broker: &BrokerKey) -> Option<u64> {
-        self.driver.with(|tracker, now| tracker.idle(now, broker)).map(clock::millis)
+        self.driver.with(|tracker| tracker.idle_times()).remove(broker)
     }
 
     /// The same for all brokers: the leader's, or this node's own when the leader does not answer by the deadline.
     pub async fn idle_times(&self, deadline: Instant) -> BTreeMap<BrokerKey, u64> {
-        let node = self.driver.node.load_full();
-        let leader = self.driver.with(|tracker, _| tracker.other_leader());
-        if let (Some(node), Some(leader), Ok(question)) = (node, leader, Message::IdleTimes.encode())
-            && let Ok(reply) = node.message(leader, peer_channels::QUESTIONS, question, deadline).await
-            && let Ok(Reply::IdleTimes(idle)) = Reply::decode(&reply)
+        if let Some(node) = self.driver.node.load_full()
+            && let Some(leader) = self.driver.with(|tracker| tracker.reporter.leader)
+            && let Some(Reply::IdleTimes(idle)) =
+                call(&node, leader, QUESTIONS, &Message::IdleTimes, deadline).await
         {
             return idle.into_iter().collect();
         }
-        self.driver.with(Tracker::all_idle)
+        self.driver.with(|tracker| tracker.idle_times())
     }
 
     /// The other nodes as their reports show them; at the leader only.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeStatus> {
-        self.driver.with(Tracker::nodes)
+        self.driver.with(|tracker| tracker.other_nodes())
     }
 
     /// Guard and counters.
     #[must_use]
     pub fn totals(&self) -> Totals {
-        self.driver.with(|tracker, now| tracker.totals(now))
+        self.driver.with(|tracker| tracker.totals())
     }
 }
 
-/// What all handles and tasks share.
-pub(super) struct Driver {
+/// What the handles and the task share.
+struct Driver {
     tracker: Mutex<Tracker>,
     /// Let go of when it stops: the node holds this, to hand it messages.
-    pub(super) node: ArcSwapOption<Node>,
-    pub(super) node_id: NodeId,
-    pub(super) runtime: Arc<dyn Runtime>,
-    pub(super) decider: Notify,
-    /// Raised when a message must go at once.
-    pub(super) urgent: watch::Sender<()>,
-    /// Raised when a report must go at once: only the task that sends to the leader waits for it.
-    pub(super) report: Notify,
-    pub(super) stop: CancellationToken,
+    node: ArcSwapOption<Node>,
+    node_id: NodeId,
+    runtime: Arc<dyn Runtime>,
+    wake: Notify,
+    stop: CancellationToken,
     /// Takes the connections to close.
-    pub(super) expired: mpsc::UnboundedSender<SessionId>,
+    expired: mpsc::UnboundedSender<SessionId>,
 }
 
 impl Driver {
-    /// Runs `act` on the locked tracker at this moment, then wakes the tasks that it wants woken.
-    pub(super) fn with<R>(&self, act: impl FnOnce(&mut Tracker, Instant) -> R) -> R {
-        let (result, wakes) = {
-            let mut tracker = self.tracker.lock().unwrap_or_else(PoisonError::into_inner);
-            let result = act(&mut tracker, Instant::now());
-            (result, tracker.take_wakes())
-        };
-        if wakes.senders {
-            self.urgent.send_replace(());
-        }
-        if wakes.report {
-            self.report.notify_one();
-        }
-        if wakes.decider {
-            self.decider.notify_one();
+    /// Runs `act` on the locked tracker at this moment. Wakes the task if that has made work due.
+    fn with<R>(&self, act: impl FnOnce(&mut Tracker) -> R) -> R {
+        let mut tracker = self.tracker.lock().unwrap_or_else(PoisonError::into_inner);
+        tracker.clock.advance(Instant::now());
+        let was_due = tracker.due_in() == Some(Duration::ZERO);
+        let result = act(&mut tracker);
+        if !was_due && tracker.due_in() == Some(Duration::ZERO) {
+            drop(tracker);
+            self.wake.notify_one();
         }
         result
     }
 
-    /// As [`Driver::with`], with what this node knows as a leader, if it is one now. Lease and table are looked at under
-    /// the lock: see [`Leader`].
-    pub(super) fn with_leader<R>(
-        &self,
-        act: impl FnOnce(&mut Tracker, Instant, Option<&Leader<'_>>) -> R,
-    ) -> R {
-        self.with(|tracker, now| {
+    /// The same, with the [`LeaderTable`].
+    fn with_table<R>(&self, act: impl FnOnce(&mut Tracker, LeaderTable) -> R) -> R {
+        self.with(|tracker| {
             let node = self.node.load();
-            let Some((node, term)) =
-                node.as_deref().and_then(|node| Some((node, node.is_leader_with_lease()?)))
-            else {
-                return act(tracker, now, None);
-            };
-            let table = node.table();
-            let leader = Leader { term, table: &table };
-            tracker.lead(now, &leader);
-            act(tracker, now, Some(&leader))
+            let lease = node.as_ref().and_then(|node| Some((node.is_leader_with_lease()?, node.table())));
+            let Some((term, table)) = lease else { return act(tracker, None) };
+            tracker.lead(term, &table);
+            act(tracker, Some(&table))
         })
     }
+
+    /// The task: follows leadership, table and members, then proposes and sends what is due.
+    async fn run(self: Arc<Self>, node: Node) {
+        // Subscribed before the table is read: nothing falls between the two.
+        let (mut entries, mut leadership) = (node.entries(), node.leadership());
+        leadership.mark_changed();
+        let follow_all = || self.with(|tracker| tracker.follow_all(&node.table()));
+        follow_all();
+        let (mut messages, mut proposals) = (FuturesUnordered::new(), FuturesUnordered::new());
+        let (mut tick, mut members_due) = (pin!(sleep(TICK_EVERY)), Instant::now());
+        loop {
+            tokio::select! {
+                biased;
+                changed = leadership.changed() => {
+                    let Ok(now) = changed.map(|()| *leadership.borrow_and_update()) else { return };
+                    self.with(|tracker| tracker.set_leadership(now.term, now.leader, now.leading));
+                }
+                () = &mut tick => {}
+                Some(()) = messages.next() => {}
+                Some(()) = proposals.next() => {}
+                entry = entries.recv() => match entry {
+                    Ok(entry) if !entry.replaced => {
+                        for session in self.with(|tracker| tracker.applied(&entry, &node.table())) {
+                            // The receiver is gone when the server has stopped, and it has closed all connections.
+                            let _ = self.expired.send(session);
+                        }
+                        // An entry that a decision waits for wakes this task.
+                        continue;
+                    }
+                    Ok(_) | Err(RecvError::Lagged(_)) => follow_all(),
+                    Err(RecvError::Closed) => return,
+                },
+                // Registrations that have arrived with the one that waits go into the same report.
+                () = self.wake.notified() => tokio::task::yield_now().await,
+            }
+            if Instant::now() >= members_due {
+                let members: Vec<_> = node.status().members.iter().map(|m| (m.member.id, m.voter)).collect();
+                // Set each time: a member that left is dropped only once it is unreachable.
+                self.with(|tracker| tracker.set_members(&members));
+                if !members.is_empty() {
+                    members_due = Instant::now() + MEMBERS_EVERY;
+                }
+            }
+            let (decided, due, wait) =
+                self.with_table(|tracker, table| (tracker.tick(table), tracker.poll(), tracker.due_in()));
+            if let Some((term, changes)) = decided {
+                proposals.extend(changes.into_iter().map(|change| self.propose(&node, term, change)));
+            }
+            messages.extend(due.into_iter().map(|(to, message)| self.send(&node, to, message)));
+            tick.as_mut().reset(Instant::now() + wait.unwrap_or(TICK_EVERY).min(TICK_EVERY));
+        }
+    }
+
+    async fn send(&self, node: &Node, to: NodeId, message: Message) {
+        let reply = call(node, to, LIVENESS, &message, Instant::now() + MESSAGE_WITHIN).await;
+        self.with(|tracker| tracker.sent(to, &message, reply));
+    }
+
+    /// Proposes what the leader of a term decided.
+    async fn propose(&self, node: &Node, term: u64, change: Change) {
+        let removes = matches!(change, Change::RemoveBrokers(_));
+        let origin = Origin { node: self.node_id, peer: "".into(), unix_ms: self.runtime.unix_ms() };
+        let outcome = node.propose_in_term(term, Command { origin, change }, Instant::now() + PROPOSE_WITHIN);
+        let outcome = outcome.await.inspect_err(|error| {
+            tracing::debug!(term, %error, "a decision was not proposed; it is made again from what is then known");
+        });
+        let end = match outcome {
+            // The table shows what became of the guard.
+            _ if !removes => return,
+            Ok(proposed) => ProposalEnd::Applied(proposed.position.index),
+            Err(ProposeError::Refused(_)) => ProposalEnd::Refused,
+            Err(_) => {
+                sleep(DOUBT_FOR).await;
+                ProposalEnd::Unknown(node.status().last.map_or(0, |id| id.index))
+            }
+        };
+        self.with(|tracker| tracker.proposed(term, end));
+    }
+}
+
+/// Sends a message to another node, and gives its answer.
+async fn call(node: &Node, to: NodeId, channel: u8, message: &Message, deadline: Instant) -> Option<Reply> {
+    let reply: Result<Reply, Box<dyn std::error::Error + Send + Sync>> =
+        async { Ok(decode(&node.message(to, channel, encode(message)?, deadline).await?)?) }.await;
+    reply.inspect_err(|reason| tracing::debug!(to, %reason, "liveness message got no answer")).ok()
 }
 
 impl PeerMessages for Driver {
     fn handle(&self, from: NodeId, message: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
-        let reply = match Message::decode(&message) {
-            Ok(message) => {
-                self.with_leader(|tracker, now, leader| tracker.receive(now, from, message, leader))
-            }
+        let reply = match decode(&message) {
+            Ok(message) => self.with_table(|tracker, table| tracker.receive(from, message, table)),
             Err(error) => {
                 tracing::debug!(from, %error, "liveness message refused");
                 Reply::Refused
             }
         };
-        Box::pin(std::future::ready(reply.encode()))
+        // The other node takes empty bytes for no answer.
+        Box::pin(std::future::ready(encode(&reply).unwrap_or_default()))
     }
 }

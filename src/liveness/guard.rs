@@ -1,28 +1,12 @@
 //! The mass eviction guard (Eureka's self-preservation): when most brokers seem to be gone at once, the fault is more
 //! likely ours or the network's, and an empty table would turn it into an outage.
 
+use super::leases::Lease;
 use super::{GuardStatus, LivenessOptions};
-use std::collections::VecDeque;
 use std::time::Duration;
-use storage::Position;
-use storage::route_info::BrokerKey;
 
 /// Fewer removals than this within the window are never held back, nor is a broker of so few.
-pub(super) const GUARD_BROKERS_MIN: usize = 5;
-
-/// A broker that would be removed now. All moments are in-service time.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Candidate {
-    pub(super) key: BrokerKey,
-    /// The registration to remove.
-    pub(super) incarnation: Position,
-    /// When it was certainly alive.
-    pub(super) alive: Duration,
-    /// Since when it is idle.
-    pub(super) idle_since: Duration,
-    /// When its lease expires.
-    pub(super) deadline: Duration,
-}
+const GUARD_BROKERS_MIN: usize = 5;
 
 /// Compares how many brokers there are with how many there were at any time within the window, and holds removals above
 /// the share back. A broker that left and came back, or made room for another, is no loss and does not count.
@@ -33,34 +17,24 @@ pub(super) struct Candidate {
 /// entries, from which a restarted node knows that the guard is active.
 #[derive(Debug)]
 pub(super) struct Guard {
-    enabled: bool,
-    share_percent: usize,
-    window: Duration,
-    hold: Duration,
+    options: LivenessOptions,
     /// When removals were applied, and how many brokers there were just before, of those that count.
-    applied: VecDeque<(Duration, usize)>,
-    since: Option<Duration>,
+    applied: Vec<(Duration, usize)>,
+    /// In-service time since which it is active.
+    pub(super) since: Option<Duration>,
     /// That idle brokers are held was logged, once for each begin.
     logged: bool,
 }
 
 impl Guard {
     pub(super) fn new(options: &LivenessOptions) -> Self {
-        Self {
-            enabled: options.guard,
-            share_percent: usize::try_from(options.guard_share_percent).unwrap_or(100),
-            window: options.guard_window,
-            hold: options.guard_hold,
-            applied: VecDeque::new(),
-            since: None,
-            logged: false,
-        }
+        Self { options: options.clone(), applied: Vec::new(), since: None, logged: false }
     }
 
     /// The table says whether the guard is active. A node that did not see it begin counts from now.
     pub(super) fn follow(&mut self, now: Duration, active: bool) {
         match (active, self.since) {
-            (true, None) if self.enabled => self.begin(now),
+            (true, None) if self.options.guard => self.begin(now),
             (false, Some(_)) => self.since = None,
             _ => {}
         }
@@ -71,6 +45,11 @@ impl Guard {
         self.since.is_none_or(|since| alive > since)
     }
 
+    /// How many of these brokers count.
+    pub(super) fn count<'a>(&self, leases: impl IntoIterator<Item = &'a Lease>) -> usize {
+        leases.into_iter().filter(|lease| self.counts(lease.alive)).count()
+    }
+
     /// Splits the candidates into those that may go and those that are held. `population`: brokers in the table that
     /// count; `proposed`: those of them whose removal is proposed.
     pub(super) fn admit(
@@ -78,27 +57,24 @@ impl Guard {
         now: Duration,
         population: usize,
         proposed: usize,
-        candidates: Vec<Candidate>,
-    ) -> (Vec<Candidate>, Vec<Candidate>) {
-        if !self.enabled || candidates.is_empty() {
+        candidates: Vec<Lease>,
+    ) -> (Vec<Lease>, Vec<Lease>) {
+        if !self.options.guard {
             return (candidates, Vec::new());
         }
         let (mut go, rest): (Vec<_>, Vec<_>) =
-            candidates.into_iter().partition(|c| now >= c.deadline + self.hold);
+            candidates.into_iter().partition(|c| now >= self.kept_until(c));
         let (mut rest, mut held): (Vec<_>, Vec<_>) = rest.into_iter().partition(|c| self.counts(c.alive));
         if !held.is_empty() && !std::mem::replace(&mut self.logged, true) {
-            tracing::warn!(
-                held = held.len(),
-                brokers = population,
-                "idle brokers are kept by the mass eviction guard"
-            );
+            let (held, brokers) = (held.len(), population);
+            tracing::warn!(held, brokers, "idle brokers are kept by the mass eviction guard");
         }
         let most = self.most_within_window(now, population);
-        let counted = most - population + proposed + go.iter().filter(|c| self.counts(c.alive)).count();
+        let counted = most - population + proposed + self.count(&go);
         let share = self.share(most);
         let total = counted + rest.len();
         if total >= GUARD_BROKERS_MIN && total > share {
-            rest.sort_by(|a, b| (a.idle_since, &a.key).cmp(&(b.idle_since, &b.key)));
+            rest.sort_by(|a, b| (a.idle_since(), &a.key).cmp(&(b.idle_since(), &b.key)));
             let above = rest.split_off(share.saturating_sub(counted).min(rest.len()));
             if !above.is_empty() {
                 self.begin(now);
@@ -118,20 +94,17 @@ impl Guard {
     /// Removals by expiry or disconnect were applied. `count` and `population`: those that counted before, and the
     /// brokers left in the table that count.
     pub(super) fn applied(&mut self, now: Duration, count: usize, population: usize) {
-        if count == 0 {
-            return;
-        }
-        self.applied.push_back((now, population + count));
+        self.applied.push((now, population + count));
         let most = self.most_within_window(now, population);
         let lost = most - population;
-        if self.enabled && lost >= GUARD_BROKERS_MIN && lost >= self.share(most) && population > 0 {
+        if self.options.guard && lost >= GUARD_BROKERS_MIN && lost >= self.share(most) && population > 0 {
             self.begin(now);
         }
     }
 
     /// Until when a held broker is kept at most.
-    pub(super) fn kept_until(&self, candidate: &Candidate) -> Duration {
-        candidate.deadline + self.hold
+    pub(super) fn kept_until(&self, lease: &Lease) -> Duration {
+        lease.deadline() + self.options.guard_hold
     }
 
     /// Ends when `idle_since` finds no broker that was last heard before it began.
@@ -141,32 +114,27 @@ impl Guard {
         }
     }
 
-    /// In-service time since which it is active.
-    pub(super) fn since(&self) -> Option<Duration> {
-        self.since
-    }
-
     /// Its status; the caller counts `held`.
     pub(super) fn status(&self, now: Duration, held: usize) -> GuardStatus {
         let active_for = self.since.map(|since| now.saturating_sub(since));
-        GuardStatus { enabled: self.enabled, active_for, held }
+        GuardStatus { enabled: self.options.guard, active_for, held }
     }
 
     fn share(&self, population: usize) -> usize {
-        population.saturating_mul(self.share_percent) / 100
+        population.saturating_mul(usize::try_from(self.options.guard_share_percent).unwrap_or(100)) / 100
     }
 
     /// The largest number of brokers within the window, those of now included.
     fn most_within_window(&mut self, now: Duration, population: usize) -> usize {
-        while self.applied.front().is_some_and(|(at, _)| *at + self.window <= now) {
-            self.applied.pop_front();
-        }
+        self.applied.retain(|(at, _)| now < *at + self.options.guard_window);
         self.applied.iter().map(|(_, before)| *before).fold(population, usize::max)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::leases::Leases;
+    use super::super::tests::{key, live};
     use super::*;
 
     const fn secs(n: u64) -> Duration {
@@ -177,18 +145,17 @@ mod tests {
         Guard::new(&LivenessOptions::new(1))
     }
 
-    fn gone(last_heartbeat: u64, from: u32, to: u32) -> Vec<Candidate> {
-        let candidate = |n| Candidate {
-            key: BrokerKey { cluster: "c".into(), address: format!("{n:03}").into() },
-            incarnation: Position::default(),
-            alive: secs(last_heartbeat),
-            idle_since: secs(last_heartbeat),
-            deadline: secs(last_heartbeat + 120),
+    fn gone(last_heartbeat: u64, from: u32, to: u32) -> Vec<Lease> {
+        let mut leases = Leases::default();
+        let candidate = |n| {
+            let key = key(format!("{n:03}"));
+            leases.follow(secs(last_heartbeat), &key, Some(&live(120_000, 1)));
+            leases.get(&key).unwrap().clone()
         };
         (from..to).map(candidate).collect()
     }
 
-    fn counts((go, held): (Vec<Candidate>, Vec<Candidate>)) -> (usize, usize) {
+    fn counts((go, held): (Vec<Lease>, Vec<Lease>)) -> (usize, usize) {
         (go.len(), held.len())
     }
 
@@ -276,7 +243,7 @@ mod tests {
         // All at once.
         let mut guard = a_second_later();
         assert_eq!(counts(guard.admit(secs(102), 10, 0, gone(101, 30, 40))), (6, 4));
-        assert_eq!(guard.since(), Some(secs(102)));
+        assert_eq!(guard.since, Some(secs(102)));
         // One by one.
         let mut guard = a_second_later();
         for n in 0..6 {
@@ -308,7 +275,7 @@ mod tests {
         assert_eq!(counts(restarted.admit(secs(132), 1, 0, gone(131, 0, 1))), (1, 0), "heard since");
         assert_eq!(restarted.status(secs(132), 20).active_for, Some(secs(2)));
         restarted.follow(secs(140), false);
-        assert_eq!(restarted.since(), None);
+        assert_eq!(restarted.since, None);
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! The lease table: one lease per broker of the table, and which have expired.
 
+use super::clock::Now;
 use super::sessions::Keyed;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 use storage::Position;
-use storage::command::Name;
+use storage::command::{Cause, Name, Removal};
 use storage::route_info::{BrokerKey, BrokerLiveInfo};
 
 /// No timeout counts as shorter: idle times are known no finer than reports come.
@@ -20,8 +21,9 @@ const LATE_HEARTBEATS: Duration = Duration::from_secs(3);
 /// The lease of a broker. All moments are in-service time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Lease {
-    pub(super) broker: Name,
-    pub(super) timeout: Duration,
+    pub(super) key: BrokerKey,
+    broker: Name,
+    timeout: Duration,
     pub(super) incarnation: Position,
     /// Since when this leader counts; the last heartbeat counts instead once one is known.
     started: Duration,
@@ -29,7 +31,7 @@ pub(super) struct Lease {
     heartbeat: Option<Duration>,
     /// When the broker was certainly alive: its registration was applied, or a heartbeat came [`LATE_HEARTBEATS`]
     /// later. Zero: unknown.
-    alive: Duration,
+    pub(super) alive: Duration,
     /// It does not expire before that.
     extended_until: Duration,
     /// Its place in the index: not later than it expires, unless it was postponed.
@@ -47,9 +49,17 @@ impl Lease {
         (self.idle_since() + self.timeout).max(self.extended_until)
     }
 
-    /// When the broker was certainly alive; zero when that is unknown.
-    pub(super) fn alive(&self) -> Duration {
-        self.alive
+    /// Leaves it at least the grace: a heartbeat may be lost with the node that heard it.
+    fn extend(&mut self, now: Duration) {
+        self.extended_until = now + self.timeout.min(GRACE_MIN.max(self.timeout / 4));
+    }
+
+    /// The removal of its broker: by disconnect, unless the lease has expired.
+    pub(super) fn removal(self, now: Now) -> Removal {
+        let expired = Cause::Expired { idle_ms: now.idle_ms(self.idle_since()) };
+        let cause = if self.deadline() <= now.in_service { expired } else { Cause::Disconnected };
+        let BrokerKey { cluster, address } = self.key;
+        Removal { cluster, broker: self.broker, address, incarnation: Some(self.incarnation), cause }
     }
 }
 
@@ -57,86 +67,73 @@ impl Lease {
 ///
 /// The index holds each broker once, at a moment not later than its deadline. A heartbeat does not touch the index; the
 /// deadline is worked out when that moment has come.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Leases {
     brokers: HashMap<BrokerKey, Lease, Keyed>,
     index: BTreeSet<(Duration, BrokerKey)>,
 }
 
 impl Leases {
-    /// Of the brokers that a leader finds in its table; no heartbeat is known yet.
-    pub(super) fn new<'a>(
-        keyed: Keyed,
-        now: Duration,
-        table: impl Iterator<Item = (&'a BrokerKey, &'a BrokerLiveInfo)>,
-    ) -> Self {
-        let mut leases = Self { brokers: HashMap::with_hasher(keyed), index: BTreeSet::new() };
-        table.for_each(|(key, live)| leases.grant(now, key, live, None));
-        leases
+    pub(super) fn new(keyed: Keyed) -> Self {
+        Self { brokers: HashMap::with_hasher(keyed), index: BTreeSet::new() }
     }
 
-    fn grant(&mut self, now: Duration, key: &BrokerKey, live: &BrokerLiveInfo, registered: Option<Duration>) {
+    /// A lease for a broker that has none. No heartbeat is known yet.
+    pub(super) fn grant(&mut self, now: Duration, key: &BrokerKey, live: &BrokerLiveInfo) -> &mut Lease {
         let timeout = Duration::from_millis(live.timeout_ms).clamp(TIMEOUT_MIN, TIMEOUT_MAX);
         let lease = Lease {
+            key: key.clone(),
             broker: live.broker.clone(),
             timeout,
             incarnation: live.incarnation,
             started: now,
-            heartbeat: registered,
-            alive: registered.unwrap_or_default(),
-            extended_until: Duration::ZERO,
             look_at: now + timeout,
+            heartbeat: None,
+            alive: Duration::ZERO,
+            extended_until: Duration::ZERO,
         };
         self.index.insert((lease.look_at, key.clone()));
-        self.brokers.insert(key.clone(), lease);
+        self.brokers.entry(key.clone()).or_insert(lease)
     }
 
     /// Follows the table: the registration of a broker, or that there is none. A registration that is new or changed
     /// renews the lease.
     pub(super) fn follow(&mut self, now: Duration, key: &BrokerKey, live: Option<&BrokerLiveInfo>) {
-        let Some(live) = live else { return self.revoke(key) };
-        if self.brokers.get(key).is_none_or(|lease| lease.incarnation != live.incarnation) {
-            self.revoke(key);
-            self.grant(now, key, live, Some(now));
+        if self.get(key).map(|lease| lease.incarnation) == live.map(|live| live.incarnation) {
+            return;
+        }
+        if let Some(former) = self.brokers.remove(key) {
+            self.index.remove(&(former.look_at, former.key));
+        }
+        if let Some(live) = live {
+            let lease = self.grant(now, key, live);
+            (lease.heartbeat, lease.alive) = (Some(now), now);
         }
     }
 
-    fn revoke(&mut self, key: &BrokerKey) {
-        if let Some(lease) = self.brokers.remove(key) {
-            self.index.remove(&(lease.look_at, key.clone()));
-        }
-    }
-
-    /// A broker was heard then.
-    pub(super) fn renew(&mut self, key: &BrokerKey, at: Duration) {
-        let Some(lease) = self.brokers.get_mut(key) else { return };
+    /// A broker was heard then. Gives whether it has a lease.
+    pub(super) fn renew(&mut self, key: &BrokerKey, at: Duration) -> bool {
+        let Some(lease) = self.brokers.get_mut(key) else { return false };
         lease.alive = lease.alive.max(at.saturating_sub(LATE_HEARTBEATS));
         lease.heartbeat = lease.heartbeat.max(Some(at));
         // It may have been postponed, or its first known heartbeat lies before the leader's begin.
-        if lease.look_at > lease.deadline() {
-            self.place(key);
-        }
-    }
-
-    /// A broker's lease has at least the grace left: a heartbeat may be lost with the node that heard it.
-    pub(super) fn extend(&mut self, now: Duration, key: &BrokerKey) {
-        if let Some(lease) = self.brokers.get_mut(key) {
-            let grace = lease.timeout.min(GRACE_MIN.max(lease.timeout / 4));
-            lease.extended_until = lease.extended_until.max(now + grace);
-        }
-    }
-
-    /// The same for all brokers.
-    pub(super) fn extend_all(&mut self, now: Duration) {
-        let keys: Vec<BrokerKey> = self.brokers.keys().cloned().collect();
-        keys.iter().for_each(|key| self.extend(now, key));
-    }
-
-    /// Puts a broker into the index where it expires.
-    fn place(&mut self, key: &BrokerKey) {
-        if let Some(deadline) = self.brokers.get(key).map(Lease::deadline) {
+        let deadline = lease.deadline();
+        if lease.look_at > deadline {
             self.postpone(key, deadline);
         }
+        true
+    }
+
+    /// Gives the grace to the brokers of a node that is lost.
+    pub(super) fn extend(&mut self, now: Duration, brokers: Vec<BrokerKey>) {
+        for key in brokers {
+            self.brokers.entry(key).and_modify(|lease| lease.extend(now));
+        }
+    }
+
+    /// Gives the grace to all brokers, after a change of leader.
+    pub(super) fn extend_all(&mut self, now: Duration) {
+        self.brokers.values_mut().for_each(|lease| lease.extend(now));
     }
 
     /// Looks at a broker again no earlier than `until`, unless it is heard.
@@ -150,13 +147,10 @@ impl Leases {
     /// The brokers whose leases have expired.
     pub(super) fn expired(&mut self, now: Duration) -> Vec<BrokerKey> {
         let due = self.index.iter().take_while(|(look_at, _)| *look_at <= now);
-        let (mut expired, mut later) = (Vec::new(), Vec::new());
-        for (_, key) in due {
-            let is_over = self.brokers.get(key).is_none_or(|lease| lease.deadline() <= now);
-            if is_over { &mut expired } else { &mut later }.push(key.clone());
-        }
-        later.iter().for_each(|key| self.place(key));
-        expired
+        let due = due.filter_map(|(_, key)| Some((key.clone(), self.get(key)?.deadline())));
+        let (expired, renewed): (Vec<_>, Vec<_>) = due.partition(|(_, deadline)| *deadline <= now);
+        renewed.iter().for_each(|(key, deadline)| self.postpone(key, *deadline));
+        expired.into_iter().map(|(key, _)| key).collect()
     }
 
     pub(super) fn get(&self, key: &BrokerKey) -> Option<&Lease> {
@@ -164,35 +158,26 @@ impl Leases {
     }
 
     /// All leases, in no order.
-    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&BrokerKey, &Lease)> {
-        self.brokers.iter()
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Lease> {
+        self.brokers.values()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::key;
+    use super::super::tests::{key, live};
     use super::*;
-    use storage::command::DataVersion;
 
     const fn secs(n: u64) -> Duration {
         Duration::from_secs(n)
     }
 
-    fn live(timeout_ms: u64, index: u64) -> BrokerLiveInfo {
-        BrokerLiveInfo {
-            broker: "b".into(),
-            id: 0,
-            data_version: DataVersion::default(),
-            timeout_ms,
-            ha_address: None,
-            incarnation: Position { index, number: 0 },
-        }
-    }
-
     fn leases(at: u64, timeouts_ms: &[u64]) -> Leases {
-        let lives: Vec<_> = (1..).zip(timeouts_ms).map(|(n, ms)| (key(n), live(*ms, 1))).collect();
-        Leases::new(Keyed::default(), secs(at), lives.iter().map(|(key, live)| (key, live)))
+        let mut leases = Leases::default();
+        for (n, ms) in (1..).zip(timeouts_ms) {
+            leases.grant(secs(at), &key(n), &live(*ms, 1));
+        }
+        leases
     }
 
     #[test]
@@ -257,7 +242,7 @@ mod tests {
         let mut leases = leases(5, &[10_000, 10_000]);
         leases.follow(secs(6), &key(2), Some(&live(10_000, 2)));
         leases.extend_all(secs(7));
-        let alive = |leases: &Leases, n| leases.get(&key(n)).unwrap().alive();
+        let alive = |leases: &Leases, n| leases.get(&key(n)).unwrap().alive;
         assert_eq!((alive(&leases, 1), alive(&leases, 2)), (secs(0), secs(6)));
         leases.renew(&key(1), secs(8));
         leases.renew(&key(2), secs(8));

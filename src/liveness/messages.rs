@@ -1,6 +1,6 @@
 //! What nodes send each other beside the log, as bytes. New variants go at the end.
 
-use super::Strength;
+use super::{RegistrationStatus, Strength};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use storage::Position;
@@ -10,6 +10,7 @@ use storage::route_info::BrokerKey;
 /// Format of these messages, before the message itself. Messages of the first format began with 0, 1 or 2, so that no
 /// node takes one for the other.
 const FORMAT: u8 = 3;
+const WHAT: &str = "liveness message";
 
 /// A message to another node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +28,6 @@ pub(super) enum Message {
 /// Its answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Reply {
-    /// To a report.
     Report(ReportAnswer),
     /// To a probe and a ping: it arrived.
     Received,
@@ -46,7 +46,6 @@ pub(super) struct Report {
     pub(super) sequence: u64,
     /// The newest probe of the receiver that this report is younger than.
     pub(super) probe: Option<Probe>,
-    /// What happened to sessions.
     pub(super) sessions: SessionReport,
     /// Brokers that were heard, and milliseconds since then.
     pub(super) heartbeats: Vec<(BrokerKey, u64)>,
@@ -57,9 +56,7 @@ pub(super) struct Report {
 /// A leader's probe, numbered within its term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Probe {
-    /// The leader's term.
     pub(super) term: u64,
-    /// Rises with each probe.
     pub(super) number: u64,
 }
 
@@ -116,11 +113,10 @@ pub(super) struct ReportAnswer {
 /// What a leader says about the brokers of a report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LeaderAnswer {
-    /// Its term.
     pub(super) term: u64,
     /// Its applied index.
     pub(super) applied: u64,
-    /// The status of each broker to be confirmed, and of those heard that are not registered.
+    /// The status of each broker to be confirmed, and of those heard that may not be registered.
     pub(super) statuses: Vec<(BrokerKey, TableStatus)>,
     /// Disconnects that are settled, since the broker has another session or registration: the reporter drops them.
     pub(super) settled: Vec<BrokerKey>,
@@ -131,45 +127,36 @@ pub(super) struct LeaderAnswer {
 pub(super) enum TableStatus {
     /// Registered, with this incarnation.
     Registered(Position),
-    /// Not registered.
     NotRegistered,
     /// Registered, and its removal is proposed.
     Removing,
 }
 
-impl Message {
-    pub(super) fn encode(&self) -> Result<Bytes, FormatError> {
-        format::encode("liveness message", &(FORMAT, self)).map(Bytes::from)
-    }
-
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        decode("liveness message", bytes)
-    }
-}
-
-impl Reply {
-    /// Empty when it cannot be encoded, which the other side takes for no answer.
-    pub(super) fn encode(&self) -> Bytes {
-        format::encode("liveness reply", &(FORMAT, self)).map(Bytes::from).unwrap_or_default()
-    }
-
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, FormatError> {
-        decode("liveness reply", bytes)
+impl TableStatus {
+    /// The status as a REGISTER gets it. While a removal is proposed the request waits: what it proposes must come after.
+    pub(super) fn confirmed(self, term: u64, applied: u64) -> Option<RegistrationStatus> {
+        match self {
+            Self::Registered(incarnation) => {
+                Some(RegistrationStatus::Registered { term, incarnation, applied })
+            }
+            Self::NotRegistered => Some(RegistrationStatus::NotRegistered),
+            Self::Removing => None,
+        }
     }
 }
 
-fn decode<T: serde::de::DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, FormatError> {
+/// The bytes of a [`Message`] or a [`Reply`].
+pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, FormatError> {
+    format::encode(WHAT, &(FORMAT, value)).map(Bytes::from)
+}
+
+pub(super) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, FormatError> {
     // The format number is looked at before the rest, which another format may encode in any way.
-    if let Some(&found) = bytes.get(1)
-        && found != FORMAT
-    {
-        return Err(FormatError::Broken {
-            what,
-            reason: format!("format {found}, this version reads {FORMAT}"),
-        });
+    if let Some(found) = bytes.get(1).filter(|found| **found != FORMAT) {
+        let reason = format!("format {found}, this version reads {FORMAT}");
+        return Err(FormatError::Broken { what: WHAT, reason });
     }
-    let (_, value): (u8, T) = format::decode(what, bytes)?;
-    Ok(value)
+    format::decode(WHAT, bytes).map(|(_, value): (u8, T)| value)
 }
 
 #[cfg(test)]
@@ -223,11 +210,11 @@ mod tests {
         ];
         let mut wrong = String::new();
         for (message, golden) in cases {
-            let bytes = message.encode().unwrap();
+            let bytes = encode(&message).unwrap();
             if hex(&bytes) != golden {
                 wrong += &format!("{message:?}: {}\n", hex(&bytes));
             }
-            assert_eq!(Message::decode(&bytes).unwrap(), message);
+            assert_eq!(decode::<Message>(&bytes).unwrap(), message);
         }
         let statuses = [TableStatus::Registered(at), TableStatus::NotRegistered, TableStatus::Removing];
         let statuses = statuses.map(|status| (broker.clone(), status)).to_vec();
@@ -242,23 +229,23 @@ mod tests {
             (Reply::Refused, "010303"),
         ];
         for (reply, golden) in cases {
-            let bytes = reply.encode();
+            let bytes = encode(&reply).unwrap();
             if hex(&bytes) != golden {
                 wrong += &format!("{reply:?}: {}\n", hex(&bytes));
             }
-            assert_eq!(Reply::decode(&bytes).unwrap(), reply);
+            assert_eq!(decode::<Reply>(&bytes).unwrap(), reply);
         }
         assert!(wrong.is_empty(), "other bytes than before:\n{wrong}");
     }
 
     #[test]
     fn broken_bytes_and_messages_of_the_first_format_are_refused() {
-        assert!(Message::decode(&[]).is_err());
-        assert!(Message::decode(&[1, 3, 9]).is_err());
-        assert!(Message::decode(&[2, 3, 2]).is_err(), "another format");
-        assert!(Message::decode(&[1, 3, 2, 0]).is_err(), "bytes too many");
+        assert!(decode::<Message>(&[]).is_err());
+        assert!(decode::<Message>(&[1, 3, 9]).is_err());
+        assert!(decode::<Message>(&[2, 3, 2]).is_err(), "another format");
+        assert!(decode::<Message>(&[1, 3, 2, 0]).is_err(), "bytes too many");
         for first in 0..3 {
-            assert!(Message::decode(&[1, first, 2]).unwrap_err().to_string().contains("format"));
+            assert!(decode::<Message>(&[1, first, 2]).unwrap_err().to_string().contains("format"));
         }
     }
 }

@@ -3,8 +3,8 @@
 //! Each node keeps its own sessions and reports them to the leader; only the leader keeps leases and decides which brokers
 //! are gone. All of that is soft state: removals, and begin and end of the mass eviction guard, are log entries.
 //!
-//! `tasks` → `driver` → `tracker` → `sessions`, `reporter` (every node) and `leader` → `nodes`, `leases`, `disconnects`,
-//! `removals`, `guard`. Nothing but `driver` and `tasks` waits, spawns or reads a clock.
+//! `driver` → `tracker` → `sessions`, `reporter`, `peers` (every node) and `leader` → `nodes`, `leases`, `disconnects`,
+//! `removals`, `guard`. Nothing but `driver` waits, spawns or reads a clock.
 
 mod clock;
 mod disconnects;
@@ -14,10 +14,10 @@ mod leader;
 mod leases;
 mod messages;
 mod nodes;
+mod peers;
 mod removals;
 mod reporter;
 mod sessions;
-mod tasks;
 mod tracker;
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! Removals that this leader has proposed and not yet seen applied.
 
+use super::messages::TableStatus;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use storage::Position;
 use storage::route_info::BrokerKey;
+use storage::{Position, RouteInfo};
 
 /// After a refused proposal, before the next.
 const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(100);
@@ -23,44 +24,43 @@ pub(super) enum ProposalEnd {
 /// only after it has applied an entry of its own term, which stands behind all of that.
 #[derive(Debug, Default)]
 pub(super) struct Removals {
-    in_flight: bool,
     /// Each broker with the registration to remove, and the index by which that is settled once it is known.
-    brokers: BTreeMap<BrokerKey, (Position, Option<u64>)>,
+    pub(super) brokers: BTreeMap<BrokerKey, (Position, Option<u64>)>,
     /// Running time before which nothing is proposed.
     not_before: Duration,
 }
 
 impl Removals {
     /// Whether the removal of this registration is proposed and not settled.
-    pub(super) fn contains(&self, broker: &BrokerKey, incarnation: Position) -> bool {
+    fn contains(&self, broker: &BrokerKey, incarnation: Position) -> bool {
         self.brokers.get(broker).is_some_and(|(removed, _)| *removed == incarnation)
     }
 
-    /// The brokers whose removals are proposed.
-    pub(super) fn brokers(&self) -> impl ExactSizeIterator<Item = &BrokerKey> {
-        self.brokers.keys()
+    /// The status of a broker in the leader's table.
+    pub(super) fn status(&self, table: &RouteInfo, broker: &BrokerKey) -> TableStatus {
+        match table.live(broker) {
+            None => TableStatus::NotRegistered,
+            Some(live) if self.contains(broker, live.incarnation) => TableStatus::Removing,
+            Some(live) => TableStatus::Registered(live.incarnation),
+        }
     }
 
     /// Whether a proposal may be made now: one at a time, so that what is decided meanwhile goes together.
     pub(super) fn may_propose(&self, now: Duration) -> bool {
-        now >= self.not_before && !self.in_flight
+        now >= self.not_before && self.brokers.values().all(|(_, settled_by)| settled_by.is_some())
     }
 
     /// These removals are proposed in one entry.
     pub(super) fn propose(&mut self, brokers: impl Iterator<Item = (BrokerKey, Position)>) {
-        self.in_flight = true;
         self.brokers.extend(brokers.map(|(broker, incarnation)| (broker, (incarnation, None))));
     }
 
     /// The proposal ended. If it was refused, its brokers may be decided on again. Otherwise they count as proposed until
     /// the leases have followed the table so far: the guard must miss none of them.
     pub(super) fn ended(&mut self, now: Duration, end: ProposalEnd) {
-        self.in_flight = false;
         match end {
             ProposalEnd::Applied(index) | ProposalEnd::Unknown(index) => {
-                self.brokers
-                    .values_mut()
-                    .for_each(|(_, settled_by)| *settled_by = settled_by.or(Some(index)));
+                self.brokers.values_mut().for_each(|(_, by)| *by = by.or(Some(index)));
             }
             ProposalEnd::Refused => {
                 self.not_before = now + PROPOSE_AGAIN_AFTER;
@@ -116,7 +116,7 @@ mod tests {
             removals.ended(Duration::ZERO, ProposalEnd::Refused);
             assert!(removals.contains(&key(), AT), "the refused one was another");
             removals.applied(9);
-            assert_eq!(removals.brokers().len(), 0);
+            assert_eq!(removals.brokers.len(), 0);
         }
     }
 }

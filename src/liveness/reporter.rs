@@ -1,216 +1,153 @@
 //! The ordered stream of reports to the leader.
 
 use super::RegistrationStatus;
-use super::clock::{Now, millis};
+use super::clock::Now;
 use super::messages::{LeaderAnswer, Probe, Report, SessionChange, SessionReport, TableStatus};
 use super::sessions::Sessions;
 use raft::NodeId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::route_info::BrokerKey;
 use tokio::sync::oneshot;
 
 /// Between two reports when nothing is urgent, whether there is anything to report or not.
-pub(super) const REPORT_EVERY: Duration = Duration::from_millis(200);
+const REPORT_EVERY: Duration = Duration::from_millis(200);
 /// After a report that got no answer or was refused, before the next.
-pub(super) const RETRY_AFTER: Duration = Duration::from_millis(50);
+const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// Session changes that wait; more turn into a full report.
-pub(super) const CHANGES_MAX: usize = 8_192;
+const CHANGES_MAX: usize = 8_192;
 /// Brokers heard in one report; the others go into the next, at once.
-pub(super) const HEARTBEATS_MAX: usize = 4_096;
-
-/// REGISTER requests that wait for their broker's registration status.
-type Confirmations = BTreeMap<BrokerKey, Vec<oneshot::Sender<RegistrationStatus>>>;
+const HEARTBEATS_MAX: usize = 4_096;
+/// When an urgent report is due.
+const AT_ONCE: Duration = Duration::ZERO;
 
 /// What waits for the leader, and what is on its way. One report is on its way at a time, so that what comes meanwhile
-/// travels together.
+/// travels together. All moments are running time.
 #[derive(Debug, Default)]
 pub(super) struct Reporter {
     process: u64,
-    leader: Option<NodeId>,
+    /// The leader, when it is another node.
+    pub(super) leader: Option<NodeId>,
+    /// Number of the last report.
     sequence: u64,
-    full_due: bool,
-    changes: Vec<SessionChange>,
-    confirmations: Confirmations,
-    urgent: bool,
+    in_flight: bool,
+    /// What changed since the last report. `None`: the next one is a full one.
+    changes: Option<Vec<SessionChange>>,
+    /// REGISTER requests that wait for their broker's status, each with the number of the last report before it.
+    confirmations: Vec<(BrokerKey, u64, oneshot::Sender<RegistrationStatus>)>,
     probe: Option<Probe>,
-    /// Running time before which nothing is sent.
+    due: Duration,
+    /// After a failure even an urgent report waits.
     not_before: Duration,
-    last_sent: Option<Duration>,
-    in_flight: Option<InFlight>,
-}
-
-/// A report that waits for its answer.
-#[derive(Debug)]
-struct InFlight {
-    to: NodeId,
-    heartbeats: Vec<BrokerKey>,
-    confirmations: Confirmations,
 }
 
 impl Reporter {
     pub(super) fn new(process: u64) -> Self {
-        Self { process, full_due: true, ..Self::default() }
+        Self { process, ..Self::default() }
     }
 
     /// Another leader, or the same one in another term: it knows nothing of this node yet.
     pub(super) fn begin(&mut self, leader: Option<NodeId>) {
-        self.leader = leader;
-        self.probe = None;
-        self.not_before = Duration::ZERO;
-        if let Some(sent) = self.in_flight.take() {
-            self.confirm_again(sent.confirmations);
-        }
-        self.begin_again();
-    }
-
-    /// The next report is a full one, and goes at once.
-    fn begin_again(&mut self) {
-        self.full_due = true;
-        self.urgent = true;
-        self.changes = Vec::new();
-    }
-
-    pub(super) fn leader(&self) -> Option<NodeId> {
-        self.leader
+        let confirmations = std::mem::take(&mut self.confirmations);
+        *self = Self { leader, sequence: self.sequence, confirmations, ..Self::new(self.process) };
     }
 
     /// A session changed. The end of a broker's last one goes at once, since a decision may wait for it.
     pub(super) fn push(&mut self, change: SessionChange) {
-        self.urgent |= matches!(change, SessionChange::Ended(_, None, _));
-        if self.full_due {
-            return;
+        if matches!(change, SessionChange::Ended(_, None, _)) {
+            self.due = AT_ONCE;
         }
-        if self.changes.len() >= CHANGES_MAX {
-            self.begin_again();
-        } else {
-            self.changes.push(change);
+        match &mut self.changes {
+            Some(changes) if changes.len() < CHANGES_MAX => changes.push(change),
+            _ => (self.changes, self.due) = (None, AT_ONCE),
         }
     }
 
     /// A REGISTER waits for the registration status of its broker. Goes at once.
     pub(super) fn confirm(&mut self, broker: &BrokerKey) -> oneshot::Receiver<RegistrationStatus> {
         let (sender, receiver) = oneshot::channel();
-        self.confirmations.entry(broker.clone()).or_default().push(sender);
-        self.urgent = true;
+        self.confirmations.push((broker.clone(), self.sequence, sender));
+        self.due = AT_ONCE;
         receiver
     }
 
     /// The leader probes: the next report goes at once and answers it.
     pub(super) fn answer_probe(&mut self, from: NodeId, probe: Probe) {
         if self.leader == Some(from) {
-            self.probe = Some(probe);
-            self.urgent = true;
+            (self.probe, self.due) = (Some(probe), AT_ONCE);
         }
     }
 
-    /// The next report to a node, when it is the leader and a report is due.
-    pub(super) fn poll(&mut self, now: Now, to: NodeId, sessions: &mut Sessions) -> Option<Report> {
-        if self.leader != Some(to)
-            || self.in_flight.is_some()
-            || now.running < self.not_before
-            || !self.is_due(now)
-        {
+    /// How long until the next report; `None` without a leader, and while a report is on its way.
+    pub(super) fn due_in(&self, now: Now) -> Option<Duration> {
+        let may_send = self.leader.is_some() && !self.in_flight;
+        may_send.then(|| self.due.max(self.not_before).saturating_sub(now.running))
+    }
+
+    /// The next report, when one is due. Drops what no report will need.
+    pub(super) fn poll(&mut self, now: Now, sessions: &mut Sessions) -> Option<Report> {
+        self.confirmations.retain(|(.., sender)| !sender.is_closed());
+        if self.changes.is_none() {
+            sessions.unreported = None;
+        }
+        if !self.due_in(now)?.is_zero() {
             return None;
         }
-        self.sequence += 1;
-        self.last_sent = Some(now.running);
-        let content = if std::mem::take(&mut self.full_due) {
-            self.changes = Vec::new();
-            SessionReport::Full(sessions.full_report(now.in_service))
-        } else {
-            SessionReport::Incremental(std::mem::take(&mut self.changes))
+        let content = match self.changes.replace(Vec::new()) {
+            Some(changes) => SessionReport::Incremental(changes),
+            None => SessionReport::Full(sessions.full_report(now)),
         };
-        let unreported = sessions.take_unreported(HEARTBEATS_MAX);
-        self.urgent = sessions.has_unreported();
-        let mut confirmations = std::mem::take(&mut self.confirmations);
-        confirmations.retain(|_, waiting| {
-            waiting.retain(|sender| !sender.is_closed());
-            !waiting.is_empty()
-        });
-        let report = Report {
+        let unreported = sessions.unreported.get_or_insert_default();
+        let left = unreported.len().saturating_sub(HEARTBEATS_MAX);
+        let confirm: BTreeSet<_> = self.confirmations.iter().map(|(broker, ..)| broker).collect();
+        self.due = if left > 0 { AT_ONCE } else { now.running + REPORT_EVERY };
+        self.sequence += 1;
+        self.in_flight = true;
+        Some(Report {
             process: self.process,
             sequence: self.sequence,
             probe: self.probe,
             sessions: content,
-            heartbeats: unreported
-                .iter()
-                .map(|(broker, at)| (broker.clone(), millis(now.in_service.saturating_sub(*at))))
-                .collect(),
-            confirm: confirmations.keys().cloned().collect(),
-        };
-        let heartbeats = unreported.into_iter().map(|(broker, _)| broker).collect();
-        self.in_flight = Some(InFlight { to, heartbeats, confirmations });
-        Some(report)
+            heartbeats: unreported.drain(left..).map(|(broker, at)| (broker, now.idle_ms(at))).collect(),
+            confirm: confirm.into_iter().cloned().collect(),
+        })
     }
 
-    /// How long to wait before the next look, when no report is due now and nothing new comes.
-    pub(super) fn wait(&self) -> Duration {
-        if self.urgent { RETRY_AFTER } else { REPORT_EVERY }
+    /// Ends the wait for a report. `false`: it went to a former leader, and its end changes nothing.
+    pub(super) fn finish(&mut self, report: &Report) -> bool {
+        report.sequence == self.sequence && std::mem::take(&mut self.in_flight)
     }
 
-    fn is_due(&self, now: Now) -> bool {
-        self.urgent || self.last_sent.is_none_or(|at| now.running >= at + REPORT_EVERY)
-    }
-
-    /// The leader took the report.
-    pub(super) fn accepted(&mut self, from: NodeId, answer: Option<LeaderAnswer>, sessions: &mut Sessions) {
-        let Some(sent) = self.in_flight.take_if(|sent| sent.to == from) else { return };
-        let Some(answer) = answer else { return self.confirm_again(sent.confirmations) };
-        let mut waiting = sent.confirmations;
+    /// The leader answered the last report. Requests that it does not answer go with the next one.
+    pub(super) fn accepted(&mut self, report: &Report, answer: LeaderAnswer, sessions: &mut Sessions) {
         // Brokers that the answer does not mention are registered.
-        sent.heartbeats.iter().for_each(|broker| sessions.note_status(broker, true));
-        for (broker, status) in answer.statuses {
-            sessions.note_status(&broker, matches!(status, TableStatus::Registered(_)));
-            // While a removal is proposed the requests wait on: what they propose must come after it.
-            if let Some(status) = answered(status, answer.term, answer.applied) {
-                for sender in waiting.remove(&broker).into_iter().flatten() {
-                    // The request may have reached its deadline.
-                    let _ = sender.send(status);
-                }
-            }
+        report.heartbeats.iter().for_each(|(broker, _)| sessions.note_status(broker, true));
+        for (broker, status) in &answer.statuses {
+            sessions.note_status(broker, matches!(status, TableStatus::Registered(_)));
         }
-        answer.settled.iter().for_each(|broker| sessions.settle(broker));
-        self.confirm_again(waiting);
+        answer.settled.iter().for_each(|broker| sessions.disconnects.remove(broker));
+        let statuses: BTreeMap<_, _> = answer.statuses.into_iter().collect();
+        // The leader must have seen a request's heartbeat: only a report that left after the request confirms it.
+        let later = self.confirmations.partition_point(|(_, after, _)| *after < report.sequence);
+        let later = self.confirmations.split_off(later);
+        self.answer_requests(|broker| statuses.get(broker)?.confirmed(answer.term, answer.applied));
+        self.confirmations.extend(later);
     }
 
-    /// The node refused the report, or did not answer: a full one follows.
-    pub(super) fn failed(&mut self, now: Now, to: NodeId) {
-        let Some(sent) = self.in_flight.take_if(|sent| sent.to == to) else { return };
-        self.confirm_again(sent.confirmations);
-        self.begin_again();
-        self.not_before = now.running + RETRY_AFTER;
+    /// The node refused the last report, or did not answer: a full one follows.
+    pub(super) fn failed(&mut self, now: Now) {
+        (self.changes, self.due, self.not_before) = (None, AT_ONCE, now.running + RETRY_AFTER);
     }
 
-    /// Requests that still wait are confirmed with the next report.
-    fn confirm_again(&mut self, confirmations: Confirmations) {
-        for (broker, mut waiting) in confirmations {
-            self.confirmations.entry(broker).or_default().append(&mut waiting);
-        }
-    }
-
-    /// This node leads by now, and answers the requests that wait itself.
-    pub(super) fn confirm_here(&mut self, status: impl Fn(&BrokerKey) -> Option<RegistrationStatus>) {
-        self.confirmations.retain(|broker, waiting| {
-            waiting.retain(|sender| !sender.is_closed());
-            let Some(status) = status(broker) else { return !waiting.is_empty() };
-            for sender in waiting.drain(..) {
+    /// Answers the waiting requests whose status is known.
+    pub(super) fn answer_requests(&mut self, status: impl Fn(&BrokerKey) -> Option<RegistrationStatus>) {
+        for (broker, after, sender) in std::mem::take(&mut self.confirmations) {
+            match status(&broker) {
                 // The request may have reached its deadline.
-                let _ = sender.send(status);
+                Some(status) => _ = sender.send(status),
+                None => self.confirmations.push((broker, after, sender)),
             }
-            false
-        });
-    }
-}
-
-/// The status as a request gets it; `None` while a removal is proposed and not applied.
-pub(super) fn answered(status: TableStatus, term: u64, applied: u64) -> Option<RegistrationStatus> {
-    match status {
-        TableStatus::Registered(incarnation) => {
-            Some(RegistrationStatus::Registered { term, incarnation, applied })
         }
-        TableStatus::NotRegistered => Some(RegistrationStatus::NotRegistered),
-        TableStatus::Removing => None,
     }
 }
 
@@ -228,6 +165,8 @@ mod tests {
     struct Node {
         reporter: Reporter,
         sessions: Sessions,
+        /// The last report.
+        sent: Option<Report>,
     }
 
     fn now(n: u64) -> Now {
@@ -236,8 +175,11 @@ mod tests {
 
     /// A node whose first, full report was taken at 0 ms.
     fn node() -> Node {
-        let mut node =
-            Node { reporter: Reporter::new(7), sessions: Sessions::new(Keyed::default(), 100_000) };
+        let mut node = Node {
+            reporter: Reporter::new(7),
+            sessions: Sessions::new(Keyed::default(), 100_000),
+            sent: None,
+        };
         assert!(node.poll(0).is_none(), "no leader is known");
         node.reporter.begin(Some(LEADER));
         assert_eq!(node.poll(0).unwrap().sessions, SessionReport::Full(FullReport::default()));
@@ -247,11 +189,20 @@ mod tests {
 
     impl Node {
         fn poll(&mut self, at: u64) -> Option<Report> {
-            self.reporter.poll(now(at), LEADER, &mut self.sessions)
+            self.sent = Some(self.reporter.poll(now(at), &mut self.sessions)?);
+            self.sent.clone()
         }
 
         fn accepted(&mut self, answer: LeaderAnswer) {
-            self.reporter.accepted(LEADER, Some(answer), &mut self.sessions);
+            let report = self.sent.as_ref().unwrap();
+            if self.reporter.finish(report) {
+                self.reporter.accepted(report, answer, &mut self.sessions);
+            }
+        }
+
+        fn failed(&mut self, at: u64) {
+            assert!(self.reporter.finish(self.sent.as_ref().unwrap()));
+            self.reporter.failed(now(at));
         }
 
         fn hear(&mut self, at: u64, broker: usize) {
@@ -293,7 +244,7 @@ mod tests {
         let mut node = node();
         node.hear(1, 1);
         node.poll(200).unwrap();
-        node.reporter.failed(now(200), LEADER);
+        node.failed(200);
         assert!(node.poll(249).is_none(), "not at once");
         let report = node.poll(250).unwrap();
         let SessionReport::Full(full) = &report.sessions else { panic!("{report:?}") };
@@ -313,8 +264,28 @@ mod tests {
             is_full(&node.poll(501).unwrap()),
             "the answer to the former leader's report changes nothing"
         );
-        node.reporter.begin(Some(3));
+        node.reporter.begin(None);
         assert!(node.poll(900).is_none(), "to the leader only");
+    }
+
+    #[test]
+    fn the_end_of_a_report_of_an_earlier_term_is_not_that_of_the_next_one() {
+        let mut node = node();
+        let former = node.poll(200).unwrap();
+        node.reporter.begin(Some(LEADER));
+        node.poll(201).unwrap();
+        assert!(!node.reporter.finish(&former));
+        assert!(node.poll(900).is_none(), "the full report is still on its way");
+    }
+
+    #[test]
+    fn a_broker_does_not_overwrite_the_heartbeat_that_has_its_former_place() {
+        let mut node = node();
+        node.hear(1, 1);
+        node.poll(200).unwrap();
+        node.accepted(LeaderAnswer::default());
+        [(210, 2), (220, 1), (230, 1)].into_iter().for_each(|(at, broker)| node.hear(at, broker));
+        assert_eq!(node.poll(400).unwrap().heartbeats, [(key(2), 190), (key(1), 170)]);
     }
 
     #[test]
@@ -349,14 +320,14 @@ mod tests {
         assert!(waits.try_recv().is_err(), "that report left before");
         node.poll(201).unwrap();
         node.accepted(answer(TableStatus::Removing));
-        assert!(waits.try_recv().is_err() && node.sessions.is_not_registered(&key(1)));
+        assert!(waits.try_recv().is_err() && node.sessions.not_registered.contains(&key(1)));
         node.poll(401).unwrap();
-        node.reporter.failed(now(401), LEADER);
+        node.failed(401);
         assert_eq!(node.poll(451).unwrap().confirm, [key(1)], "asked again");
         node.accepted(answer(TableStatus::Registered(at)));
         let status = RegistrationStatus::Registered { term: 3, incarnation: at, applied: 9 };
         assert_eq!(waits.await.unwrap(), status);
-        assert!(!node.sessions.is_not_registered(&key(1)));
+        assert!(!node.sessions.not_registered.contains(&key(1)));
     }
 
     #[test]
@@ -366,10 +337,10 @@ mod tests {
         node.poll(200).unwrap();
         let statuses = vec![(key(1), TableStatus::NotRegistered)];
         node.accepted(LeaderAnswer { statuses, ..LeaderAnswer::default() });
-        assert!(node.sessions.is_not_registered(&key(1)));
+        assert!(node.sessions.not_registered.contains(&key(1)));
         node.sessions.heartbeat(ms(300), SessionId(1), &key(1), Strength::Weak, None).unwrap();
         node.poll(400).unwrap();
         node.accepted(LeaderAnswer::default());
-        assert!(!node.sessions.is_not_registered(&key(1)));
+        assert!(!node.sessions.not_registered.contains(&key(1)));
     }
 }

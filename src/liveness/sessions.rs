@@ -1,6 +1,6 @@
 //! The sessions of this node: which brokers speak over which of its connections, and when each was last heard here.
 
-use super::clock::millis;
+use super::clock::Now;
 use super::messages::{End, FullReport, SessionChange};
 use super::{ClosedBy, SessionId, SessionsFull, Strength};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -10,9 +10,9 @@ use storage::Position;
 use storage::route_info::BrokerKey;
 
 /// Brokers that may speak over one connection.
-pub(super) const BROKERS_PER_CONNECTION_MAX: usize = 1_024;
+const BROKERS_PER_CONNECTION_MAX: usize = 1_024;
 /// Bytes of the names of all brokers with a session, and of those with a pending disconnect: what a full report carries.
-pub(super) const NAMES_BYTES_MAX: usize = 8 << 20;
+const NAMES_BYTES_MAX: usize = 8 << 20;
 /// Pending disconnects that are kept for full reports, and departed brokers likewise.
 const KEPT_MAX: usize = 65_536;
 
@@ -33,7 +33,7 @@ impl BuildHasher for Keyed {
 
 /// A value for each of some brokers, bounded by [`KEPT_MAX`] and [`NAMES_BYTES_MAX`]: what does not fit is not kept.
 #[derive(Debug, Default)]
-struct Bounded<V> {
+pub(super) struct Bounded<V> {
     values: BTreeMap<BrokerKey, V>,
     names_bytes: usize,
 }
@@ -48,46 +48,38 @@ impl<V> Bounded<V> {
         }
     }
 
-    fn remove(&mut self, key: &BrokerKey) {
+    pub(super) fn remove(&mut self, key: &BrokerKey) {
         if self.values.remove(key).is_some() {
             self.names_bytes -= key.name_bytes();
         }
     }
 
-    fn retain(&mut self, keep: impl Fn(&BrokerKey, &V) -> bool) {
+    pub(super) fn retain(&mut self, keep: impl Fn(&BrokerKey, &V) -> bool) {
         let dropped = self.values.extract_if(.., |key, value| !keep(key, value));
         self.names_bytes -= dropped.map(|(key, _)| key.name_bytes()).sum::<usize>();
     }
-
-    fn get(&self, key: &BrokerKey) -> Option<&V> {
-        self.values.get(key)
-    }
-
-    fn iter(&self) -> impl Iterator<Item = (&BrokerKey, &V)> {
-        self.values.iter()
-    }
 }
 
-/// Sessions of this node.
 #[derive(Debug, Default)]
 pub(super) struct Sessions {
     connections: HashMap<SessionId, BTreeSet<BrokerKey>>,
     brokers: HashMap<BrokerKey, BrokerSessions, Keyed>,
-    /// Brokers that were heard since the last report, each once.
-    unreported: Vec<BrokerKey>,
+    /// Brokers that were heard since the last report, and when. `None` while the next report is a full one.
+    pub(super) unreported: Option<Vec<(BrokerKey, Duration)>>,
     /// Brokers without a session here, when each was last heard here, and whether the peer ended the last session.
     /// Beyond the limits the next leader begins to count at zero.
-    departed: Bounded<(Duration, bool)>,
+    pub(super) departed: Bounded<(Duration, bool)>,
     /// Disconnects that the leader has not settled yet, with the registration that each session stood for. Beyond the
     /// limits a disconnect is reported as a change only: when that is lost, the broker leaves by its timeout.
-    disconnects: Bounded<Position>,
+    pub(super) disconnects: Bounded<Position>,
     /// Brokers with a session here that are not registered, by the leader's last answer; no REGISTER came since.
-    not_registered: BTreeSet<BrokerKey>,
+    pub(super) not_registered: BTreeSet<BrokerKey>,
     /// Pairs of a connection and a broker.
     sessions: usize,
     names_bytes: usize,
     sessions_max: usize,
-    refused: u64,
+    /// Heartbeats that were refused since no further session fits.
+    pub(super) refused: u64,
 }
 
 /// A broker with a session here.
@@ -99,7 +91,8 @@ struct BrokerSessions {
     incarnation: Option<Position>,
     /// In-service time of the last heartbeat here.
     last_heartbeat: Duration,
-    is_unreported: bool,
+    /// Its place in [`Sessions::unreported`], if its key still stands there. So a report looks no broker up.
+    place: usize,
 }
 
 impl BrokerSessions {
@@ -124,31 +117,39 @@ impl Sessions {
         strength: Strength,
         incarnation: Option<Position>,
     ) -> Result<Option<SessionChange>, SessionsFull> {
-        let known = self.brokers.get_mut(key).filter(|broker| broker.over.contains_key(&session));
-        let broker = match known {
-            Some(broker) => broker,
-            None => self.open(session, key)?,
+        let broker = match self.brokers.get_mut(key) {
+            Some(broker) if broker.over.contains_key(&session) => broker,
+            _ => {
+                self.open(session, key)?;
+                self.brokers.entry(key.clone()).or_default()
+            }
         };
         broker.last_heartbeat = at;
         broker.incarnation = broker.incarnation.max(incarnation);
-        let newly_unreported = !std::mem::replace(&mut broker.is_unreported, true);
-        let had = broker.over.get(&session).copied();
-        broker.over.insert(session, had.map_or(strength, |had| had.max(strength)));
-        let change = (had < Some(strength)).then(|| broker.strength().unwrap_or(strength));
-        if newly_unreported {
-            self.unreported.push(key.clone());
+        if let Some(unreported) = &mut self.unreported {
+            match unreported.get_mut(broker.place) {
+                Some((listed, heartbeat)) if listed == key => *heartbeat = at,
+                _ => {
+                    broker.place = unreported.len();
+                    unreported.push((key.clone(), at));
+                }
+            }
         }
         if strength == Strength::Strong {
             self.not_registered.remove(key);
         }
-        if change.is_some() && strength == Strength::Strong {
-            self.settle(key);
+        if broker.over.get(&session) >= Some(&strength) {
+            return Ok(None);
         }
-        Ok(change.map(|strongest| SessionChange::Opened(key.clone(), strongest)))
+        broker.over.insert(session, strength);
+        if strength == Strength::Strong {
+            self.disconnects.remove(key);
+        }
+        Ok(broker.strength().map(|strongest| SessionChange::Opened(key.clone(), strongest)))
     }
 
     /// A broker speaks over a connection for the first time.
-    fn open(&mut self, session: SessionId, key: &BrokerKey) -> Result<&mut BrokerSessions, SessionsFull> {
+    fn open(&mut self, session: SessionId, key: &BrokerKey) -> Result<(), SessionsFull> {
         let over_connection = self.connections.get(&session).map_or(0, BTreeSet::len);
         if self.sessions >= self.sessions_max
             || self.names_bytes + key.name_bytes() > NAMES_BYTES_MAX
@@ -160,8 +161,8 @@ impl Sessions {
         self.sessions += 1;
         self.names_bytes += key.name_bytes();
         self.connections.entry(session).or_default().insert(key.clone());
-        self.forget_departed(key);
-        Ok(self.brokers.entry(key.clone()).or_default())
+        self.departed.remove(key);
+        Ok(())
     }
 
     /// A connection is over. Gives one change for each broker that spoke over it.
@@ -183,21 +184,16 @@ impl Sessions {
             let left = broker.strength();
             let was_last_strong = ended == Strength::Strong && left != Some(Strength::Strong);
             let stood_for = broker.incarnation.filter(|_| was_last_strong);
-            let end = match by {
-                ClosedBy::Peer if broker.last_heartbeat >= trust_after => {
-                    stood_for.map_or(End::ByPeer, End::Disconnect)
-                }
-                ClosedBy::Peer | ClosedBy::ThisNode => End::ByNode,
-            };
+            let by_peer = by == ClosedBy::Peer && broker.last_heartbeat >= trust_after;
+            let end = if by_peer { stood_for.map_or(End::ByPeer, End::Disconnect) } else { End::ByNode };
             if left.is_none() {
-                let (last_heartbeat, registered) = (broker.last_heartbeat, !self.not_registered.remove(&key));
-                self.brokers.remove(&key);
-                if registered {
-                    self.departed.insert(&key, (last_heartbeat, end != End::ByNode));
+                if !self.not_registered.remove(&key) {
+                    self.departed.insert(&key, (broker.last_heartbeat, by_peer));
                 }
+                self.brokers.remove(&key);
             }
             if let End::Disconnect(incarnation) = end {
-                let newest = self.disconnects.get(&key).copied().max(Some(incarnation));
+                let newest = self.disconnects.values.get(&key).copied().max(Some(incarnation));
                 self.disconnects.insert(&key, newest.unwrap_or(incarnation));
             }
             changes.push(SessionChange::Ended(key, left, end));
@@ -205,64 +201,19 @@ impl Sessions {
         changes
     }
 
-    /// A broker was removed from the table.
-    pub(super) fn forget_departed(&mut self, key: &BrokerKey) {
-        self.departed.remove(key);
-    }
-
-    /// A disconnect needs no report any more: the broker has a session here, or the leader said so.
-    pub(super) fn settle(&mut self, key: &BrokerKey) {
-        self.disconnects.remove(key);
-    }
-
-    /// Drops the disconnects that `keep` does not want: those whose removal was applied.
-    pub(super) fn retain_disconnects(&mut self, keep: impl Fn(&BrokerKey, Position) -> bool) {
-        self.disconnects.retain(|key, incarnation| keep(key, *incarnation));
-    }
-
-    /// Disconnects that the leader has not settled yet.
-    pub(super) fn disconnects(&self) -> Vec<(BrokerKey, Position)> {
-        self.disconnects.iter().map(|(key, incarnation)| (key.clone(), *incarnation)).collect()
-    }
-
-    /// Takes the brokers that were heard since the last call, about `max` at most, with the in-service time of each.
-    pub(super) fn take_unreported(&mut self, max: usize) -> Vec<(BrokerKey, Duration)> {
-        let keys = self.unreported.split_off(self.unreported.len().saturating_sub(max));
-        let heartbeats = keys.into_iter().filter_map(|key| {
-            let at = match self.brokers.get_mut(&key) {
-                Some(broker) => std::mem::take(&mut broker.is_unreported).then_some(broker.last_heartbeat),
-                // Its last session has ended since.
-                None => self.departed.get(&key).map(|(at, _)| *at),
-            };
-            Some((key, at?))
-        });
-        heartbeats.collect()
-    }
-
-    /// While this node reports to no leader nothing is gathered: the next report is a full one.
-    pub(super) fn forget_unreported(&mut self) {
-        self.unreported.clear();
-    }
-
-    /// Whether brokers were heard since the last report.
-    pub(super) fn has_unreported(&self) -> bool {
-        !self.unreported.is_empty()
-    }
-
     /// All sessions, and when each broker was heard: nothing is unreported after it.
-    pub(super) fn full_report(&mut self, now: Duration) -> FullReport {
-        self.forget_unreported();
-        let sessions = self.brokers.iter_mut().filter_map(|(key, broker)| {
-            broker.is_unreported = false;
-            Some((key.clone(), broker.strength()?, millis(now.saturating_sub(broker.last_heartbeat))))
+    pub(super) fn full_report(&mut self, now: Now) -> FullReport {
+        self.unreported = Some(Vec::new());
+        let sessions = self.brokers.iter().filter_map(|(key, broker)| {
+            Some((key.clone(), broker.strength()?, now.idle_ms(broker.last_heartbeat)))
         });
         let mut sessions: Vec<_> = sessions.collect();
         // The order of a hash map follows from more than what is in it.
         sessions.sort_unstable();
-        let departed = self.departed.iter();
-        let departed =
-            departed.map(|(key, (at, by_peer))| (key.clone(), millis(now.saturating_sub(*at)), *by_peer));
-        FullReport { sessions, departed: departed.collect(), disconnects: self.disconnects() }
+        let departed = self.departed.values.iter();
+        let departed = departed.map(|(key, (at, by_peer))| (key.clone(), now.idle_ms(*at), *by_peer));
+        let disconnects = self.disconnects.values.clone().into_iter().collect();
+        FullReport { sessions, departed: departed.collect(), disconnects }
     }
 
     /// The leader's answer on a broker that has a session here.
@@ -274,22 +225,6 @@ impl Sessions {
         }
     }
 
-    /// Whether the leader's last answer said that a broker with a session here is not registered.
-    pub(super) fn is_not_registered(&self, key: &BrokerKey) -> bool {
-        self.not_registered.contains(key)
-    }
-
-    /// In-service time of a broker's last heartbeat here.
-    pub(super) fn last_heartbeat(&self, key: &BrokerKey) -> Option<Duration> {
-        let here = self.brokers.get(key).map(|broker| broker.last_heartbeat);
-        here.or_else(|| self.departed.get(key).map(|(at, _)| *at))
-    }
-
-    /// The strongest session of a broker here.
-    pub(super) fn strength(&self, key: &BrokerKey) -> Option<Strength> {
-        self.brokers.get(key)?.strength()
-    }
-
     /// The connections over which a broker speaks.
     pub(super) fn connections_of(&self, key: &BrokerKey) -> impl Iterator<Item = SessionId> {
         self.brokers.get(key).into_iter().flat_map(|broker| broker.over.keys().copied())
@@ -298,12 +233,7 @@ impl Sessions {
     /// All brokers that were heard here, in no order: key and in-service time of the last heartbeat.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&BrokerKey, Duration)> {
         let here = self.brokers.iter().map(|(key, broker)| (key, broker.last_heartbeat));
-        here.chain(self.departed.iter().map(|(key, (at, _))| (key, *at)))
-    }
-
-    /// Heartbeats that were refused since no further session fits.
-    pub(super) fn refused(&self) -> u64 {
-        self.refused
+        here.chain(self.departed.values.iter().map(|(key, (at, _))| (key, *at)))
     }
 }
 
@@ -334,7 +264,7 @@ mod tests {
         assert_eq!(hear(&mut sessions, 3, &key(1)), Err(SessionsFull));
         assert_eq!(hear(&mut sessions, 3, &key(3)), Err(SessionsFull));
         assert_eq!(hear(&mut sessions, 1, &key(1)), Ok(None), "a known one goes on");
-        assert_eq!((sessions.refused(), sessions.last_heartbeat(&key(3))), (2, None));
+        assert_eq!((sessions.refused, sessions.iter().find(|(broker, _)| **broker == key(3))), (2, None));
         assert_eq!(close(&mut sessions, 3), []);
         let ended = close(&mut sessions, 1);
         assert!(matches!(ended[..], [SessionChange::Ended(_, None, End::Disconnect(_))]), "{ended:?}");
@@ -358,10 +288,10 @@ mod tests {
         let taken = (0..20_000).filter(|n| hear(&mut sessions, n / 100, &long(*n)).is_ok()).count();
         assert!(taken < 20_000, "all were taken");
         let names = |keys: Vec<&BrokerKey>| keys.into_iter().map(BrokerKey::name_bytes).sum::<usize>();
-        let full = sessions.full_report(AT);
+        let full = sessions.full_report(Now { running: AT, in_service: AT });
         assert!(names(full.sessions.iter().map(|(key, ..)| key).collect()) <= NAMES_BYTES_MAX);
         (0..200).for_each(|session| drop(close(&mut sessions, session)));
-        let full = sessions.full_report(AT);
+        let full = sessions.full_report(Now { running: AT, in_service: AT });
         assert!(!full.disconnects.is_empty() && full.sessions.is_empty());
         assert!(names(full.disconnects.iter().map(|(key, _)| key).collect()) <= NAMES_BYTES_MAX);
     }
@@ -373,14 +303,14 @@ mod tests {
             hear(&mut sessions, 1, &key(n)).unwrap();
             assert_eq!(close(&mut sessions, 1).len(), 1, "reported as a change");
         }
-        assert_eq!(sessions.disconnects().len(), KEPT_MAX);
+        assert_eq!(sessions.disconnects.values.len(), KEPT_MAX);
         sessions.heartbeat(AT, SessionId(2), &key(0), Strength::Weak, None).unwrap();
-        assert_eq!(sessions.disconnects().len(), KEPT_MAX, "a weak session only holds the broker");
+        assert_eq!(sessions.disconnects.values.len(), KEPT_MAX, "a weak session only holds the broker");
         hear(&mut sessions, 2, &key(0)).unwrap();
-        assert_eq!(sessions.disconnects().len(), KEPT_MAX - 1);
-        sessions.retain_disconnects(|broker, _| *broker == key(5));
+        assert_eq!(sessions.disconnects.values.len(), KEPT_MAX - 1);
+        sessions.disconnects.retain(|broker, _| *broker == key(5));
         assert_eq!(
-            (sessions.disconnects().len(), sessions.disconnects.names_bytes),
+            (sessions.disconnects.values.len(), sessions.disconnects.names_bytes),
             (1, key(5).name_bytes())
         );
     }

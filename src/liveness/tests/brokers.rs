@@ -47,19 +47,18 @@ impl World {
     ) -> Result<(), SessionsFull> {
         self.numbers += 1;
         let session = *self.sessions.entry((broker, id)).or_insert(SessionId(self.numbers));
-        let node = self.nodes.get_mut(&id).unwrap();
+        let node = &self.nodes[&id];
         let strong = strength == Strength::Strong;
         let live = node.table.live(&key(broker)).filter(|_| strong);
         let incarnation = live.map(|live| live.incarnation);
-        node.tracker.heartbeat(self.now, session, &key(broker), strength, incarnation)
+        self.tracker(id).heartbeat(session, &key(broker), strength, incarnation)
     }
 
     /// A broker's connection to a node ends.
     pub(super) fn close(&mut self, broker: usize, node: NodeId, by: ClosedBy) {
         self.beats.remove(&(broker, node));
         if let Some(session) = self.sessions.remove(&(broker, node)) {
-            let now = self.now;
-            self.tracker(node).close(now, session, by);
+            self.tracker(node).close(session, by);
         }
     }
 

@@ -29,8 +29,7 @@ fn left(world: &World) -> usize {
 }
 
 fn guard(world: &mut World, node: NodeId) -> GuardStatus {
-    let now = world.now;
-    world.tracker(node).totals(now).guard
+    world.tracker(node).totals().guard
 }
 
 #[test]

@@ -1,27 +1,26 @@
 //! What the leader answers, how a new one begins, and which reports it takes: one rule per test.
 
-use super::super::leader::Leader;
 use super::super::messages::{
     FullReport, LeaderAnswer, Message, Reply, Report, ReportAnswer, SessionReport, TableStatus,
 };
-use super::super::tracker::Tracker;
+use super::super::tracker::Confirmation;
 use super::super::{ClosedBy, LivenessOptions, RegistrationStatus, SessionId, SessionsFull, Strength};
 use super::brokers::{assert_about, registered};
 use super::world::{NODES, Proposals, STEP, World};
 use super::{key, ms, secs};
 use raft::NodeId;
 use std::time::Duration;
-use tokio::sync::oneshot::Receiver;
+
+/// The message that is due from one node to another.
+fn poll(world: &mut World, from: NodeId, to: NodeId) -> Message {
+    world.tracker(from).poll().into_iter().find(|(node, _)| *node == to).unwrap().1
+}
 
 // Registration status.
 
 /// A REGISTER of a broker asks for its status.
-fn confirm(
-    world: &mut World,
-    node: NodeId,
-    broker: usize,
-) -> Result<RegistrationStatus, Receiver<RegistrationStatus>> {
-    world.with_leader(node, |tracker, now, leader| tracker.confirm(now, &key(broker), leader))
+fn confirm(world: &mut World, node: NodeId, broker: usize) -> Confirmation {
+    world.with_table(node, |tracker, table| tracker.confirm(&key(broker), table))
 }
 
 /// The leader's answer, which must be there with the next step.
@@ -46,7 +45,7 @@ fn every_node_gets_the_leaders_registration_status_at_once() {
         world.heartbeat(1, node, Strength::Weak).unwrap();
         assert_eq!(confirmed(&mut world, node, 1), RegistrationStatus::NotRegistered);
         let not_registered = |world: &mut World, broker| {
-            world.with_leader(node, |tracker, _, leader| tracker.is_not_registered(&key(broker), leader))
+            world.with_table(node, |tracker, table| tracker.is_not_registered(&key(broker), table))
         };
         assert_eq!([0, 1].map(|broker| not_registered(&mut world, broker)), [false, true]);
     }
@@ -74,21 +73,17 @@ fn a_request_waits_while_the_removal_of_its_broker_is_proposed() {
 fn an_answer_of_an_older_term_confirms_nothing() {
     let mut world = registered(secs(120), &[2]);
     let mut answer = confirm(&mut world, 2, 0).unwrap_err();
-    let former = {
-        let now = world.now;
-        let report = world.tracker(2).poll(now, 1).unwrap();
-        world.with_leader(1, |tracker, now, leader| tracker.receive(now, 2, report, leader))
-    };
+    let report = poll(&mut world, 2, 1);
+    let former = world.with_table(1, |tracker, table| tracker.receive(2, report.clone(), table));
     let term = world.term;
     world.elect(3);
-    let now = world.now;
-    world.tracker(2).answered(now, 1, former);
+    world.tracker(2).sent(1, &report, Some(former));
     assert!(answer.try_recv().is_err(), "the former leader's");
-    world.tracker(2).poll(now, 3).unwrap();
+    let report = poll(&mut world, 2, 3);
     let incarnation = world.table.live(&key(0)).unwrap().incarnation;
     let statuses = vec![(key(0), TableStatus::Registered(incarnation))];
     let leader = Some(LeaderAnswer { term, statuses, ..LeaderAnswer::default() });
-    world.tracker(2).answered(now, 3, Reply::Report(ReportAnswer { accepted: true, leader }));
+    world.tracker(2).sent(3, &report, Some(Reply::Report(ReportAnswer { accepted: true, leader })));
     assert!(answer.try_recv().is_err(), "one of an earlier term");
     world.run(ms(250));
     assert_eq!(answer.try_recv(), Ok(status(&world)));
@@ -182,13 +177,35 @@ fn a_broker_that_no_node_reports_begins_at_zero() {
     assert_about(world.until_gone(0, secs(21)), secs(20));
 }
 
+/// The disconnect that a node keeps for the next leader: not one that was settled, but one that came right after that.
+#[test]
+fn a_new_leader_gets_the_disconnects_that_are_not_settled() {
+    for node in [1, 2] {
+        let mut world = registered(secs(120), &[node]);
+        world.proposals = Proposals::Refused;
+        world.kill_broker(0);
+        world.heartbeat(0, node, Strength::Strong).unwrap();
+        world.kill_broker(0);
+        world.run(STEP);
+        world.proposals = Proposals::Applied;
+        world.elect(3);
+        world.until_gone(0, secs(1));
+    }
+    let mut world = registered(secs(120), &[1]);
+    world.kill_broker(0);
+    world.heartbeat(0, 1, Strength::Weak).unwrap();
+    world.close(0, 1, ClosedBy::ThisNode);
+    world.elect(3);
+    world.run(secs(5));
+    assert!(world.has(0), "the former leader had settled it");
+}
+
 // Reports.
 
 /// The next report of node 2, as the leader would get it.
 fn next_report(world: &mut World, after: Duration) -> Report {
     world.now += after;
-    let now = world.now;
-    match world.tracker(2).poll(now, 1).unwrap() {
+    match poll(world, 2, 1) {
         Message::Report(report) => report,
         other => panic!("{other:?}"),
     }
@@ -196,7 +213,7 @@ fn next_report(world: &mut World, after: Duration) -> Report {
 
 fn receive(world: &mut World, report: &Report) -> Reply {
     let message = Message::Report(report.clone());
-    world.with_leader(1, |tracker, now, leader| tracker.receive(now, 2, message, leader))
+    world.with_table(1, |tracker, table| tracker.receive(2, message, table))
 }
 
 const REFUSED: Reply = Reply::Report(ReportAnswer { accepted: false, leader: None });
@@ -208,9 +225,8 @@ fn a_report_after_a_gap_is_refused_and_a_full_one_follows() {
     assert!(matches!(report.sessions, SessionReport::Incremental(_)));
     let later = Report { sequence: report.sequence + 1, ..report.clone() };
     assert_eq!(receive(&mut world, &later), REFUSED);
-    let now = world.now;
-    assert_eq!(world.tracker(1).totals(now).counters.report_gaps, 1);
-    world.tracker(2).answered(now, 1, REFUSED);
+    assert_eq!(world.tracker(1).totals().counters.report_gaps, 1);
+    world.tracker(2).sent(1, &Message::Report(report.clone()), Some(REFUSED));
     let full = next_report(&mut world, ms(50));
     assert!(matches!(&full.sessions, SessionReport::Full(full) if full.sessions.len() == 1));
     assert_ne!(receive(&mut world, &full), REFUSED);
@@ -247,8 +263,7 @@ fn a_late_report_of_a_former_process_is_refused_for_ten_seconds() {
 fn a_node_that_was_removed_is_not_waited_for() {
     let mut world = registered(secs(120), &[1, 2]);
     world.nodes.get_mut(&3).unwrap().paused = true;
-    let now = world.now;
-    [1, 2].into_iter().for_each(|node| world.tracker(node).set_members(now, &[(1, true), (2, true)]));
+    [1, 2].into_iter().for_each(|node| world.tracker(node).set_members(&[(1, true), (2, true)]));
     world.kill_broker(0);
     world.run(STEP);
     assert!(!world.has(0));
@@ -261,10 +276,8 @@ fn the_leader_knows_the_idle_times_of_all_brokers() {
     world.hang(0);
     world.run(ms(10_200));
     for (node, leads) in [(1, true), (2, false)] {
-        let ask = |tracker: &mut Tracker, now, leader: Option<&Leader<'_>>| {
-            tracker.receive(now, 3, Message::IdleTimes, leader)
-        };
-        let Reply::IdleTimes(idle) = world.with_leader(node, ask) else {
+        let reply = world.with_table(node, |tracker, table| tracker.receive(3, Message::IdleTimes, table));
+        let Reply::IdleTimes(idle) = reply else {
             assert!(!leads);
             continue;
         };
@@ -282,9 +295,8 @@ fn a_full_table_of_sessions_refuses_a_broker_and_keeps_nothing_of_it() {
         }
         assert_eq!(world.heartbeat(2, node, Strength::Strong), Err(SessionsFull));
         world.heartbeat(0, node, Strength::Strong).unwrap();
-        let now = world.now;
-        assert_eq!(world.tracker(node).totals(now).counters.sessions_refused, 1);
-        assert_eq!(world.tracker(node).idle(now, &key(2)), None);
+        assert_eq!(world.tracker(node).totals().counters.sessions_refused, 1);
+        assert_eq!(world.tracker(node).idle_times().get(&key(2)), None);
     }
     world.elect(1);
     let SessionReport::Full(full) = next_report(&mut world, STEP).sessions else { panic!("not full") };
@@ -298,10 +310,7 @@ fn heartbeats_of_a_thousand_brokers_are_a_few_reports_and_no_proposal() {
     let mut world = World::new();
     (0..BROKERS).for_each(|broker| world.register(broker, secs(120), &NODES));
     world.run(secs(1));
-    let reports = |world: &mut World| {
-        let now = world.now;
-        [2, 3].map(|node| world.tracker(node).totals(now).counters.reports_sent)
-    };
+    let reports = |world: &mut World| [2, 3].map(|node| world.tracker(node).totals().counters.reports_sent);
     let (entries, bytes, before) = (world.last_index(), world.bytes_sent, reports(&mut world));
     world.run(secs(5));
     let sent = reports(&mut world);
@@ -316,13 +325,12 @@ fn heartbeats_of_a_thousand_brokers_are_a_few_reports_and_no_proposal() {
 fn connections_that_come_and_go_at_the_leader_leave_nothing_behind() {
     let mut world = World::new();
     for n in 0..200 {
-        let (now, session) = (world.now, SessionId(1_000_000 + n));
-        world.tracker(1).heartbeat(now, session, &key(1), Strength::Weak, None).unwrap();
-        world.tracker(1).close(now, session, ClosedBy::ThisNode);
+        let session = SessionId(1_000_000 + n);
+        world.tracker(1).heartbeat(session, &key(1), Strength::Weak, None).unwrap();
+        world.tracker(1).close(session, ClosedBy::ThisNode);
         world.run(STEP);
     }
     world.elect(2);
-    let now = world.now;
-    let Ok(Message::Report(report)) = world.tracker(1).poll(now, 2) else { panic!("no report") };
+    let Message::Report(report) = poll(&mut world, 1, 2) else { panic!("no report") };
     assert!(report.heartbeats.len() <= 1, "{} times the same broker", report.heartbeats.len());
 }

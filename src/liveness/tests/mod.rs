@@ -8,7 +8,9 @@ mod rules;
 mod world;
 
 use std::time::Duration;
-use storage::route_info::BrokerKey;
+use storage::Position;
+use storage::command::DataVersion;
+use storage::route_info::{BrokerKey, BrokerLiveInfo};
 
 /// A broker by number.
 pub(super) fn key(n: impl std::fmt::Display) -> BrokerKey {
@@ -23,4 +25,16 @@ pub(super) const fn ms(n: u64) -> Duration {
 /// Seconds.
 pub(super) const fn secs(n: u64) -> Duration {
     ms(n * 1_000)
+}
+
+/// A registration with this timeout, applied at this index.
+pub(super) fn live(timeout_ms: u64, index: u64) -> BrokerLiveInfo {
+    BrokerLiveInfo {
+        broker: "b".into(),
+        id: 0,
+        data_version: DataVersion::default(),
+        timeout_ms,
+        ha_address: None,
+        incarnation: Position { index, number: 0 },
+    }
 }

@@ -2,16 +2,15 @@
 //! is plain code with explicit time, and everything follows from the calls.
 
 use super::super::clock::LATENESS_MAX;
-use super::super::leader::Leader;
-use super::super::messages::{Message, Reply};
+use super::super::messages::{Message, Reply, decode, encode};
 use super::super::removals::ProposalEnd;
-use super::super::tracker::Tracker;
+use super::super::tracker::{LeaderTable, Tracker};
 use super::super::{ClosedBy, LivenessOptions, SessionId, Strength};
 use super::ms;
 use raft::{AppliedEntry, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use storage::command::{Cause, Origin, Removal, RemoveBrokers, SetEvictionGuard};
+use storage::command::{Cause, Origin, Removal, RemoveBrokers};
 use storage::outcome::{Event, RemovedBy};
 use storage::route_info::BrokerKey;
 use storage::{Change, Command, LogId, RouteInfo};
@@ -116,8 +115,9 @@ impl World {
         let mut tracker = Tracker::new(&options, self.numbers, self.now);
         let (table, applied) =
             self.nodes.remove(&id).map_or_else(Default::default, |before| (before.table, before.applied));
-        tracker.set_members(self.now, &NODES.map(|node| (node, true)));
-        tracker.follow_all(self.now, &table);
+        tracker.clock.advance(self.now);
+        tracker.set_members(&NODES.map(|node| (node, true)));
+        tracker.follow_all(&table);
         let node = Node { tracker, table, applied, up: true, paused: false, leadership: (0, None) };
         self.nodes.insert(id, node);
     }
@@ -128,8 +128,11 @@ impl World {
         self.sessions.retain(|(_, node), _| *node != id);
     }
 
+    /// A node's tracker at this moment.
     pub(super) fn tracker(&mut self, id: NodeId) -> &mut Tracker {
-        &mut self.nodes.get_mut(&id).unwrap().tracker
+        let tracker = &mut self.nodes.get_mut(&id).unwrap().tracker;
+        tracker.clock.advance(self.now);
+        tracker
     }
 
     fn runs(&self, id: NodeId) -> bool {
@@ -158,18 +161,18 @@ impl World {
         self.leader == Some(id) && !self.lease_lost && reached * 2 > NODES.len()
     }
 
-    pub(super) fn with_leader<R>(
+    pub(super) fn with_table<R>(
         &mut self,
         id: NodeId,
-        act: impl FnOnce(&mut Tracker, Instant, Option<&Leader<'_>>) -> R,
+        act: impl FnOnce(&mut Tracker, LeaderTable) -> R,
     ) -> R {
         let (now, term, leads) = (self.now, self.term, self.has_lease(id));
         let Node { tracker, table, .. } = self.nodes.get_mut(&id).unwrap();
-        let leader = Leader { term, table };
+        tracker.clock.advance(now);
         if leads {
-            tracker.lead(now, &leader);
+            tracker.lead(term, table);
         }
-        act(tracker, now, leads.then_some(&leader))
+        act(tracker, leads.then_some(table))
     }
 
     pub(super) fn commit(&mut self, changes: &[Change]) {
@@ -199,14 +202,15 @@ impl World {
                 continue;
             }
             let node = self.nodes.get_mut(&id).unwrap();
+            node.tracker.clock.advance(self.now);
             if std::mem::replace(&mut node.leadership, (term, leader)) != (term, leader) {
                 node.tracker.set_leadership(term, leader, leader == Some(id));
             }
             for entry in self.log.iter().skip(node.applied) {
                 node.table = entry.table.clone();
-                let expired = node.tracker.applied(self.now, &entry.applied, &node.table);
+                let expired = node.tracker.applied(&entry.applied, &node.table);
                 for session in expired {
-                    node.tracker.close(self.now, session, ClosedBy::ThisNode);
+                    node.tracker.close(session, ClosedBy::ThisNode);
                     self.sessions.retain(|_, open| *open != session);
                 }
             }
@@ -214,23 +218,26 @@ impl World {
         }
     }
 
-    fn decide(&mut self) {
-        let Some(id) = self.leader.filter(|id| self.has_lease(*id)) else { return };
-        let decision = self.with_leader(id, |tracker, now, leader| tracker.decide(now, leader.unwrap()));
-        if let Some(active) = decision.guard {
-            self.commit(&[Change::SetEvictionGuard(SetEvictionGuard { active })]);
+    /// A node's tick, and what it proposes.
+    fn tick(&mut self, id: NodeId) {
+        let (_, changes) = self.with_table(id, Tracker::tick).unwrap_or_default();
+        for change in changes {
+            match change {
+                Change::RemoveBrokers(removal) => self.propose(removal.brokers),
+                guard => self.commit(&[guard]),
+            }
         }
-        if decision.removals.is_empty() {
-            return;
-        }
+    }
+
+    fn propose(&mut self, removals: Vec<Removal>) {
         self.proposed += 1;
         match self.proposals {
             Proposals::Applied => {
-                self.carry_out(&decision.removals);
+                self.carry_out(&removals);
                 self.end_proposal(ProposalEnd::Applied(self.last_index()));
             }
             Proposals::Refused => self.end_proposal(ProposalEnd::Refused),
-            Proposals::Pending => self.pending.push(decision.removals),
+            Proposals::Pending => self.pending.push(removals),
         }
     }
 
@@ -242,8 +249,8 @@ impl World {
 
     /// The leader learns how a proposal ended.
     pub(super) fn end_proposal(&mut self, end: ProposalEnd) {
-        let (now, leader, term) = (self.now, self.leader.unwrap(), self.term);
-        self.tracker(leader).proposed(now, term, end);
+        let (leader, term) = (self.leader.unwrap(), self.term);
+        self.tracker(leader).proposed(term, end);
     }
 
     // Time and messages.
@@ -264,24 +271,24 @@ impl World {
                 }
             }
         }
-        for id in NODES.into_iter().filter(|id| self.runs(*id)).collect::<Vec<_>>() {
-            self.with_leader(id, |tracker, now, leader| tracker.tick(now, leader));
-        }
-        self.decide();
-        while self.exchange() {
-            self.decide();
+        let running: Vec<_> = NODES.into_iter().filter(|id| self.runs(*id)).collect();
+        running.iter().for_each(|id| self.tick(*id));
+        // As in the driver, a node decides between two ticks only when it says that this is due.
+        while self.exchange(&running) {
+            for id in &running {
+                if self.tracker(*id).due_in() == Some(Duration::ZERO) {
+                    self.tick(*id);
+                }
+            }
         }
     }
 
     /// Sends what is due. Gives whether there was anything.
-    fn exchange(&mut self) -> bool {
+    fn exchange(&mut self, running: &[NodeId]) -> bool {
         let mut any = false;
-        for (from, to) in NODES.into_iter().flat_map(|from| NODES.map(|to| (from, to))) {
-            if from == to || !self.runs(from) {
-                continue;
-            }
-            let now = self.now;
-            if let Ok(message) = self.tracker(from).poll(now, to) {
+        for &from in running {
+            for (to, message) in self.tracker(from).poll() {
+                assert!(!matches!(message, Message::Report(_)) || self.nodes[&from].leadership.1 == Some(to));
                 any = true;
                 self.deliver(from, to, &message);
             }
@@ -291,15 +298,14 @@ impl World {
 
     /// A message and its answer, as bytes.
     pub(super) fn deliver(&mut self, from: NodeId, to: NodeId, message: &Message) {
-        let now = self.now;
         if !self.reaches(from, to) {
-            return self.tracker(from).failed(now, to, message);
+            return self.tracker(from).sent(to, message, None);
         }
-        let bytes = message.encode().unwrap();
+        let bytes = encode(message).unwrap();
         self.bytes_sent += bytes.len();
-        let message = Message::decode(&bytes).unwrap();
-        let reply = self.with_leader(to, |tracker, now, leader| tracker.receive(now, from, message, leader));
-        let reply = Reply::decode(&reply.encode()).unwrap();
-        self.tracker(from).answered(now, to, reply);
+        let received = decode::<Message>(&bytes).unwrap();
+        let reply = self.with_table(to, |tracker, table| tracker.receive(from, received, table));
+        let reply = decode::<Reply>(&encode(&reply).unwrap()).unwrap();
+        self.tracker(from).sent(to, message, Some(reply));
     }
 }

@@ -78,9 +78,7 @@ impl InServiceClock {
         self.now.running += gap.min(LATENESS_MAX);
         let in_service_until = self.leader_contact.map_or(Duration::ZERO, |at| at + CONTACT_FOR);
         self.now.in_service += self.now.running.min(in_service_until).saturating_sub(before);
-        if gap > LATENESS_MAX {
-            self.pauses += 1;
-        }
+        self.pauses += u64::from(gap > LATENESS_MAX);
         if std::mem::replace(&mut self.read, true) && gap >= LONG_PAUSE {
             self.distrust_disconnects_for(LATE_AFTER_PAUSE);
         }

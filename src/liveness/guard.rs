@@ -57,31 +57,26 @@ impl Guard {
         now: Duration,
         population: usize,
         proposed: usize,
-        candidates: Vec<Lease>,
+        mut candidates: Vec<Lease>,
     ) -> (Vec<Lease>, Vec<Lease>) {
         if !self.options.guard {
             return (candidates, Vec::new());
         }
-        let (mut go, rest): (Vec<_>, Vec<_>) =
-            candidates.into_iter().partition(|c| now >= self.kept_until(c));
-        let (mut rest, mut held): (Vec<_>, Vec<_>) = rest.into_iter().partition(|c| self.counts(c.alive));
+        let mut go: Vec<_> = candidates.extract_if(.., |lease| now >= self.kept_until(lease)).collect();
+        let mut held: Vec<_> = candidates.extract_if(.., |lease| !self.counts(lease.alive)).collect();
         if !held.is_empty() && !std::mem::replace(&mut self.logged, true) {
             let (held, brokers) = (held.len(), population);
             tracing::warn!(held, brokers, "idle brokers are kept by the mass eviction guard");
         }
         let most = self.most_within_window(now, population);
         let counted = most - population + proposed + self.count(&go);
-        let share = self.share(most);
-        let total = counted + rest.len();
-        if total >= GUARD_BROKERS_MIN && total > share {
-            rest.sort_by(|a, b| (a.idle_since(), &a.key).cmp(&(b.idle_since(), &b.key)));
-            let above = rest.split_off(share.saturating_sub(counted).min(rest.len()));
-            if !above.is_empty() {
-                self.begin(now);
-            }
-            held.extend(above);
+        let room = self.share(most).saturating_sub(counted);
+        if counted + candidates.len() >= GUARD_BROKERS_MIN && candidates.len() > room {
+            candidates.sort_by(|a, b| (a.idle_since(), &a.key).cmp(&(b.idle_since(), &b.key)));
+            held.extend(candidates.drain(room..));
+            self.begin(now);
         }
-        go.append(&mut rest);
+        go.append(&mut candidates);
         (go, held)
     }
 
@@ -107,11 +102,9 @@ impl Guard {
         lease.deadline() + self.options.guard_hold
     }
 
-    /// Ends when `idle_since` finds no broker that was last heard before it began.
-    pub(super) fn review(&mut self, idle_since: impl FnOnce(Duration) -> bool) {
-        if self.since.is_some_and(|since| !idle_since(since)) {
-            self.since = None;
-        }
+    /// Ends when no broker is left that was last heard before it began.
+    pub(super) fn review<'a>(&mut self, leases: impl IntoIterator<Item = &'a Lease>) {
+        self.since.take_if(|since| leases.into_iter().all(|lease| lease.alive > *since));
     }
 
     /// Its status; the caller counts `held`.
@@ -171,7 +164,9 @@ mod tests {
         assert_eq!(guard.status(secs(150), 20).active_for, Some(secs(49)));
         assert_eq!(counts(guard.admit(secs(819), 20, 0, rest.clone())), (0, 20));
         assert_eq!(counts(guard.admit(secs(820), 20, 0, rest)), (20, 0));
-        guard.review(|since| since < secs(101));
+        guard.review(&gone(101, 0, 1));
+        assert!(guard.since.is_some(), "not heard since it began");
+        guard.review(&gone(102, 0, 1));
         assert_eq!(guard.status(secs(820), 0).active_for, None);
     }
 

@@ -58,7 +58,7 @@ impl Leader {
         self.leases.extend(now.in_service, self.nodes.sweep(now));
         if now.running >= self.review_due {
             self.review_due = now.running + REVIEW_EVERY;
-            guard.review(|since| self.leases.iter().any(|lease| lease.alive <= since));
+            guard.review(self.leases.iter());
         }
     }
 

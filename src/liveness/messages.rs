@@ -42,7 +42,6 @@ pub(super) enum Reply {
 pub(super) struct Report {
     /// Random id of the sending process.
     pub(super) process: u64,
-    /// Number within the stream.
     pub(super) sequence: u64,
     /// The newest probe of the receiver that this report is younger than.
     pub(super) probe: Option<Probe>,
@@ -92,7 +91,6 @@ pub(super) enum SessionChange {
 /// How a session ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum End {
-    /// The node ended it.
     ByNode,
     /// The peer ended it, and it was not the last strong one there.
     ByPeer,
@@ -100,7 +98,6 @@ pub(super) enum End {
     Disconnect(Position),
 }
 
-/// Answer to a report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReportAnswer {
     /// Whether the receiver leads and the report followed the one before. If not, nothing of it was taken, and a full
@@ -114,7 +111,6 @@ pub(super) struct ReportAnswer {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LeaderAnswer {
     pub(super) term: u64,
-    /// Its applied index.
     pub(super) applied: u64,
     /// The status of each broker to be confirmed, and of those heard that may not be registered.
     pub(super) statuses: Vec<(BrokerKey, TableStatus)>,

@@ -2,7 +2,7 @@
 
 use super::RegistrationStatus;
 use super::clock::Now;
-use super::messages::{LeaderAnswer, Probe, Report, SessionChange, SessionReport, TableStatus};
+use super::messages::{LeaderAnswer, Probe, Report, SessionChange, SessionReport};
 use super::sessions::Sessions;
 use raft::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -119,16 +119,10 @@ impl Reporter {
     }
 
     /// The leader answered the last report. Requests that it does not answer go with the next one.
-    pub(super) fn accepted(&mut self, report: &Report, answer: LeaderAnswer, sessions: &mut Sessions) {
-        // Brokers that the answer does not mention are registered.
-        report.heartbeats.iter().for_each(|(broker, _)| sessions.note_status(broker, true));
-        for (broker, status) in &answer.statuses {
-            sessions.note_status(broker, matches!(status, TableStatus::Registered(_)));
-        }
-        answer.settled.iter().for_each(|broker| sessions.disconnects.remove(broker));
+    pub(super) fn answered(&mut self, answer: LeaderAnswer) {
         let statuses: BTreeMap<_, _> = answer.statuses.into_iter().collect();
         // The leader must have seen a request's heartbeat: only a report that left after the request confirms it.
-        let later = self.confirmations.partition_point(|(_, after, _)| *after < report.sequence);
+        let later = self.confirmations.partition_point(|(_, after, _)| *after < self.sequence);
         let later = self.confirmations.split_off(later);
         self.answer_requests(|broker| statuses.get(broker)?.confirmed(answer.term, answer.applied));
         self.confirmations.extend(later);
@@ -153,7 +147,7 @@ impl Reporter {
 
 #[cfg(test)]
 mod tests {
-    use super::super::messages::FullReport;
+    use super::super::messages::{FullReport, TableStatus};
     use super::super::sessions::Keyed;
     use super::super::tests::{key, ms};
     use super::super::{SessionId, Strength};
@@ -196,7 +190,8 @@ mod tests {
         fn accepted(&mut self, answer: LeaderAnswer) {
             let report = self.sent.as_ref().unwrap();
             if self.reporter.finish(report) {
-                self.reporter.accepted(report, answer, &mut self.sessions);
+                self.sessions.answered(report, &answer);
+                self.reporter.answered(answer);
             }
         }
 

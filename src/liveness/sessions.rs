@@ -1,7 +1,7 @@
 //! The sessions of this node: which brokers speak over which of its connections, and when each was last heard here.
 
 use super::clock::Now;
-use super::messages::{End, FullReport, SessionChange};
+use super::messages::{End, FullReport, LeaderAnswer, Report, SessionChange, TableStatus};
 use super::{ClosedBy, SessionId, SessionsFull, Strength};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, DefaultHasher, Hasher};
@@ -78,8 +78,6 @@ pub(super) struct Sessions {
     sessions: usize,
     names_bytes: usize,
     sessions_max: usize,
-    /// Heartbeats that were refused since no further session fits.
-    pub(super) refused: u64,
 }
 
 /// A broker with a session here.
@@ -155,7 +153,6 @@ impl Sessions {
             || self.names_bytes + key.name_bytes() > NAMES_BYTES_MAX
             || over_connection >= BROKERS_PER_CONNECTION_MAX
         {
-            self.refused += 1;
             return Err(SessionsFull);
         }
         self.sessions += 1;
@@ -216,13 +213,18 @@ impl Sessions {
         FullReport { sessions, departed: departed.collect(), disconnects }
     }
 
-    /// The leader's answer on a broker that has a session here.
-    pub(super) fn note_status(&mut self, key: &BrokerKey, registered: bool) {
-        if registered {
-            self.not_registered.remove(key);
-        } else if self.brokers.contains_key(key) {
-            self.not_registered.insert(key.clone());
+    /// Follows the leader's answer to a report.
+    pub(super) fn answered(&mut self, report: &Report, answer: &LeaderAnswer) {
+        // Brokers that the answer does not mention are registered.
+        report.heartbeats.iter().for_each(|(key, _)| _ = self.not_registered.remove(key));
+        for (key, status) in &answer.statuses {
+            if matches!(status, TableStatus::Registered(_)) {
+                self.not_registered.remove(key);
+            } else if self.brokers.contains_key(key) {
+                self.not_registered.insert(key.clone());
+            }
         }
+        answer.settled.iter().for_each(|key| self.disconnects.remove(key));
     }
 
     /// The connections over which a broker speaks.
@@ -264,7 +266,7 @@ mod tests {
         assert_eq!(hear(&mut sessions, 3, &key(1)), Err(SessionsFull));
         assert_eq!(hear(&mut sessions, 3, &key(3)), Err(SessionsFull));
         assert_eq!(hear(&mut sessions, 1, &key(1)), Ok(None), "a known one goes on");
-        assert_eq!((sessions.refused, sessions.iter().find(|(broker, _)| **broker == key(3))), (2, None));
+        assert!(sessions.iter().all(|(broker, _)| *broker != key(3)));
         assert_eq!(close(&mut sessions, 3), []);
         let ended = close(&mut sessions, 1);
         assert!(matches!(ended[..], [SessionChange::Ended(_, None, End::Disconnect(_))]), "{ended:?}");

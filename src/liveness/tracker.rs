@@ -124,8 +124,9 @@ impl Tracker {
         incarnation: Option<Position>,
     ) -> Result<(), SessionsFull> {
         let now = self.clock.now;
-        let change = self.sessions.heartbeat(now.in_service, session, broker, strength, incarnation)?;
-        self.changed(change);
+        let change = self.sessions.heartbeat(now.in_service, session, broker, strength, incarnation);
+        self.counters.sessions_refused += u64::from(change.is_err());
+        self.changed(change?);
         self.counters.heartbeats += 1;
         if let Some(leader) = &mut self.leader {
             leader.heartbeat(now, self.node_id, broker, 0);
@@ -199,7 +200,8 @@ impl Tracker {
         };
         if let Some(answer) = leader.filter(|answer| answer.term >= self.term) {
             self.clock.reach_leader();
-            self.reporter.accepted(report, answer, &mut self.sessions);
+            self.sessions.answered(report, &answer);
+            self.reporter.answered(answer);
         }
     }
 
@@ -334,8 +336,7 @@ impl Tracker {
     pub(super) fn totals(&self) -> Totals {
         let leader = self.leader.as_ref().filter(|_| self.guard.since.is_some());
         let held = leader.map_or(0, |leader| leader.count_held(self.clock.now, &self.guard));
-        let (pauses, sessions_refused) = (self.clock.pauses, self.sessions.refused);
-        let counters = Counters { pauses, sessions_refused, ..self.counters };
+        let counters = Counters { pauses: self.clock.pauses, ..self.counters };
         Totals { guard: self.guard.status(self.clock.now.in_service, held), counters }
     }
 }

@@ -54,18 +54,22 @@ start_three() {
 
 # The bare server copies its one answer from a node.
 start_bare() {
-  local program node=$addresses
+  local program address node=${addresses%%,*} copies=$addresses
   program=$(built bare)
-  start_one
+  addresses=$node start_one
   wait_until 60 port_open "$base_port"
   spawn brokers "$BIN" bench lookups --addr "$node" --rate 100 --seconds 600
   wait_until 60 all_registered "$node" || die "the brokers do not register: $(cat "$work/brokers.out")"
-  addresses=127.0.0.1:$((base_port + 1))
-  spawn bare "$program" "$addresses" "$node" bench-topic-00000
-  wait_until 60 port_open $((base_port + 1))
+  pick_ports ,
+  [[ $copies == *,* ]] || addresses=${addresses%%,*}
+  for address in ${addresses//,/ }; do
+    spawn "bare${address#*:}" "$program" "$address" "$node" bench-topic-00000
+    wait_until 60 port_open "${address#*:}"
+  done
   end brokers
   end one
 }
+start_three_bare() { start_bare; }
 all_registered() { "$BIN" route bench-topic-00000 --addr "$1" | grep bench-7; }
 
 # start SERVER: it runs alone, on an empty directory. Both kinds of nameserver log warnings only.
@@ -74,7 +78,7 @@ start() {
   end_all KILL
   rm -rf "$work/data" && mkdir "$work/data"
   pick_ports ,
-  [ "$1" = three ] || addresses=${addresses%%,*}
+  [[ $1 == three* ]] || addresses=${addresses%%,*}
   RAFT_NAMESRV_LOG=warn "start_$1"
   for address in ${addresses//,/ }; do
     wait_until 60 port_open "${address#*:}" || die "$1 does not start: $(tail -n 3 "$work"/*.out)"
@@ -88,7 +92,7 @@ measure() {
   local server=$1 title=$2 processes=${pids[*]} more=() report
   shift 2
   echo "$title: $server" >&2
-  [ "$server" != bare ] || more=(--brokers 0)
+  [ "$server $1" != "bare lookups" ] || more=(--brokers 0)
   # The JVM compiles what runs often.
   [ "$server" != java ] || seconds=$((3 * seconds)) bench "$@" >/dev/null
   report=$(bench "$@" "${more[@]}" --pid "${processes// /,}" | tr -d '\n')
@@ -105,10 +109,10 @@ lookups() {
 }
 
 registrations() {
-  for server in java one three; do
+  for server in java one three bare three_bare; do
     start "$server"
     measure "$server" 'Unchanged registrations' registrations
-    measure "$server" 'Registrations that change one topic' registrations --change
+    [[ $server == *bare ]] || measure "$server" 'Registrations that change one topic' registrations --change
   done
 }
 

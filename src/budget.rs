@@ -35,6 +35,9 @@ pub struct Budgets {
     pub small_frames: Arc<Budget>,
     /// Instead of both, for peers that are not known to be allowed to write: they must not hold up the frames of brokers.
     pub unproven_frames: Arc<Budget>,
+    /// Large frames of writers by their announced length, from before they are read until their requests are answered. It
+    /// only paces them: a frame that has waited too long is read without a charge.
+    pub bodies: Arc<Budget>,
     /// Registrations that are being parsed, compared and proposed, by the size of their inflated bodies.
     pub registrations: Arc<Budget>,
     /// Bodies of replies above 64 KiB, from before they are encoded until they are sent.
@@ -52,6 +55,7 @@ impl Budgets {
             frames: Budget::new("frames", frames - frames / 8),
             small_frames: Budget::new("small_frames", frames / 8),
             unproven_frames: Budget::new("unproven_frames", frames / 4),
+            bodies: Budget::new("bodies", limits.parsed_registrations),
             registrations: Budget::new("registrations", limits.parsed_registrations),
             replies: Budget::new("replies", replies - replies / 8),
             small_replies: Budget::new("small_replies", replies / 8),
@@ -60,11 +64,12 @@ impl Budgets {
 
     /// All of them, for metrics.
     #[must_use]
-    pub fn all(&self) -> [&Budget; 6] {
+    pub fn all(&self) -> [&Budget; 7] {
         [
             &self.frames,
             &self.small_frames,
             &self.unproven_frames,
+            &self.bodies,
             &self.registrations,
             &self.replies,
             &self.small_replies,

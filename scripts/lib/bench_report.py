@@ -11,6 +11,7 @@ SERVERS = {
     "one": ("raft-namesrv, one node", "#6aa6d8"),
     "three": ("raft-namesrv, three nodes", "#24609c"),
     "bare": ("bare server", "#8a8a8a"),
+    "three_bare": ("three bare servers", "#5a5a5a"),
 }
 
 
@@ -64,7 +65,7 @@ each; RocketMQ {release} ran with the JVM's defaults, after a warm-up three time
 
 Unless the command says otherwise, there are 8 brokers with 1,000 topics each, and 64 connections. A registration at three nodes is one
 request: the broker sends it to all three, and the CPU time is that of all three. Memory is that of the largest process. The bare server
-answers every frame with the same bytes.
+answers every frame with the same bytes: it shows what the sockets alone cost. [Targets](targets.md) says what limits each figure.
 
 ![Requests per second; the tables below have the same figures](plot.svg)"""
     for title, results in by_title.items():

@@ -216,7 +216,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.service.budgets.parsed_registrations),
         (MIB, 64 * GIB),
         "bytes",
-        "registrations, inflated, that are parsed and proposed at one time; others wait, then SYSTEM_BUSY",
+        "registrations, inflated, that are parsed and proposed at one time; others wait, large ones unread at first, then SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,

@@ -174,13 +174,13 @@ struct Driver {
 }
 
 impl Driver {
-    /// Runs `act` on the locked tracker at this moment. Wakes the task if that has made work due.
+    /// Runs `act` on the locked tracker at this moment. Wakes the task if that has made work due sooner.
     fn with<R>(&self, act: impl FnOnce(&mut Tracker) -> R) -> R {
         let mut tracker = self.tracker.lock().unwrap_or_else(PoisonError::into_inner);
         tracker.clock.advance(Instant::now());
-        let was_due = tracker.due_in() == Some(Duration::ZERO);
+        let before = tracker.due_in().unwrap_or(TICK_EVERY);
         let result = act(&mut tracker);
-        if !was_due && tracker.due_in() == Some(Duration::ZERO) {
+        if tracker.due_in().is_some_and(|due| due < before) {
             drop(tracker);
             self.wake.notify_one();
         }

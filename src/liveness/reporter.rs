@@ -14,6 +14,8 @@ use tokio::sync::oneshot;
 const REPORT_EVERY: Duration = Duration::from_millis(200);
 /// After a report that got no answer or was refused, before the next.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
+/// The same after a report that several brokers wait for: more of them share the next one.
+const LINGER: Duration = Duration::from_micros(500);
 /// Session changes that wait; more turn into a full report.
 const CHANGES_MAX: usize = 8_192;
 /// Brokers heard in one report; the others go into the next, at once.
@@ -37,7 +39,7 @@ pub(super) struct Reporter {
     confirmations: Vec<(BrokerKey, u64, oneshot::Sender<RegistrationStatus>)>,
     probe: Option<Probe>,
     due: Duration,
-    /// After a failure even an urgent report waits.
+    /// Even an urgent report waits until then.
     not_before: Duration,
 }
 
@@ -101,6 +103,7 @@ impl Reporter {
         let left = unreported.len().saturating_sub(HEARTBEATS_MAX);
         let confirm: BTreeSet<_> = self.confirmations.iter().map(|(broker, ..)| broker).collect();
         self.due = if left > 0 { AT_ONCE } else { now.running + REPORT_EVERY };
+        self.not_before = now.running + if confirm.len() > 1 { LINGER } else { Duration::ZERO };
         self.sequence += 1;
         self.in_flight = true;
         Some(Report {
@@ -209,6 +212,18 @@ mod tests {
 
     fn is_full(report: &Report) -> bool {
         matches!(report.sessions, SessionReport::Full(_))
+    }
+
+    #[test]
+    fn only_a_report_for_several_brokers_makes_the_next_one_linger() {
+        for (brokers, wait) in [(1, Duration::ZERO), (2, LINGER)] {
+            let mut node = node();
+            let mut waiting: Vec<_> = (0..brokers).map(|n| node.reporter.confirm(&key(n))).collect();
+            node.poll(1).unwrap();
+            node.accepted(LeaderAnswer::default());
+            waiting.push(node.reporter.confirm(&key(9)));
+            assert_eq!(node.reporter.due_in(now(1)), Some(wait));
+        }
     }
 
     #[test]

@@ -95,11 +95,8 @@ impl Tracker {
     /// Steps down unless this node leads that term. Drops its own settled disconnects first: no later leader may get them.
     fn keep_leading(&mut self, term: Option<u64>) {
         let Some(leader) = &mut self.leader else { return };
-        leader
-            .nodes
-            .take_settled(self.node_id)
-            .iter()
-            .for_each(|broker| self.sessions.disconnects.remove(broker));
+        let settled = leader.nodes.take_settled(self.node_id);
+        settled.iter().for_each(|broker| self.sessions.disconnects.remove(broker));
         self.leader.take_if(|leader| Some(leader.term) != term);
     }
 

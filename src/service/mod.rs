@@ -177,11 +177,13 @@ impl Service {
     }
 
     /// Begins a request, and finishes it if the tables of this node suffice. `user`: whose signature it has.
+    /// `begun_at`: see [`Arrival::begun_at`].
     pub(crate) fn begin(
         &self,
         session: &Arc<Session>,
         user: Option<&Name>,
         command: RemotingCommand,
+        begun_at: Option<u64>,
         table: &RouteInfo,
     ) -> Progress {
         let request = match Request::parse(&command) {
@@ -210,7 +212,7 @@ impl Service {
                 Progress::Done(Reply::error("the node is stopping"))
             }
             Plan::Propose(change, shape) => self.write(session.origin(user), change, shape, options),
-            Plan::Register(header) => self.register(session, user, header, command, options),
+            Plan::Register(header) => self.register(session, user, header, command, options, begun_at),
         }
     }
 
@@ -237,6 +239,7 @@ impl Service {
         header: RegistrationHeader,
         command: RemotingCommand,
         options: ReadOptions,
+        begun_at: Option<u64>,
     ) -> Progress {
         let arrival = Arrival {
             session: Arc::clone(session),
@@ -245,6 +248,7 @@ impl Service {
             body: command.body,
             options,
             deadline: Instant::now() + self.options.registration_deadline,
+            begun_at,
         };
         registration::begin(&self.registrar, arrival)
     }

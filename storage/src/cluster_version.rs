@@ -18,8 +18,10 @@ impl ClusterVersion {
     pub const SECOND: Self = Self(2);
     /// Brings users.
     pub const THIRD: Self = Self(3);
+    /// Brings the body digests of registrations, and commands that are forwarded as they were encoded.
+    pub const FOURTH: Self = Self(4);
     /// The newest that this build knows.
-    pub const KNOWN: Self = Self::THIRD;
+    pub const KNOWN: Self = Self::FOURTH;
 
     /// The version to raise a cluster to: the newest that all members know. `known`: of each member, learners too; `None`
     /// for one that is not reached, which keeps the version where it is.

@@ -65,6 +65,8 @@ pub enum Change {
     RetireNode(RetireNode),
     /// An operator adds, changes or deletes a user.
     SetUser(SetUser),
+    /// REGISTER_BROKER with the digest of the request that it was parsed from: no node parses that request again.
+    RegisterBrokerWithDigest(Box<Registration>, u128),
     /// A kind that builds of the first version do not know. Only tests have it; it stays the last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
@@ -89,6 +91,7 @@ impl Change {
                 ClusterVersion::SECOND
             }
             Self::SetUser(_) => ClusterVersion::THIRD,
+            Self::RegisterBrokerWithDigest(..) => ClusterVersion::FOURTH,
             // A node that does not know the version must not pass this entry.
             Self::RaiseClusterVersion(to) => *to,
             #[cfg(any(test, feature = "test-kit"))]
@@ -100,7 +103,7 @@ impl Change {
     #[must_use]
     pub fn parts(&self) -> usize {
         match self {
-            Self::RegisterBroker(registration) => {
+            Self::RegisterBroker(registration) | Self::RegisterBrokerWithDigest(registration, _) => {
                 let infos = registration.static_infos.iter();
                 let ids = infos.map(|(_, info)| 1 + info.current_ids.as_ref().map_or(0, BTreeMap::len));
                 registration.topics.len() + ids.sum::<usize>()

@@ -3,6 +3,7 @@
 use crate::command::Command;
 use crate::format::{self, FormatError};
 use crate::{ClusterVersion, LogId};
+use bytes::Bytes;
 
 const WHAT: &str = "log entry";
 
@@ -12,6 +13,22 @@ const WHAT: &str = "log entry";
 /// They are too many bytes.
 pub fn encode(commands: &[Command]) -> Result<Vec<u8>, FormatError> {
     format::encode_as(needed_by(commands).0, WHAT, &commands)
+}
+
+/// The same bytes as [`encode`] gives, of commands whose changes [`format::encode`] has encoded already.
+///
+/// # Errors
+/// An origin is too many bytes.
+pub fn join(commands: &[Command], changes: &[Bytes]) -> Result<Vec<u8>, FormatError> {
+    let mut bytes = format::encode_as(needed_by(commands).0, WHAT, &(commands.len() as u64))?;
+    bytes.reserve(changes.iter().map(Bytes::len).sum());
+    for (command, change) in commands.iter().zip(changes) {
+        for part in [&format::encode(WHAT, &command.origin)?[..], change] {
+            // Without its own format number.
+            bytes.extend_from_slice(part.get(1..).unwrap_or_default());
+        }
+    }
+    Ok(bytes)
 }
 
 /// The commands of an entry. `known`: the newest cluster version that the reader knows.
@@ -53,6 +70,22 @@ mod tests {
 
     fn command(change: Change) -> Command {
         Command { origin: Origin::default(), change }
+    }
+
+    #[test]
+    fn joined_changes_are_the_bytes_of_their_entry() {
+        for count in [0, 1, 250, 251, 512] {
+            let delete = |n: u64| DeleteKv { namespace: "n".into(), key: n.to_string().into() };
+            let origin = |n| Origin { node: n, peer: "a:1".into(), unix_ms: n << 32 };
+            let batch: Vec<_> = (0..count)
+                .map(|n| Command { origin: origin(n), change: Change::DeleteKv(delete(n)) })
+                .collect();
+            let changes: Vec<Bytes> = batch
+                .iter()
+                .map(|command| format::encode("change", &command.change).unwrap().into())
+                .collect();
+            assert_eq!(join(&batch, &changes).unwrap(), encode(&batch).unwrap(), "{count} commands");
+        }
     }
 
     #[test]

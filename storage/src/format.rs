@@ -57,6 +57,9 @@ const STEPS: [usize; 6] = [4 << 10, 32 << 10, 256 << 10, 2 << 20, 16 << 20, VALU
 /// A `u128` takes 16 bytes in memory and may take one here. No type grows by more.
 const GROWTH: usize = 16;
 
+/// Most values fit, so that their buffers need not grow.
+const USUAL_BYTES: usize = 256;
+
 /// Encodes a value behind its format number.
 ///
 /// # Errors
@@ -91,7 +94,8 @@ fn encode_bytes<T: Serialize>(
     value: &T,
     bytes_max: usize,
 ) -> Result<Vec<u8>, FormatError> {
-    let mut out = Within { bytes: vec![format], left: bytes_max, full: false };
+    let mut out = Within { bytes: Vec::with_capacity(USUAL_BYTES), left: bytes_max, full: false };
+    out.bytes.push(format);
     match bincode::serde::encode_into_std_write(value, &mut out, bincode::config::standard()) {
         Ok(_) => Ok(out.bytes),
         Err(_) if out.full => Err(FormatError::TooLarge { what, bytes_max }),

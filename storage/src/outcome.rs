@@ -53,7 +53,7 @@ impl Outcome {
 /// Something that apply did. Liveness, logs, notices and metrics get it after the tables are visible.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// A broker's registration was created or changed.
+    /// A broker's registration was created or changed: it has a new incarnation.
     BrokerRegistered {
         /// Cluster.
         cluster: Name,

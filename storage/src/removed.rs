@@ -24,7 +24,10 @@ impl Change {
     /// would change nothing before.
     #[must_use]
     pub fn registers_one_of(&self, removed: &RemovedBrokers) -> bool {
-        let Self::RegisterBroker(registration) = self else { return false };
+        let (Self::RegisterBroker(registration) | Self::RegisterBrokerWithDigest(registration, _)) = self
+        else {
+            return false;
+        };
         removed.addresses.contains(&registration.address)
     }
 }

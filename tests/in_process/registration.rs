@@ -1,6 +1,6 @@
 //! Registrations: unchanged, refused, superseded, large.
 
-use super::client::{Broker, Client, request};
+use super::client::{Broker, Client, bytes_of, request};
 use super::nodes::{self, Node};
 use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
@@ -310,33 +310,6 @@ async fn a_table_in_pieces_is_routed_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_parses_no_large_body_that_the_leader_knows_unless_the_table_has_changed_since() {
-    let nodes = nodes::cluster(3).await;
-    let (mut broker, mut clients) = (Broker::new("b", 1_000), Vec::new());
-    for node in &nodes {
-        clients.push(Client::connect(node.address()).await);
-    }
-    // On a busy machine an answer may be late; then the follower parses, and the next round takes another broker.
-    let (mut round, mut follower) = (0, 0);
-    nodes::until("a follower takes the leader's digest", async || {
-        let leader = nodes::leader(&nodes).await;
-        (round, follower) = (round + 1, (leader + 1) % 3);
-        broker = Broker::new(&format!("b{round}"), 1_000);
-        let counted = &nodes[follower].running.service.registrations;
-        let parsed = counted.unchanged.get() + counted.differences.get();
-        for at in [leader, follower, follower] {
-            clients[at].done(&broker.register()).await;
-        }
-        counted.known_by_leader.get() == 1 && counted.unchanged.get() + counted.differences.get() == parsed
-    })
-    .await;
-    let (third, topic) = (&mut clients[(follower + 1) % 3], &broker.topics[7].0);
-    third.done(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", topic)])).await;
-    third.done(&broker.register()).await;
-    assert!(third.route(topic).await.is_ok(), "the leader knew the digest at a former group version only");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_registration_that_is_parsed_for_long_never_undoes_a_later_one() {
     let node = Node::alone().await;
     let (mut early, mut late) =
@@ -363,4 +336,22 @@ async fn a_registration_that_gets_system_busy_is_a_heartbeat_all_the_same() {
     assert_eq!(client.ask(&Broker::new("b", 1_000).register()).await.code, 2);
     assert_eq!(heartbeats(), before + 1);
     node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_registration_whose_frame_takes_long_never_undoes_a_later_one() {
+    let node = Node::alone().await;
+    let (mut early, mut late) =
+        (Client::connect(node.address()).await, Client::connect(node.address()).await);
+    let (frame, bodies) = (
+        bytes_of(&Broker { counter: 8, ..Broker::new("b", 3_000) }.register()),
+        &node.running.service.budgets().bodies,
+    );
+    early.send_bytes(&frame[..100_000]).await;
+    nodes::until("the whole frame is charged", async || bodies.bytes() >= frame.len() as u64).await;
+    late.done(&Broker { counter: 9, ..Broker::new("b", 2) }.register()).await;
+    early.send_bytes(&frame[100_000..]).await;
+    assert_eq!(early.next().await.unwrap().code, 0);
+    assert!(late.route("b_t2").await.is_err(), "the older one was carried out");
+    nodes::until("the charge is given back", async || bodies.bytes() == 0).await;
 }

@@ -77,7 +77,10 @@ impl Identity {
             "dataVersion": data_version(version),
             "topicConfigTable": topics, "topicQueueMappingDetailMap": {}, "topicQueueMappingInfoMap": {},
         });
-        json!({"filterServerList": [], "topicConfigSerializeWrapper": wrapper}).to_string().into_bytes()
+        let body = json!({"filterServerList": [], "topicConfigSerializeWrapper": wrapper}).to_string();
+        // Some are so large that followers leave them to the leader.
+        let blanks = if version % 4 == 2 { 32 << 10 } else { 0 };
+        (body + &" ".repeat(blanks)).into_bytes()
     }
 }
 

@@ -21,7 +21,7 @@ pub use credentials::{PeerCredentials, PeerTls};
 pub use directory::Directory;
 pub use histogram::Histogram;
 pub use member::{Member, MemberChange, NodeId};
-pub use messages::{MessageError, PeerMessages};
+pub use messages::{CONCURRENT_CHANNEL, MessageError, PeerMessages};
 pub use metrics::Metrics;
 pub use open_error::OpenError;
 pub use options::{Options, SnapshotPolicy, Timing};

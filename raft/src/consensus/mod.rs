@@ -5,7 +5,8 @@
 //! - [`log_store`]: openraft's log over `storage`'s.
 //! - [`state_machine`]: openraft's state machine over the tables; [`applied_state`] publishes what it applied.
 //! - [`snapshot`]: snapshots made from the applied state, and read back.
-//! - [`network`]: openraft's network over the channels to peers.
+//! - [`network`]: openraft's network over the channels to peers; [`pipeline`]: its appends to one follower.
+//! - [`own_entries`]: what this node has proposed, decoded.
 
 pub(crate) mod applied_state;
 pub(crate) mod config;
@@ -13,6 +14,8 @@ pub(crate) mod conversions;
 pub(crate) mod log_store;
 pub(crate) mod membership_codec;
 pub(crate) mod network;
+pub(crate) mod own_entries;
+mod pipeline;
 pub(crate) mod raft;
 pub(crate) mod runtime;
 pub(crate) mod snapshot;

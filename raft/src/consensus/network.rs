@@ -1,6 +1,7 @@
 //! openraft's network over the channels to peers.
 
 use super::conversions;
+use super::pipeline::{Acknowledgement, pipelined};
 use super::snapshot::SnapshotData;
 use super::types::{RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
 use crate::local::{Contact, LocalNode, blocking};
@@ -10,8 +11,10 @@ use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Appended, Reply, Request};
 use crate::peer::peers::{Peer, Peers};
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{BoxStream, Stream, StreamExt};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
-use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
+use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -110,6 +113,36 @@ impl PeerClient {
         })
     }
 
+    async fn append(
+        &self,
+        request: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RpcError> {
+        let (leader, last) = (vote(&request.vote), request.entries.last().map(|entry| log_id(&entry.log_id)));
+        let append = conversions::append(request).map_err(|e| unreachable(e.to_string()))?;
+        let (request, sent) = (Request::Append(append), Instant::now());
+        let Answered { reply, process } = match self.append_channel {
+            ChannelKind::Control => {
+                let answered = self.control(request, &option, RPCTypes::AppendEntries).await?;
+                self.peer.round_trips.record(sent.elapsed());
+                answered
+            }
+            channel => self.long(channel, request).await?,
+        };
+        match reply {
+            Reply::Append(appended) => {
+                // A reply to entries waits until they are durable; one to a heartbeat may not.
+                if let (Appended::Success, Some(last)) = (&appended, last) {
+                    self.local.starts.note_acknowledged(self.peer.id, process, leader, last);
+                    let timeout = Duration::from_millis(self.local.options.timing.election_max_ms);
+                    self.peer.note_append(sent, timeout);
+                }
+                Ok(appended.into())
+            }
+            other => Err(unexpected(other)),
+        }
+    }
+
     /// Gives also which process of the peer answers.
     async fn ask_vote(
         &self,
@@ -186,31 +219,23 @@ impl RaftNetworkV2<Types> for PeerClient {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RpcError> {
-        let (leader, last) = (vote(&request.vote), request.entries.last().map(|entry| log_id(&entry.log_id)));
-        let append = conversions::append(request).map_err(|e| unreachable(e.to_string()))?;
-        let (request, sent) = (Request::Append(append), Instant::now());
-        let Answered { reply, process } = match self.append_channel {
-            ChannelKind::Control => {
-                let answered = self.control(request, &option, RPCTypes::AppendEntries).await?;
-                self.peer.round_trips.record(sent.elapsed());
-                answered
-            }
-            channel => self.long(channel, request).await?,
-        };
-        match reply {
-            Reply::Append(appended) => {
-                // A reply to entries waits until they are durable; one to a heartbeat may not.
-                if let (Appended::Success, Some(last)) = (&appended, last) {
-                    self.local.starts.note_acknowledged(self.peer.id, process, leader, last);
-                    let timeout = Duration::from_millis(self.local.options.timing.election_max_ms);
-                    if sent.elapsed() > timeout {
-                        self.peer.note_slow_append();
-                    }
-                }
-                Ok(appended.into())
-            }
-            other => Err(unexpected(other)),
+        self.append(request, option).await
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Acknowledgement>, RpcError>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
+    {
+        if self.append_channel == ChannelKind::Control {
+            return stream_append_sequential(self, requests, option);
         }
+        let client = &*self;
+        let acknowledgements = pipelined(requests, move |request| client.append(request, option.clone()));
+        Box::pin(std::future::ready(Ok(acknowledgements.boxed())))
     }
 
     async fn vote(

@@ -1,9 +1,11 @@
 //! openraft's state machine over [`RouteInfo`]. Only it changes the tables.
 
 use super::applied_state::{AppliedState, AppliedStatePublisher};
+use super::own_entries::OwnEntries;
 use super::snapshot::{self, SnapshotData, Staged};
 use super::types::{
-    EntryOutcomes, Membership, RaftLogId, RaftSnapshotMeta, StoredMembership, Types, log_id, raft_log_id,
+    EntryOutcomes, Membership, RaftLogId, RaftSnapshotMeta, StoredMembership, Types, command_bytes, log_id,
+    raft_log_id,
 };
 use crate::api::Metrics;
 use crate::local::{SlowLog, background, blocking};
@@ -39,6 +41,8 @@ pub(crate) struct StateMachine {
     /// The newest cluster version that this node knows.
     known: ClusterVersion,
     metrics: Arc<Metrics>,
+    /// The batcher fills it.
+    pub(crate) own_entries: Arc<OwnEntries>,
 }
 
 /// What entries change.
@@ -57,7 +61,15 @@ impl StateMachine {
         known: ClusterVersion,
         metrics: Arc<Metrics>,
     ) -> Self {
-        Self { tables: Tables::default(), publisher, snapshots, runtime, known, metrics }
+        Self {
+            tables: Tables::default(),
+            publisher,
+            snapshots,
+            runtime,
+            known,
+            metrics,
+            own_entries: Arc::default(),
+        }
     }
 
     /// Applies entries in order. What takes long runs on a thread that may block: openraft's core and its heartbeats share
@@ -65,11 +77,13 @@ impl StateMachine {
     async fn apply_slice(&mut self, slice: Slice) -> io::Result<()> {
         let begun = Instant::now();
         let (bytes, known, publisher) = (slice.bytes, self.known, Arc::clone(&self.publisher));
-        let decode = move || slice.entries.into_iter().map(|entry| Decoded::new(entry, known)).collect();
+        let own = Arc::clone(&self.own_entries);
+        let decode =
+            move || slice.entries.into_iter().map(|entry| Decoded::new(entry, known, &own)).collect();
         let entries: Vec<Decoded> =
             if bytes > INLINE_BYTES_MAX { blocking(decode).await? } else { decode()? };
         let (table, decoded) = (&self.tables.table, Instant::now());
-        let commands = entries.iter().flat_map(|entry| &entry.commands);
+        let commands = entries.iter().flat_map(|entry| entry.commands.iter());
         let rows: usize = commands.map(|command| table.rows_touched(&command.change)).sum();
         let mut tables = std::mem::take(&mut self.tables);
         let apply = move || {
@@ -93,9 +107,7 @@ struct Slice {
 
 impl Slice {
     fn push(&mut self, (entry, responder): EntryResponder<Types>) {
-        if let EntryPayload::Normal(batch) = &entry.payload {
-            self.bytes += batch.0.len();
-        }
+        self.bytes += command_bytes(&entry);
         self.entries.push((entry, responder));
     }
 }
@@ -125,17 +137,24 @@ struct Decoded {
     raft_id: RaftLogId,
     membership: Option<Membership>,
     is_of_commands: bool,
-    commands: Vec<Command>,
+    commands: Arc<Vec<Command>>,
     responder: Option<ApplyResponder<Types>>,
 }
 
 impl Decoded {
-    fn new((entry, responder): EntryResponder<Types>, known: ClusterVersion) -> io::Result<Self> {
+    fn new(
+        (entry, responder): EntryResponder<Types>,
+        known: ClusterVersion,
+        own: &OwnEntries,
+    ) -> io::Result<Self> {
         let raft_id = entry.log_id;
         let (membership, is_of_commands, commands) = match entry.payload {
-            EntryPayload::Blank => (None, false, Vec::new()),
-            EntryPayload::Normal(batch) => (None, true, commands(log_id(&raft_id), &batch.0, known)?),
-            EntryPayload::Membership(membership) => (Some(membership), false, Vec::new()),
+            EntryPayload::Blank => (None, false, Arc::default()),
+            EntryPayload::Normal(batch) => match own.commands_of(&batch.0) {
+                Some(commands) => (None, true, commands),
+                None => (None, true, Arc::new(commands(log_id(&raft_id), &batch.0, known)?)),
+            },
+            EntryPayload::Membership(membership) => (Some(membership), false, Arc::default()),
         };
         Ok(Self { raft_id, membership, is_of_commands, commands, responder })
     }

@@ -96,3 +96,8 @@ pub(crate) fn member_set(stored: &StoredMembership) -> MemberSet {
         nodes: stored.nodes().map(|(id, contact)| (*id, contact.clone())).collect(),
     }
 }
+
+/// Size of the commands of an entry.
+pub(crate) fn command_bytes(entry: &RaftEntry) -> usize {
+    if let openraft::EntryPayload::Normal(batch) = &entry.payload { batch.0.len() } else { 0 }
+}

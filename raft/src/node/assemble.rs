@@ -6,6 +6,7 @@ use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::config;
 use crate::consensus::log_store::LogStore;
 use crate::consensus::network::Network;
+use crate::consensus::own_entries::OwnEntries;
 use crate::consensus::raft::Raft;
 use crate::consensus::runtime::with_randomness;
 use crate::consensus::state_machine::StateMachine;
@@ -18,6 +19,7 @@ use crate::health::truncated_tail;
 use crate::leader::lag::LagWatch;
 use crate::leader::leadership::Leadership;
 use crate::leader::recovery::Recovery;
+use crate::leader::ticks;
 use crate::local::{LocalNode, Members};
 use crate::membership::addresses::AddressProof;
 use crate::membership::announcement::AddressAnnouncement;
@@ -99,6 +101,7 @@ impl Tasks {
         tasks.spawn(self.joint_end.run());
         tasks.spawn(self.version_raise.run());
         tasks.spawn(self.catch_up.run());
+        tasks.spawn(ticks::run(self.local.clone(), self.raft.clone(), self.leadership.clone()));
         tasks.spawn(self.leadership.watch_leaderless());
         tasks.spawn(self.lag.run());
         tasks.spawn(server::run(self.local, self.network, self.rpc as Arc<dyn RpcHandler>));
@@ -182,6 +185,7 @@ struct Base {
     local: Arc<LocalNode>,
     raft: Raft,
     log: LogStore,
+    own_entries: Arc<OwnEntries>,
     applied: Arc<AppliedStatePublisher>,
     snapshots: Arc<dyn Snapshots>,
     peers: Arc<Peers>,
@@ -219,6 +223,7 @@ impl Base {
             known,
             local.metrics.clone(),
         );
+        let own_entries = machine.own_entries.clone();
         let build = Raft::build(local.id(), config, network, log.clone(), machine);
         let raft = with_randomness(runtime, build)
             .await
@@ -234,14 +239,33 @@ impl Base {
             leadership.clone(),
             recovery.clone(),
         ));
-        Ok(Self { local, raft, log, applied, snapshots, peers, addresses, leadership, recovery, lag })
+        Ok(Self {
+            local,
+            raft,
+            log,
+            own_entries,
+            applied,
+            snapshots,
+            peers,
+            addresses,
+            leadership,
+            recovery,
+            lag,
+        })
     }
 
     fn proposals(&self, leader: &Arc<LeaderClient>) -> (Arc<Proposer>, Batcher) {
         let Self { local, raft, applied, leadership, lag, .. } = self;
         let (queue, queued) = mpsc::channel(QUEUE_MAX);
         let proposer = Proposer::new(local.clone(), applied.clone(), lag.clone(), leader.clone(), queue);
-        let batcher = Batcher::new(local.clone(), raft.clone(), leadership.clone(), applied.clone(), queued);
+        let batcher = Batcher::new(
+            local.clone(),
+            raft.clone(),
+            leadership.clone(),
+            applied.clone(),
+            self.own_entries.clone(),
+            queued,
+        );
         (Arc::new(proposer), batcher)
     }
 

@@ -239,7 +239,7 @@ impl Node {
     }
 
     /// Sends a message to another node beside the log and waits for its answer. Messages of one channel (0 to 3) to
-    /// one node arrive in the order of the calls.
+    /// one node arrive in the order of the calls; see [`PeerMessages::handle`].
     ///
     /// # Errors
     /// Not reached, or no answer by the deadline.

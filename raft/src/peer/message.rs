@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::io;
+use storage::command::Origin;
 use storage::entry::needed_version;
 use storage::log::{Entry, Payload};
 use storage::snapshots::SnapshotMeta;
@@ -44,6 +45,8 @@ pub(crate) enum Request {
     Message(Bytes),
     /// Asks whether the node reaches another one at an address.
     Dial(Dial),
+    /// As [`Request::Propose`], with the change as it goes into the entry. From the fourth cluster version on.
+    ProposeEncoded { origin: Origin, change: Bytes, time_left_ms: u64 },
 }
 
 /// A reply.
@@ -259,16 +262,18 @@ mod tests {
         };
         let meta = SnapshotMeta { last, membership: members, state_hash: 9, unix_ms: 1 };
         let delete = storage::command::DeleteTopic { topic: "t".into(), cluster: None };
-        let command = Command {
-            origin: storage::command::Origin::default(),
-            change: storage::Change::DeleteTopic(delete),
-        };
+        let command = Command { origin: Origin::default(), change: storage::Change::DeleteTopic(delete) };
         let requests = [
             Request::Append(append),
             Request::PreVote(VoteRequest { vote, last: Some(last), transfer: false }),
             Request::SnapshotBegin { vote, meta },
             Request::SnapshotChunks { first: 0, chunks: vec![Bytes::from_static(b"chunk"); 2] },
             Request::Propose { command: Box::new(command), time_left_ms: 2_500 },
+            Request::ProposeEncoded {
+                origin: Origin::default(),
+                change: Bytes::from_static(b"xy"),
+                time_left_ms: 1,
+            },
             Request::ChangeMembers {
                 change: WireMemberChange::Replace { old: 1, id: 2, address: "b:1".into() },
                 time_left_ms: 1,

@@ -25,17 +25,23 @@ pub(crate) struct Peer {
     pub(crate) round_trips: Arc<Histogram>,
     /// When it last took longer than an election timeout to acknowledge entries of this node.
     slow_append: Mutex<Option<Instant>>,
+    /// When it last acknowledged any.
+    acknowledged: Mutex<Option<Instant>>,
     directory: Arc<Mutex<Option<u128>>>,
     channels: BTreeMap<u8, PeerChannel>,
 }
 
 impl Peer {
-    /// It has just taken longer than an election timeout to acknowledge entries.
-    pub(crate) fn note_slow_append(&self) {
-        *self.slow_append.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    /// It has just acknowledged entries. The time that they waited behind earlier ones does not count.
+    pub(crate) fn note_append(&self, sent: Instant, election_timeout: Duration) {
+        let now = Instant::now();
+        let before = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).replace(now);
+        if now - before.map_or(sent, |before| before.max(sent)) > election_timeout {
+            *self.slow_append.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
+        }
     }
 
-    /// Whether that happened of late.
+    /// Whether it took longer than an election timeout for that of late.
     pub(crate) fn appends_slowly(&self) -> bool {
         self.slow_append
             .lock()
@@ -129,6 +135,7 @@ impl Peers {
             id,
             round_trips: Arc::default(),
             slow_append: Mutex::default(),
+            acknowledged: Mutex::default(),
             directory,
             channels: BTreeMap::from(channels),
         }

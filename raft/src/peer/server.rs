@@ -8,6 +8,7 @@ use super::handshake::ChannelKind;
 use super::message::{self, Reply, Request};
 use super::places::{Place, Places, UNPROVEN_MAX, UNPROVEN_PER_ADDRESS_MAX};
 use super::stream::{BoxedStream, PeerNetwork};
+use crate::api::CONCURRENT_CHANNEL;
 use crate::local::{LocalNode, background};
 use std::future::{Future, ready};
 use std::io;
@@ -116,7 +117,9 @@ async fn answer_requests(
     let handler: Arc<dyn ConnectionHandler> = Arc::from(handler);
     let read = async {
         match channel {
-            ChannelKind::Control | ChannelKind::Call => concurrently(local, reader, handler, out).await,
+            ChannelKind::Control | ChannelKind::Call | ChannelKind::Message(CONCURRENT_CHANNEL) => {
+                concurrently(local, reader, handler, out).await
+            }
             ChannelKind::Append | ChannelKind::Snapshot | ChannelKind::Message(_) => {
                 in_order(reader, handler, out).await
             }

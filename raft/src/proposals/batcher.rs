@@ -16,6 +16,7 @@ use super::outcome::ProposalOutcome;
 use super::queue::{Queue, QueuedCommand};
 use crate::api::Proposed;
 use crate::consensus::applied_state::AppliedStatePublisher;
+use crate::consensus::own_entries::OwnEntries;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::{Batch, Types};
 use crate::leader::leadership::Leadership;
@@ -26,10 +27,13 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Entries that may be in flight at once.
 const IN_FLIGHT_MAX: usize = 2;
+/// Fewer commands than these wait for the entry in flight, so long at most.
+const FEW_COMMANDS: usize = 64;
+const LINGER_MAX: Duration = Duration::from_millis(1);
 /// Commands of no more bytes, which look at no more rows of the tables, are compared with them at once.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 const INLINE_ROWS_MAX: usize = 2_000;
@@ -42,6 +46,7 @@ pub(crate) struct Batcher {
     raft: Raft,
     leadership: Arc<Leadership>,
     applied: Arc<AppliedStatePublisher>,
+    own_entries: Arc<OwnEntries>,
     queue: Queue,
     permits: Arc<Semaphore>,
     in_flight: InFlight,
@@ -55,6 +60,7 @@ impl Batcher {
         raft: Raft,
         leadership: Arc<Leadership>,
         applied: Arc<AppliedStatePublisher>,
+        own_entries: Arc<OwnEntries>,
         queue: mpsc::Receiver<QueuedCommand>,
     ) -> Self {
         let in_flight = InFlight::default();
@@ -67,6 +73,7 @@ impl Batcher {
             raft,
             leadership,
             applied,
+            own_entries,
         }
     }
 
@@ -89,6 +96,7 @@ impl Batcher {
         loop {
             let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else { return };
             self.propose_initial_commands().await;
+            self.linger().await;
             tokio::select! {
                 biased;
                 batch = self.queue.next() => match batch {
@@ -97,6 +105,14 @@ impl Batcher {
                 },
                 _ = leadership.changed() => {}
             }
+        }
+    }
+
+    /// While an entry is in flight, a few commands wait a moment for its end, and more join them: an entry costs the
+    /// cluster many times what a command in it costs. With a slow disk or network, entries still overlap.
+    async fn linger(&self) {
+        if self.queue.len() < FEW_COMMANDS {
+            let _ = timeout(LINGER_MAX, self.permits.acquire()).await;
         }
     }
 
@@ -148,9 +164,9 @@ impl Batcher {
             let refused = ProposalOutcome::Refused(reason);
             return batch.into_iter().for_each(|queued| notify(queued.waiter, refused.clone()));
         }
-        let Some(Draft { commands, encoded_bytes, hashes }) = self.draft(batch, term).await else { return };
-        let bytes = match entry::encode_beside(commands, encoded_bytes).await {
-            Ok(bytes) => bytes,
+        let Some(Draft { commands, changes, hashes }) = self.draft(batch, term).await else { return };
+        let (bytes, own) = match entry::join(commands, changes).await {
+            Ok((bytes, commands)) => (bytes.clone(), self.own_entries.add(bytes, commands)),
             Err(e) => return self.finish(&hashes, &ProposalOutcome::Refused(e.to_string())),
         };
         let (responder, done) = OneshotResponder::new_pair();
@@ -159,7 +175,7 @@ impl Batcher {
         if let Err(e) = write.with_leader(CommittedLeaderId::new(term)).await {
             return self.finish(&hashes, &ProposalOutcome::Refused(e.to_string()));
         }
-        let entry = ProposedEntry { done, hashes, permit, begun: Instant::now() };
+        let entry = ProposedEntry { done, hashes, own, permit, begun: Instant::now() };
         if let Err(mpsc::error::SendError(entry)) = proposed.send(entry) {
             let unknown = ProposalOutcome::Unknown("the node stopped while it was under way".into());
             self.finish(&entry.hashes, &unknown);
@@ -169,7 +185,8 @@ impl Batcher {
     /// An entry of what must go into one; what takes long is compared with the tables beside this thread.
     async fn draft(&self, batch: Vec<QueuedCommand>, term: u64) -> Option<Draft> {
         let table = self.applied.table();
-        let sizes = batch.iter().map(|queued| (queued.bytes, table.rows_touched(&queued.command.change)));
+        let sizes =
+            batch.iter().map(|queued| (queued.bytes, table.rows_touched(&queued.encoded.command.change)));
         let (bytes, rows) = sizes.fold((0, 0), |all, one| (all.0 + one.0, all.1 + one.1));
         let takes_long = bytes > INLINE_BYTES_MAX || rows > INLINE_ROWS_MAX;
         let drafter = Arc::clone(&self.drafter);

@@ -1,5 +1,6 @@
 //! What of a batch goes into an entry.
 
+use super::encoded::EncodedCommand;
 use super::in_flight::{InFlight, not_leader, notify};
 use super::outcome::ProposalOutcome;
 use super::queue::QueuedCommand;
@@ -7,17 +8,18 @@ use crate::api::Proposed;
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
+use bytes::Bytes;
 use std::sync::Arc;
 use storage::route_info::Prepared;
-use storage::{Command, Position, RouteInfo};
+use storage::{Change, Command, Position, RouteInfo};
 use tokio::time::Instant;
 
 /// An entry in the making.
 #[derive(Default)]
 pub(super) struct Draft {
     pub(super) commands: Vec<Command>,
-    /// Size of the commands as they came, encoded.
-    pub(super) encoded_bytes: usize,
+    /// Their changes, encoded.
+    pub(super) changes: Vec<Bytes>,
     pub(super) hashes: Vec<u128>,
 }
 
@@ -46,7 +48,8 @@ impl Drafter {
         let mut in_flight = self.in_flight.lock();
         // Behind the lock: what is not in flight any more is in this table.
         let table = self.applied.table();
-        for QueuedCommand { command, bytes, hash, term: only_in, deadline, waiter } in batch {
+        for QueuedCommand { encoded, hash, term: only_in, deadline, waiter, .. } in batch {
+            let EncodedCommand { command, change } = encoded;
             if deadline <= now {
                 notify(waiter, ProposalOutcome::Refused("its time was over before it was proposed".into()));
                 continue;
@@ -69,13 +72,15 @@ impl Drafter {
             match prepared {
                 Prepared::Propose(command) => {
                     let beside = in_flight.kv_growth_beside(&command.change);
-                    if let Err(reason) = table.check_growth(&command.change, beside, self.state_bytes_max) {
-                        notify(waiter, ProposalOutcome::Refused(reason));
-                        continue;
+                    let fits = table.check_growth(&command.change, beside, self.state_bytes_max);
+                    match fits.and_then(|()| as_prepared(*command, change)) {
+                        Ok(EncodedCommand { command, change }) => {
+                            draft.hashes.push(in_flight.add(hash, &command.change, waiter));
+                            draft.commands.push(command);
+                            draft.changes.push(change);
+                        }
+                        Err(reason) => notify(waiter, ProposalOutcome::Refused(reason)),
                     }
-                    draft.hashes.push(in_flight.add(hash, &command.change, waiter));
-                    draft.commands.push(*command);
-                    draft.encoded_bytes += bytes;
                 }
                 Prepared::Done(outcome) => notify(waiter, self.unchanged(outcome, &table, term)),
             }
@@ -96,5 +101,13 @@ impl Drafter {
         }
         let index = table.revision().map_or(0, |id| id.index);
         ProposalOutcome::Done(Proposed { position: Position { index, number: 0 }, outcome })
+    }
+}
+
+/// A prepared command with its bytes. Only those of a removal are new: the leader has filled in the incarnations.
+fn as_prepared(command: Command, change: Bytes) -> Result<EncodedCommand, String> {
+    match command.change {
+        Change::RemoveBrokers(_) => EncodedCommand::new(command),
+        _ => Ok(EncodedCommand { command, change }),
     }
 }

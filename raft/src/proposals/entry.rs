@@ -8,13 +8,25 @@ use storage::{Command, entry};
 
 /// The bytes of an entry with these commands.
 ///
-/// To ensure correctness: what is appended can be applied. The bytes are decoded again, by the limits of all later
-/// readers, since an entry that does not decode would stop every node that applies it, and stop it again at each start.
-///
 /// # Errors
 /// The entry is too large, or cannot be read back. Nothing of it may be appended.
 pub(crate) fn encode(commands: &[Command]) -> io::Result<Bytes> {
-    let bytes = entry::encode(commands).map_err(io::Error::other)?;
+    check(entry::encode(commands).map_err(io::Error::other)?, commands)
+}
+
+/// The same for commands whose changes are encoded already; large ones beside the caller's thread.
+pub(super) async fn join(commands: Vec<Command>, changes: Vec<Bytes>) -> io::Result<(Bytes, Vec<Command>)> {
+    let is_large = changes.iter().map(Bytes::len).sum::<usize>() > ALONE_BYTES;
+    let join = move || {
+        let bytes = entry::join(&commands, &changes).map_err(io::Error::other)?;
+        Ok((check(bytes, &commands)?, commands))
+    };
+    if is_large { blocking(join).await } else { join() }
+}
+
+/// To ensure correctness: what is appended can be applied. The bytes are decoded, by the limits of all later readers,
+/// since an entry that does not decode would stop every node that applies it, and stop it again at each start.
+fn check(bytes: Vec<u8>, commands: &[Command]) -> io::Result<Bytes> {
     if bytes.len() > ENTRY_BYTES_MAX {
         let (count, bytes) = (commands.len(), bytes.len());
         let reason =
@@ -27,14 +39,6 @@ pub(crate) fn encode(commands: &[Command]) -> io::Result<Bytes> {
     }
     // The log counts an entry in memory by its length, so it must hold no spare room.
     Ok(bytes.into_boxed_slice().into())
-}
-
-/// As [`encode`]; large commands are encoded beside the caller's thread. `encoded_bytes`: their size.
-pub(super) async fn encode_beside(commands: Vec<Command>, encoded_bytes: usize) -> io::Result<Bytes> {
-    if encoded_bytes <= ALONE_BYTES {
-        return encode(&commands);
-    }
-    blocking(move || encode(&commands)).await
 }
 
 #[cfg(test)]

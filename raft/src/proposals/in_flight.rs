@@ -3,6 +3,7 @@
 use super::outcome::ProposalOutcome;
 use super::queue::Waiter;
 use crate::api::{Metrics, Proposed};
+use crate::consensus::own_entries::OwnEntry;
 use crate::consensus::types::{EntryOutcomes, Types};
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
@@ -115,6 +116,8 @@ pub(crate) struct ProposedEntry {
     pub(crate) done: OneshotReceiverOf<Types, ClientWriteResult<Types>>,
     /// The hashes of its commands, in order.
     pub(crate) hashes: Vec<u128>,
+    /// Its commands, for the state machine.
+    pub(crate) own: Arc<OwnEntry>,
     /// Limits the entries in flight.
     pub(crate) permit: OwnedSemaphorePermit,
     /// When openraft got it.
@@ -130,14 +133,14 @@ pub(crate) async fn finish_in_order(
     mut proposed: mpsc::UnboundedReceiver<ProposedEntry>,
     metrics: Arc<Metrics>,
 ) {
-    while let Some(ProposedEntry { done, hashes, permit, begun }) = proposed.recv().await {
+    while let Some(ProposedEntry { done, hashes, own, permit, begun }) = proposed.recv().await {
         let result = done.await.ok();
         if matches!(result, Some(Ok(_))) {
             metrics.commit.record(begun.elapsed());
         }
         let outcomes = outcomes(result, hashes.len());
         in_flight.finish(hashes.into_iter().zip(outcomes));
-        drop(permit);
+        drop((own, permit));
     }
 }
 
@@ -189,7 +192,13 @@ mod tests {
             let (waiter, outcome) = oneshot::channel();
             in_flight.lock().waiters.insert(hash, vec![waiter]);
             let permit = Arc::clone(&permits).acquire_owned().await.unwrap();
-            let entry = ProposedEntry { done, hashes: vec![hash], permit, begun: Instant::now() };
+            let entry = ProposedEntry {
+                done,
+                hashes: vec![hash],
+                own: Arc::default(),
+                permit,
+                begun: Instant::now(),
+            };
             assert!(sender.send(entry).is_ok());
             responders.push(responder);
             outcomes.push(outcome);

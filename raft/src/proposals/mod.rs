@@ -7,6 +7,7 @@
 //!
 //! - [`admission`]: how many bytes of commands may be on their way.
 //! - [`draft`]: what of a batch goes into an entry: not what changes nothing, nor what is in flight already.
+//! - [`encoded`]: a command with its bytes.
 //! - [`entry`]: commands as the bytes of an entry, which must be readable before they are appended.
 //! - [`outcome`]: what comes of a request to the leader; [`wire`] turns it into a reply and back.
 //! - [`leader_client`]: asks the leader, wherever it is, until the deadline.
@@ -16,6 +17,7 @@ mod admission;
 pub(crate) mod batcher;
 pub(crate) mod catch_up;
 mod draft;
+pub(crate) mod encoded;
 pub(crate) mod entry;
 mod in_flight;
 pub(crate) mod leader_client;

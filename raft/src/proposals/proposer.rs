@@ -1,39 +1,23 @@
 //! A command from its caller to the leader's queue, and its outcome back.
 
 use super::admission::Admission;
+use super::encoded::EncodedCommand;
 use super::leader_client::LeaderClient;
 use super::outcome::ProposalOutcome;
 use super::queue::{QUEUE_MAX, QueuedCommand};
 use crate::api::{ProposeError, Proposed};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::leader::lag::LagWatch;
-use crate::local::{LocalNode, SlowLog, background};
+use crate::local::{LocalNode, SlowLog};
 use crate::peer::message::{Reply, Request};
 use std::sync::Arc;
-use storage::Command;
-use storage::format::{self, FormatError};
-use storage::limits::COMMAND_BYTES_MAX;
+use storage::{ClusterVersion, Command};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
-
-/// A command's origin without the address of the peer, encoded, bytes.
-const ORIGIN_BYTES: usize = 32;
-
-/// A command of no more parts is encoded at once.
-const INLINE_PARTS_MAX: usize = 500;
 
 static PROPOSALS: SlowLog = SlowLog::new("proposal");
 /// Those that other nodes forward, and those that the leader decides by itself.
 static AT_LEADER: SlowLog = SlowLog::new("commit");
-
-/// What the queue knows of a command beside the command.
-#[derive(Clone, Copy)]
-struct Measured {
-    /// Its size, encoded.
-    bytes: usize,
-    /// Hash of its change.
-    hash: u128,
-}
 
 /// Proposes commands, at this node if it leads and else through the leader.
 pub(crate) struct Proposer {
@@ -72,11 +56,11 @@ impl Proposer {
         self.applied.table().check_version(&command.change).map_err(ProposeError::Refused)?;
         let encode = ("encode", Instant::now());
         // Before it goes to the leader: no message to a peer has room for a command that is too large.
-        let (command, measured) = self.measure(command).await.map_err(ProposeError::Refused)?;
+        let encoded = EncodedCommand::encode(command).await.map_err(ProposeError::Refused)?;
         let admission = ("admission", Instant::now());
-        let _room = self.admission.admit(measured.bytes, deadline).await.map_err(ProposeError::Refused)?;
-        let here = || self.enqueue(command.clone(), measured, None, deadline);
-        let request = |time_left_ms| Request::Propose { command: Box::new(command.clone()), time_left_ms };
+        let _room = self.admission.admit(encoded.bytes(), deadline).await.map_err(ProposeError::Refused)?;
+        let here = || self.enqueue(encoded.clone(), None, deadline);
+        let request = |time_left_ms| self.forwarded(&encoded, time_left_ms);
         let done = |reply| match reply {
             Reply::Proposed { position, outcome } => Ok(Proposed { position, outcome }),
             other => Err(other),
@@ -85,7 +69,7 @@ impl Proposer {
         let outcome = self.leader.ask(deadline, here, request, done).await;
         let apply = ("apply", Instant::now());
         let outcome = self.wait_applied(outcome, deadline).await;
-        PROPOSALS.note(format_args!("{} bytes", measured.bytes), &[encode, admission, commit, apply]);
+        PROPOSALS.note(format_args!("{} bytes", encoded.bytes()), &[encode, admission, commit, apply]);
         outcome.into_result()
     }
 
@@ -105,51 +89,54 @@ impl Proposer {
 
     /// Puts a command into this node's queue; done only if this node leads. `term`: the only term in which it may be
     /// proposed.
-    #[tracing::instrument(name = "proposal", level = "debug", skip_all, fields(asked_by = %command.origin.peer, asked_at = command.origin.node))]
     pub(crate) async fn submit(
         &self,
         command: Command,
         term: Option<u64>,
         deadline: Instant,
     ) -> ProposalOutcome<Proposed> {
-        let encode = ("encode", Instant::now());
-        let (command, measured) = match self.measure(command).await {
-            Ok(measured) => measured,
-            Err(reason) => return ProposalOutcome::Refused(reason),
-        };
-        let admission = ("admission", Instant::now());
-        let admitted = self.admission.admit(measured.bytes, deadline).await;
+        match EncodedCommand::encode(command).await {
+            Ok(encoded) => self.submit_encoded(encoded, term, deadline).await,
+            Err(reason) => ProposalOutcome::Refused(reason),
+        }
+    }
+
+    /// The same for a command that is encoded already.
+    #[tracing::instrument(name = "proposal", level = "debug", skip_all, fields(asked_by = %encoded.command.origin.peer, asked_at = encoded.command.origin.node))]
+    pub(crate) async fn submit_encoded(
+        &self,
+        encoded: EncodedCommand,
+        term: Option<u64>,
+        deadline: Instant,
+    ) -> ProposalOutcome<Proposed> {
+        let (bytes, admission) = (encoded.bytes(), ("admission", Instant::now()));
+        let admitted = self.admission.admit(bytes, deadline).await;
         let commit = ("commit", Instant::now());
         let outcome = match admitted {
-            Ok(_room) => self.enqueue(command, measured, term, deadline).await,
+            Ok(_room) => self.enqueue(encoded, term, deadline).await,
             Err(reason) => ProposalOutcome::Refused(reason),
         };
-        AT_LEADER.note(format_args!("{} bytes", measured.bytes), &[encode, admission, commit]);
+        AT_LEADER.note(format_args!("{bytes} bytes"), &[admission, commit]);
         outcome
     }
 
-    /// A command with its size and its hash.
-    ///
-    /// # Errors
-    /// The reason to refuse it: it is too large.
-    async fn measure(&self, command: Command) -> Result<(Command, Measured), String> {
-        let seed = self.hash_seed;
-        if command.change.parts() <= INLINE_PARTS_MAX {
-            return measure(&command, seed).map(|measured| (command, measured));
+    /// The request that takes a command to the leader, in a form that all members know.
+    fn forwarded(&self, EncodedCommand { command, change }: &EncodedCommand, time_left_ms: u64) -> Request {
+        if self.applied.table().cluster_version() < ClusterVersion::FOURTH {
+            return Request::Propose { command: Box::new(command.clone()), time_left_ms };
         }
-        let measured = background(move || measure(&command, seed).map(|measured| (command, measured)));
-        measured.await.map_err(|e| e.to_string())?
+        Request::ProposeEncoded { origin: command.origin.clone(), change: change.clone(), time_left_ms }
     }
 
     async fn enqueue(
         &self,
-        command: Command,
-        Measured { bytes, hash }: Measured,
+        encoded: EncodedCommand,
         term: Option<u64>,
         deadline: Instant,
     ) -> ProposalOutcome<Proposed> {
         let (waiter, outcome) = oneshot::channel();
-        let queued = QueuedCommand { command, bytes, hash, term, deadline, waiter };
+        let hash = xxhash_rust::xxh3::xxh3_128_with_seed(&encoded.change, self.hash_seed);
+        let queued = QueuedCommand { bytes: encoded.bytes(), encoded, hash, term, deadline, waiter };
         match timeout_at(deadline, self.queue.send(queued)).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return ProposalOutcome::Refused("the node is stopping".into()),
@@ -178,17 +165,4 @@ impl Proposer {
             Err(e) => ProposalOutcome::Unknown(format!("committed, but: {e}")),
         }
     }
-}
-
-fn measure(command: &Command, hash_seed: u64) -> Result<Measured, String> {
-    let beside = ORIGIN_BYTES + command.origin.peer.len();
-    let bytes_max = COMMAND_BYTES_MAX.saturating_sub(beside);
-    let encoded = format::encode_within("command", &command.change, bytes_max).map_err(|e| match e {
-        FormatError::TooLarge { .. } => {
-            format!("the command is too large: of its bytes at most {COMMAND_BYTES_MAX} are taken")
-        }
-        other => other.to_string(),
-    })?;
-    let hash = xxhash_rust::xxh3::xxh3_128_with_seed(&encoded, hash_seed);
-    Ok(Measured { bytes: encoded.len() + beside, hash })
 }

@@ -1,8 +1,8 @@
 //! Commands that wait to be proposed, and which of them share an entry.
 
+use super::encoded::EncodedCommand;
 use super::outcome::ProposalOutcome;
 use crate::api::Proposed;
-use storage::Command;
 use storage::limits::{ALONE_BYTES, BATCH_BYTES_MAX};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -13,7 +13,7 @@ pub(crate) const QUEUE_MAX: usize = 65_536;
 /// A command that waits to be proposed.
 pub(crate) struct QueuedCommand {
     /// The command.
-    pub(crate) command: Command,
+    pub(crate) encoded: EncodedCommand,
     /// Its size, encoded.
     pub(crate) bytes: usize,
     /// Hash of its change: equal changes have equal hashes.
@@ -43,6 +43,11 @@ impl Queue {
         Self { waiting, left_over: None, commands_max }
     }
 
+    /// How many commands wait.
+    pub(crate) fn len(&self) -> usize {
+        self.waiting.len() + usize::from(self.left_over.is_some())
+    }
+
     /// Waits for a command, and takes along those behind it, up to one entry. `None` when the queue has ended.
     /// Cancel safe: a call that is dropped while it waits loses no command.
     pub(crate) async fn next(&mut self) -> Option<Vec<QueuedCommand>> {
@@ -68,18 +73,18 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use storage::Change;
     use storage::command::{Origin, PutKv};
+    use storage::{Change, Command};
 
     /// A queue that has commands of these sizes and then ends.
     fn queue_of(sizes: &[usize], commands_max: usize) -> Queue {
         let (sender, waiting) = mpsc::channel(sizes.len().max(1));
         for &bytes in sizes {
             let change = Change::PutKv(PutKv { namespace: "n".into(), key: "k".into(), value: None });
-            let command = Command { origin: Origin::default(), change };
+            let encoded = EncodedCommand::new(Command { origin: Origin::default(), change }).unwrap();
             let (waiter, _) = oneshot::channel();
             let queued =
-                QueuedCommand { command, bytes, hash: 0, term: None, deadline: Instant::now(), waiter };
+                QueuedCommand { encoded, bytes, hash: 0, term: None, deadline: Instant::now(), waiter };
             assert!(sender.try_send(queued).is_ok());
         }
         Queue::new(waiting, commands_max)

@@ -9,12 +9,12 @@ use crate::membership::changes::MemberChanges;
 use crate::membership::transfer::LeadershipTransfer;
 use crate::peer::callers::Caller;
 use crate::peer::message::{Reply, Request};
+use crate::proposals::encoded::EncodedCommand;
 use crate::proposals::proposer::Proposer;
 use crate::proposals::read_barrier::ReadBarrier;
 use crate::proposals::wire;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::Command;
 use tokio::time::Instant;
 
 /// Handles the calls that nodes make beside Raft's own requests.
@@ -47,7 +47,10 @@ impl CallRpc {
         }
         match request {
             Request::Propose { command, time_left_ms } => {
-                self.propose(*command, deadline(time_left_ms)).await
+                self.propose(deadline(time_left_ms), EncodedCommand::encode(*command).await).await
+            }
+            Request::ProposeEncoded { origin, change, time_left_ms } => {
+                self.propose(deadline(time_left_ms), EncodedCommand::decode(origin, change).await).await
             }
             Request::ReadIndex { time_left_ms } => {
                 let outcome = self.read_barrier.read_index(deadline(time_left_ms)).await;
@@ -70,12 +73,15 @@ impl CallRpc {
         }
     }
 
-    async fn propose(&self, command: Command, deadline: Instant) -> Reply {
+    async fn propose(&self, deadline: Instant, encoded: Result<EncodedCommand, String>) -> Reply {
         if self.local.lifecycle.is_stopping() {
             // Another node may lead in a moment: the sender asks again.
             return Reply::Unavailable("the node is stopping".into());
         }
-        let outcome = self.proposer.submit(command, None, deadline).await;
+        let outcome = match encoded {
+            Ok(encoded) => self.proposer.submit_encoded(encoded, None, deadline).await,
+            Err(reason) => return Reply::Refused(reason),
+        };
         wire::reply(outcome, |proposed| Reply::Proposed {
             position: proposed.position,
             outcome: proposed.outcome,

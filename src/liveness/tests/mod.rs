@@ -31,6 +31,7 @@ pub(super) const fn secs(n: u64) -> Duration {
 pub(super) fn live(timeout_ms: u64, index: u64) -> BrokerLiveInfo {
     BrokerLiveInfo {
         broker: "b".into(),
+        body: None,
         id: 0,
         data_version: DataVersion::default(),
         timeout_ms,

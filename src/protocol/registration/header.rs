@@ -37,7 +37,7 @@ pub struct RegistrationHeader {
     pub version: i32,
     /// Checksum of the body; 0: none.
     pub crc32: i32,
-    /// Hash of the version and of the texts of all fields but the checksum.
+    /// Hash of the version and of the texts of all fields.
     digest: u128,
 }
 
@@ -78,7 +78,8 @@ impl RegistrationHeader {
     }
 
     /// The body digest: a hash of everything that a registration reads, which is the body, the sender's version and the
-    /// header fields, but not opaque and checksum. Equal digests mean the same registration.
+    /// header fields, but not the opaque. Equal digests mean the same registration with the same checksum, so the checksum of
+    /// a known digest needs no check. The tables store digests: after a change here, each body is parsed once more.
     #[must_use]
     pub fn body_digest(&self, body: &[u8]) -> u128 {
         let mut hash = XxHash3_128::new();
@@ -152,6 +153,7 @@ impl<'a> Texts<'a> {
             self.acting_master,
             self.compressed,
             self.zone,
+            self.crc32,
         ] {
             // With its length, so that no text can pass for the end of one field and the beginning of the next.
             hash.write(&text.map_or(u64::MAX, |text| text.len() as u64).to_le_bytes());

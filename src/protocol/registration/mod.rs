@@ -1,4 +1,4 @@
-//! REGISTER_BROKER in stages: header, checksum, body digest, and only then the body.
+//! REGISTER_BROKER in stages: header, body digest, and only then checksum and body.
 //!
 //! A broker registers in full every 10 to 30 s with every node, and nearly always with the bytes that it sent before.
 //! So a node computes the digest first ([`RegistrationHeader::body_digest`]) and parses ([`parse_part`]) only a body

@@ -362,7 +362,12 @@ fn the_body_digest_covers_everything_that_a_registration_reads_and_nothing_else(
     let mut other = base.clone();
     other.opaque = 99;
     other.serialization = crate::wire::Serialization::RocketMq;
-    assert_eq!(of(&base), of(&other.with("bodyCrc32", "5").with("unknown", "x")));
+    assert_eq!(of(&base), of(&other.with("unknown", "x")));
+    assert_ne!(
+        of(&base),
+        of(&base.clone().with("bodyCrc32", "5")),
+        "a known digest stands for a right checksum"
+    );
     for key in FIELDS {
         assert_ne!(of(&base), of(&base.clone().with(key, "other")), "{key}");
     }

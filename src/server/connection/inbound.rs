@@ -1,5 +1,6 @@
 //! Bytes that a connection has received and not decoded.
 
+use super::pacing::Pacing;
 use crate::budget::{Budget, Budgets, Charge, FREE_BYTES, SMALL_BYTES};
 use bytes::BytesMut;
 use std::future::Future;
@@ -17,6 +18,7 @@ pub(super) struct Inbound {
     pub(super) buffer: BytesMut,
     /// Whether the peer is known to be allowed to write. It changes only between frames.
     pub(super) of_writer: bool,
+    pub(super) pacing: Pacing,
     charge: Option<Charge>,
     /// What the last charged frame took, bytes.
     last_charged: usize,
@@ -30,6 +32,7 @@ impl Inbound {
         Self {
             buffer: BytesMut::new(),
             of_writer: false,
+            pacing: Pacing::default(),
             charge: None,
             last_charged: 0,
             waiting: None,
@@ -57,6 +60,9 @@ impl Inbound {
         if frame_bytes == 0 || capacity <= FREE_BYTES {
             self.buffer.reserve(READ_BYTES);
             return Poll::Ready(());
+        }
+        if self.of_writer {
+            std::task::ready!(self.pacing.poll_admitted(cx, &self.budgets.bodies, frame_bytes));
         }
         let budget = match (self.of_writer, frame_bytes <= SMALL_BYTES) {
             (false, _) => &self.budgets.unproven_frames,

@@ -6,6 +6,7 @@ mod end_reason;
 mod inbound;
 mod opening;
 mod outbound;
+mod pacing;
 mod requests;
 
 use super::admission::ConnectionPermit;
@@ -60,6 +61,8 @@ struct Connection<S> {
     undecoded: bool,
     /// When the frame began of which a part is there; `None` while the server does not read it on.
     frame_begun: Option<Instant>,
+    /// The revision then: a registration must not undo one that overtakes it while its frame waits.
+    frame_revision: Option<u64>,
     messages: mpsc::UnboundedReceiver<ToConnection>,
     to_self: mpsc::UnboundedSender<ToConnection>,
     /// Responses of the worker that wait until the peer reads.
@@ -90,6 +93,7 @@ pub(super) fn serve<S: ClientStream>(
             heartbeat: RepeatedHeartbeat::default(),
             undecoded: false,
             frame_begun: None,
+            frame_revision: None,
             peer,
             id,
             permit,

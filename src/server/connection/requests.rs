@@ -43,11 +43,12 @@ impl<S: ClientStream> Connection<S> {
             let frame = if self.of_broker { Repeat::front(inbound) } else { None };
             let frame: Option<Box<[u8]>> = frame.map(Into::into);
             let before = inbound.len();
-            let Some(command) = self.decoder.next(inbound)? else {
+            let Some(mut command) = self.decoder.next(inbound)? else {
                 self.undecoded = false;
                 break;
             };
             let bytes = before - inbound.len();
+            self.stream.inbound.pacing.pass_to(&mut command.body);
             taken = true;
             if command.is_response() {
                 continue;
@@ -89,9 +90,10 @@ impl<S: ClientStream> Connection<S> {
     /// Notes when the frame at the front began. While the peer is blocked, its frames have all the time.
     fn note_frame(&mut self, taken: bool) {
         if self.stream.inbound.buffer.is_empty() || self.is_blocked() {
-            self.frame_begun = None;
+            (self.frame_begun, self.frame_revision) = (None, None);
         } else if taken || self.frame_begun.is_none() {
             self.frame_begun = Some(self.stream.last_moved);
+            self.frame_revision = self.shared.service.table().revision().map(|id| id.index);
         }
     }
 
@@ -159,7 +161,7 @@ impl<S: ClientStream> Connection<S> {
         let audited = AuditedChange::of(&self.shared.service.audit, &command, &session.peer, user);
         // At the default level a look-up pays for this comparison, and for no span.
         let span = (LevelFilter::current() >= LevelFilter::DEBUG).then(|| enter_span(&session, &command));
-        let reply = match self.shared.service.begin(&session, user, command, table) {
+        let reply = match self.shared.service.begin(&session, user, command, self.frame_revision, table) {
             Progress::Done(reply) => reply,
             progress => match self.shared.admission.request(&self.permit, bytes) {
                 Some(permit) => {

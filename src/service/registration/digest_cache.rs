@@ -1,9 +1,10 @@
-//! Registrations that were found to change nothing, by their body digest.
+//! Registrations that were found to change nothing, by their body digest. The table has the digest of each broker's last
+//! change; this cache has what only parsing finds out.
 
 use super::known_topics::KnownTopics;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use storage::route_info::BrokerKey;
+use storage::route_info::{BodyDigest, BrokerKey};
 use storage::{Position, RouteInfo};
 
 /// Digests per broker: with split registration a broker sends its table in several pieces.
@@ -39,34 +40,27 @@ impl Drop for InProgress {
 /// The entry of one broker.
 #[derive(Debug, Default)]
 struct Entry {
-    digests: VecDeque<KnownDigest>,
+    digests: VecDeque<BodyDigest>,
     /// The topics of its last registration, for one with other bytes.
     topics: Option<Arc<KnownTopics>>,
 }
 
-/// A registration that changed nothing.
-#[derive(Debug, Clone, Copy)]
-struct KnownDigest {
-    digest: u128,
-    group_version: Position,
-    /// The checksum of its header, which was checked.
-    crc32: i32,
-}
-
 impl DigestCache {
-    /// Whether this checksum was found to be that of the body with this digest: then it need not be computed again.
-    pub(super) fn is_checked(&self, broker: &BrokerKey, digest: u128, crc32: i32) -> bool {
-        let is_same = |known: &KnownDigest| (known.digest, known.crc32) == (digest, crc32);
-        self.lock().get(broker).is_some_and(|entry| entry.digests.iter().any(is_same))
-    }
-
-    /// Whether a registration with this digest was found to change nothing at this group version.
-    pub(super) fn contains(&self, broker: &BrokerKey, digest: u128, group_version: Position) -> bool {
-        self.version(broker, digest) == Some(group_version)
+    /// The group version of now, if the table or this cache knows that the request with this digest changes nothing at it.
+    pub(super) fn unchanged_by(
+        &self,
+        table: &RouteInfo,
+        broker: &BrokerKey,
+        digest: u128,
+    ) -> Option<Position> {
+        table.unchanged_by(broker, digest).or_else(|| {
+            let now = table.group_version(&table.live(broker)?.broker);
+            self.version(broker, digest).filter(|version| *version == now)
+        })
     }
 
     /// The last group version at which a registration with this digest was found to change nothing.
-    pub(super) fn version(&self, broker: &BrokerKey, digest: u128) -> Option<Position> {
+    fn version(&self, broker: &BrokerKey, digest: u128) -> Option<Position> {
         Some(self.lock().get(broker)?.digests.iter().find(|known| known.digest == digest)?.group_version)
     }
 
@@ -98,7 +92,7 @@ impl DigestCache {
         &self,
         table: &RouteInfo,
         broker: &BrokerKey,
-        (digest, crc32): (u128, i32),
+        digest: u128,
         group_version: Position,
         topics: Option<KnownTopics>,
     ) {
@@ -111,7 +105,7 @@ impl DigestCache {
         if digests.len() == DIGESTS_PER_BROKER {
             digests.pop_front();
         }
-        digests.push_back(KnownDigest { digest, group_version, crc32 });
+        digests.push_back(BodyDigest { digest, group_version });
         if let Some(topics) = topics
             && last.as_ref().is_none_or(|last| last.version <= topics.version)
         {
@@ -133,37 +127,31 @@ mod tests {
     }
 
     #[test]
-    fn another_group_version_or_digest_is_not_contained() {
+    fn another_digest_or_broker_is_not_known() {
         let cache = DigestCache::default();
-        cache.insert(&RouteInfo::default(), &broker(1), (7, 99), at(3), None);
-        assert!(cache.contains(&broker(1), 7, at(3)));
-        assert!(!cache.contains(&broker(1), 7, at(4)));
-        assert!(!cache.contains(&broker(1), 8, at(3)));
-        assert!(!cache.contains(&broker(2), 7, at(3)));
-        assert!(cache.is_checked(&broker(1), 7, 99));
-        for (broker_number, digest, crc32) in [(1, 7, 98), (1, 8, 99), (2, 7, 99)] {
-            assert!(!cache.is_checked(&broker(broker_number), digest, crc32));
-        }
+        cache.insert(&RouteInfo::default(), &broker(1), 7, at(3), None);
+        let known = [(1, 7), (1, 8), (2, 7)].map(|(number, digest)| cache.version(&broker(number), digest));
+        assert_eq!(known, [Some(at(3)), None, None]);
     }
 
     #[test]
     fn the_last_few_are_kept_and_a_newer_version_replaces_its_own() {
         let cache = DigestCache::default();
         for digest in 0..6 {
-            cache.insert(&RouteInfo::default(), &broker(1), (digest, 99), at(3), None);
+            cache.insert(&RouteInfo::default(), &broker(1), digest, at(3), None);
         }
-        let contained: Vec<bool> = (0..6).map(|digest| cache.contains(&broker(1), digest, at(3))).collect();
+        let contained: Vec<bool> = (0..6).map(|digest| cache.version(&broker(1), digest).is_some()).collect();
         assert_eq!(contained, [false, false, true, true, true, true]);
-        cache.insert(&RouteInfo::default(), &broker(1), (2, 99), at(9), None);
-        assert!(!cache.contains(&broker(1), 2, at(3)));
-        assert!(cache.contains(&broker(1), 3, at(3)), "nothing else was pushed out");
+        cache.insert(&RouteInfo::default(), &broker(1), 2, at(9), None);
+        assert_eq!(cache.version(&broker(1), 2), Some(at(9)));
+        assert_eq!(cache.version(&broker(1), 3), Some(at(3)), "nothing else was pushed out");
     }
 
     #[test]
     fn departed_brokers_are_forgotten() {
         let cache = DigestCache::default();
         for n in 0..DEPARTED_MAX * 3 {
-            cache.insert(&RouteInfo::default(), &broker(n), (1, 99), at(1), None);
+            cache.insert(&RouteInfo::default(), &broker(n), 1, at(1), None);
         }
         assert!(cache.lock().len() <= DEPARTED_MAX + 1);
     }

@@ -6,18 +6,21 @@
 use super::digest_cache::DigestCache;
 use crate::peer_channels;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use raft::{Node, NodeId, PeerMessages};
 use serde::{Deserialize, Serialize};
-use std::pin::Pin;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use storage::route_info::BrokerKey;
 use storage::{Position, format};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
+/// The leader waits so long for its own copy of a body, and looks at a body in progress this often.
+const COPY_WITHIN: Duration = Duration::from_millis(10);
+/// The leader holds a question no longer. Then it is asked again, if it still leads.
+const HOLD_MAX: Duration = Duration::from_millis(100);
 /// For one answer. A leader that takes longer saves no time.
-const ANSWER_WITHIN: Duration = Duration::from_millis(250);
-/// Before the first repetition of a question. Later pauses are a quarter of the time that has passed.
-const PAUSE_MIN: Duration = Duration::from_millis(1);
+const ANSWER_WITHIN: Duration = Duration::from_millis(350);
 
 /// What a node asks. The digest comes first: its encoding begins with no format number of liveness, which takes this
 /// channel's messages in older builds.
@@ -35,43 +38,87 @@ enum Answer {
     InProgress,
     /// The body changes nothing at this group version.
     Unchanged(Position),
+    /// The same, by an entry that the leader applied after the question came.
+    Applied(Position),
 }
 
-impl PeerMessages for DigestCache {
-    fn handle(&self, _: NodeId, message: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
-        let answer = match format::decode("digest question", &message) {
-            // In this order: a digest gets into the cache before its registration ends.
-            Ok(Question { digest, .. }) if self.is_in_progress(digest) => Answer::InProgress,
-            Ok(Question { digest, broker }) => {
-                self.version(&broker, digest).map_or(Answer::Unknown, Answer::Unchanged)
-            }
-            Err(_) => Answer::Unknown,
-        };
-        Box::pin(std::future::ready(format::encode("digest answer", &answer).unwrap_or_default().into()))
+/// The leader knows a body.
+pub(super) struct Recognised {
+    /// The body changes nothing at this group version.
+    pub(super) version: Position,
+    /// It was applied while the question waited. That is as good as the outcome of a proposal: no removal that was decided
+    /// before names the new incarnation.
+    pub(super) is_new: bool,
+}
+
+/// Answers the questions of other nodes.
+struct DigestQuestions {
+    /// Weak, since the node holds its handlers.
+    node: Weak<Node>,
+    cache: Arc<DigestCache>,
+}
+
+/// The node answers questions from now on.
+pub(super) fn answer_at(node: &Arc<Node>, cache: Arc<DigestCache>) {
+    node.answer_channel(
+        peer_channels::DIGESTS,
+        Arc::new(DigestQuestions { node: Arc::downgrade(node), cache }),
+    );
+}
+
+impl PeerMessages for DigestQuestions {
+    fn handle(&self, _: NodeId, message: Bytes) -> BoxFuture<'_, Bytes> {
+        Box::pin(async move {
+            let answer = match (self.node.upgrade(), format::decode("digest question", &message)) {
+                (Some(node), Ok(question)) => hold(&node, &self.cache, question).await,
+                _ => Answer::Unknown,
+            };
+            format::encode("digest answer", &answer).unwrap_or_default().into()
+        })
     }
 }
 
-/// A group version at which the body changes nothing, if another node leads and knows one by the deadline.
+/// Holds a question while its body is on its way into the table.
+async fn hold(node: &Node, cache: &DigestCache, Question { digest, broker }: Question) -> Answer {
+    let (mut applied, asked) = (node.applied(), Instant::now());
+    // Only with a lease is the table as new as anything that was acknowledged before the question.
+    let revision = node.is_leader_with_lease().and_then(|_| node.table().revision());
+    loop {
+        // In this order: a digest gets into the cache before its registration ends.
+        let (in_progress, table) = (cache.is_in_progress(digest), node.table());
+        if let Some(version) = cache.unchanged_by(&table, &broker, digest) {
+            let is_new = revision
+                .zip(table.live(&broker))
+                .is_some_and(|(before, live)| live.incarnation.index > before.index);
+            return if is_new { Answer::Applied(version) } else { Answer::Unchanged(version) };
+        }
+        drop(table);
+        match (in_progress, asked.elapsed()) {
+            (true, held) if held >= HOLD_MAX => return Answer::InProgress,
+            (false, held) if held >= COPY_WITHIN => return Answer::Unknown,
+            _ => drop(timeout(COPY_WITHIN, applied.changed()).await),
+        }
+    }
+}
+
+/// What another node that leads knows of a body by the deadline.
 pub(super) async fn ask(
     node: &Node,
     broker: &BrokerKey,
     digest: u128,
     deadline: Instant,
-) -> Option<Position> {
-    let question = Question { digest, broker: broker.clone() };
-    let (question, began) = (Bytes::from(format::encode("digest question", &question).ok()?), Instant::now());
+) -> Option<Recognised> {
+    let (question, began) = (Question { digest, broker: broker.clone() }, Instant::now());
     while Instant::now() < deadline {
-        let answer = node.message(
-            node.other_leader()?,
-            peer_channels::DIGESTS,
-            question.clone(),
-            Instant::now() + ANSWER_WITHIN,
-        );
+        let (leader, question) = (node.other_leader()?, format::encode("digest question", &question).ok()?);
+        let answer =
+            node.message(leader, peer_channels::DIGESTS, question.into(), Instant::now() + ANSWER_WITHIN);
         match format::decode("digest answer", &answer.await.ok()?).ok()? {
-            Answer::Unchanged(version) => return Some(version),
+            Answer::Unchanged(version) => return Some(Recognised { version, is_new: false }),
+            Answer::Applied(version) => return Some(Recognised { version, is_new: true }),
             Answer::Unknown => return None,
-            // The leader does not hold the question: those behind it in the channel would wait too.
-            Answer::InProgress => sleep(PAUSE_MIN.max(began.elapsed() / 4)).await,
+            // The leader is busy: the longer it takes, the less often it is asked.
+            Answer::InProgress => sleep(began.elapsed() / 4).await,
         }
     }
     None
@@ -80,23 +127,15 @@ pub(super) async fn ask(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
-    use storage::RouteInfo;
 
     /// Nodes of two builds talk to each other during an upgrade: these bytes must not change.
-    #[tokio::test]
-    async fn a_digest_is_unknown_then_in_progress_then_known() {
-        let cache = Arc::new(DigestCache::default());
-        let answer = async || cache.handle(2, Bytes::from_static(b"\x01\x07\x01c\x01a")).await.to_vec();
-        assert_eq!(answer().await, [1, 0]);
-        let copies = [cache.begin(7), cache.begin(7)];
-        let broker = BrokerKey { cluster: "c".into(), address: "a".into() };
-        cache.insert(&RouteInfo::default(), &broker, (7, 0), Position { index: 5, number: 1 }, None);
-        for copy in copies {
-            assert_eq!(answer().await, [1, 1]);
-            drop(copy);
-        }
-        assert_eq!(answer().await, [1, 2, 5, 1]);
-        assert_eq!(cache.handle(2, Bytes::from_static(b"\x09")).await.to_vec(), [1, 0], "unreadable");
+    #[test]
+    fn golden_bytes() {
+        let question = Question { digest: 7, broker: BrokerKey { cluster: "c".into(), address: "a".into() } };
+        assert_eq!(format::encode("question", &question).unwrap(), b"\x01\x07\x01c\x01a");
+        let at = Position { index: 5, number: 1 };
+        let answers = [Answer::Unknown, Answer::InProgress, Answer::Unchanged(at), Answer::Applied(at)];
+        let encoded = answers.map(|answer| format::encode("answer", &answer).unwrap());
+        assert_eq!(encoded, [&[1, 0][..], &[1, 1], &[1, 2, 5, 1], &[1, 3, 5, 1]]);
     }
 }

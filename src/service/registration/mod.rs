@@ -1,7 +1,7 @@
 //! REGISTER_BROKER at the edge.
 //!
 //! ```text
-//! checksum → digest known at the same group version? ──yes──▶ confirm by the leader ──▶ reply
+//! digest known, here or at the leader? ────────────────yes──▶ confirm by the leader ──▶ reply
 //!                     │ no                                      ▲      │ not registered there
 //!                     ▼                                         │      ▼
 //!   parse what is new, compare with the table ──unchanged───────┘   propose whole ──▶ reply
@@ -18,8 +18,8 @@
 //!   order.
 //!
 //! `pending` has these steps, `received` and `parsed` the work on the body, `digest_cache` and `known_topics` what a
-//! node remembers of registrations that changed nothing. Before a follower parses a large body whole, it asks whether the
-//! leader knows the digest (`leader_digests`).
+//! node remembers of registrations that changed nothing. A follower leaves a large body to the leader, which gets the same
+//! bytes, and asks for the result by the digest (`leader_digests`).
 
 mod conflict_log;
 mod counters;

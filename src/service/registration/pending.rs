@@ -1,25 +1,21 @@
 //! One registration, from its arrival to its reply.
 
+mod reply;
+
 use super::parsed::ParsedRegistration;
 use super::received::ReceivedRegistration;
 use super::registrar::Registrar;
-use crate::access::{AuditedRequest, Verdict};
-use crate::event_log::describe_conflict;
-use crate::handlers::{ReplyShape, broker, replies};
+use crate::handlers::replies;
 use crate::liveness::{RegistrationStatus, Strength};
 use crate::protocol::registration::RegistrationHeader;
 use crate::protocol::{ReadOptions, Reply};
 use crate::service::progress::Progress;
-use crate::service::reader::charged;
-use crate::service::revision::with_revision;
 use crate::service::session::Session;
-use crate::wire::codes::{request, result};
 use bytes::Bytes;
 use std::sync::Arc;
 use storage::command::{Change, Name, Registration};
-use storage::outcome::ConflictKind;
 use storage::route_info::{BrokerLiveInfo, RegistrationCheck};
-use storage::{Outcome, Position};
+use storage::{ClusterVersion, Outcome, Position};
 use tokio::time::Instant;
 
 /// How often a registration is compared with the table before it is proposed whole.
@@ -33,11 +29,13 @@ pub(in crate::service) struct Arrival {
     pub(in crate::service) body: Bytes,
     pub(in crate::service) options: ReadOptions,
     pub(in crate::service) deadline: Instant,
+    /// The revision when the first bytes of its frame came, if the frame took more than one read.
+    pub(in crate::service) begun_at: Option<u64>,
 }
 
 /// Begins a registration.
 pub(in crate::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) -> Progress {
-    let Arrival { session, user, header, body, options, deadline } = arrival;
+    let Arrival { session, user, header, body, options, deadline, begun_at } = arrival;
     let pending = PendingRegistration {
         registrar: Arc::clone(registrar),
         unregister_count: session.unregister_count(),
@@ -48,6 +46,7 @@ pub(in crate::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) ->
         options,
         deadline,
         conflicts: 0,
+        begun_at,
     };
     // A large body may wait, and get SYSTEM_BUSY in the end. Most brokers send no other heartbeat, and must not expire since
     // this node is overloaded.
@@ -75,25 +74,31 @@ struct PendingRegistration {
     conflicts: u32,
     /// What the table had of its broker when this registration arrived.
     found: Option<BrokerLiveInfo>,
+    /// See [`Arrival::begun_at`].
+    begun_at: Option<u64>,
 }
 
 impl PendingRegistration {
-    /// Checks the checksum, and whether the body digest is known to change nothing.
-    async fn check_digest(mut self) -> Progress {
-        if let Err(reply) = self.received.check(&self.registrar) {
+    /// Finds out whether this node or the leader knows that the body digest changes nothing.
+    async fn check_digest(self) -> Progress {
+        if let Err(reply) = self.received.check_key() {
             return self.refuse(reply);
         }
-        if self.registrar.addresses.check(self.received.broker(), &self.received.key().address) {
-            self.registrar.counters.implausible_addresses.add_one();
-        }
-        let version = self.registrar.table().group_version(self.received.broker());
-        if self.received.is_known(&self.registrar, version) {
+        if let Some(version) = self.received.known_at(&self.registrar) {
             self.registrar.counters.known_digest.add_one();
             return self.unchanged(version);
         }
-        if let Some(version) = self.received.ask_leader(&self.registrar, self.deadline).await {
+        if let Some(known) = self.received.ask_leader(&self.registrar, self.deadline).await {
             self.registrar.counters.known_by_leader.add_one();
-            return self.unchanged(version);
+            // Only a broker that was found has had a session here meanwhile, which holds it against a disconnect elsewhere.
+            return if known.is_new && self.found.is_some() {
+                self.already_applied()
+            } else {
+                self.unchanged(known.version)
+            };
+        }
+        if let Err(reply) = self.received.check_crc() {
+            return self.refuse(reply);
         }
         let _in_progress = self.received.begin(&self.registrar);
         self.compare_and_propose().await
@@ -103,6 +108,12 @@ impl PendingRegistration {
     async fn compare_and_propose(mut self) -> Progress {
         if let Err(reply) = self.received.charge(&self.registrar, self.deadline).await {
             return self.refuse(reply);
+        }
+        // Another node may have registered it while it waited for room.
+        if let Some(version) = self.received.known_at(&self.registrar) {
+            self.received.give_back();
+            self.registrar.counters.known_digest.add_one();
+            return self.unchanged(version);
         }
         let mut parsed = match self.received.parse(&self.registrar).await {
             Ok(parsed) => Arc::new(parsed),
@@ -117,7 +128,7 @@ impl PendingRegistration {
             };
             // After the comparison: a later one that is applied from here on makes the difference a conflict.
             if self.is_superseded(&parsed) {
-                return self.superseded();
+                return self.already_applied();
             }
             let difference = match comparison.check {
                 // Another copy of it was faster. The leader has just answered with this very state: that confirms it.
@@ -166,15 +177,18 @@ impl PendingRegistration {
     /// Whether a later registration of the broker was applied since this one arrived. A broker that is behind from the
     /// first moment on has lost its data and starts over; it is accepted, as in Java.
     fn is_superseded(&self, parsed: &ParsedRegistration) -> bool {
-        let starts_over =
-            self.conflicts == 0 && self.found.as_ref().is_some_and(|live| is_later(live, parsed));
+        let at_first = self
+            .found
+            .as_ref()
+            .filter(|live| self.begun_at.is_none_or(|begun| live.incarnation.index <= begun));
+        let starts_over = self.conflicts == 0 && at_first.is_some_and(|live| is_later(live, parsed));
         !starts_over
             && self.registrar.table().live(self.received.key()).is_some_and(|live| is_later(live, parsed))
     }
 
-    /// While this registration waited, for a leader for example, a later one of the same broker came through another
-    /// node and was acknowledged. To carry this one out would take that one back.
-    fn superseded(self) -> Progress {
+    /// While this registration waited, the same or a later one of its broker came through another node and was applied.
+    /// To carry this one out would take a later one back.
+    fn already_applied(self) -> Progress {
         if let Err(busy) = self.heartbeat(Strength::Strong) {
             return self.refuse(busy);
         }
@@ -206,7 +220,7 @@ impl PendingRegistration {
 
     async fn propose_whole(self, whole: Arc<ParsedRegistration>) -> Progress {
         if self.is_superseded(&whole) {
-            return self.superseded();
+            return self.already_applied();
         }
         self.registrar.counters.wholes.add_one();
         match self.propose(whole.registration().clone()).await {
@@ -295,51 +309,14 @@ impl PendingRegistration {
         let _ = self.heartbeat(Strength::Strong);
     }
 
-    fn accept(self, revision: Option<u64>) -> Progress {
-        self.registrar.conflicts.accepted(self.received.key());
-        let reply = broker::registered(&self.registrar.table(), self.received.key());
-        let reply = charged(reply, &self.registrar.budgets);
-        Progress::Done(with_revision(reply, self.options, revision))
-    }
-
-    fn refused_by_table(self, outcome: &Outcome, parsed: &ParsedRegistration) -> Progress {
-        if *outcome == Outcome::Outdated {
-            self.registrar.counters.outdated.add_one();
-            self.log_holder(parsed.registration().id);
-            let reply = broker::registration_lost(&self.registrar.table());
-            return Progress::Done(charged(reply, &self.registrar.budgets));
-        }
-        self.refuse(replies::of_outcome(outcome, ReplyShape::Registration))
-    }
-
-    /// Logs the broker that holds the place that this registration did not get.
-    fn log_holder(&self, id: i64) {
-        let (broker, claimant) = (self.received.broker(), &self.received.key().address);
-        let table = self.registrar.table();
-        let holder = table.group(broker).and_then(|group| group.address(id)).cloned().unwrap_or_default();
-        if self.registrar.conflicts.lost(self.received.key(), &holder) {
-            let what = describe_conflict(ConflictKind::StateVersion);
-            tracing::warn!(%broker, id, %holder, %claimant, "conflict: {what}");
-        }
-    }
-
-    fn refuse(self, reply: Reply) -> Progress {
-        self.registrar.counters.refused.add_one();
-        Progress::Done(reply)
-    }
-
-    /// Only this place knows that a success was a change and no heartbeat. The server records failures.
-    fn audit_change(&self) {
-        let (user, code) = (self.user.as_deref().unwrap_or_default(), request::REGISTER_BROKER.to_string());
-        let request =
-            AuditedRequest::new(user, Name::clone(&self.session.peer), &code, self.received.broker());
-        self.registrar.audit.record(request, Verdict::Allowed, result::SUCCESS, "");
-    }
-
     async fn propose(&self, registration: Registration) -> Result<(Outcome, Position), Reply> {
         // The broker is alive, whatever becomes of the proposal.
         self.heartbeat(Strength::Weak)?;
-        let change = Change::RegisterBroker(Box::new(registration));
+        let change = if self.registrar.table().cluster_version() < ClusterVersion::FOURTH {
+            Change::RegisterBroker(Box::new(registration))
+        } else {
+            Change::RegisterBrokerWithDigest(Box::new(registration), self.received.digest())
+        };
         let proposed = self
             .registrar
             .proposer

@@ -2,7 +2,7 @@
 
 use super::digest_cache::InProgress;
 use super::known_topics::KnownTopics;
-use super::leader_digests;
+use super::leader_digests::{self, Recognised};
 use super::parsed::{Comparison, ParsedRegistration};
 use super::registrar::Registrar;
 use crate::budget::Charge;
@@ -10,7 +10,7 @@ use crate::protocol::registration::{RegistrationHeader, inflated_bytes};
 use crate::protocol::{Reply, remarks};
 use crate::service::broker_key::is_too_long;
 use bytes::Bytes;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use storage::Position;
 use storage::command::Name;
 use storage::limits::BROKER_KEY_BYTES_MAX;
@@ -30,15 +30,14 @@ const LARGE_COMPRESSED_BYTES: usize = 512;
 pub(super) struct ReceivedRegistration {
     header: Arc<RegistrationHeader>,
     body: Bytes,
-    /// Body digest; 0 until [`Self::check`] has computed it.
-    digest: u128,
+    digest: OnceLock<u128>,
     /// Held while it is parsed, compared and proposed.
     charge: Option<Charge>,
 }
 
 impl ReceivedRegistration {
     pub(super) fn new(header: RegistrationHeader, body: Bytes) -> Self {
-        Self { header: Arc::new(header), body, digest: 0, charge: None }
+        Self { header: Arc::new(header), body, digest: OnceLock::new(), charge: None }
     }
 
     pub(super) fn key(&self) -> &BrokerKey {
@@ -49,48 +48,51 @@ impl ReceivedRegistration {
         &self.header.broker
     }
 
-    /// Computes the body digest, and checks the checksum and the length of the names. The checksum of a body that came
-    /// before is known.
+    /// Checks the length of the names. As in Java, a wrong checksum is named first.
     ///
     /// # Errors
     /// The reply that refuses the registration.
-    pub(super) fn check(&mut self, registrar: &Registrar) -> Result<(), Reply> {
-        let digest = self.header.body_digest(&self.body);
-        if !registrar.digests.is_checked(&self.header.key, digest, self.header.crc32) {
-            self.header.check_crc(&self.body)?;
+    pub(super) fn check_key(&self) -> Result<(), Reply> {
+        if !is_too_long(self.key()) {
+            return Ok(());
         }
-        if is_too_long(&self.header.key) {
-            let bytes = self.header.key.name_bytes();
-            let remark = remarks::too_many_bytes("clusterName and brokerAddr", bytes, BROKER_KEY_BYTES_MAX);
-            return Err(Reply::error(remark));
-        }
-        self.digest = digest;
-        Ok(())
+        self.check_crc()?;
+        let bytes = self.key().name_bytes();
+        Err(Reply::error(remarks::too_many_bytes("clusterName and brokerAddr", bytes, BROKER_KEY_BYTES_MAX)))
     }
 
-    /// Whether the digest is known to change nothing at this group version.
-    pub(super) fn is_known(&self, registrar: &Registrar, version: Position) -> bool {
-        registrar.digests.contains(&self.header.key, self.digest, version)
+    pub(super) fn check_crc(&self) -> Result<(), Reply> {
+        self.header.check_crc(&self.body)
     }
 
-    /// Asks the leader, where that may save parsing a large body whole. Gives the group version of now if the leader
-    /// knows that the body changes nothing there.
-    pub(super) async fn ask_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Position> {
-        if !self.is_large() || self.known_topics(registrar).is_some() {
+    /// Computed at the first call.
+    pub(super) fn digest(&self) -> u128 {
+        *self.digest.get_or_init(|| self.header.body_digest(&self.body))
+    }
+
+    /// The group version of now, if the digest is known to change nothing at it.
+    pub(super) fn known_at(&self, registrar: &Registrar) -> Option<Position> {
+        registrar.digests.unchanged_by(&registrar.table(), self.key(), self.digest())
+    }
+
+    /// Asks the leader, where that may save parsing a large body. Gives its answer if it knows that the body changes
+    /// nothing at the group version of now.
+    pub(super) async fn ask_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Recognised> {
+        if !self.is_large() {
             return None;
         }
         // The other half of the time is left for parsing and proposing it here.
         let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
-        let version = leader_digests::ask(&registrar.node, self.key(), self.digest, deadline).await?;
-        registrar.node.wait_applied(version.index, deadline).await.ok()?;
+        let known = leader_digests::ask(&registrar.node, self.key(), self.digest(), deadline).await?;
+        registrar.node.wait_applied(known.version.index, deadline).await.ok()?;
         let table = registrar.table();
-        registrar.digests.insert(&table, self.key(), self.remembered(), version, None);
-        (table.group_version(self.broker()) == version).then_some(version)
+        registrar.digests.insert(&table, self.key(), self.digest(), known.version, None);
+        (table.group_version(self.broker()) == known.version).then_some(known)
     }
 
     /// Lets other nodes know that this one works on the body, until the result is dropped.
     pub(super) fn begin(&self, registrar: &Registrar) -> InProgress {
-        registrar.digests.begin(self.digest)
+        registrar.digests.begin(self.digest())
     }
 
     /// The topics that parsing may skip.
@@ -170,7 +172,7 @@ impl ReceivedRegistration {
             if comparison.check == RegistrationCheck::Unchanged {
                 let (table, topics) = (registrar.table(), comparison.known_topics.take());
                 let (key, version) = (&self.header.key, comparison.version);
-                registrar.digests.insert(&table, key, self.remembered(), version, topics);
+                registrar.digests.insert(&table, key, self.digest(), version, topics);
             }
             return Ok(comparison);
         }
@@ -186,12 +188,7 @@ impl ReceivedRegistration {
         let (table, sent, whole) = (registrar.table(), Arc::clone(parsed), parsed.is_whole());
         let topics = self.compute(registrar, whole, move || sent.known_topics_at(&table, position)).await;
         let (table, topics) = (registrar.table(), topics.ok().flatten());
-        registrar.digests.insert(&table, &self.header.key, self.remembered(), position, topics);
-    }
-
-    /// What is remembered of its bytes: the digest, and the checksum that is theirs.
-    fn remembered(&self) -> (u128, i32) {
-        (self.digest, self.header.crc32)
+        registrar.digests.insert(&table, &self.header.key, self.digest(), position, topics);
     }
 
     /// Runs work on the body. Costly work on a large body runs beside the connections' threads, a few at one time.

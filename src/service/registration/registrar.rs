@@ -4,11 +4,11 @@ use super::conflict_log::ConflictLog;
 use super::counters::RegistrationCounters;
 use super::digest_cache::DigestCache;
 use super::implausible_addresses::ImplausibleAddresses;
+use super::leader_digests;
 use super::topic_flapping::TopicFlapping;
 use crate::access::AuditLog;
 use crate::budget::Budgets;
 use crate::liveness::Liveness;
-use crate::peer_channels;
 use crate::protocol::registration::RegistrationLimits;
 use crate::service::proposer::Proposer;
 use raft::Node;
@@ -18,7 +18,7 @@ use tokio::sync::Semaphore;
 
 /// The state that outlives one registration: digests, permits, counters, and the way to Raft and to liveness.
 pub(in crate::service) struct Registrar {
-    pub(super) node: Node,
+    pub(super) node: Arc<Node>,
     pub(super) liveness: Liveness,
     pub(super) proposer: Arc<Proposer>,
     pub(super) limits: RegistrationLimits,
@@ -44,8 +44,8 @@ impl Registrar {
         audit: Arc<AuditLog>,
     ) -> Self {
         let threads = std::thread::available_parallelism().map_or(2, usize::from);
-        let digests = Arc::new(DigestCache::default());
-        node.answer_channel(peer_channels::DIGESTS, digests.clone());
+        let (node, digests) = (Arc::new(node), Arc::new(DigestCache::default()));
+        leader_digests::answer_at(&node, Arc::clone(&digests));
         Self {
             node,
             liveness,

@@ -6,7 +6,7 @@
 //! ```
 //! Records come in a fixed order: one `Head`, the cluster version, the tables, one `End`. A record may span chunks.
 
-use super::{AuditRecord, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, StateHash, Topic};
+use super::{AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, StateHash, Topic};
 use crate::command::{MemberAddresses, Name, StaticTopicInfo};
 use crate::format::{self, FormatError};
 use crate::snapshots::CHUNK_BYTES_MAX;
@@ -69,6 +69,8 @@ pub(super) enum Record {
     Retired(u64, Option<u64>),
     /// An access key and its user. From the third version on.
     User(Name, User),
+    /// A live broker and the digest of its last registration. From the fourth version on.
+    BodyDigest(BrokerKey, BodyDigest),
 }
 
 /// What is not a table.
@@ -109,7 +111,8 @@ impl Record {
             Self::Acknowledged(..) => 13,
             Self::Retired(..) => 14,
             Self::User(..) => 15,
-            Self::End { .. } => 16,
+            Self::BodyDigest(..) => 16,
+            Self::End { .. } => 17,
         }
     }
 }
@@ -192,6 +195,9 @@ impl RouteInfo {
             .chain(acknowledged)
             .chain(self.retired.iter().map(|(node, successor)| Record::Retired(*node, *successor)))
             .chain(self.users.iter().map(|(key, user)| Record::User(key.clone(), user.clone())))
+            .chain(
+                self.live.iter().filter_map(|(key, live)| Some(Record::BodyDigest(key.clone(), live.body?))),
+            )
     }
 }
 

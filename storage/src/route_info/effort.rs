@@ -12,7 +12,7 @@ impl RouteInfo {
     #[must_use]
     pub fn rows_touched(&self, change: &Change) -> usize {
         match change {
-            Change::RegisterBroker(registration) => {
+            Change::RegisterBroker(registration) | Change::RegisterBrokerWithDigest(registration, _) => {
                 change.parts()
                     + self.rows_moved(registration)
                     + self.topic_count(&registration.broker) / NUMBERS_PER_ROW

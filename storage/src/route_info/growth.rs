@@ -40,7 +40,9 @@ impl RouteInfo {
         }
         match change {
             Change::PutKv(put) => self.check_kv_growth(put, kv_in_flight),
-            Change::RegisterBroker(registration) => self.check_broker_growth(registration),
+            Change::RegisterBroker(registration) | Change::RegisterBrokerWithDigest(registration, _) => {
+                self.check_broker_growth(registration)
+            }
             Change::SetUser(set) if self.users.len() >= USERS_MAX && self.user(&set.access_key).is_none() => {
                 Err(format!("there are {} users, at most {USERS_MAX} are allowed", self.users.len()))
             }
@@ -57,7 +59,7 @@ impl RouteInfo {
             Change::RegisterTopic(topic) => {
                 topic.queues.iter().any(|(broker, _)| self.queue(&topic.topic, broker).is_none())
             }
-            Change::RegisterBroker(r) => {
+            Change::RegisterBroker(r) | Change::RegisterBrokerWithDigest(r, _) => {
                 let key = BrokerKey { cluster: r.cluster.clone(), address: r.address.clone() };
                 let filters = self.filter_servers(&key).map_or(0, |list| names_bytes(list));
                 let held =

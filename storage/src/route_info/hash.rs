@@ -210,6 +210,11 @@ impl RouteInfo {
             h.number(live.timeout_ms);
             h.optional(live.ha_address.as_ref());
             h.position(live.incarnation);
+            if let Some(body) = live.body {
+                h.text("body_digest");
+                h.bytes(&body.digest.to_le_bytes());
+                h.position(body.group_version);
+            }
         }
         h.finish()
     }

@@ -247,6 +247,9 @@ impl Loader {
                 append(&mut state.deleted, topic, at)
             }
             Record::MemberAddresses(node, addresses) => append(&mut state.member_addresses, node, addresses),
+            Record::BodyDigest(key, body) => {
+                state.live.get_mut(&key).is_some_and(|live| live.body.replace(body).is_none())
+            }
             Record::User(key, user) => append(&mut state.users, key, user),
             Record::Retired(node, successor) => append(&mut state.retired, node, successor),
             Record::Acknowledged(key, until) => append(&mut state.acknowledged, key, until),

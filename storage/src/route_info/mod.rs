@@ -8,6 +8,7 @@
 //! [`RouteInfo::check_registration`] and [`RouteInfo::prepare`] call the same function.
 //!
 //! - `plan`, `register`, `difference`, `conflicts`: registrations, whole or as the difference to the table;
+//! - `body_digests`: requests that are known to change nothing;
 //! - `topic_changes`: the topics that the last registrations changed, to compare only those again;
 //! - `remove`: removals of brokers, one or hundreds at once;
 //! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`: the other changes; `queue_lists`: what topics share;
@@ -19,6 +20,7 @@
 //! - `hash`, `chunks`, `load`: a state's hash, and a state as bytes.
 
 mod audit;
+mod body_digests;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod checks;
 mod chunks;
@@ -54,7 +56,7 @@ pub use hash::{HASH_FORMAT, StateHash};
 pub use kv::ORDER_TOPIC_CONFIG;
 pub use load::{LoadError, Loader};
 pub use queue_lists::QueueList;
-pub use tables::{AuditRecord, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, Topic};
+pub use tables::{AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, Topic};
 
 use crate::command::{Change, Command, Origin, Registration};
 use crate::outcome::{Event, Outcome};
@@ -97,7 +99,10 @@ impl RouteInfo {
         let before = events.len();
         let position = at.position();
         let outcome = match &command.change {
-            Change::RegisterBroker(registration) => self.register(position, registration, events),
+            Change::RegisterBroker(registration) => self.register(position, registration, None, events),
+            Change::RegisterBrokerWithDigest(registration, digest) => {
+                self.register(position, registration, Some(*digest), events)
+            }
             Change::RemoveBrokers(removals) => self.remove_brokers(at, removals, events),
             Change::RegisterTopic(topic) => self.register_topic(position, topic, events),
             Change::DeleteTopic(topic) => self.delete_topic(position, topic, events),

@@ -284,6 +284,7 @@ fn live_after(r: &Registration) -> BrokerLiveInfo {
             .map_or(HEARTBEAT_TIMEOUT_DEFAULT_MS, |ms| u64::try_from(ms).unwrap_or(0)),
         ha_address: r.ha_address.clone(),
         incarnation: Position::default(),
+        body: None,
     }
 }
 

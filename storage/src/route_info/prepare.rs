@@ -14,10 +14,12 @@ impl RouteInfo {
     pub fn prepare(&self, mut command: Command) -> Prepared {
         let done = match &mut command.change {
             Change::RemoveBrokers(removals) => self.prepare_removals(removals),
-            Change::RegisterBroker(registration) => match self.plan_registration(registration) {
-                Ok(plan) => plan.is_empty().then_some(Outcome::Done { changed: false }),
-                Err(refused) => Some(refused),
-            },
+            Change::RegisterBroker(registration) | Change::RegisterBrokerWithDigest(registration, _) => {
+                match self.plan_registration(registration) {
+                    Ok(plan) => plan.is_empty().then_some(Outcome::Done { changed: false }),
+                    Err(refused) => Some(refused),
+                }
+            }
             Change::RegisterTopic(topic) => match self.plan_register_topic(topic) {
                 Ok(put) => put.is_empty().then_some(Outcome::Done { changed: false }),
                 Err(refused) => Some(refused),

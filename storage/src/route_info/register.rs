@@ -2,7 +2,7 @@
 
 use super::plan::Plan;
 use super::size::{broker_bytes, names_bytes, static_info_bytes};
-use super::{BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
+use super::{BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
 use crate::Position;
 use crate::command::{Name, PERM_WRITE, Registration};
 use crate::outcome::{ConflictKind, Event, Outcome, PermissionCause, RemovedBy};
@@ -10,9 +10,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl RouteInfo {
-    /// Carries a registration out.
-    pub(super) fn register(&mut self, at: Position, r: &Registration, events: &mut Vec<Event>) -> Outcome {
-        let plan = match self.plan_registration(r) {
+    /// Carries a registration out. `digest`: that of its request.
+    pub(super) fn register(
+        &mut self,
+        at: Position,
+        r: &Registration,
+        digest: Option<u128>,
+        events: &mut Vec<Event>,
+    ) -> Outcome {
+        let mut plan = match self.plan_registration(r) {
             Ok(plan) => plan,
             Err(outcome) => {
                 if outcome == Outcome::Outdated {
@@ -27,6 +33,8 @@ impl RouteInfo {
         if !plan.known {
             self.push_conflicts(r, events);
         }
+        plan.live.body = digest.map(|digest| BodyDigest { digest, group_version: at });
+        self.carry_digests_over(at, &plan, r);
         let version_before = self.group_version(&r.broker);
         let lowest_before = self.groups.get(&r.broker).and_then(|g| g.lowest().map(|(id, _)| *id));
         let routes_change = plan.group_changes || plan.filter_servers.is_some() || !plan.leaving.is_empty();
@@ -114,16 +122,15 @@ impl RouteInfo {
             }
         };
         self.count_bytes(before, after);
-        if plan.live_changes {
-            events.push(Event::BrokerRegistered {
-                cluster: r.cluster.clone(),
-                broker,
-                id: r.id,
-                address: r.address.clone(),
-                ha_address: r.ha_address.clone(),
-                first: !plan.known,
-            });
-        }
+        // Also when only topics change: leases follow the incarnation by this event.
+        events.push(Event::BrokerRegistered {
+            cluster: r.cluster.clone(),
+            broker,
+            id: r.id,
+            address: r.address.clone(),
+            ha_address: r.ha_address.clone(),
+            first: !plan.known,
+        });
     }
 
     fn take_topics(&mut self, at: Position, plan: &Plan<'_>, r: &Registration, events: &mut Vec<Event>) {

@@ -105,6 +105,18 @@ pub struct BrokerLiveInfo {
     pub ha_address: Option<Name>,
     /// Position of the command that created or last changed this registration.
     pub incarnation: Position,
+    /// The request behind that command, if the command named it. A record of its own in snapshots.
+    #[serde(skip)]
+    pub body: Option<BodyDigest>,
+}
+
+/// A REGISTER_BROKER request that changes nothing at a group version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BodyDigest {
+    /// Hash of its header fields and its body.
+    pub digest: u128,
+    /// See [`RouteInfo::group_version`].
+    pub group_version: Position,
 }
 
 /// One line of the history.

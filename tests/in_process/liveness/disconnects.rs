@@ -4,9 +4,10 @@ use super::{
     assert_expired, assert_stays, broker, gone, let_another_pass, registered, registered_everywhere,
     removals, routes_to, send_oneway, until,
 };
-use crate::client::{Broker, Client};
+use crate::client::{Broker, Client, request};
 use crate::nodes::{self, Node, PATIENCE};
 use raft::{MemberChange, Phase};
+use raft_namesrv::wire::codes::request::DELETE_TOPIC_IN_NAMESRV;
 use std::time::Duration;
 use storage::command::Cause;
 use tokio::time::Instant;
@@ -32,6 +33,18 @@ async fn a_broker_that_closes_everything_is_gone_everywhere_at_once() {
     for node in nodes {
         node.stop().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_that_has_changed_topics_without_a_new_data_version_leaves_too() {
+    let (nodes, broker) = ([Node::alone().await], Broker::new("b", 2));
+    let mut connection = registered(&nodes[0], &broker).await;
+    let_another_pass(&nodes, "other").await;
+    connection.done(&request(DELETE_TOPIC_IN_NAMESRV, &[("topic", "b_t1")])).await;
+    connection.done(&broker.register()).await;
+    drop(connection);
+    gone(&nodes, &broker).await;
+    assert_eq!(removals(&nodes[0], &broker), [Cause::Disconnected]);
 }
 
 /// The leader probes members only, and waits for their answers only.

@@ -26,8 +26,10 @@ import (
 )
 
 const (
-	sendInterval   = 20 * time.Millisecond
-	receiveTimeout = 40 * time.Second
+	sendInterval = 20 * time.Millisecond
+	// A consumer whose first heartbeat fails sends the next after 30 s, and takes its queues up to 20 s later. A
+	// nameserver that hangs adds 6 s to each look-up.
+	receiveTimeout = 90 * time.Second
 )
 
 func main() {

@@ -182,7 +182,13 @@ fn installed(table: &RouteInfo) -> RouteInfo {
 fn goes_all_the_way(command: Command) {
     let forwarded = Request::Propose { command: Box::new(command), time_left_ms: u64::MAX };
     let Request::Propose { command, .. } = sent(&forwarded) else { panic!("another request") };
-    let payload = Payload::Commands(encode(&[*command]).unwrap());
+    let change = storage::format::encode("command", &command.change).unwrap().into();
+    let forwarded =
+        Request::ProposeEncoded { origin: command.origin.clone(), change, time_left_ms: u64::MAX };
+    let Request::ProposeEncoded { change, .. } = sent(&forwarded) else { panic!("another request") };
+    let commands = [*command];
+    let joined = storage::entry::join(&commands, &[change]).unwrap();
+    let payload = Payload::Commands(super::check(joined, &commands).unwrap());
     let entry = stored(&Entry { id: ID, payload });
     let append =
         Append { vote: VOTE, previous: None, entries: vec![entry.clone().into()], committed: Some(ID) };

@@ -1,5 +1,6 @@
 //! Tests of the state machine.
 
+mod body_digests;
 mod chunks;
 mod difference;
 mod effort;

@@ -71,7 +71,11 @@ proptest! {
                     prop_assert!(!outcome.is_refusal());
                     if !decided_at_another_node {
                         prop_assert_ne!(bytes(&after), before.clone(), "{:?}", prepared);
-                        prop_assert!(!events.is_empty() || matches!(command.change, Change::RegisterBroker(_)));
+                        prop_assert!(!events.is_empty());
+                    }
+                    for (key, _) in after.live_brokers().filter(|(_, live)| live.incarnation == at.position()) {
+                        let names_it = |e: &Event| matches!(e, Event::BrokerRegistered { address, .. } if *address == key.address);
+                        prop_assert!(events.iter().any(names_it), "the lease would keep the old incarnation");
                     }
                 }
             }

@@ -1,0 +1,95 @@
+//! Large frames are read a few at a time. When hundreds of brokers register at once, their bodies wait in their sockets,
+//! and not in the memory of a node that can parse only a few at one time.
+
+use crate::budget::{Budget, Charge, hold};
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// Smaller frames are read at once.
+const PACED_BYTES_MIN: usize = 256 << 10;
+/// Then a connection is read in any case, and for as long again. Heartbeats wait behind its frames, and brokers with acting
+/// masters expire after ten seconds.
+const WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Paces one connection.
+#[derive(Default)]
+pub(super) struct Pacing {
+    front: FrameState,
+    /// Frames that follow each other share it.
+    deadline: Option<Instant>,
+}
+
+/// Whether the frame at the front may be read.
+#[derive(Default)]
+enum FrameState {
+    #[default]
+    NotAsked,
+    Waiting(BoxFuture<'static, Option<Charge>>),
+    /// Without a charge if it has waited too long.
+    Admitted(Option<Charge>),
+}
+
+impl Pacing {
+    /// Pending until a frame of this size may be read.
+    pub(super) fn poll_admitted(
+        &mut self,
+        cx: &mut Context<'_>,
+        budget: &Arc<Budget>,
+        frame_bytes: usize,
+    ) -> Poll<()> {
+        if matches!(self.front, FrameState::NotAsked) && frame_bytes >= PACED_BYTES_MIN {
+            self.deadline.take_if(|deadline| deadline.elapsed() >= WAIT_MAX);
+            let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + WAIT_MAX);
+            self.front = FrameState::Waiting(
+                timeout_at(deadline, Arc::clone(budget).charge(frame_bytes)).map(Result::ok).boxed(),
+            );
+        }
+        if let FrameState::Waiting(charge) = &mut self.front {
+            self.front = FrameState::Admitted(ready!(charge.poll_unpin(cx)));
+        }
+        Poll::Ready(())
+    }
+
+    /// The frame was decoded: its body keeps the charge for as long as it lives.
+    pub(super) fn pass_to(&mut self, body: &mut Bytes) {
+        if let FrameState::Admitted(Some(charge)) = std::mem::take(&mut self.front) {
+            *body = hold(std::mem::take(body), charge);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::budget::{BudgetLimits, Budgets};
+    use std::future::poll_fn;
+    use tokio::time::sleep;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_frame_waits_for_the_bodies_before_it_but_not_for_ever() {
+        let (large, second) = (PACED_BYTES_MIN, Duration::from_secs(1));
+        let budget =
+            Budgets::new(&BudgetLimits { parsed_registrations: large, ..BudgetLimits::default() }).bodies;
+        let mut pacing = Pacing::default();
+        // The body of a frame, and how long the frame waited.
+        let mut read = async |frame_bytes| {
+            let (mut body, begun) = (Bytes::from_static(b"body"), Instant::now());
+            poll_fn(|cx| pacing.poll_admitted(cx, &budget, frame_bytes)).await;
+            pacing.pass_to(&mut body);
+            (body, begun.elapsed())
+        };
+        let (within, overdraft) = (read(large).await, read(large).await);
+        assert_eq!(within.1 + overdraft.1 + read(large - 1).await.1, Duration::ZERO);
+        assert_eq!([read(large).await.1, read(large).await.1], [WAIT_MAX, Duration::ZERO]);
+        sleep(WAIT_MAX).await;
+        tokio::spawn(sleep(second).map(|()| drop(within)));
+        assert_eq!(read(large).await, (Bytes::from_static(b"body"), second));
+        drop(overdraft);
+        assert_eq!(budget.bytes(), 0);
+    }
+}

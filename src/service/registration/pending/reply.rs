@@ -1,0 +1,61 @@
+//! The end of a registration: its reply, and what is counted and logged of it.
+
+use super::PendingRegistration;
+use crate::access::{AuditedRequest, Verdict};
+use crate::event_log::describe_conflict;
+use crate::handlers::{ReplyShape, broker, replies};
+use crate::protocol::Reply;
+use crate::service::progress::Progress;
+use crate::service::reader::charged;
+use crate::service::registration::parsed::ParsedRegistration;
+use crate::service::revision::with_revision;
+use crate::wire::codes::{request, result};
+use storage::Outcome;
+use storage::command::Name;
+use storage::outcome::ConflictKind;
+
+impl PendingRegistration {
+    pub(super) fn accept(self, revision: Option<u64>) -> Progress {
+        if self.registrar.addresses.check(self.received.broker(), &self.received.key().address) {
+            self.registrar.counters.implausible_addresses.add_one();
+        }
+        self.registrar.conflicts.accepted(self.received.key());
+        let reply = broker::registered(&self.registrar.table(), self.received.key());
+        let reply = charged(reply, &self.registrar.budgets);
+        Progress::Done(with_revision(reply, self.options, revision))
+    }
+
+    pub(super) fn refused_by_table(self, outcome: &Outcome, parsed: &ParsedRegistration) -> Progress {
+        if *outcome == Outcome::Outdated {
+            self.registrar.counters.outdated.add_one();
+            self.log_holder(parsed.registration().id);
+            let reply = broker::registration_lost(&self.registrar.table());
+            return Progress::Done(charged(reply, &self.registrar.budgets));
+        }
+        self.refuse(replies::of_outcome(outcome, ReplyShape::Registration))
+    }
+
+    /// Logs the broker that holds the place that this registration did not get.
+    fn log_holder(&self, id: i64) {
+        let (broker, claimant) = (self.received.broker(), &self.received.key().address);
+        let table = self.registrar.table();
+        let holder = table.group(broker).and_then(|group| group.address(id)).cloned().unwrap_or_default();
+        if self.registrar.conflicts.lost(self.received.key(), &holder) {
+            let what = describe_conflict(ConflictKind::StateVersion);
+            tracing::warn!(%broker, id, %holder, %claimant, "conflict: {what}");
+        }
+    }
+
+    pub(super) fn refuse(self, reply: Reply) -> Progress {
+        self.registrar.counters.refused.add_one();
+        Progress::Done(reply)
+    }
+
+    /// Only this place knows that a success was a change and no heartbeat. The server records failures.
+    pub(super) fn audit_change(&self) {
+        let (user, code) = (self.user.as_deref().unwrap_or_default(), request::REGISTER_BROKER.to_string());
+        let request =
+            AuditedRequest::new(user, Name::clone(&self.session.peer), &code, self.received.broker());
+        self.registrar.audit.record(request, Verdict::Allowed, result::SUCCESS, "");
+    }
+}

@@ -1,0 +1,76 @@
+//! A body is parsed once in the cluster.
+
+use super::client::{Broker, Client, request};
+use super::nodes::{self, Node};
+use futures_util::future::join_all;
+use raft_namesrv::wire::codes::request as code;
+
+async fn cluster() -> (Vec<Node>, Vec<Client>) {
+    let nodes = nodes::cluster(3).await;
+    join_all(nodes.iter().map(Node::settled)).await;
+    let clients = join_all(nodes.iter().map(|node| Client::connect(node.address()))).await;
+    (nodes, clients)
+}
+
+fn parsed_by(nodes: &[Node]) -> u64 {
+    let counters = nodes.iter().map(|node| &node.running.service.registrations);
+    counters.map(|counted| counted.unchanged.get() + counted.differences.get()).sum()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn followers_leave_a_change_that_comes_to_all_nodes_at_once_to_the_leader() {
+    let (nodes, mut clients) = cluster().await;
+    let mut broker = Broker::new("b", 300);
+    let waited =
+        || nodes.iter().map(|node| node.running.service.registrations.known_by_leader.get()).sum::<u64>();
+    for client in &mut clients {
+        client.done(&broker.register()).await;
+    }
+    // On a busy machine a copy or an answer may be late; then a follower parses, and another round follows.
+    nodes::until("one node parses and two wait for it", async || {
+        let (parsed, known, topic) = (parsed_by(&nodes), waited(), format!("new{}", broker.topics.len()));
+        broker.topics.push((topic.clone(), 4));
+        let changed = broker.register();
+        join_all(clients.iter_mut().map(async |client| {
+            client.done(&changed).await;
+            assert!(client.route(&topic).await.is_ok(), "success before this node had the change");
+        }))
+        .await;
+        (parsed_by(&nodes), waited()) == (parsed + 1, known + 2)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_node_parses_what_a_follower_has_registered_until_the_table_changes() {
+    let (nodes, mut clients) = cluster().await;
+    let (broker, follower) = (Broker::new("b", 300), (nodes::leader(&nodes).await + 1) % 3);
+    clients[follower].done(&broker.register()).await;
+    nodes::same_revision(&nodes).await;
+    let parsed = parsed_by(&nodes);
+    for client in &mut clients {
+        client.done(&broker.register()).await;
+        let wrong = client.ask(&broker.register().with("bodyCrc32", "5")).await;
+        assert_eq!(wrong.remark.as_deref(), Some("crc32 not match"));
+    }
+    assert_eq!(parsed_by(&nodes), parsed);
+    let topic = &broker.topics[7].0;
+    for client in &mut clients {
+        client.done(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", topic)])).await;
+        client.done(&broker.register()).await;
+        assert!(client.route(topic).await.is_ok(), "the digest was known at a former group version only");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_node_parses_nothing_again() {
+    let (node, broker) = (Node::alone().await, Broker::new("b", 300));
+    node.settled().await;
+    let mut before = Client::connect(node.address()).await;
+    before.done(&broker.register()).await;
+    let node = node.stop().await.start().await;
+    node.ready().await;
+    Client::connect(node.address()).await.done(&broker.register()).await;
+    assert_eq!(node.running.service.registrations.known_digest.get(), 1);
+    assert_eq!(parsed_by(&[node]), 0);
+}

@@ -210,7 +210,8 @@ impl World {
     fn look(&mut self) {
         let sights = NODES.map(|node| (node, self.sight(node)));
         for node in NODES {
-            if self.hears_and_tells(node) {
+            // The others refuse a node on an older copy, so no leader gets its reports.
+            if self.hears_and_tells(node) && self.older_copy != Some(node) {
                 self.tells_since.entry(node).or_insert(self.now);
             } else {
                 self.tells_since.remove(&node);

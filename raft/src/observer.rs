@@ -50,26 +50,16 @@ impl RaftObserver {
     /// Waits until openraft's core dies; the process must then exit.
     pub(crate) async fn watch_core(self: Arc<Self>) {
         let lifecycle = &self.local.lifecycle;
-        let mut metrics = self.raft.metrics();
-        loop {
-            let died = metrics.borrow_and_update().running_state.clone().err();
-            if let Some(fatal) = died {
-                if !lifecycle.is_stopping() {
-                    lifecycle.fail(format!("the Raft core has died: {fatal}"));
-                }
-                return;
-            }
-            tokio::select! {
-                biased;
-                changed = metrics.changed() => if changed.is_err() {
-                    if !lifecycle.is_stopping() {
-                        lifecycle.fail("the Raft core has died".into());
-                    }
-                    return;
-                },
-                () = lifecycle.stop.cancelled() => return,
-            }
+        // These metrics change rarely, all others several times per entry. Their sender ends with the core.
+        let mut server = self.raft.server_metrics();
+        let ended = async { while server.changed().await.is_ok() {} };
+        if lifecycle.stop.run_until_cancelled(ended).await.is_none() || lifecycle.is_stopping() {
+            return;
         }
+        let fatal = self.raft.metrics().borrow_watched().running_state.clone().err();
+        // A core that panics leaves no reason there.
+        let reason = fatal.map(|fatal| format!(": {fatal}")).unwrap_or_default();
+        lifecycle.fail(format!("the Raft core has died{reason}"));
     }
 
     /// Takes what openraft reports now. Gives whether a newly applied entry cannot change the picture.

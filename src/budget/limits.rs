@@ -15,6 +15,6 @@ pub struct BudgetLimits {
 
 impl Default for BudgetLimits {
     fn default() -> Self {
-        Self { incomplete_frames: 256 << 20, parsed_registrations: 32 << 20, unsent_replies: 512 << 20 }
+        Self { incomplete_frames: 256 << 20, parsed_registrations: 16 << 20, unsent_replies: 512 << 20 }
     }
 }

@@ -57,7 +57,7 @@ pub fn tls_frames(bytes: &[u8]) {
         while client.write_tls(&mut socket.received).unwrap() > 0 {}
         pieces.extend(read_all(&mut session, &mut socket));
         if !pieces.is_empty() {
-            written += session.write(&mut socket, &bytes[written..]).unwrap_or_default();
+            written += session.write(&mut socket, &[io::IoSlice::new(&bytes[written..])]).unwrap_or_default();
         }
         while !socket.sent.is_empty() {
             client.read_tls(&mut socket.sent).unwrap();

@@ -6,6 +6,7 @@ use storage::command::{
     Basis, Cause, Change, Command, DataVersion, DeleteTopic, Origin, PutKv, QueueConfig, Registration,
     Removal, RemoveBrokers, SetWritePermission, TopicConfig, UpdateSettings,
 };
+use storage::route_info::Prepared;
 
 const TOPICS: [&str; 4] = ["t0", "t1", "t2", "rmq_sys_SYNC_BROKER_MEMBER_b0"];
 
@@ -70,8 +71,8 @@ fn change() -> impl Strategy<Value = Change> {
 
 fn apply(table: &mut RouteInfo, index: u64, change: Change) {
     let command = match table.prepare(Command { origin: Origin::default(), change }) {
-        storage::route_info::Prepared::Propose(command) => *command,
-        storage::route_info::Prepared::Done(_) => return,
+        Prepared::Propose(command) | Prepared::Completed(command) => command,
+        Prepared::Done(_) => return,
     };
     table.apply_entry(LogId { term: 1, index }, &[command]);
 }

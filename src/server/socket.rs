@@ -20,7 +20,7 @@ pub trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
     ///
     /// # Errors
     /// `WouldBlock` when it takes nothing now; any other: the connection is broken.
-    fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize>;
+    fn try_write(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize>;
 
     /// From now on the connection breaks when the host of the peer has vanished.
     ///
@@ -34,8 +34,12 @@ impl ClientStream for TcpStream {
         Self::poll_read_ready(self, cx)
     }
 
-    fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        Self::try_write(self, bytes)
+    fn try_write(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        match parts {
+            // `send` takes a shorter way through the kernel than `writev`.
+            [bytes] => Self::try_write(self, bytes),
+            _ => self.try_write_vectored(parts),
+        }
     }
 
     fn detect_dead_peer(&mut self, settings: &DeadPeer) -> io::Result<()> {

@@ -5,7 +5,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use rustls::{ServerConfig, ServerConnection};
-use std::io::{self, BufRead, ErrorKind, Read, Write};
+use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
 use std::sync::Arc;
 
 /// What a peer may send without any plain byte in it: a handshake, or the largest record. It bounds what rustls buffers.
@@ -96,9 +96,9 @@ impl TlsSession {
     }
 
     /// Sends the start of `plain`, and returns how much. After `WouldBlock` the next call must begin with the same bytes.
-    pub(crate) fn write(&mut self, socket: &mut impl Write, plain: &[u8]) -> io::Result<usize> {
+    pub(crate) fn write(&mut self, socket: &mut impl Write, plain: &[IoSlice<'_>]) -> io::Result<usize> {
         if self.encrypted_bytes == 0 {
-            self.encrypted_bytes = self.connection.writer().write(plain)?;
+            self.encrypted_bytes = self.connection.writer().write_vectored(plain)?;
         }
         self.send(socket)?;
         Ok(std::mem::take(&mut self.encrypted_bytes))

@@ -140,7 +140,8 @@ impl Reader {
             Request::parse(&read.command).map_or_else(|refused| refused, answer)
         });
         let mut reply = answer.await.unwrap_or_else(|given_up| given_up);
-        if !reply.body.is_empty() {
+        // The connection charges a smaller one.
+        if reply.body.len() > SMALL_BYTES {
             charge.shrink_to(reply.body.len());
             reply.body = budget::hold(reply.body, (charge, turn));
         }

@@ -144,6 +144,18 @@ pub fn decode_up_to<T: DeserializeOwned>(
     what: &'static str,
     bytes: &[u8],
 ) -> Result<T, FormatError> {
+    match decode_front(known, what, bytes)? {
+        (value, []) => Ok(value),
+        (_, rest) => Err(FormatError::Broken { what, reason: format!("{} bytes too many", rest.len()) }),
+    }
+}
+
+/// As [`decode_up_to`], of the first fields of a value. Gives the bytes of its other fields too.
+pub(crate) fn decode_front<'a, T: DeserializeOwned>(
+    known: u8,
+    what: &'static str,
+    bytes: &'a [u8],
+) -> Result<(T, &'a [u8]), FormatError> {
     let (&format, rest) = bytes.split_first().ok_or(FormatError::Empty { what })?;
     if format == 0 || format > known {
         return Err(FormatError::Version { what, found: format, known });
@@ -159,11 +171,7 @@ pub fn decode_up_to<T: DeserializeOwned>(
         _ => decode_within::<T, { GROWTH * STEPS[5] }>(rest),
     };
     let (value, read) = decoded.map_err(|e| FormatError::Broken { what, reason: e.to_string() })?;
-    if read != rest.len() {
-        let reason = format!("{} bytes too many", rest.len() - read);
-        return Err(FormatError::Broken { what, reason });
-    }
-    Ok(value)
+    Ok((value, rest.get(read..).unwrap_or_default()))
 }
 
 fn decode_within<T: DeserializeOwned, const LIMIT: usize>(
@@ -172,7 +180,8 @@ fn decode_within<T: DeserializeOwned, const LIMIT: usize>(
     bincode::serde::decode_from_slice(bytes, bincode::config::standard().with_limit::<LIMIT>())
 }
 
-fn check_size(what: &'static str, bytes: usize) -> Result<(), FormatError> {
+/// Checks the size of a value without its format number.
+pub(crate) fn check_size(what: &'static str, bytes: usize) -> Result<(), FormatError> {
     let bytes_max = VALUE_BYTES_MAX;
     if bytes > bytes_max { Err(FormatError::TooLarge { what, bytes_max }) } else { Ok(()) }
 }

@@ -72,7 +72,8 @@ pub struct SnapshotPolicy {
 impl Default for SnapshotPolicy {
     fn default() -> Self {
         Self {
-            log_bytes: 64 << 20,
+            // A start applies the log behind the last snapshot again. This much takes about a second if it makes topics.
+            log_bytes: 16 << 20,
             entries: 50_000,
             age: Duration::from_secs(3600),
             log_bytes_max: 512 << 20,

@@ -124,7 +124,9 @@ impl PeerClient {
         let Answered { reply, process } = match self.append_channel {
             ChannelKind::Control => {
                 let answered = self.control(request, &option, RPCTypes::AppendEntries).await?;
-                self.peer.round_trips.record(sent.elapsed());
+                let round_trip = sent.elapsed();
+                self.peer.round_trips.record(round_trip);
+                self.peer.pace.note_heartbeat(round_trip);
                 answered
             }
             channel => self.long(channel, request).await?,
@@ -135,7 +137,7 @@ impl PeerClient {
                 if let (Appended::Success, Some(last)) = (&appended, last) {
                     self.local.starts.note_acknowledged(self.peer.id, process, leader, last);
                     let timeout = Duration::from_millis(self.local.options.timing.election_max_ms);
-                    self.peer.note_append(sent, timeout);
+                    self.peer.pace.note_append(sent, timeout);
                 }
                 Ok(appended.into())
             }

@@ -11,6 +11,13 @@ pub(crate) struct OwnEntry {
     commands: Arc<Vec<Command>>,
 }
 
+impl OwnEntry {
+    /// Its size, encoded.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.len()
+    }
+}
+
 /// Finds an entry as long as its proposer holds it.
 #[derive(Default)]
 pub(crate) struct OwnEntries(Mutex<Vec<Weak<OwnEntry>>>);

@@ -150,7 +150,7 @@ impl DiskWatch {
     fn fast_majority_is_beyond(&self, own: Option<LogId>) -> bool {
         let voters = &self.local.members.load().effective.voters;
         let ahead = matched(&self.raft).into_iter().filter(|(id, last)| voters.contains(id) && *last > own);
-        let fast = ahead.filter(|(id, _)| !self.peers.peer(*id).appends_slowly());
+        let fast = ahead.filter(|(id, _)| !self.peers.peer(*id).pace.appends_slowly());
         fast.count() * 2 > voters.len()
     }
 

@@ -264,6 +264,7 @@ impl Base {
             leadership.clone(),
             applied.clone(),
             self.own_entries.clone(),
+            self.peers.clone(),
             queued,
         );
         (Arc::new(proposer), batcher)

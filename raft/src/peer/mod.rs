@@ -37,6 +37,7 @@ pub(crate) mod frame;
 pub(crate) mod handshake;
 pub(crate) mod message;
 pub(crate) mod node_info;
+pub(crate) mod pace;
 pub(crate) mod peers;
 pub(crate) mod places;
 pub(crate) mod server;

@@ -6,16 +6,11 @@ use super::dialer::Dialer;
 use super::handshake::ChannelKind;
 use super::message::{Reply, Request};
 use super::node_info::NodeInfo;
+use super::pace::Pace;
 use crate::api::{Histogram, NodeId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 use storage::ClusterVersion;
-use tokio::time::Instant;
-
-/// A peer counts as slow for so long after a slow append. Disks that were slow together recover a sync or two apart, and
-/// that is no reason for an election.
-const SLOW_FOR: Duration = Duration::from_secs(10);
 
 /// One peer: its channels.
 pub(crate) struct Peer {
@@ -23,32 +18,13 @@ pub(crate) struct Peer {
     pub(crate) id: NodeId,
     /// How long it took to answer the heartbeats of this node.
     pub(crate) round_trips: Arc<Histogram>,
-    /// When it last took longer than an election timeout to acknowledge entries of this node.
-    slow_append: Mutex<Option<Instant>>,
-    /// When it last acknowledged any.
-    acknowledged: Mutex<Option<Instant>>,
+    /// Whether it is near, and whether its disk is slow.
+    pub(crate) pace: Pace,
     directory: Arc<Mutex<Option<u128>>>,
     channels: BTreeMap<u8, PeerChannel>,
 }
 
 impl Peer {
-    /// It has just acknowledged entries. The time that they waited behind earlier ones does not count.
-    pub(crate) fn note_append(&self, sent: Instant, election_timeout: Duration) {
-        let now = Instant::now();
-        let before = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).replace(now);
-        if now - before.map_or(sent, |before| before.max(sent)) > election_timeout {
-            *self.slow_append.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
-        }
-    }
-
-    /// Whether it took longer than an election timeout for that of late.
-    pub(crate) fn appends_slowly(&self) -> bool {
-        self.slow_append
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .is_some_and(|at| at.elapsed() < SLOW_FOR)
-    }
-
     /// Sends a request on a channel, and waits for the reply.
     pub(crate) async fn call(
         &self,
@@ -134,8 +110,7 @@ impl Peers {
         Peer {
             id,
             round_trips: Arc::default(),
-            slow_append: Mutex::default(),
-            acknowledged: Mutex::default(),
+            pace: Pace::default(),
             directory,
             channels: BTreeMap::from(channels),
         }
@@ -162,6 +137,16 @@ impl Peers {
     pub(crate) fn is_reachable(&self, id: NodeId) -> bool {
         let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         peers.get(&id).is_some_and(|peer| peer.is_reachable())
+    }
+
+    /// Whether this node and the voters that are near it are a majority.
+    pub(crate) fn is_majority_near(&self) -> bool {
+        let local = self.dialer.local();
+        let (members, peers) =
+            (local.members.load(), self.peers.lock().unwrap_or_else(PoisonError::into_inner));
+        let is_near =
+            |id: &&NodeId| **id == local.id() || peers.get(id).is_some_and(|peer| peer.pace.is_near());
+        2 * members.effective.voters.iter().filter(is_near).count() > members.effective.voters.len()
     }
 
     /// The newest cluster version that a node knows which answers this one's heartbeats.

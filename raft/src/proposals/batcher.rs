@@ -21,6 +21,7 @@ use crate::consensus::raft::Raft;
 use crate::consensus::types::{Batch, Types};
 use crate::leader::leadership::Leadership;
 use crate::local::{LocalNode, blocking};
+use crate::peer::peers::Peers;
 use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::vote::leader_id_std::CommittedLeaderId;
@@ -31,9 +32,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// Entries that may be in flight at once.
 const IN_FLIGHT_MAX: usize = 2;
-/// Fewer commands than these wait for the entry in flight, so long at most.
+/// Fewer commands than these wait for the entry in flight: one step at most, or several if a majority is near.
 const FEW_COMMANDS: usize = 64;
-const LINGER_MAX: Duration = Duration::from_millis(1);
+const LINGER_STEP: Duration = Duration::from_millis(1);
+const LINGER_STEPS_NEAR: usize = 5;
 /// Commands of no more bytes, which look at no more rows of the tables, are compared with them at once.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 const INLINE_ROWS_MAX: usize = 2_000;
@@ -47,6 +49,7 @@ pub(crate) struct Batcher {
     leadership: Arc<Leadership>,
     applied: Arc<AppliedStatePublisher>,
     own_entries: Arc<OwnEntries>,
+    peers: Arc<Peers>,
     queue: Queue,
     permits: Arc<Semaphore>,
     in_flight: InFlight,
@@ -61,6 +64,7 @@ impl Batcher {
         leadership: Arc<Leadership>,
         applied: Arc<AppliedStatePublisher>,
         own_entries: Arc<OwnEntries>,
+        peers: Arc<Peers>,
         queue: mpsc::Receiver<QueuedCommand>,
     ) -> Self {
         let in_flight = InFlight::default();
@@ -74,6 +78,7 @@ impl Batcher {
             leadership,
             applied,
             own_entries,
+            peers,
         }
     }
 
@@ -109,10 +114,15 @@ impl Batcher {
     }
 
     /// While an entry is in flight, a few commands wait a moment for its end, and more join them: an entry costs the
-    /// cluster many times what a command in it costs. With a slow disk or network, entries still overlap.
+    /// cluster many times what a command in it costs. Entries that overlap save only time on the network, since a follower
+    /// syncs one append after the other.
     async fn linger(&self) {
-        if self.queue.len() < FEW_COMMANDS {
-            let _ = timeout(LINGER_MAX, self.permits.acquire()).await;
+        let steps = if self.peers.is_majority_near() { LINGER_STEPS_NEAR } else { 1 };
+        for _ in 0..steps {
+            if self.queue.len() >= FEW_COMMANDS || timeout(LINGER_STEP, self.permits.acquire()).await.is_ok()
+            {
+                return;
+            }
         }
     }
 
@@ -185,8 +195,9 @@ impl Batcher {
     /// An entry of what must go into one; what takes long is compared with the tables beside this thread.
     async fn draft(&self, batch: Vec<QueuedCommand>, term: u64) -> Option<Draft> {
         let table = self.applied.table();
-        let sizes =
-            batch.iter().map(|queued| (queued.bytes, table.rows_touched(&queued.encoded.command.change)));
+        let sizes = batch
+            .iter()
+            .map(|queued| (queued.encoded.bytes(), table.rows_touched(&queued.encoded.command.change)));
         let (bytes, rows) = sizes.fold((0, 0), |all, one| (all.0 + one.0, all.1 + one.1));
         let takes_long = bytes > INLINE_BYTES_MAX || rows > INLINE_ROWS_MAX;
         let drafter = Arc::clone(&self.drafter);

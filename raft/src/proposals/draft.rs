@@ -11,7 +11,7 @@ use crate::local::LocalNode;
 use bytes::Bytes;
 use std::sync::Arc;
 use storage::route_info::Prepared;
-use storage::{Change, Command, Position, RouteInfo};
+use storage::{Command, Position, RouteInfo};
 use tokio::time::Instant;
 
 /// An entry in the making.
@@ -48,7 +48,7 @@ impl Drafter {
         let mut in_flight = self.in_flight.lock();
         // Behind the lock: what is not in flight any more is in this table.
         let table = self.applied.table();
-        for QueuedCommand { encoded, hash, term: only_in, deadline, waiter, .. } in batch {
+        for QueuedCommand { encoded, hash, term: only_in, deadline, waiter } in batch {
             let EncodedCommand { command, change } = encoded;
             if deadline <= now {
                 notify(waiter, ProposalOutcome::Refused("its time was over before it was proposed".into()));
@@ -64,25 +64,30 @@ impl Drafter {
                 continue;
             }
             let (prepared, waiter) = if in_flight.remove_what_it_registers(&command.change) {
-                (Prepared::Propose(Box::new(command)), waiter)
+                (Prepared::Propose(command), waiter)
             } else {
                 let Some(waiter) = in_flight.join(hash, waiter) else { continue };
                 (table.prepare(command), waiter)
             };
-            match prepared {
-                Prepared::Propose(command) => {
-                    let beside = in_flight.kv_growth_beside(&command.change);
-                    let fits = table.check_growth(&command.change, beside, self.state_bytes_max);
-                    match fits.and_then(|()| as_prepared(*command, change)) {
-                        Ok(EncodedCommand { command, change }) => {
-                            draft.hashes.push(in_flight.add(hash, &command.change, waiter));
-                            draft.commands.push(command);
-                            draft.changes.push(change);
-                        }
-                        Err(reason) => notify(waiter, ProposalOutcome::Refused(reason)),
-                    }
+            let encoded = match prepared {
+                Prepared::Propose(command) => Ok(EncodedCommand { command, change }),
+                Prepared::Completed(command) => EncodedCommand::new(command),
+                Prepared::Done(outcome) => {
+                    notify(waiter, self.unchanged(outcome, &table, term));
+                    continue;
                 }
-                Prepared::Done(outcome) => notify(waiter, self.unchanged(outcome, &table, term)),
+            };
+            let fitting = encoded.and_then(|encoded| {
+                let beside = in_flight.kv_growth_beside(&encoded.command.change);
+                table.check_growth(&encoded.command.change, beside, self.state_bytes_max).map(|()| encoded)
+            });
+            match fitting {
+                Ok(EncodedCommand { command, change }) => {
+                    draft.hashes.push(in_flight.add(hash, &command.change, waiter));
+                    draft.commands.push(command);
+                    draft.changes.push(change);
+                }
+                Err(reason) => notify(waiter, ProposalOutcome::Refused(reason)),
             }
         }
         (!draft.commands.is_empty()).then_some(draft)
@@ -101,13 +106,5 @@ impl Drafter {
         }
         let index = table.revision().map_or(0, |id| id.index);
         ProposalOutcome::Done(Proposed { position: Position { index, number: 0 }, outcome })
-    }
-}
-
-/// A prepared command with its bytes. Only those of a removal are new: the leader has filled in the incarnations.
-fn as_prepared(command: Command, change: Bytes) -> Result<EncodedCommand, String> {
-    match command.change {
-        Change::RemoveBrokers(_) => EncodedCommand::new(command),
-        _ => Ok(EncodedCommand { command, change }),
     }
 }

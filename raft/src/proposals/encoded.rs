@@ -1,11 +1,12 @@
 //! A command is encoded once, at the node that was asked. These bytes are measured, hashed, forwarded and put into the entry.
 
-use crate::local::background;
+use crate::local::{background, blocking};
 use bytes::Bytes;
 use storage::Command;
 use storage::command::Origin;
 use storage::format::{self, FormatError};
-use storage::limits::COMMAND_BYTES_MAX;
+use storage::limits::{ALONE_BYTES, COMMAND_BYTES_MAX};
+use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 /// A command's origin without the address of the peer, encoded, bytes.
 const ORIGIN_BYTES: usize = 32;
@@ -26,9 +27,7 @@ impl EncodedCommand {
         let bytes_max = COMMAND_BYTES_MAX.saturating_sub(origin_bytes(&command.origin));
         match format::encode_within("command", &command.change, bytes_max) {
             Ok(change) => Ok(Self { command, change: change.into_boxed_slice().into() }),
-            Err(FormatError::TooLarge { .. }) => {
-                Err(format!("the command is too large: of its bytes at most {COMMAND_BYTES_MAX} are taken"))
-            }
+            Err(FormatError::TooLarge { .. }) => Err(too_large()),
             Err(other) => Err(other.to_string()),
         }
     }
@@ -40,12 +39,26 @@ impl EncodedCommand {
 
     /// A command that another node has encoded and forwarded.
     pub(crate) async fn decode(origin: Origin, bytes: Bytes) -> Result<Self, String> {
+        // As in `new`, the format number does not count.
+        if origin_bytes(&origin) + bytes.len().saturating_sub(1) > COMMAND_BYTES_MAX {
+            return Err(too_large());
+        }
         let is_large = bytes.len() > INLINE_BYTES_MAX;
         let decode = move || {
             let change = format::decode("command", &bytes).map_err(|e| e.to_string())?;
             Ok(Self { command: Command { origin, change }, change: bytes })
         };
         beside_if(is_large, decode).await
+    }
+
+    /// A hash of its change: equal changes have equal hashes. A large one is hashed beside the caller's thread.
+    pub(super) async fn hash(&self, seed: u64) -> Result<u128, String> {
+        let change = self.change.clone();
+        if change.len() <= ALONE_BYTES {
+            return Ok(xxh3_128_with_seed(&change, seed));
+        }
+        // Not at low priority: the command holds room that others wait for.
+        blocking(move || Ok(xxh3_128_with_seed(&change, seed))).await.map_err(|e| e.to_string())
     }
 
     /// Its size in an entry, at most.
@@ -58,9 +71,40 @@ fn origin_bytes(origin: &Origin) -> usize {
     ORIGIN_BYTES + origin.peer.len()
 }
 
+fn too_large() -> String {
+    format!("the command is too large: of its bytes at most {COMMAND_BYTES_MAX} are taken")
+}
+
 async fn beside_if(
     is_large: bool,
     work: impl FnOnce() -> Result<EncodedCommand, String> + Send + 'static,
 ) -> Result<EncodedCommand, String> {
     if is_large { background(work).await.map_err(|e| e.to_string())? } else { work() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use storage::Change;
+    use storage::command::PutKv;
+
+    #[tokio::test]
+    async fn a_forwarded_command_has_the_limit_of_one_that_is_encoded_here() {
+        let put = |bytes| {
+            Change::PutKv(PutKv {
+                namespace: "n".into(),
+                key: "k".into(),
+                value: Some("v".repeat(bytes).into()),
+            })
+        };
+        let around_value = format::encode("command", &put(1 << 20)).unwrap().len() - 1 - (1 << 20);
+        let (largest, mut taken) = (COMMAND_BYTES_MAX - ORIGIN_BYTES - around_value, Vec::new());
+        for change in [put(largest), put(largest + 1)] {
+            let forwarded = format::encode("command", &change).unwrap().into();
+            let there = EncodedCommand::decode(Origin::default(), forwarded).await.map(drop);
+            assert_eq!(there, EncodedCommand::new(Command { origin: Origin::default(), change }).map(drop));
+            taken.push(there);
+        }
+        assert_eq!(taken, [Ok(()), Err(too_large())]);
+    }
 }

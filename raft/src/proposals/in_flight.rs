@@ -5,6 +5,7 @@ use super::queue::Waiter;
 use crate::api::{Metrics, Proposed};
 use crate::consensus::own_entries::OwnEntry;
 use crate::consensus::types::{EntryOutcomes, Types};
+use crate::local::background;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
@@ -12,6 +13,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::command::Name;
+use storage::limits::ALONE_BYTES;
 use storage::removed::RemovedBrokers;
 use storage::{Change, Position};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -140,7 +142,11 @@ pub(crate) async fn finish_in_order(
         }
         let outcomes = outcomes(result, hashes.len());
         in_flight.finish(hashes.into_iter().zip(outcomes));
-        drop((own, permit));
+        drop(permit);
+        // Freeing the names of thousands of topics takes milliseconds, and heartbeats share this thread.
+        if own.bytes() > ALONE_BYTES {
+            tokio::spawn(background(move || drop(own)));
+        }
     }
 }
 

@@ -135,8 +135,11 @@ impl Proposer {
         deadline: Instant,
     ) -> ProposalOutcome<Proposed> {
         let (waiter, outcome) = oneshot::channel();
-        let hash = xxhash_rust::xxh3::xxh3_128_with_seed(&encoded.change, self.hash_seed);
-        let queued = QueuedCommand { bytes: encoded.bytes(), encoded, hash, term, deadline, waiter };
+        let hash = match encoded.hash(self.hash_seed).await {
+            Ok(hash) => hash,
+            Err(reason) => return ProposalOutcome::Refused(reason),
+        };
+        let queued = QueuedCommand { encoded, hash, term, deadline, waiter };
         match timeout_at(deadline, self.queue.send(queued)).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return ProposalOutcome::Refused("the node is stopping".into()),

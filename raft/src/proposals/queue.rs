@@ -14,8 +14,6 @@ pub(crate) const QUEUE_MAX: usize = 65_536;
 pub(crate) struct QueuedCommand {
     /// The command.
     pub(crate) encoded: EncodedCommand,
-    /// Its size, encoded.
-    pub(crate) bytes: usize,
     /// Hash of its change: equal changes have equal hashes.
     pub(crate) hash: u128,
     /// The only term in which it may be proposed.
@@ -55,15 +53,15 @@ impl Queue {
             Some(left_over) => left_over,
             None => self.waiting.recv().await?,
         };
-        let (mut bytes, alone) = (first.bytes, first.bytes > ALONE_BYTES);
+        let (mut bytes, alone) = (first.encoded.bytes(), first.encoded.bytes() > ALONE_BYTES);
         let mut batch = vec![first];
         while !alone && batch.len() < self.commands_max {
             let Ok(next) = self.waiting.try_recv() else { break };
-            if next.bytes > ALONE_BYTES || bytes + next.bytes > BATCH_BYTES_MAX {
+            if next.encoded.bytes() > ALONE_BYTES || bytes + next.encoded.bytes() > BATCH_BYTES_MAX {
                 self.left_over = Some(next);
                 break;
             }
-            bytes += next.bytes;
+            bytes += next.encoded.bytes();
             batch.push(next);
         }
         Some(batch)
@@ -73,6 +71,7 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use bytes::Bytes;
     use storage::command::{Origin, PutKv};
     use storage::{Change, Command};
 
@@ -81,10 +80,11 @@ mod tests {
         let (sender, waiting) = mpsc::channel(sizes.len().max(1));
         for &bytes in sizes {
             let change = Change::PutKv(PutKv { namespace: "n".into(), key: "k".into(), value: None });
-            let encoded = EncodedCommand::new(Command { origin: Origin::default(), change }).unwrap();
+            let command = Command { origin: Origin::default(), change };
+            let mut encoded = EncodedCommand { command, change: Bytes::new() };
+            encoded.change = vec![0; bytes - encoded.bytes()].into();
             let (waiter, _) = oneshot::channel();
-            let queued =
-                QueuedCommand { encoded, bytes, hash: 0, term: None, deadline: Instant::now(), waiter };
+            let queued = QueuedCommand { encoded, hash: 0, term: None, deadline: Instant::now(), waiter };
             assert!(sender.try_send(queued).is_ok());
         }
         Queue::new(waiting, commands_max)
@@ -94,7 +94,7 @@ mod tests {
         let mut queue = queue_of(sizes, commands_max);
         let mut entries = Vec::new();
         while let Some(batch) = queue.next().await {
-            entries.push(batch.iter().map(|queued| queued.bytes).collect());
+            entries.push(batch.iter().map(|queued| queued.encoded.bytes()).collect());
         }
         entries
     }
@@ -103,19 +103,19 @@ mod tests {
     async fn a_large_command_is_an_entry_of_its_own() {
         let large = ALONE_BYTES + 1;
         assert_eq!(
-            entries(&[10, large, 20, 30, large, large], 512).await,
-            [vec![10], vec![large], vec![20, 30], vec![large], vec![large]]
+            entries(&[100, large, 200, 300, large, large], 512).await,
+            [vec![100], vec![large], vec![200, 300], vec![large], vec![large]]
         );
-        assert_eq!(entries(&[ALONE_BYTES, 10], 512).await, [[ALONE_BYTES, 10]], "not larger");
+        assert_eq!(entries(&[ALONE_BYTES, 100], 512).await, [[ALONE_BYTES, 100]], "not larger");
     }
 
     #[tokio::test]
     async fn an_entry_ends_at_its_bytes_and_its_commands() {
         let quarter = BATCH_BYTES_MAX / 4;
         assert_eq!(
-            entries(&[quarter, quarter, quarter, quarter, 1, 2], 512).await,
-            [vec![quarter; 4], vec![1, 2]]
+            entries(&[quarter, quarter, quarter, quarter, 41, 42], 512).await,
+            [vec![quarter; 4], vec![41, 42]]
         );
-        assert_eq!(entries(&[1, 2, 3, 4, 5], 2).await, [vec![1, 2], vec![3, 4], vec![5]]);
+        assert_eq!(entries(&[41, 42, 43, 44, 45], 2).await, [vec![41, 42], vec![43, 44], vec![45]]);
     }
 }

@@ -8,12 +8,15 @@ use crate::server::socket::{ClientStream, Polled, pending};
 use crate::server::tls_session::TlsSession;
 use crate::wire::Decoder;
 use std::future::Future;
-use std::io;
+use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
+
+/// Pieces of the outbound bytes that one write takes: the heads and the bodies of eight large replies.
+const WRITE_PARTS: usize = 16;
 
 /// Reads into one buffer and writes from the other. An idle connection has neither.
 pub(super) struct BufferedStream<S> {
@@ -64,9 +67,11 @@ impl<S: ClientStream> BufferedStream<S> {
         if self.outbound.len() == 0 {
             return Poll::Pending;
         }
+        let mut parts = [IoSlice::new(&[]); WRITE_PARTS];
+        let parts = self.outbound.front(&mut parts);
         let written = std::task::ready!(match &mut self.tls {
-            None => Pin::new(&mut self.socket).poll_write(cx, self.outbound.front()),
-            Some(tls) => pending(tls.write(&mut Polled(&mut self.socket, cx), self.outbound.front())),
+            None => Pin::new(&mut self.socket).poll_write_vectored(cx, parts),
+            Some(tls) => pending(tls.write(&mut Polled(&mut self.socket, cx), parts)),
         });
         Poll::Ready(written.map(|bytes| self.written(bytes)))
     }
@@ -80,17 +85,15 @@ impl<S: ClientStream> BufferedStream<S> {
                 Err(error) => return Err(error),
             }
         }
-        self.outbound.shrink();
         Ok(())
     }
 
     fn try_write(&mut self) -> io::Result<usize> {
-        let Some(tls) = &mut self.tls else { return self.socket.try_write(self.outbound.front()) };
+        let mut parts = [IoSlice::new(&[]); WRITE_PARTS];
+        let parts = self.outbound.front(&mut parts);
+        let Some(tls) = &mut self.tls else { return self.socket.try_write(parts) };
         // No waker is needed: `poll_write` follows for what is left.
-        tls.write(
-            &mut Polled(&mut self.socket, &mut Context::from_waker(Waker::noop())),
-            self.outbound.front(),
-        )
+        tls.write(&mut Polled(&mut self.socket, &mut Context::from_waker(Waker::noop())), parts)
     }
 
     /// Closes the socket.
@@ -98,12 +101,6 @@ impl<S: ClientStream> BufferedStream<S> {
         if let Some(tls) = &mut self.tls {
             tls.close(&mut Polled(&mut self.socket, &mut Context::from_waker(Waker::noop())));
         }
-    }
-
-    /// Frees the buffers that are empty.
-    pub(super) fn free_buffers(&mut self) {
-        self.inbound.free_if_empty();
-        self.outbound.free_if_empty();
     }
 
     fn written(&mut self, bytes: usize) {

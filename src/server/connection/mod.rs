@@ -33,8 +33,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Sleep};
 
-/// A connection that was idle for this long frees its buffers.
-const FREE_BUFFERS_AFTER: Duration = Duration::from_secs(20);
+/// A connection that was idle for this long frees its read buffer.
+const FREE_BUFFER_AFTER: Duration = Duration::from_secs(20);
 
 /// An event of a connection.
 enum Event {
@@ -86,7 +86,7 @@ pub(super) fn serve<S: ClientStream>(
         let mut connection = Connection {
             stream: BufferedStream::new(stream, Arc::clone(&shared.counters), shared.service.budgets()),
             decoder: Decoder::new(shared.options.limits.frame_bytes),
-            timer: Box::pin(tokio::time::sleep(FREE_BUFFERS_AFTER.min(shared.options.limits.idle))),
+            timer: Box::pin(tokio::time::sleep(FREE_BUFFER_AFTER.min(shared.options.limits.idle))),
             session: None,
             worker: None,
             of_broker: false,
@@ -212,7 +212,7 @@ impl<S: ClientStream> Connection<S> {
         buffered > 0 || self.permit.has_requests() || self.stream.last_moved.elapsed() < quiet
     }
 
-    /// The timer went off: frees buffers, ends a connection on which nothing moved, and sets the timer again.
+    /// The timer went off: frees the read buffer, ends a connection on which nothing moved, and sets the timer again.
     fn check_time(&mut self) -> Option<EndReason> {
         let limits = &self.shared.options.limits;
         let last_moved = self.stream.last_moved;
@@ -229,10 +229,10 @@ impl<S: ClientStream> Connection<S> {
         if self.handshake_due().is_some_and(|due| Instant::now() >= due) {
             return Some(EndReason::Tls("the TLS handshake was not complete in time".into()));
         }
-        if idle >= FREE_BUFFERS_AFTER {
-            self.stream.free_buffers();
+        if idle >= FREE_BUFFER_AFTER {
+            self.stream.inbound.free_if_empty();
         }
-        let next = if idle < FREE_BUFFERS_AFTER { limits.idle.min(FREE_BUFFERS_AFTER) } else { limits.idle };
+        let next = if idle < FREE_BUFFER_AFTER { limits.idle.min(FREE_BUFFER_AFTER) } else { limits.idle };
         self.timer.as_mut().reset(last_moved + next);
         self.watch_deadline();
         None

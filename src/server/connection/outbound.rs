@@ -5,23 +5,23 @@ use crate::protocol::Reply;
 use crate::wire::Serialization;
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
+use std::io::IoSlice;
 use std::sync::Arc;
 
-/// An empty buffer that was larger is freed at once, bytes.
-const KEPT_BYTES: usize = 64 << 10;
+/// A body from this size on goes to the socket from where it is, bytes. It is never free of charge, since it may keep memory
+/// that the route cache has let go.
+const SHARED_BYTES_MIN: usize = FREE_BYTES;
 
-/// The unsent replies of a connection. A large body stays where it is, and holds its own charge; all else is copied into
-/// one buffer, which is charged beyond [`FREE_BYTES`].
+/// The unsent replies of a connection. A large body stays where it is; all else is copied into one buffer. What holds no
+/// charge of its own is charged here, beyond [`FREE_BYTES`].
 pub(super) struct Outbound {
     /// What goes before `buffer`.
     chunks: VecDeque<Chunk>,
     buffer: BytesMut,
-    /// Bytes of the chunks that are large bodies.
-    body_bytes: usize,
+    /// Bytes of the chunks that hold their own charge.
+    charged_bytes: usize,
     /// Bytes of the other chunks.
-    copied_bytes: usize,
-    /// The most that was in the buffer since it was last freed.
-    peak_bytes: usize,
+    uncharged_bytes: usize,
     charge: Option<Charge>,
     /// Whether the buffer is charged as far as it must be.
     covered: bool,
@@ -30,7 +30,7 @@ pub(super) struct Outbound {
 
 struct Chunk {
     bytes: Bytes,
-    is_body: bool,
+    is_charged: bool,
 }
 
 impl Outbound {
@@ -38,9 +38,8 @@ impl Outbound {
         Self {
             chunks: VecDeque::new(),
             buffer: BytesMut::new(),
-            body_bytes: 0,
-            copied_bytes: 0,
-            peak_bytes: 0,
+            charged_bytes: 0,
+            uncharged_bytes: 0,
             charge: None,
             covered: true,
             budgets,
@@ -49,50 +48,72 @@ impl Outbound {
 
     /// Bytes that are unsent.
     pub(super) fn len(&self) -> usize {
-        self.body_bytes + self.copied_bytes + self.buffer.len()
+        self.charged_bytes + self.uncharged_bytes + self.buffer.len()
     }
 
-    /// The bytes that are sent next; empty when all are sent.
-    pub(super) fn front(&self) -> &[u8] {
-        self.chunks.front().map_or(&self.buffer, |chunk| &chunk.bytes)
+    /// Puts the bytes that are sent next into `parts`, and gives those that it has filled.
+    pub(super) fn front<'a, 'p>(&'a self, parts: &'p mut [IoSlice<'a>]) -> &'p [IoSlice<'a>] {
+        let all = self.chunks.iter().map(|chunk| &*chunk.bytes).chain([&*self.buffer]);
+        let mut filled = 0;
+        for (part, bytes) in parts.iter_mut().zip(all.filter(|bytes| !bytes.is_empty())) {
+            *part = IoSlice::new(bytes);
+            filled += 1;
+        }
+        parts.get(..filled).unwrap_or_default()
     }
 
-    /// The socket has taken so many bytes of the front.
-    pub(super) fn advance(&mut self, bytes: usize) {
-        if let Some(chunk) = self.chunks.front_mut() {
-            chunk.bytes.advance(bytes);
-            if chunk.is_body {
-                self.body_bytes -= bytes;
+    /// The socket has taken so many bytes of the front. With the last one the buffer is freed: the next connection of this
+    /// thread gets the same memory, which the processor's cache still has.
+    pub(super) fn advance(&mut self, mut bytes: usize) {
+        while bytes > 0
+            && let Some(chunk) = self.chunks.front_mut()
+        {
+            let taken = bytes.min(chunk.bytes.len());
+            chunk.bytes.advance(taken);
+            bytes -= taken;
+            if chunk.is_charged {
+                self.charged_bytes -= taken;
             } else {
-                self.copied_bytes -= bytes;
+                self.uncharged_bytes -= taken;
             }
             if chunk.bytes.is_empty() {
                 self.chunks.pop_front();
             }
-        } else {
-            self.buffer.advance(bytes);
         }
-        self.covered |= self.copied() <= FREE_BYTES;
+        self.buffer.advance(bytes);
+        self.covered |= self.uncharged() <= FREE_BYTES;
+        if self.len() == 0 {
+            (self.buffer, self.chunks, self.charge) = (BytesMut::new(), VecDeque::new(), None);
+        }
     }
 
-    /// Appends a response, and charges what the buffer holds then, if the budget has room.
+    /// Appends a response, and charges what is unsent then, if the budget has room.
     pub(super) fn push(&mut self, opaque: i32, reply: &Reply, serialization: Serialization) {
+        if self.len() == 0 {
+            self.buffer.reserve(FREE_BYTES);
+        }
         let with_body = reply.encode_head(opaque, serialization, &mut self.buffer);
-        if with_body && reply.body.len() > SMALL_BYTES {
+        if with_body && reply.body.len() >= SHARED_BYTES_MIN {
             let before = self.buffer.split().freeze();
-            self.copied_bytes += before.len();
-            self.body_bytes += reply.body.len();
-            self.chunks.push_back(Chunk { bytes: before, is_body: false });
-            self.chunks.push_back(Chunk { bytes: reply.body.clone(), is_body: true });
+            self.push_chunk(Chunk { bytes: before, is_charged: false });
+            self.push_chunk(Chunk { bytes: reply.body.clone(), is_charged: reply.body.len() > SMALL_BYTES });
         } else if with_body {
             self.buffer.extend_from_slice(&reply.body);
         }
-        self.peak_bytes = self.peak_bytes.max(self.copied());
         self.cover();
     }
 
-    fn copied(&self) -> usize {
-        self.copied_bytes + self.buffer.len()
+    fn push_chunk(&mut self, chunk: Chunk) {
+        if chunk.is_charged {
+            self.charged_bytes += chunk.bytes.len();
+        } else {
+            self.uncharged_bytes += chunk.bytes.len();
+        }
+        self.chunks.push_back(chunk);
+    }
+
+    fn uncharged(&self) -> usize {
+        self.uncharged_bytes + self.buffer.len()
     }
 
     /// Whether more may be added. If not, the budget is full.
@@ -100,39 +121,78 @@ impl Outbound {
         self.covered
     }
 
-    /// Charges what the buffer holds, if the budget has room.
+    /// Charges what is unsent, if the budget has room.
     pub(super) fn cover(&mut self) {
-        let copied = self.copied();
+        let bytes = self.uncharged();
         let before = self.covered;
-        self.covered = copied <= FREE_BYTES || self.charge_for(copied);
+        self.covered = bytes <= FREE_BYTES || self.charge_for(bytes);
         if before && !self.covered {
             self.budgets.small_replies.wait();
         }
     }
 
-    fn charge_for(&mut self, copied: usize) -> bool {
+    fn charge_for(&mut self, bytes: usize) -> bool {
         match &mut self.charge {
             // In few steps: threads share the budget.
-            Some(charge) => charge.bytes() >= copied || charge.try_grow_to(copied.next_power_of_two()),
+            Some(charge) => charge.bytes() >= bytes || charge.try_grow_to(bytes.next_power_of_two()),
             none => {
-                *none = self.budgets.small_replies.try_charge(copied.next_power_of_two());
+                *none = self.budgets.small_replies.try_charge(bytes.next_power_of_two());
                 none.is_some()
             }
         }
     }
+}
 
-    /// Frees an empty buffer that was larger than usual.
-    pub(super) fn shrink(&mut self) {
-        if self.peak_bytes > KEPT_BYTES {
-            self.free_if_empty();
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::budget::BudgetLimits;
+    use proptest::prelude::*;
+
+    fn outbound() -> (Outbound, Arc<Budgets>) {
+        let budgets = Arc::new(Budgets::new(&BudgetLimits::default()));
+        (Outbound::new(Arc::clone(&budgets)), budgets)
+    }
+
+    /// A socket takes so many bytes at most.
+    fn send(outbound: &mut Outbound, bytes_max: usize, sent: &mut Vec<u8>) {
+        let before = sent.len();
+        outbound.front(&mut [IoSlice::new(&[]); 3]).iter().for_each(|part| sent.extend_from_slice(part));
+        sent.truncate(before + bytes_max);
+        outbound.advance(sent.len() - before);
+    }
+
+    proptest! {
+        #[test]
+        fn replies_arrive_whole_and_in_order_wherever_the_socket_stops(
+            steps in prop::collection::vec(
+                (prop::sample::select(vec![0, 100, SHARED_BYTES_MIN, SMALL_BYTES + 1]), prop_oneof![0..300usize, 0..100_000usize]),
+                1..12,
+            ),
+        ) {
+            let ((mut outbound, budgets), mut expected, mut sent) = (outbound(), BytesMut::new(), Vec::new());
+            for (number, (body_bytes, taken)) in (0u8..).zip(steps) {
+                let reply = Reply::with_body(vec![number; body_bytes].into());
+                reply.encode(number.into(), Serialization::Json, &mut expected);
+                outbound.push(number.into(), &reply, Serialization::Json);
+                send(&mut outbound, taken, &mut sent);
+                prop_assert_eq!(outbound.len(), expected.len() - sent.len());
+            }
+            while outbound.len() > 0 {
+                send(&mut outbound, 1 << 20, &mut sent);
+            }
+            prop_assert!(sent == expected);
+            prop_assert_eq!((outbound.buffer.capacity(), budgets.small_replies.bytes()), (0, 0));
         }
     }
 
-    /// Frees an empty buffer.
-    pub(super) fn free_if_empty(&mut self) {
-        if self.len() == 0 {
-            (self.buffer, self.chunks) = (BytesMut::new(), VecDeque::new());
-            (self.charge, self.peak_bytes) = (None, 0);
-        }
+    #[test]
+    fn a_large_route_is_charged_but_not_copied() {
+        let ((mut outbound, budgets), reply) = (outbound(), Reply::with_body(vec![7; 50_000].into()));
+        outbound.push(1, &reply, Serialization::Json);
+        let mut parts = [IoSlice::new(&[]); 3];
+        let [_head, body] = outbound.front(&mut parts) else { panic!("not a head and a body") };
+        assert_eq!(body.as_ptr(), reply.body.as_ptr());
+        assert!(budgets.small_replies.bytes() >= 50_000);
     }
 }

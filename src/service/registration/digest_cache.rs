@@ -148,6 +148,16 @@ mod tests {
     }
 
     #[test]
+    fn a_digest_is_in_progress_until_its_last_copy_ends() {
+        let cache = Arc::new(DigestCache::default());
+        for copy in [cache.begin(7), cache.begin(7)] {
+            assert!(cache.is_in_progress(7) && !cache.is_in_progress(8));
+            drop(copy);
+        }
+        assert!(cache.in_progress().is_empty());
+    }
+
+    #[test]
     fn departed_brokers_are_forgotten() {
         let cache = DigestCache::default();
         for n in 0..DEPARTED_MAX * 3 {

@@ -128,6 +128,15 @@ pub(super) async fn ask(
 mod tests {
     use super::*;
 
+    #[tokio::test]
+    async fn a_question_that_cannot_be_answered_leaves_the_body_to_its_sender() {
+        let questions = DigestQuestions { node: Weak::new(), cache: Arc::default() };
+        for message in [&b""[..], b"\x09", b"\x01\x07\x01c\x01a"] {
+            let answer = questions.handle(2, Bytes::from_static(message)).await;
+            assert_eq!(format::decode::<Answer>("answer", &answer).unwrap(), Answer::Unknown);
+        }
+    }
+
     /// Nodes of two builds talk to each other during an upgrade: these bytes must not change.
     #[test]
     fn golden_bytes() {

@@ -1,5 +1,6 @@
 //! The lenient reader.
 
+use super::compact;
 use std::borrow::Cow;
 
 /// Deepest nesting of a skipped value.
@@ -60,7 +61,17 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// Neither a key nor the end is here.
+    #[inline(always)]
     pub fn key(&mut self) -> Result<Option<Cow<'a, str>>, &'static str> {
+        let rest = if self.after_value { self.rest().strip_prefix(b",") } else { Some(self.rest()) };
+        let Some(length) = rest.and_then(compact::key) else { return self.lenient_key() };
+        self.at += usize::from(self.after_value);
+        let key = self.take_quoted(length);
+        self.at += 1;
+        Ok(Some(Cow::Borrowed(key)))
+    }
+
+    fn lenient_key(&mut self) -> Result<Option<Cow<'a, str>>, &'static str> {
         if self.entry()? { self.name().map(Some) } else { Ok(None) }
     }
 
@@ -113,7 +124,14 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// No value is here.
+    #[inline(always)]
     pub fn text(&mut self) -> Result<Option<Cow<'a, str>>, &'static str> {
+        let Some(length) = compact::text(self.rest()) else { return self.lenient_text() };
+        self.after_value = true;
+        Ok(Some(Cow::Borrowed(self.take_quoted(length))))
+    }
+
+    fn lenient_text(&mut self) -> Result<Option<Cow<'a, str>>, &'static str> {
         self.peek();
         let start = self.at;
         match self.value()? {
@@ -130,12 +148,21 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// The value is no number, or does not fit.
+    #[inline]
     pub fn int<N: TryFrom<i64>>(&mut self) -> Result<Option<N>, &'static str> {
+        let number = match compact::number(self.rest()) {
+            Some((number, length)) => {
+                self.advance(length);
+                Some(number)
+            }
+            None => self.lenient_int()?,
+        };
+        number.map(N::try_from).transpose().map_err(|_| "a number that is too large")
+    }
+
+    fn lenient_int(&mut self) -> Result<Option<i64>, &'static str> {
         const NOT_A_NUMBER: &str = "not a whole number";
-        if let Some(number) = self.digits() {
-            return N::try_from(number).map(Some).map_err(|_| "a number that is too large");
-        }
-        let number = match self.value()? {
+        Ok(Some(match self.value()? {
             Event::Null => return Ok(None),
             Event::Text(text) if text.is_empty() || text == "null" => return Ok(None),
             Event::Text(text) => text.parse().map_err(|_| NOT_A_NUMBER)?,
@@ -145,27 +172,7 @@ impl<'a> Reader<'a> {
                 number.parse().or_else(|_| whole_part(number)).map_err(|()| NOT_A_NUMBER)?
             }
             Event::Object | Event::Array => return Err(NOT_A_NUMBER),
-        };
-        N::try_from(number).map(Some).map_err(|_| "a number that is too large")
-    }
-
-    /// A plain number, as nearly all are: digits, perhaps after a minus, and then a comma or the end of the object. Any
-    /// other value is not consumed.
-    #[inline]
-    fn digits(&mut self) -> Option<i64> {
-        self.peek();
-        let rest = self.rest();
-        let (negative, digits) = rest.strip_prefix(b"-").map_or((false, rest), |digits| (true, digits));
-        let length = digits.iter().position(|byte| !byte.is_ascii_digit())?;
-        // 18 digits always fit.
-        if !(1..=18).contains(&length) || !matches!(digits.get(length)?, b',' | b'}') {
-            return None;
-        }
-        let number =
-            digits.get(..length)?.iter().fold(0, |number, digit| number * 10 + i64::from(digit - b'0'));
-        self.at += length + usize::from(negative);
-        self.after_value = true;
-        Some(if negative { -number } else { number })
+        }))
     }
 
     /// The next value as a boolean: also in quotes, 1 for true, other numbers for false; `None` for null and for an
@@ -189,7 +196,12 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// No value is here, or it is nested more than 64 deep.
+    #[inline]
     pub fn skip(&mut self) -> Result<(), &'static str> {
+        if let Some(length) = compact::text(self.rest()) {
+            self.advance(length + 2);
+            return Ok(());
+        }
         match self.value()? {
             Event::Object => self.leave(b'}'),
             Event::Array => self.leave(b']'),
@@ -260,6 +272,13 @@ impl<'a> Reader<'a> {
         rest.get(blanks?).copied()
     }
 
+    /// Takes a text of this length with its two quotes.
+    #[inline]
+    fn take_quoted(&mut self, length: usize) -> &'a str {
+        self.at += length + 2;
+        self.text.get(self.at - length - 1..self.at - 1).unwrap_or_default()
+    }
+
     fn since(&self, start: usize) -> &'a str {
         self.text.get(start..self.at).unwrap_or_default()
     }
@@ -292,8 +311,7 @@ impl<'a> Reader<'a> {
     fn quoted(&mut self, quote: u8) -> Result<Cow<'a, str>, &'static str> {
         self.at += 1;
         let (start, rest) = (self.at, self.rest());
-        let stop =
-            rest.iter().position(|byte| *byte == quote || *byte == b'\\').ok_or("a text has no end")?;
+        let stop = compact::text_end(rest, quote).ok_or("a text has no end")?;
         self.at += stop;
         if rest.get(stop) == Some(&b'\\') {
             return self.escaped(start, quote).map(Cow::Owned);
@@ -309,8 +327,7 @@ impl<'a> Reader<'a> {
         loop {
             let plain = self.at;
             let rest = self.text.as_bytes().get(plain..).unwrap_or_default();
-            let length =
-                rest.iter().position(|byte| *byte == quote || *byte == b'\\').ok_or("a text has no end")?;
+            let length = compact::text_end(rest, quote).ok_or("a text has no end")?;
             self.at += length;
             text.push_str(self.since(plain));
             let stop = rest.get(length).copied();

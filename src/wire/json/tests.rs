@@ -93,3 +93,46 @@ fn deep_nesting_is_refused_without_a_deep_stack() {
     assert!(Reader::new(&"[".repeat(1_000_000)).skip().is_err());
     assert!(Reader::new(&"{\"a\":".repeat(1_000_000)).text().is_err());
 }
+
+/// Reads the entries of an object, each value in the way that its number names.
+fn entries(text: &str, ways: &[u8]) -> Result<Vec<String>, &'static str> {
+    let (mut reader, mut read) = (Reader::new(text), Vec::new());
+    reader.value()?;
+    while let Some(key) = reader.key()? {
+        read.push(match ways[read.len() % ways.len()] {
+            0 => format!("{key}: {:?}", reader.text()?),
+            1 => format!("{key}: {:?}", reader.int::<i64>()?),
+            _ => format!("{key}: {:?}", reader.skip()?),
+        });
+    }
+    reader.end().map(|()| read)
+}
+
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(2_000))]
+
+    /// White space before each piece keeps the shortcuts away from it.
+    #[test]
+    fn compact_json_reads_as_it_does_with_white_space(
+        pairs in proptest::collection::vec(
+            (r#""([a-z,:é]|\\n|\\"){0,20}""#, r#""([a-z0-9,}é]|\\n|\\"){0,20}"|-?[0-9]{0,20}|1\.5|null"#, ",|,|,|,,|"),
+            0..5,
+        ),
+        ways in proptest::collection::vec(0u8..3, 1..5),
+    ) {
+        let object = |blank: &str| {
+            let pairs = pairs.iter().map(|(key, value, comma)| format!("{blank}{key}:{blank}{value}{comma}"));
+            format!("{{{}}}", pairs.collect::<String>())
+        };
+        proptest::prop_assert_eq!(entries(&object(""), &ways), entries(&object(" "), &ways), "{}", object(""));
+    }
+
+    #[test]
+    fn the_end_of_a_text_is_its_first_quote_or_backslash(
+        bytes in proptest::collection::vec(proptest::sample::select(b"\"'\\!#&[]\xa2\xdc\0\xffaaaaaaaaaaaaaaaaaaaa".to_vec()), 0..40),
+        quote in proptest::sample::select(b"\"'".to_vec()),
+    ) {
+        let first = bytes.iter().position(|byte| *byte == quote || *byte == b'\\');
+        proptest::prop_assert_eq!(compact::text_end(&bytes, quote), first);
+    }
+}

@@ -4,11 +4,13 @@
 //! names shortened. So nodes have the same ring at the same revision, also when one of them has loaded a snapshot that
 //! an earlier version wrote without these limits.
 
+use super::tables::CountedRecord;
 use super::{AuditRecord, RouteInfo};
 use crate::Position;
 use crate::command::{Name, Origin};
 use crate::limits::{HISTORY_BYTES_MAX, HISTORY_NAME_BYTES_MAX};
 use crate::outcome::Event;
+use std::sync::Arc;
 
 /// Records that the ring holds; the oldest goes first.
 pub const AUDIT_RECORDS_MAX: usize = 10_000;
@@ -44,8 +46,8 @@ fn is_of_topic(event: &Event) -> bool {
 impl RouteInfo {
     /// The records of later revisions than this one, oldest first.
     pub fn audit_after(&self, revision: u64) -> impl Iterator<Item = &AuditRecord> {
-        let later = self.audit.iter().rev().take_while(|record| record.at.index > revision).count();
-        (self.audit.len() - later..self.audit.len()).filter_map(|at| self.audit.get(at))
+        let later = self.audit().rev().take_while(|record| record.at.index > revision).count();
+        (self.audit.len() - later..self.audit.len()).filter_map(|at| Some(&*self.audit.get(at)?.record))
     }
 
     /// The ring has dropped no record of a later revision than this one. It drops only what it must, so a ring that has
@@ -54,7 +56,7 @@ impl RouteInfo {
     pub fn history_complete_after(&self) -> u64 {
         let is_full =
             self.audit.len() >= AUDIT_RECORDS_MAX || self.audit_bytes + RECORD_BYTES_MAX > HISTORY_BYTES_MAX;
-        self.audit.front().filter(|_| is_full).map_or(0, |oldest| oldest.at.index)
+        self.audit.front().filter(|_| is_full).map_or(0, |oldest| oldest.record.at.index)
     }
 
     /// Records what one command did.
@@ -85,15 +87,16 @@ impl RouteInfo {
 
     /// Adds a record of a snapshot, as it was written: the hash of the snapshot is that of all its records.
     pub(super) fn load_record(&mut self, mut record: AuditRecord) {
-        self.audit_bytes += record_bytes(&mut record);
-        self.audit.push_back(record);
+        let bytes = record_bytes(&mut record);
+        self.audit_bytes += bytes;
+        self.audit.push_back(CountedRecord { record: Arc::new(record), bytes });
     }
 
     /// Brings records that were loaded within the limits.
     pub(super) fn bound_loaded_history(&mut self) {
         self.audit_bytes = 0;
-        for record in std::mem::take(&mut self.audit) {
-            self.push_shortened(record);
+        for counted in std::mem::take(&mut self.audit) {
+            self.push_shortened(Arc::unwrap_or_clone(counted.record));
         }
         self.drop_oldest_records();
     }
@@ -106,7 +109,7 @@ impl RouteInfo {
 
     /// The bytes of the history counted anew.
     pub(super) fn count_history_bytes(&self) -> usize {
-        self.audit.iter().cloned().map(|mut record| record_bytes(&mut record)).sum()
+        self.audit().cloned().map(|mut record| record_bytes(&mut record)).sum()
     }
 
     fn push_shortened(&mut self, mut record: AuditRecord) {
@@ -116,8 +119,8 @@ impl RouteInfo {
 
     fn drop_oldest_records(&mut self) {
         while self.audit.len() > AUDIT_RECORDS_MAX || self.audit_bytes > HISTORY_BYTES_MAX {
-            let Some(mut oldest) = self.audit.pop_front() else { return };
-            self.audit_bytes -= record_bytes(&mut oldest);
+            let Some(oldest) = self.audit.pop_front() else { return };
+            self.audit_bytes -= oldest.bytes;
         }
     }
 }

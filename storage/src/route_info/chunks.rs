@@ -6,9 +6,10 @@
 //! ```
 //! Records come in a fixed order: one `Head`, the cluster version, the tables, one `End`. A record may span chunks.
 
+use super::queue_lists::RecentLists;
 use super::{AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, StateHash, Topic};
 use crate::command::{MemberAddresses, Name, StaticTopicInfo};
-use crate::format::{self, FormatError};
+use crate::format::{self, FORMAT, FormatError};
 use crate::snapshots::CHUNK_BYTES_MAX;
 use crate::user::User;
 use crate::{ClusterVersion, LogId, Position, Settings};
@@ -73,6 +74,27 @@ pub(super) enum Record {
     BodyDigest(BrokerKey, BodyDigest),
 }
 
+/// The number of [`Record::Topic`] among the variants.
+const TOPIC_VARIANT: u8 = 4;
+/// What errors call a record.
+pub(super) const RECORD: &str = "snapshot record";
+
+/// Name and version of the topic in the bytes of a record, and the bytes of its queues. `None` for any other record.
+pub(super) fn split_topic(record: &[u8]) -> Option<(Name, Position, &[u8])> {
+    record.strip_prefix(&[FORMAT, TOPIC_VARIANT])?;
+    let ((_, name, version), queues) = format::decode_front::<(u8, _, _)>(FORMAT, RECORD, record).ok()?;
+    Some((name, version, queues))
+}
+
+/// The bytes that [`format::encode`] gives for the record of a topic.
+fn encode_topic(name: &Name, topic: &Topic, lists: &mut RecentLists) -> Result<Vec<u8>, FormatError> {
+    let mut record = format::encode(RECORD, &(TOPIC_VARIANT, name, topic.version))?;
+    let queues = lists.bytes_of(&topic.queues, || format::encode(RECORD, &topic.queues))?;
+    // Without their format number.
+    record.extend_from_slice(queues.get(1..).unwrap_or_default());
+    format::check_size(RECORD, record.len() - 1).map(|()| record)
+}
+
 /// What is not a table.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Head {
@@ -122,6 +144,7 @@ pub struct Chunks<'a> {
     records: Box<dyn Iterator<Item = Record> + Send + 'a>,
     /// The part of the stream that is not yet in a chunk.
     plain: Vec<u8>,
+    lists: RecentLists,
     failed: bool,
 }
 
@@ -136,7 +159,12 @@ impl RouteInfo {
     /// The same for a caller that needs the hash of the state itself: it takes long.
     #[must_use]
     pub fn chunks_with(&self, hash: StateHash) -> Chunks<'_> {
-        Chunks { records: Box::new(self.records(hash)), plain: Vec::new(), failed: false }
+        Chunks {
+            records: Box::new(self.records(hash)),
+            plain: Vec::new(),
+            lists: RecentLists::default(),
+            failed: false,
+        }
     }
 
     fn records(&self, hash: StateHash) -> impl Iterator<Item = Record> + Send + '_ {
@@ -178,7 +206,7 @@ impl RouteInfo {
             std::iter::once(Record::Namespace(namespace.clone())).chain(entries)
         });
         let deleted = self.deleted.iter().map(|(topic, at)| Record::Deleted(topic.clone(), *at));
-        let audit = self.audit.iter().map(|record| Record::Audit(record.clone()));
+        let audit = self.audit().map(|record| Record::Audit(record.clone()));
         let guard = self.eviction_guard.map(Record::EvictionGuard);
         let addresses =
             self.member_addresses.iter().map(|(node, at)| Record::MemberAddresses(*node, at.clone()));
@@ -207,7 +235,7 @@ impl Iterator for Chunks<'_> {
     fn next(&mut self) -> Option<Self::Item> {
         while self.plain.len() < CHUNK_PLAIN_BYTES_MAX && !self.failed {
             let Some(record) = self.records.next() else { break };
-            if let Err(error) = append(&mut self.plain, &record) {
+            if let Err(error) = append(&mut self.plain, &record, &mut self.lists) {
                 self.failed = true;
                 return Some(Err(error));
             }
@@ -222,10 +250,13 @@ impl Iterator for Chunks<'_> {
     }
 }
 
-fn append(plain: &mut Vec<u8>, record: &Record) -> Result<(), FormatError> {
-    let bytes = format::encode_as(record.needs_version().0, "snapshot record", record)?;
+fn append(plain: &mut Vec<u8>, record: &Record, lists: &mut RecentLists) -> Result<(), FormatError> {
+    let bytes = match record {
+        Record::Topic(name, topic) => encode_topic(name, topic, lists)?,
+        _ => format::encode_as(record.needs_version().0, RECORD, record)?,
+    };
     let length = u32::try_from(bytes.len())
-        .map_err(|e| FormatError::Broken { what: "snapshot record", reason: e.to_string() })?;
+        .map_err(|e| FormatError::Broken { what: RECORD, reason: e.to_string() })?;
     plain.extend_from_slice(&length.to_le_bytes());
     plain.extend_from_slice(&bytes);
     Ok(())

@@ -1,9 +1,11 @@
 //! A hash of a state, per table, so that nodes can compare what they hold and find where they differ.
 
+use super::queue_lists::RecentLists;
 use super::{BrokerKey, RouteInfo};
 use crate::command::{Name, Origin, QueueConfig, StaticTopicInfo};
 use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
+use std::convert::Infallible;
 use std::fmt;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -89,12 +91,6 @@ impl Hasher {
         self.number(u64::from(at.number));
     }
 
-    fn queue(&mut self, queue: &QueueConfig) {
-        for number in [queue.read, queue.write, queue.perm, queue.sys_flag] {
-            self.bytes(&number.to_le_bytes());
-        }
-    }
-
     fn key(&mut self, key: &BrokerKey) {
         self.text(&key.cluster);
         self.text(&key.address);
@@ -129,6 +125,19 @@ impl Hasher {
     }
 }
 
+/// A list of queues, with numbers and texts as [`Hasher`] takes them.
+fn queue_bytes(queues: &[(Name, QueueConfig)]) -> Vec<u8> {
+    let mut bytes = (queues.len() as u64).to_le_bytes().to_vec();
+    for (broker, queue) in queues {
+        bytes.extend_from_slice(&(broker.len() as u64).to_le_bytes());
+        bytes.extend_from_slice(broker.as_bytes());
+        bytes.extend_from_slice(
+            [queue.read, queue.write, queue.perm, queue.sys_flag].map(i32::to_le_bytes).as_flattened(),
+        );
+    }
+    bytes
+}
+
 impl RouteInfo {
     /// Hashes the whole state: every stored value, whatever its history; the revision is not a part of it.
     /// Costs a walk over all tables.
@@ -156,15 +165,13 @@ impl RouteInfo {
     }
 
     fn hash_topics(&self) -> u128 {
-        let mut h = Hasher::new();
+        let (mut h, mut lists) = (Hasher::new(), RecentLists::default());
         for (name, topic) in &self.topics {
             h.text(name);
             h.position(topic.version);
-            h.number(topic.queues.len() as u64);
-            for (broker, queue) in topic.queues.iter() {
-                h.text(broker);
-                h.queue(queue);
-            }
+            let Ok(queues) =
+                lists.bytes_of(&topic.queues, || Ok::<_, Infallible>(queue_bytes(&topic.queues)));
+            h.bytes(queues);
         }
         h.finish()
     }
@@ -268,7 +275,7 @@ impl RouteInfo {
 
     fn hash_audit(&self) -> u128 {
         let mut h = Hasher::new();
-        for record in &self.audit {
+        for record in self.audit() {
             h.position(record.at);
             h.origin(&record.origin);
             // Events have many shapes and only ever grow: their stored form stands for them.

@@ -1,7 +1,9 @@
 //! A state out of its chunks. Refuses what cannot be; never panics on damaged bytes.
 
-use super::chunks::{CHUNK_FORMAT, CHUNK_HEAD_BYTES, CHUNK_PLAIN_BYTES_MAX, Head, Record};
-use super::queue_lists::EqualLists;
+use super::chunks::{
+    CHUNK_FORMAT, CHUNK_HEAD_BYTES, CHUNK_PLAIN_BYTES_MAX, Head, RECORD, Record, split_topic,
+};
+use super::queue_lists::{EqualLists, RecentLists};
 use super::{BrokerKey, RouteInfo, StateHash, Topic, kv};
 use crate::ClusterVersion;
 use crate::command::{Name, StaticTopicInfo};
@@ -89,6 +91,7 @@ pub struct Loader {
     /// One copy of each broker name, cluster and address.
     names: HashSet<Name>,
     queue_lists: EqualLists,
+    recent_lists: RecentLists,
 }
 
 impl Default for Loader {
@@ -117,6 +120,7 @@ impl Loader {
             hash: None,
             names: HashSet::new(),
             queue_lists: EqualLists::default(),
+            recent_lists: RecentLists::default(),
         }
     }
 
@@ -127,14 +131,16 @@ impl Loader {
     pub fn chunk(&mut self, bytes: &[u8]) -> Result<(), LoadError> {
         let plain = unpack(self.chunks, bytes)?;
         self.chunks += 1;
-        self.pending.extend_from_slice(&plain);
-        let mut from = 0;
-        while let Some((record, length)) = self.next_record(from)? {
-            from += length;
+        let mut pending = std::mem::take(&mut self.pending);
+        pending.extend_from_slice(&plain);
+        let mut rest = pending.as_slice();
+        while let Some(bytes) = self.next_record(&mut rest)? {
+            let record = self.decode(bytes)?;
             self.take(record)?;
             self.records += 1;
         }
-        self.pending.drain(..from);
+        pending.drain(..pending.len() - rest.len());
+        self.pending = pending;
         Ok(())
     }
 
@@ -160,24 +166,40 @@ impl Loader {
         Ok(self.state)
     }
 
-    /// The record that begins at an offset of the pending bytes, if it is there as a whole, and its length.
-    fn next_record(&self, from: usize) -> Result<Option<(Record, usize)>, LoadError> {
-        let record = self.records;
-        let rest = self.pending.get(from..).unwrap_or_default();
-        let Some((length, rest)) = rest.split_first_chunk::<4>() else { return Ok(None) };
+    /// Takes the bytes of the first record off a part of the stream, if it is there as a whole.
+    fn next_record<'a>(&self, stream: &mut &'a [u8]) -> Result<Option<&'a [u8]>, LoadError> {
+        let Some((length, rest)) = stream.split_first_chunk::<4>() else { return Ok(None) };
         let length = u32::from_le_bytes(*length) as usize;
         if length > SNAPSHOT_RECORD_BYTES_MAX {
-            return Err(LoadError::Order { record, reason: format!("{length} bytes long") });
+            return Err(self.impossible(format!("{length} bytes long")));
         }
-        let Some(bytes) = rest.get(..length) else { return Ok(None) };
-        let decoded = format::decode_up_to(self.known.0, "snapshot record", bytes);
-        let decoded = decoded.map_err(|source| match source {
-            FormatError::Version { found, .. } if found > self.known.0 => {
-                LoadError::Version { found: ClusterVersion(found), known: self.known }
+        let Some((record, rest)) = rest.split_at_checked(length) else { return Ok(None) };
+        *stream = rest;
+        Ok(Some(record))
+    }
+
+    /// A topic comes with the one copy of its list of queues.
+    fn decode(&mut self, bytes: &[u8]) -> Result<Record, LoadError> {
+        let topic = split_topic(bytes);
+        if let Some((name, version, queues)) = &topic
+            && let Some(queues) = self.recent_lists.list_of(queues)
+        {
+            return Ok(Record::Topic(name.clone(), Topic { version: *version, queues, number: 0 }));
+        }
+        let mut record =
+            format::decode_up_to(self.known.0, RECORD, bytes).map_err(|source| match source {
+                FormatError::Version { found, .. } if found > self.known.0 => {
+                    LoadError::Version { found: ClusterVersion(found), known: self.known }
+                }
+                source => LoadError::Record { record: self.records, source },
+            })?;
+        if let Record::Topic(_, Topic { queues, .. }) = &mut record {
+            *queues = self.queue_lists.one(queues, |broker| one_copy(&mut self.names, broker));
+            if let Some((.., bytes)) = topic {
+                self.recent_lists.add(queues.clone(), bytes.to_vec());
             }
-            source => LoadError::Record { record, source },
-        })?;
-        Ok(Some((decoded, 4 + length)))
+        }
+        Ok(record)
     }
 
     fn take(&mut self, record: Record) -> Result<(), LoadError> {
@@ -263,8 +285,7 @@ impl Loader {
     }
 
     fn take_topic(&mut self, name: Name, topic: Topic) -> Result<(), LoadError> {
-        let queues = self.queue_lists.one(&topic.queues, |broker| one_copy(&mut self.names, broker));
-        let topic = Topic { queues, number: self.state.topic_index.add_topic(name.clone()), ..topic };
+        let topic = Topic { number: self.state.topic_index.add_topic(name.clone()), ..topic };
         if append(&mut self.state.topics, name, topic) {
             Ok(())
         } else {

@@ -87,8 +87,10 @@ pub enum RegistrationCheck {
 /// What the leader does with a command before it goes into an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Prepared {
-    /// Propose it, with what only the leader knows filled in (incarnations of removals that a request asks for).
-    Propose(Box<Command>),
+    /// Propose it as it is.
+    Propose(Command),
+    /// Propose this one instead: it has what only the leader knows (incarnations of removals that a request asks for).
+    Completed(Command),
     /// It would change nothing: this is its outcome at the leader's revision.
     Done(Outcome),
 }

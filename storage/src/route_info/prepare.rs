@@ -62,7 +62,8 @@ impl RouteInfo {
         };
         match done {
             Some(outcome) => Prepared::Done(outcome),
-            None => Prepared::Propose(Box::new(command)),
+            None if matches!(command.change, Change::RemoveBrokers(_)) => Prepared::Completed(command),
+            None => Prepared::Propose(command),
         }
     }
 

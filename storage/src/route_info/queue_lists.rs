@@ -3,7 +3,7 @@
 //! What is shared shows nowhere: the tables are equal either way.
 
 use crate::command::{Name, QueueConfig};
-use std::collections::{HashMap, HashSet};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 /// Queues per broker name, in name order, no name twice.
@@ -106,5 +106,46 @@ impl EqualLists {
         let list: QueueList = list.iter().map(|(broker, queue)| (name(broker), *queue)).collect();
         self.0.insert(list.clone());
         list
+    }
+}
+
+/// The last few lists with their bytes. Hashing, writing or reading 10,000 topics that share a list of 300 broker names then
+/// goes over its names once.
+#[derive(Default)]
+pub(super) struct RecentLists(VecDeque<(QueueList, Vec<u8>)>);
+
+impl RecentLists {
+    /// Topics of a few kinds may alternate in name order.
+    const LISTS_MAX: usize = 8;
+
+    /// The bytes of a list; `encode` makes them unless it is a recent one.
+    pub(super) fn bytes_of<E>(
+        &mut self,
+        list: &QueueList,
+        encode: impl FnOnce() -> Result<Vec<u8>, E>,
+    ) -> Result<&[u8], E> {
+        if self.use_first(|recent, _| Arc::ptr_eq(recent, list)).is_none() {
+            self.add(list.clone(), encode()?);
+        }
+        Ok(self.0.front().map_or(&[], |(_, bytes)| bytes))
+    }
+
+    /// The recent list that has these bytes.
+    pub(super) fn list_of(&mut self, bytes: &[u8]) -> Option<QueueList> {
+        self.use_first(|_, recent| recent == bytes).cloned()
+    }
+
+    /// Takes the place of the list that was unused for longest.
+    pub(super) fn add(&mut self, list: QueueList, bytes: Vec<u8>) {
+        self.0.truncate(Self::LISTS_MAX - 1);
+        self.0.push_front((list, bytes));
+    }
+
+    /// Moves the first match to the front.
+    fn use_first(&mut self, matches: impl Fn(&QueueList, &[u8]) -> bool) -> Option<&QueueList> {
+        let place = self.0.iter().position(|(list, bytes)| matches(list, bytes))?;
+        let found = self.0.remove(place)?;
+        self.0.push_front(found);
+        self.0.front().map(|(list, _)| list)
     }
 }

@@ -130,6 +130,15 @@ pub struct AuditRecord {
     pub event: Event,
 }
 
+/// A record in the history. It is shared: each entry copies the first and the last 64 of them, since readers hold the
+/// state before it.
+#[derive(Debug, Clone)]
+pub(super) struct CountedRecord {
+    pub(super) record: Arc<AuditRecord>,
+    /// What it counts in [`RouteInfo::history_bytes`].
+    pub(super) bytes: usize,
+}
+
 /// The replicated state. See the module's documentation.
 #[derive(Debug, Clone, Default)]
 pub struct RouteInfo {
@@ -146,7 +155,7 @@ pub struct RouteInfo {
     /// Derived: see [`RouteInfo::state_bytes`].
     pub(super) state_bytes: usize,
     pub(super) settings: Arc<Settings>,
-    pub(super) audit: Vector<AuditRecord>,
+    pub(super) audit: Vector<CountedRecord>,
     /// Derived: bytes of the history.
     pub(super) audit_bytes: usize,
     /// Derived: broker name → its topics.
@@ -273,7 +282,7 @@ impl RouteInfo {
 
     /// The history, oldest first, bounded in records and bytes.
     pub fn audit(&self) -> impl ExactSizeIterator<Item = &AuditRecord> + DoubleEndedIterator {
-        self.audit.iter()
+        self.audit.iter().map(|counted| &*counted.record)
     }
 
     /// Position of the last command that changed anything a route shows beside its topic's own queues and static

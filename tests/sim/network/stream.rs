@@ -122,8 +122,8 @@ impl ClientStream for SimStream {
         Poll::Ready(Ok(()))
     }
 
-    fn try_write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        match self.write(bytes, Waker::noop()) {
+    fn try_write(&mut self, parts: &[io::IoSlice<'_>]) -> io::Result<usize> {
+        match self.write(parts.first().map_or(&[], |bytes| bytes), Waker::noop()) {
             Poll::Ready(written) => written,
             Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
         }

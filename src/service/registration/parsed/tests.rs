@@ -10,6 +10,7 @@ use storage::command::{
     Change, Command, DeleteTopic, Name, Origin, QueueConfig, RegisterTopic, Removal, RemoveBrokers,
     SetWritePermission, UpdateSettings,
 };
+use storage::route_info::Prepared;
 use storage::{LogId, command::Cause};
 
 const TOPICS: u8 = 60;
@@ -187,8 +188,8 @@ impl Run {
                 let removals = RemoveBrokers { brokers: vec![removal], decided_in_term: None };
                 let command = Command { origin: Origin::default(), change: Change::RemoveBrokers(removals) };
                 match self.table().prepare(command) {
-                    storage::route_info::Prepared::Propose(command) => command.change,
-                    storage::route_info::Prepared::Done(_) => return Ok(()),
+                    Prepared::Propose(command) | Prepared::Completed(command) => command.change,
+                    Prepared::Done(_) => return Ok(()),
                 }
             }
         };

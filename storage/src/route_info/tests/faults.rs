@@ -76,7 +76,7 @@ fn the_leader_names_the_incarnation_of_what_was_asked() {
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     let Change::RemoveBrokers(mut both) = asked("wrong", "b", "a") else { panic!("a removal") };
     both.brokers.push(Removal { address: "nobody".into(), ..both.brokers[0].clone() });
-    let Prepared::Propose(command) = w.table.prepare(super::world::command(Change::RemoveBrokers(both)))
+    let Prepared::Completed(command) = w.table.prepare(super::world::command(Change::RemoveBrokers(both)))
     else {
         panic!("there is one to remove")
     };

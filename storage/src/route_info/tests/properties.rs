@@ -66,7 +66,7 @@ proptest! {
                     prop_assert_eq!(bytes(&after), before.clone());
                     prop_assert!(events.is_empty() || outcome.is_refusal());
                 }
-                Prepared::Propose(prepared) => {
+                Prepared::Propose(prepared) | Prepared::Completed(prepared) => {
                     let (after, outcome, events) = applied(&table, at, prepared);
                     prop_assert!(!outcome.is_refusal());
                     if !decided_at_another_node {

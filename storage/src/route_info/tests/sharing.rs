@@ -1,7 +1,10 @@
 //! Topics with equal queues share a list.
 
 use super::world::{Reg, World};
+use crate::format;
+use crate::route_info::chunks::{CHUNK_HEAD_BYTES, Record, split_topic};
 use crate::route_info::{Loader, RouteInfo};
+use proptest::prelude::*;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -68,4 +71,34 @@ fn topics_that_are_made_one_by_one_share_their_lists_too() {
         }
     }
     assert_eq!((lists(&w.table), w.route("u0")), (2 + 3 + 1, "a:7/6 b:7/6 c:7/6".into()));
+}
+
+proptest! {
+    /// With more kinds of topics than lists are remembered, in any order.
+    #[test]
+    fn shared_lists_show_neither_in_a_snapshot_nor_in_the_hash(sizes in prop::collection::vec(1..14i32, 2..60)) {
+        let (mut w, names) = (World::default(), (0..sizes.len()).map(|n| format!("t{n:02}")).collect::<Vec<_>>());
+        let topics: Vec<_> = names.iter().map(String::as_str).zip(sizes).collect();
+        w.reg(Reg::new("c", "a", 0, "a").topics(&topics));
+        w.reg(Reg::new("c", "b", 0, "b").topics(&topics));
+        let mut unshared = w.table.clone();
+        for name in &names {
+            let topic = unshared.topics.get_mut(name.as_str()).unwrap();
+            topic.queues = topic.queues.iter().cloned().collect();
+        }
+        prop_assert_eq!(unshared.state_hash(), w.table.state_hash());
+
+        let chunk = w.table.chunks().next().unwrap().unwrap();
+        let stream = lz4_flex::block::decompress(&chunk[CHUNK_HEAD_BYTES..], 1 << 20).unwrap();
+        for (name, topic) in w.table.topics() {
+            let record = format::encode("record", &Record::Topic(name.clone(), topic.clone())).unwrap();
+            let framed = [&(record.len() as u32).to_le_bytes()[..], &record].concat();
+            prop_assert!(stream.windows(framed.len()).any(|bytes| bytes == framed), "{}", name);
+            let queues = format::encode("queues", &topic.queues).unwrap();
+            prop_assert_eq!(split_topic(&record), Some((name.clone(), topic.version, &queues[1..])));
+        }
+        let loaded = loaded(&unshared);
+        prop_assert!(loaded.topics().eq(w.table.topics()));
+        prop_assert_eq!(lists(&loaded), lists(&w.table));
+    }
 }

@@ -2,6 +2,7 @@
 
 use crate::command::*;
 use crate::outcome::{Event, Outcome};
+use crate::route_info::Prepared;
 use crate::route_info::{Applied, BrokerKey, RouteInfo};
 use crate::{At, Change, Command, LogId, Position};
 
@@ -38,8 +39,8 @@ impl World {
     pub(super) fn unreg(&mut self, cluster: &str, broker: &str, address: &str) -> Outcome {
         let asked = command(asked(cluster, broker, address));
         match self.table.prepare(asked) {
-            crate::route_info::Prepared::Done(outcome) => outcome,
-            crate::route_info::Prepared::Propose(command) => self.run(command.change),
+            Prepared::Done(outcome) => outcome,
+            Prepared::Propose(command) | Prepared::Completed(command) => self.run(command.change),
         }
     }
 

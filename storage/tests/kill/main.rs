@@ -11,12 +11,14 @@ mod harness;
 
 use harness::Parts;
 use harness::check::{Found, Summary, check};
+use harness::history::HistoryEvent;
 use harness::model::Operation;
 use harness::write::write;
 use std::fs::File;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::mpsc;
 use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
@@ -104,7 +106,9 @@ fn rounds(
             break;
         }
         let round_seed = seed.wrapping_add(round.wrapping_mul(0x9e37_79b9));
-        let history = write_and_kill(directory.path(), part, round_seed, longest_ms);
+        // Purges follow snapshots, and a slow machine finishes few of these: chance alone may hit none.
+        let at_purge = round >= rounds && hit.purge == 0;
+        let history = write_and_kill(directory.path(), part, round_seed, longest_ms, at_purge);
         let summary = check(directory.path(), parts, &history, Some(&before)).unwrap_or_else(|error| {
             let history = tail(&history);
             panic!("{part}: KILL_SEED={seed}, round {round}: {error}\nafter:\n{history}")
@@ -123,8 +127,9 @@ fn fast_directory() -> TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
-/// Starts the writer, kills it some time after it has opened (or, now and then, while it opens).
-fn write_and_kill(directory: &Path, part: &str, seed: u64, longest_ms: u64) -> String {
+/// Starts the writer, kills it some time after it has opened (or, now and then, while it opens). `at_purge`: it gets
+/// more time, and is killed as soon as it asks for a purge.
+fn write_and_kill(directory: &Path, part: &str, seed: u64, longest_ms: u64, at_purge: bool) -> String {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "child", "--nocapture", "--test-threads=1"])
         .env(CHILD, format!("{seed} {part} {}", directory.display()))
@@ -140,17 +145,26 @@ fn write_and_kill(directory: &Path, part: &str, seed: u64, longest_ms: u64) -> S
         }
     }
     let mixed = seed.wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 20;
-    let killer =
-        std::thread::spawn(move || kill_after(child, Duration::from_micros(mixed % (longest_ms * 1_000))));
+    let after =
+        Duration::from_micros(if at_purge { 10 * longest_ms * 1_000 } else { mixed % (longest_ms * 1_000) });
+    let (kill_now, early) = mpsc::channel();
+    let killer = std::thread::spawn(move || kill_after(child, after, &early));
     // Read while it runs: a full pipe would hold it up.
-    output.read_to_string(&mut history).unwrap();
+    let mut line = String::new();
+    while output.read_line(&mut line).unwrap() > 0 {
+        if at_purge && matches!(HistoryEvent::parse(&line), Some(HistoryEvent::Try(_, Operation::Purge(_)))) {
+            // It may be dead already.
+            let _ = kill_now.send(());
+        }
+        history.push_str(&std::mem::take(&mut line));
+    }
     assert!(!killer.join().unwrap(), "the writer ended by itself:\n{}", tail(&history));
     history
 }
 
 /// Whether it had ended before.
-fn kill_after(mut child: Child, after: Duration) -> bool {
-    std::thread::sleep(after);
+fn kill_after(mut child: Child, after: Duration, early: &mpsc::Receiver<()>) -> bool {
+    let _ = early.recv_timeout(after);
     let ended = child.try_wait().unwrap().is_some();
     child.kill().unwrap();
     child.wait().unwrap();

@@ -6,7 +6,7 @@
 
 pub mod check;
 mod content;
-mod history;
+pub mod history;
 pub mod model;
 pub mod write;
 

@@ -6,22 +6,18 @@ import os
 import sys
 from pathlib import Path
 
+import bench_targets
+from bench_targets import cpu_us, rate
+
 SERVERS = {
     "java": ("Java, one node", "#c2702d"),
+    "one_before": ("earlier build, one node", "#b9cfdf"),
     "one": ("raft-namesrv, one node", "#6aa6d8"),
+    "three_before": ("earlier build, three nodes", "#8fa3b8"),
     "three": ("raft-namesrv, three nodes", "#24609c"),
     "bare": ("bare server", "#8a8a8a"),
     "three_bare": ("three bare servers", "#5a5a5a"),
 }
-
-
-def rate(result):
-    return result["report"]["loads"][0]["perSecond"]
-
-
-def cpu_us(result):
-    report = result["report"]
-    return report["usage"]["cpuSeconds"] * 1e6 / report["loads"][0]["succeeded"]
 
 
 def table(title, results):
@@ -57,7 +53,7 @@ def plot(by_title):
     return "\n".join([head, '<rect width="100%" height="100%" fill="white"/>', *shapes, "</svg>\n"])
 
 
-def page(by_title, commits, release, seconds):
+def page(results, by_title, commits, release, seconds):
     yield f"""# Benchmarks
 
 `scripts/bench.sh` wrote this page on {datetime.date.today()}. Servers and load shared one machine with {os.cpu_count()} cores, for {seconds} s
@@ -65,11 +61,11 @@ each; RocketMQ {release} ran with the JVM's defaults, after a warm-up three time
 
 Unless the command says otherwise, there are 8 brokers with 1,000 topics each, and 64 connections. A registration at three nodes is one
 request: the broker sends it to all three, and the CPU time is that of all three. Memory is that of the largest process. The bare server
-answers every frame with the same bytes: it shows what the sockets alone cost. [Targets](targets.md) says what limits each figure.
-
-![Requests per second; the tables below have the same figures](plot.svg)"""
-    for title, results in by_title.items():
-        yield from table(title, results)
+answers every frame with the same bytes: it shows what the sockets alone cost."""
+    yield from bench_targets.table(results)
+    yield "\n![Requests per second; the tables below have the same figures](plot.svg)"
+    for title, of_title in by_title.items():
+        yield from table(title, of_title)
     for result in commits:
         yield "\n## Durable writes at three nodes\n\n`cargo bench --bench commits`\n"
         yield "| one sync, p50 µs | one commit, p50 µs | commands per second, 1,024 waiting |\n| ---: | ---: | ---: |"
@@ -83,7 +79,7 @@ def main(source, out, release, seconds):
         if "title" in result:
             by_title.setdefault(result["title"], []).append(result)
     commits = [result["commits"] for result in results if "commits" in result]
-    Path(out, "README.md").write_text("\n".join(page(by_title, commits, release, seconds)) + "\n", "utf-8")
+    Path(out, "README.md").write_text("\n".join(page(results, by_title, commits, release, seconds)) + "\n", "utf-8")
     Path(out, "plot.svg").write_text(plot(by_title), "utf-8")
     Path(out, "results.json").write_text("[\n" + ",\n".join(map(json.dumps, results)) + "\n]\n", "utf-8")
 

@@ -130,7 +130,8 @@ async fn log_is_kept_for_a_member_that_lags_until_it_is_too_much() {
         let lags = cluster.follower_of(leader);
         let other = cluster.running().into_iter().find(|id| ![leader, lags].contains(id)).unwrap();
         cluster.disks[lags as usize - 1].directory.set_space(SpaceLevel::Min);
-        let lacks = cluster.node(lags).status().last.unwrap().index + 1;
+        // An entry that was on its way when the disk filled may still arrive; this one cannot.
+        let lacks = cluster.node(leader).propose(put("k", "v"), in_secs(5)).await.unwrap().position.index;
         let purges = |id: u64| cluster.node(id).status().purged.is_some_and(|purged| purged.index >= lacks);
         let writes = async {
             let mut number = 0;

@@ -57,7 +57,10 @@ async fn serve(mut stream: TcpStream, answer: Arc<[u8]>) {
             inbound.advance(4 + length);
             outbound.extend_from_slice(&answer);
             if outbound.len() >= FLUSH_BYTES {
-                break;
+                if stream.write_all(&outbound).await.is_err() {
+                    return;
+                }
+                outbound.clear();
             }
         }
         if stream.write_all(&outbound).await.is_err() {

@@ -66,14 +66,14 @@ start_three() {
 start_one_before() { start_one "$before"; }
 start_three_before() { start_three "$before"; }
 
-# The bare server copies its one answer from a node.
+# The bare server copies its one answer from a node: a route of `bare_brokers` brokers (8).
 start_bare() {
-  local program address node=${addresses%%,*} copies=$addresses
+  local program address node=${addresses%%,*} copies=$addresses brokers=${bare_brokers:-8}
   program=$(built bare)
   addresses=$node start_one
   wait_until 60 port_open "$base_port"
-  spawn brokers "$BIN" bench lookups --addr "$node" --rate 100 --seconds 600
-  wait_until 60 all_registered "$node" || die "the brokers do not register: $(cat "$work/brokers.out")"
+  spawn brokers "$BIN" bench lookups --addr "$node" --brokers "$brokers" --topics 10 --rate 100 --seconds 600
+  wait_until 60 all_registered "$node" "$brokers" || die "the brokers do not register: $(cat "$work/brokers.out")"
   pick_ports ,
   [[ $copies == *,* ]] || addresses=${addresses%%,*}
   for address in ${addresses//,/ }; do
@@ -84,7 +84,7 @@ start_bare() {
   end one
 }
 start_three_bare() { start_bare; }
-all_registered() { "$BIN" route bench-topic-00000 --addr "$1" | grep bench-7; }
+all_registered() { "$BIN" route bench-topic-00000 --addr "$1" | grep -o 'bench-[0-9][0-9]*' | sort -u | wc -l | grep -qx "$2"; }
 
 # start SERVER: it runs alone, on an empty directory. Both kinds of nameserver log warnings only.
 start() {
@@ -137,6 +137,8 @@ large() {
     start "$server"
     measure "$server" 'Look-ups, 300 brokers × 10,000 topics' lookups --brokers 300 --topics 10000
   done
+  bare_brokers=300 start bare
+  measure bare 'Look-ups, 300 brokers × 10,000 topics' lookups
 }
 
 events() {

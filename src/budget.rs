@@ -26,6 +26,11 @@ pub(crate) const SMALL_BYTES: usize = 64 << 10;
 /// for a budget.
 pub(crate) const FREE_BYTES: usize = 32 << 10;
 
+/// Whether the body of a reply holds a charge of its own: the service charges it, and the connection all else.
+pub(crate) fn has_own_charge(body: &[u8]) -> bool {
+    body.len() > SMALL_BYTES
+}
+
 /// All budgets of a node.
 #[derive(Debug)]
 pub struct Budgets {

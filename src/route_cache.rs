@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use storage::command::Name;
 use storage::route_info::{QueueList, Topic};
 use storage::{Position, RouteInfo};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Parts with a lock each, so that connections rarely wait for each other.
 const SHARDS: usize = 16;
@@ -26,7 +27,8 @@ const ENTRY_BYTES: usize = 192;
 pub struct RouteCache {
     shards: Box<[Mutex<Shard>]>,
     shard_bytes_max: usize,
-    hasher: RandomState,
+    /// Random, so that nobody can choose topics that all fall into one shard.
+    seed: u64,
     /// Look-ups that found a valid body.
     pub hits: Counter,
     /// Look-ups that had to encode one.
@@ -139,7 +141,7 @@ impl RouteCache {
         Self {
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
             shard_bytes_max: bytes_max / SHARDS,
-            hasher: RandomState::new(),
+            seed: RandomState::new().hash_one(()),
             hits: Counter::default(),
             misses: Counter::default(),
         }
@@ -186,7 +188,8 @@ impl RouteCache {
     }
 
     fn shard(&self, topic: &str) -> Option<std::sync::MutexGuard<'_, Shard>> {
-        let place = usize::try_from(self.hasher.hash_one(topic) % self.shards.len() as u64).unwrap_or(0);
+        let hash = xxh3_64_with_seed(topic.as_bytes(), self.seed);
+        let place = usize::try_from(hash % self.shards.len() as u64).unwrap_or(0);
         self.shards.get(place).map(|shard| shard.lock().unwrap_or_else(PoisonError::into_inner))
     }
 

@@ -62,6 +62,11 @@ impl AccessRules {
         self.mode != AclMode::Off && table.user_count() > 0
     }
 
+    /// Whether what clients read needs no signature now.
+    pub(crate) fn are_reads_open(&self, table: &RouteInfo) -> bool {
+        self.open_reads || !self.checks_users(table)
+    }
+
     /// Whether a new connection counts as one that may write, before it has sent anything.
     pub(crate) fn expects_writes(&self, peer: IpAddr, known: &KnownWriters, table: &RouteInfo) -> bool {
         if self.write_networks.is_empty() {
@@ -84,7 +89,7 @@ impl AccessRules {
                 format!("{peer} has no permission for request code {code}: it is not in writeNetworks.");
             return Checked { user: None, objection: Some((Verdict::Refused, remark)) };
         }
-        if !self.checks_users(table) || (self.open_reads && needed == Role::Client) {
+        if !self.checks_users(table) || (needed == Role::Client && self.are_reads_open(table)) {
             return Checked::default();
         }
         let (user, remark) = match authenticate(command, table) {

@@ -17,7 +17,7 @@ pub fn registered(table: &RouteInfo, broker: &BrokerKey) -> Reply {
     let mut reply = registration_lost(table);
     let Some(live) = table.live(broker).filter(|live| live.id != MASTER_ID) else { return reply };
     let master = table.group(&live.broker).and_then(BrokerData::master);
-    let Some(address) = master.map(Name::clone) else { return reply };
+    let Some(address) = master.cloned() else { return reply };
     let key = BrokerKey { cluster: Name::clone(&broker.cluster), address };
     if let Some(master) = table.live(&key) {
         if let Some(ha_address) = &master.ha_address {

@@ -15,6 +15,7 @@ mod options;
 mod port;
 mod registry;
 mod repeated_heartbeat;
+mod repeated_lookup;
 mod response_times;
 mod shared;
 mod socket;

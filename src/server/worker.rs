@@ -4,7 +4,7 @@ use super::admission::RequestPermit;
 use super::audited_change::AuditedChange;
 use super::counters::Counters;
 use super::message::{Response, ToConnection};
-use crate::budget::{Budgets, Charge, SMALL_BYTES};
+use crate::budget::{Budgets, Charge, has_own_charge};
 use crate::protocol::Reply;
 use crate::service::{Progress, Work};
 use crate::wire::ExtFields;
@@ -117,7 +117,7 @@ impl Channels {
 
     /// Charges a reply, which may wait for a peer that reads nothing. A larger body has its charge already.
     fn charge(&self, reply: Reply) -> (Reply, Option<Charge>) {
-        let body = if reply.body.len() > SMALL_BYTES { 0 } else { reply.body.len() };
+        let body = if has_own_charge(&reply.body) { 0 } else { reply.body.len() };
         let bytes = body + reply.ext.as_ref().map_or(0, ExtFields::text_bytes);
         if bytes <= FREE_RESPONSE_BYTES {
             return (reply, None);

@@ -28,7 +28,7 @@ use crate::counter::Counter;
 use crate::handlers::{self, NodeSettings, Plan, ReplyShape, replies};
 use crate::liveness::{ClosedBy, Liveness, SessionId, SessionsFull, Strength};
 use crate::protocol::registration::RegistrationHeader;
-use crate::protocol::{ReadMode, ReadOptions, Reply, Request};
+use crate::protocol::{GetRoute, ReadMode, ReadOptions, Reply, Request};
 use crate::route_cache::RouteCache;
 use crate::wire::RemotingCommand;
 use broker_key::is_too_long;
@@ -214,6 +214,12 @@ impl Service {
             Plan::Propose(change, shape) => self.write(session.origin(user), change, shape, options),
             Plan::Register(header) => self.register(session, user, header, command, options, begun_at),
         }
+    }
+
+    /// Answers a look-up without read options. `None`: it needs more than the tables of this node, see [`Service::begin`].
+    pub(crate) fn look_up(&self, ask: GetRoute<'_>, table: &RouteInfo) -> Option<Reply> {
+        let is_plain = self.options.read_mode == ReadMode::Local && !self.adoption().is_waiting();
+        is_plain.then(|| self.reader.read(&Request::GetRoute(ask), ReadOptions::default(), table, false))
     }
 
     fn write(&self, origin: Name, change: Change, shape: ReplyShape, options: ReadOptions) -> Progress {

@@ -5,7 +5,7 @@ use super::progress::Progress;
 use super::readiness::{Readiness, Ready};
 use super::revision::with_revision;
 use super::session::Session;
-use crate::budget::{self, Budgets, SMALL_BYTES};
+use crate::budget::{self, Budgets, has_own_charge};
 use crate::handlers::{self, NodeSettings, ReadContext, replies};
 use crate::liveness::Liveness;
 use crate::protocol::{ReadMode, ReadOptions, Reply, Request};
@@ -140,8 +140,7 @@ impl Reader {
             Request::parse(&read.command).map_or_else(|refused| refused, answer)
         });
         let mut reply = answer.await.unwrap_or_else(|given_up| given_up);
-        // The connection charges a smaller one.
-        if reply.body.len() > SMALL_BYTES {
+        if has_own_charge(&reply.body) {
             charge.shrink_to(reply.body.len());
             reply.body = budget::hold(reply.body, (charge, turn));
         }
@@ -158,7 +157,7 @@ impl DelayedRead {
 
 /// Charges the body of a reply if it is large.
 pub(super) fn charged(mut reply: Reply, budgets: &Budgets) -> Reply {
-    if reply.body.len() > SMALL_BYTES {
+    if has_own_charge(&reply.body) {
         let Some(charge) = budgets.replies.charge_or_refuse(reply.body.len()) else { return Reply::busy() };
         reply.body = budget::hold(reply.body, charge);
     }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! - [`Decoder`] decodes the bytes of a connection into commands; it checks the limits first.
-//! - [`Repeat`] recognises a frame that repeats an earlier one.
+//! - [`Repeat`] recognises a frame that repeats an earlier one, [`Template`] one that differs in the value of one field.
 //! - [`encode()`] appends a command to a buffer.
 //! - Memory grows with the bytes that were received, never with a claimed length.
 
@@ -19,6 +19,7 @@ mod header_json;
 pub mod json;
 mod proxy;
 mod repeat;
+mod template;
 
 pub mod codes;
 
@@ -27,6 +28,7 @@ pub use decoder::{Decoder, TLS_HANDSHAKE, Transport, WireError};
 pub use encode::{encode, encode_head};
 pub use ext_fields::ExtFields;
 pub use repeat::Repeat;
+pub use template::{Filled, Template};
 
 /// Largest frame, its length field included, bytes.
 pub const FRAME_MAX_BYTES: usize = storage::limits::CLIENT_FRAME_BYTES_MAX;

@@ -3,7 +3,6 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::disallowed_methods)]
 
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use storage::command::{
     Basis, Cause, DataVersion, Name, Origin, QueueConfig, Registration, Removal, RemoveBrokers, TopicConfig,
@@ -122,7 +121,7 @@ fn removals(table: &RouteInfo, count: usize) -> Command {
 }
 
 fn command(registration: Registration) -> Command {
-    let origin = Origin { node: 1, peer: Arc::from("10.1.0.1:41234"), unix_ms: 1_700_000_000_000 };
+    let origin = Origin { node: 1, peer: "10.1.0.1:41234".into(), unix_ms: 1_700_000_000_000 };
     Command { origin, change: Change::RegisterBroker(Box::new(registration)) }
 }
 

@@ -8,10 +8,10 @@ use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 
-/// A name or address as RocketMQ writes it: topic, broker name, cluster, `ip:port`. Shared, never changed.
-pub type Name = Arc<str>;
+/// A name or address as RocketMQ writes it: topic, broker name, cluster, `ip:port`. Never changed. Up to 23 bytes lie in
+/// the value itself; clones of a longer one share its text.
+pub type Name = smol_str::SmolStr;
 
 /// A change, with its origin.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

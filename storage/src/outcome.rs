@@ -194,33 +194,36 @@ pub enum Event {
 impl Event {
     /// Visits every name and text of the event.
     pub(crate) fn for_each_name(&mut self, visit: &mut dyn FnMut(&mut Name)) {
-        let (names, more): (Vec<&mut Name>, Option<&mut Name>) = match self {
+        match self {
             Self::BrokerRegistered { cluster, broker, address, ha_address, .. } => {
-                (vec![cluster, broker, address], ha_address.as_mut())
+                [cluster, broker, address].into_iter().chain(ha_address).for_each(visit);
             }
-            Self::BrokerRemoved { cluster, broker, address, .. } => (vec![cluster, broker, address], None),
-            Self::NameGone { cluster, broker } => (vec![cluster, broker], None),
-            Self::ClusterGone { cluster } => (vec![cluster], None),
+            Self::BrokerRemoved { cluster, broker, address, .. } => {
+                [cluster, broker, address].into_iter().for_each(visit)
+            }
+            Self::NameGone { cluster, broker } => [cluster, broker].into_iter().for_each(visit),
+            Self::ClusterGone { cluster } => visit(cluster),
             Self::TopicNew { topic, broker, .. } | Self::TopicChanged { topic, broker, .. } => {
-                (vec![topic, broker], None)
+                [topic, broker].into_iter().for_each(visit);
             }
-            Self::TopicGone { topic, broker } => (vec![topic], broker.as_mut()),
-            Self::PermissionChanged { broker, .. } => (vec![broker], None),
+            Self::TopicGone { topic, broker } => [topic].into_iter().chain(broker).for_each(visit),
+            Self::PermissionChanged { broker, .. } => visit(broker),
             Self::MinBrokerIdChanged {
                 broker, min_address, ha_address, offline_address, targets, ..
             } => {
-                let addresses = [ha_address.as_mut(), offline_address.as_mut()].into_iter().flatten();
-                ([broker, min_address].into_iter().chain(addresses).chain(targets).collect(), None)
+                let addresses = ha_address.iter_mut().chain(offline_address).chain(targets);
+                [broker, min_address].into_iter().chain(addresses).for_each(visit);
             }
-            Self::Conflict { broker, holder, claimant, .. } => (vec![broker, holder, claimant], None),
-            Self::KvChanged { namespace, key, .. } => (vec![namespace, key], None),
+            Self::Conflict { broker, holder, claimant, .. } => {
+                [broker, holder, claimant].into_iter().for_each(visit)
+            }
+            Self::KvChanged { namespace, key, .. } => [namespace, key].into_iter().for_each(visit),
             Self::SettingsChanged { changes } => {
-                (changes.iter_mut().flat_map(|(name, old, new)| [name, old, new]).collect(), None)
+                changes.iter_mut().flat_map(|(name, old, new)| [name, old, new]).for_each(visit);
             }
-            Self::UserChanged { access_key, .. } => (vec![access_key], None),
-            Self::EvictionGuardChanged { .. } => (Vec::new(), None),
-        };
-        names.into_iter().chain(more).for_each(visit);
+            Self::UserChanged { access_key, .. } => visit(access_key),
+            Self::EvictionGuardChanged { .. } => {}
+        }
     }
 }
 

@@ -148,10 +148,11 @@ impl DiskWatch {
 
     /// Whether a majority has more than this entry, and syncs fast enough for an election: a vote is synced too.
     fn fast_majority_is_beyond(&self, own: Option<LogId>) -> bool {
-        let voters = &self.local.members.load().effective.voters;
-        let ahead = matched(&self.raft).into_iter().filter(|(id, last)| voters.contains(id) && *last > own);
-        let fast = ahead.filter(|(id, _)| !self.peers.peer(*id).pace.appends_slowly());
-        fast.count() * 2 > voters.len()
+        let matched = matched(&self.raft);
+        self.local.members.load().effective.is_majority(|id| {
+            matched.iter().any(|(of, last)| *of == id && *last > own)
+                && !self.peers.peer(id).pace.appends_slowly()
+        })
     }
 
     /// Stops the heartbeats of a leader that should be replaced and could not transfer its leadership.

@@ -77,6 +77,9 @@ impl LagWatch {
     /// Waits until this node has applied an index. Ends at once while it cannot get there: a broker registers under a lock
     /// that its senders need, so a request must not wait for its deadline in vain.
     pub(crate) async fn wait_applied(&self, index: u64, deadline: Instant) -> Result<(), ReadError> {
+        if self.applied.applied().is_some_and(|id| id.index >= index) {
+            return Ok(());
+        }
         tokio::select! {
             biased;
             reached = self.applied.wait_for(index, deadline, &self.local.lifecycle.stop) => reached,

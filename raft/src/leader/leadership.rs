@@ -163,13 +163,12 @@ impl Leadership {
         if metrics.state != ServerState::Leader || metrics.current_term != term {
             return None;
         }
-        let mut voters = metrics.membership_config.voter_ids();
-        let alone = voters.next() == Some(self.local.id()) && voters.next().is_none();
+        let alone = || metrics.membership_config.voter_ids().eq([self.local.id()]);
         let acked = metrics.last_quorum_acked.is_some_and(|at| {
             use openraft::Instant as _;
             at.elapsed() < self.election_timeout_max()
         });
-        (alone || acked).then_some(term)
+        (acked || alone()).then_some(term)
     }
 
     /// The term, if this node leads and does not transfer its leadership.

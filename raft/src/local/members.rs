@@ -27,6 +27,13 @@ pub(crate) struct MemberSet {
     pub(crate) nodes: BTreeMap<NodeId, Contact>,
 }
 
+impl MemberSet {
+    /// Whether more than half of the voters are of this kind.
+    pub(crate) fn is_majority(&self, mut counts: impl FnMut(NodeId) -> bool) -> bool {
+        2 * self.voters.iter().filter(|id| counts(**id)).count() > self.voters.len()
+    }
+}
+
 /// The two memberships that count.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Members {

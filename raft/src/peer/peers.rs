@@ -144,9 +144,9 @@ impl Peers {
         let local = self.dialer.local();
         let (members, peers) =
             (local.members.load(), self.peers.lock().unwrap_or_else(PoisonError::into_inner));
-        let is_near =
-            |id: &&NodeId| **id == local.id() || peers.get(id).is_some_and(|peer| peer.pace.is_near());
-        2 * members.effective.voters.iter().filter(is_near).count() > members.effective.voters.len()
+        members
+            .effective
+            .is_majority(|id| id == local.id() || peers.get(&id).is_some_and(|peer| peer.pace.is_near()))
     }
 
     /// The newest cluster version that a node knows which answers this one's heartbeats.

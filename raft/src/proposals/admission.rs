@@ -34,6 +34,10 @@ impl Admission {
     ) -> Result<OwnedSemaphorePermit, String> {
         let room = if bytes > ALONE_BYTES { &self.large } else { &self.small };
         let permits = u32::try_from(bytes.min(PROPOSED_BYTES_MAX)).unwrap_or(u32::MAX);
+        // While others wait, they have all the room that is free: this does not pass them.
+        if let Ok(permit) = Arc::clone(room).try_acquire_many_owned(permits) {
+            return Ok(permit);
+        }
         match timeout_at(deadline, Arc::clone(room).acquire_many_owned(permits)).await {
             Ok(Ok(permit)) => Ok(permit),
             // The room is never closed.

@@ -12,6 +12,7 @@
 use super::draft::{Draft, Drafter};
 use super::entry;
 use super::in_flight::{InFlight, ProposedEntry, finish_in_order, not_leader, notify};
+use super::linger::linger;
 use super::outcome::ProposalOutcome;
 use super::queue::{Queue, QueuedCommand};
 use crate::api::Proposed;
@@ -28,14 +29,10 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 /// Entries that may be in flight at once.
 const IN_FLIGHT_MAX: usize = 2;
-/// Fewer commands than these wait for the entry in flight: one step at most, or several if a majority is near.
-const FEW_COMMANDS: usize = 64;
-const LINGER_STEP: Duration = Duration::from_millis(1);
-const LINGER_STEPS_NEAR: usize = 5;
 /// Commands of no more bytes, which look at no more rows of the tables, are compared with them at once.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 const INLINE_ROWS_MAX: usize = 2_000;
@@ -101,7 +98,7 @@ impl Batcher {
         loop {
             let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else { return };
             self.propose_initial_commands().await;
-            self.linger().await;
+            linger(&self.permits, || self.queue.len(), || self.peers.is_majority_near()).await;
             tokio::select! {
                 biased;
                 batch = self.queue.next() => match batch {
@@ -109,19 +106,6 @@ impl Batcher {
                     None => return,
                 },
                 _ = leadership.changed() => {}
-            }
-        }
-    }
-
-    /// While an entry is in flight, a few commands wait a moment for its end, and more join them: an entry costs the
-    /// cluster many times what a command in it costs. Entries that overlap save only time on the network, since a follower
-    /// syncs one append after the other.
-    async fn linger(&self) {
-        let steps = if self.peers.is_majority_near() { LINGER_STEPS_NEAR } else { 1 };
-        for _ in 0..steps {
-            if self.queue.len() >= FEW_COMMANDS || timeout(LINGER_STEP, self.permits.acquire()).await.is_ok()
-            {
-                return;
             }
         }
     }

@@ -15,7 +15,6 @@ use storage::{Command, Position, RouteInfo};
 use tokio::time::Instant;
 
 /// An entry in the making.
-#[derive(Default)]
 pub(super) struct Draft {
     pub(super) commands: Vec<Command>,
     /// Their changes, encoded.
@@ -44,7 +43,12 @@ impl Drafter {
     /// Sorts out what need not, or must not, go into the entry. None if nothing is left.
     pub(super) fn draft(&self, batch: Vec<QueuedCommand>, term: u64) -> Option<Draft> {
         let now = Instant::now();
-        let mut draft = Draft::default();
+        let count = batch.len();
+        let mut draft = Draft {
+            commands: Vec::with_capacity(count),
+            changes: Vec::with_capacity(count),
+            hashes: Vec::with_capacity(count),
+        };
         let mut in_flight = self.in_flight.lock();
         // Behind the lock: what is not in flight any more is in this table.
         let table = self.applied.table();

@@ -53,10 +53,10 @@ impl EncodedCommand {
 
     /// A hash of its change: equal changes have equal hashes. A large one is hashed beside the caller's thread.
     pub(super) async fn hash(&self, seed: u64) -> Result<u128, String> {
-        let change = self.change.clone();
-        if change.len() <= ALONE_BYTES {
-            return Ok(xxh3_128_with_seed(&change, seed));
+        if self.change.len() <= ALONE_BYTES {
+            return Ok(xxh3_128_with_seed(&self.change, seed));
         }
+        let change = self.change.clone();
         // Not at low priority: the command holds room that others wait for.
         blocking(move || Ok(xxh3_128_with_seed(&change, seed))).await.map_err(|e| e.to_string())
     }

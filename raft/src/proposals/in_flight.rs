@@ -5,12 +5,12 @@ use super::queue::Waiter;
 use crate::api::{Metrics, Proposed};
 use crate::consensus::own_entries::OwnEntry;
 use crate::consensus::types::{EntryOutcomes, Types};
-use crate::local::background;
+use crate::local::blocking;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::command::Name;
 use storage::limits::ALONE_BYTES;
@@ -35,9 +35,9 @@ impl InFlight {
     pub(crate) fn finish(&self, outcomes: impl Iterator<Item = (u128, ProposalOutcome<Proposed>)>) {
         let mut changes = self.lock();
         for (hash, outcome) in outcomes {
-            for waiter in changes.remove(hash) {
-                notify(waiter, outcome.clone());
-            }
+            let Some(Proposal { waiter, joined, .. }) = changes.remove(hash) else { continue };
+            joined.into_iter().for_each(|waiter| notify(waiter, outcome.clone()));
+            notify(waiter, outcome);
         }
     }
 }
@@ -51,14 +51,21 @@ pub(crate) fn notify(waiter: Waiter, outcome: ProposalOutcome<Proposed>) {
 /// The changes in flight.
 #[derive(Default)]
 pub(crate) struct Changes {
-    /// Hash of a change → the waiters of its outcome.
-    waiters: HashMap<u128, Vec<Waiter>>,
+    /// By the hash of the change.
+    proposals: HashMap<u128, Proposal>,
     /// Hash of a removal, and the brokers that it removes.
     removals: Vec<(u128, RemovedBrokers)>,
-    /// Hash of a put → its KV namespace, and what it adds to that.
-    kv_puts: HashMap<u128, (Name, usize)>,
-    /// KV namespace → what all of them add to it.
-    kv_growth: HashMap<Name, usize>,
+    /// KV namespace → what all puts add to it.
+    kv_growth: BTreeMap<Name, usize>,
+}
+
+/// A change in flight.
+struct Proposal {
+    waiter: Waiter,
+    /// The waiters of equal changes.
+    joined: Vec<Waiter>,
+    /// Of a put: its KV namespace, and what it adds to that.
+    kv_growth: Option<(Name, usize)>,
 }
 
 impl Changes {
@@ -75,9 +82,9 @@ impl Changes {
 
     /// Lets a waiter wait with those of an equal change in flight. Gives it back if there is none.
     pub(crate) fn join(&mut self, hash: u128, waiter: Waiter) -> Option<Waiter> {
-        match self.waiters.get_mut(&hash) {
-            Some(others) => {
-                others.push(waiter);
+        match self.proposals.get_mut(&hash) {
+            Some(proposal) => {
+                proposal.joined.push(waiter);
                 None
             }
             None => Some(waiter),
@@ -86,21 +93,22 @@ impl Changes {
 
     /// Adds a change. Gives the hash to find it by, which is another one when an equal change is in flight already.
     pub(crate) fn add(&mut self, mut hash: u128, change: &Change, waiter: Waiter) -> u128 {
-        while self.waiters.contains_key(&hash) {
+        while self.proposals.contains_key(&hash) {
             hash = hash.wrapping_add(1);
         }
-        self.waiters.insert(hash, vec![waiter]);
         self.removals.extend(change.removed_brokers().map(|removed| (hash, removed)));
-        if let Some((namespace, bytes)) = change.kv_growth() {
+        let kv_growth = change.kv_growth().map(|(namespace, bytes)| (namespace.clone(), bytes));
+        if let Some((namespace, bytes)) = &kv_growth {
             *self.kv_growth.entry(namespace.clone()).or_default() += bytes;
-            self.kv_puts.insert(hash, (namespace.clone(), bytes));
         }
+        self.proposals.insert(hash, Proposal { waiter, joined: Vec::new(), kv_growth });
         hash
     }
 
-    fn remove(&mut self, hash: u128) -> Vec<Waiter> {
+    fn remove(&mut self, hash: u128) -> Option<Proposal> {
+        let mut proposal = self.proposals.remove(&hash)?;
         self.removals.retain(|(of, _)| *of != hash);
-        if let Some((namespace, bytes)) = self.kv_puts.remove(&hash)
+        if let Some((namespace, bytes)) = proposal.kv_growth.take()
             && let Entry::Occupied(mut growth) = self.kv_growth.entry(namespace)
         {
             *growth.get_mut() -= bytes;
@@ -108,7 +116,7 @@ impl Changes {
                 growth.remove();
             }
         }
-        self.waiters.remove(&hash).unwrap_or_default()
+        Some(proposal)
     }
 }
 
@@ -142,10 +150,14 @@ pub(crate) async fn finish_in_order(
         }
         let outcomes = outcomes(result, hashes.len());
         in_flight.finish(hashes.into_iter().zip(outcomes));
-        drop(permit);
-        // Freeing the names of thousands of topics takes milliseconds, and heartbeats share this thread.
         if own.bytes() > ALONE_BYTES {
-            tokio::spawn(background(move || drop(own)));
+            // Freeing the names of thousands of topics takes milliseconds, and heartbeats share this thread. The permit
+            // goes with the entry, so that entries cannot pile up there.
+            let free = move || {
+                drop((own, permit));
+                Ok(())
+            };
+            tokio::spawn(blocking(free));
         }
     }
 }
@@ -196,7 +208,7 @@ mod tests {
         for hash in [1, 2] {
             let (responder, done) = OneshotResponder::<Types, ClientWriteResult<Types>>::new_pair();
             let (waiter, outcome) = oneshot::channel();
-            in_flight.lock().waiters.insert(hash, vec![waiter]);
+            in_flight.lock().add(hash, &Change::RaiseClusterVersion(Default::default()), waiter);
             let permit = Arc::clone(&permits).acquire_owned().await.unwrap();
             let entry = ProposedEntry {
                 done,
@@ -213,14 +225,14 @@ mod tests {
         // The second entry is done first, the first one last.
         drop(responders.pop());
         tokio::task::yield_now().await;
-        assert!(in_flight.lock().waiters.contains_key(&2), "the second was finished before the first");
+        assert!(in_flight.lock().proposals.contains_key(&2), "the second was finished before the first");
         drop(responders.pop());
         for outcome in outcomes {
             assert!(matches!(outcome.await.unwrap(), ProposalOutcome::Unknown(_)));
         }
         drop(sender);
         task.await.unwrap();
-        assert!(in_flight.lock().waiters.is_empty());
+        assert!(in_flight.lock().proposals.is_empty());
         assert_eq!(permits.available_permits(), 2);
     }
 }

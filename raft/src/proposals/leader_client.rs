@@ -9,12 +9,15 @@ use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
 use crate::peer::peers::Peers;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// A reply that its leader had sent before another node led arrives within this.
 const REPLY_ON_ITS_WAY: Duration = Duration::from_millis(100);
+/// Nearly all replies come sooner, and their requests need not watch the leader.
+const WATCH_AFTER: Duration = Duration::from_millis(50);
 
 /// Asks the leader, wherever it is.
 pub(crate) struct LeaderClient {
@@ -55,16 +58,18 @@ impl LeaderClient {
                 return ProposalOutcome::Refused(why);
             }
             if let Some(leader) = self.leadership.leader_to_ask() {
-                let asked = async {
+                let asked = pin!(async {
                     if leader == self.local.id() {
                         here().await
                     } else {
                         let peer = self.peers.peer(leader);
                         let request = request(time_left_ms(deadline));
-                        let called = peer.call(ChannelKind::Call, &request, Limit::Deadline(deadline)).await;
-                        wire::outcome(leader, called, &done)
+                        // Boxed: each of the many commands that wait at the leader would have room for it.
+                        let call =
+                            Box::pin(peer.call(ChannelKind::Call, &request, Limit::Deadline(deadline)));
+                        wire::outcome(leader, call.await, &done)
                     }
-                };
+                });
                 let outcome = tokio::select! {
                     biased;
                     outcome = asked => outcome,
@@ -87,11 +92,15 @@ impl LeaderClient {
 
     /// Resolves when another node leads than the one that was asked, or none: its answer may never come.
     async fn lost(&self, leader: NodeId) {
-        tokio::select! {
-            biased;
-            () = self.leadership.replaced(leader) => sleep(REPLY_ON_ITS_WAY).await,
-            () = self.leadership.leaderless() => {}
-        }
+        sleep(WATCH_AFTER).await;
+        let watch = async {
+            tokio::select! {
+                biased;
+                () = self.leadership.replaced(leader) => sleep(REPLY_ON_ITS_WAY).await,
+                () = self.leadership.leaderless() => {}
+            }
+        };
+        Box::pin(watch).await;
     }
 
     /// Waits until the leader changes, a moment, or the deadline.

@@ -21,6 +21,7 @@ pub(crate) mod encoded;
 pub(crate) mod entry;
 mod in_flight;
 pub(crate) mod leader_client;
+mod linger;
 pub(crate) mod outcome;
 pub(crate) mod proposer;
 pub(crate) mod queue;

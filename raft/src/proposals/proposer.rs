@@ -11,9 +11,11 @@ use crate::leader::lag::LagWatch;
 use crate::local::{LocalNode, SlowLog};
 use crate::peer::message::{Reply, Request};
 use std::sync::Arc;
+use storage::command::Origin;
 use storage::{ClusterVersion, Command};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
+use tracing::Span;
 
 static PROPOSALS: SlowLog = SlowLog::new("proposal");
 /// Those that other nodes forward, and those that the leader decides by itself.
@@ -46,7 +48,6 @@ impl Proposer {
     }
 
     /// Carries a command out through the leader, and waits until this node has applied it.
-    #[tracing::instrument(name = "proposal", level = "debug", skip_all, fields(asked_by = %command.origin.peer, asked_at = command.origin.node))]
     pub(crate) async fn propose(
         &self,
         command: Command,
@@ -69,6 +70,7 @@ impl Proposer {
         let outcome = self.leader.ask(deadline, here, request, done).await;
         let apply = ("apply", Instant::now());
         let outcome = self.wait_applied(outcome, deadline).await;
+        let _in_span = span(&encoded.command.origin).entered();
         PROPOSALS.note(format_args!("{} bytes", encoded.bytes()), &[encode, admission, commit, apply]);
         outcome.into_result()
     }
@@ -102,13 +104,13 @@ impl Proposer {
     }
 
     /// The same for a command that is encoded already.
-    #[tracing::instrument(name = "proposal", level = "debug", skip_all, fields(asked_by = %encoded.command.origin.peer, asked_at = encoded.command.origin.node))]
     pub(crate) async fn submit_encoded(
         &self,
         encoded: EncodedCommand,
         term: Option<u64>,
         deadline: Instant,
     ) -> ProposalOutcome<Proposed> {
+        let span = span(&encoded.command.origin);
         let (bytes, admission) = (encoded.bytes(), ("admission", Instant::now()));
         let admitted = self.admission.admit(bytes, deadline).await;
         let commit = ("commit", Instant::now());
@@ -116,7 +118,7 @@ impl Proposer {
             Ok(_room) => self.enqueue(encoded, term, deadline).await,
             Err(reason) => ProposalOutcome::Refused(reason),
         };
-        AT_LEADER.note(format_args!("{bytes} bytes"), &[admission, commit]);
+        span.in_scope(|| AT_LEADER.note(format_args!("{bytes} bytes"), &[admission, commit]));
         outcome
     }
 
@@ -139,17 +141,27 @@ impl Proposer {
             Ok(hash) => hash,
             Err(reason) => return ProposalOutcome::Refused(reason),
         };
-        let queued = QueuedCommand { encoded, hash, term, deadline, waiter };
-        match timeout_at(deadline, self.queue.send(queued)).await {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) => return ProposalOutcome::Refused("the node is stopping".into()),
-            Err(_) => return ProposalOutcome::Refused("too many commands wait".into()),
+        if let Err(reason) = self.send(QueuedCommand { encoded, hash, term, deadline, waiter }).await {
+            return ProposalOutcome::Refused(reason.into());
         }
         match timeout_at(deadline, outcome).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(_)) => ProposalOutcome::Unknown("the node stopped while it was under way".into()),
             Err(_) => ProposalOutcome::Unknown("not committed in time".into()),
         }
+    }
+
+    /// Waits for a place in the queue. The error is the reason to refuse the command.
+    async fn send(&self, queued: QueuedCommand) -> Result<(), &'static str> {
+        let place = match self.queue.try_reserve() {
+            Ok(place) => place,
+            Err(_) => Box::pin(timeout_at(queued.deadline, self.queue.reserve()))
+                .await
+                .map_err(|_| "too many commands wait")?
+                .map_err(|_| "the node is stopping")?,
+        };
+        place.send(queued);
+        Ok(())
     }
 
     /// Commands that wait in the queue.
@@ -168,4 +180,9 @@ impl Proposer {
             Err(e) => ProposalOutcome::Unknown(format!("committed, but: {e}")),
         }
     }
+}
+
+/// For the line about a proposal's time. Around the whole future, a span would double what each proposal copies.
+fn span(origin: &Origin) -> Span {
+    tracing::debug_span!("proposal", asked_by = %origin.peer, asked_at = origin.node)
 }

@@ -6,10 +6,10 @@
 //! ```
 //! The parser reads each part as it is inflated. So memory grows neither with the whole body nor with a claimed length.
 
-use super::{Body, RegistrationLimits, plain, shared};
+use super::{Body, RegistrationLimits, plain};
 use flate2::read::ZlibDecoder;
 use std::io::{Read, Take};
-use storage::command::{QueueConfig, TopicConfig};
+use storage::command::{Name, QueueConfig, TopicConfig};
 
 /// Largest part, bytes: the largest frame, which limits plain bodies.
 const PART_MAX_BYTES: u32 = 16 << 20;
@@ -87,7 +87,7 @@ impl Parts<'_> {
 fn topic(part: &[u8]) -> Result<TopicConfig, &'static str> {
     let text = String::from_utf8_lossy(part);
     let mut fields = text.split(' ');
-    let name = shared(fields.next().unwrap_or_default());
+    let name = Name::new(fields.next().unwrap_or_default());
     let mut number = || {
         fields.next().and_then(|field| field.parse::<i32>().ok()).ok_or("a topic with a number that is none")
     };

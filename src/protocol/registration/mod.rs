@@ -15,7 +15,6 @@ pub use header::RegistrationHeader;
 use super::{Reply, name_limits, remarks};
 use crate::wire::RemotingCommand;
 use blocks::SkippedTopics;
-use std::sync::Arc;
 use storage::command::{Basis, DataVersion, Name, QueueConfig, Registration, StaticTopicInfo, TopicConfig};
 
 /// Limits of one registration. A larger one is refused whole.
@@ -205,10 +204,6 @@ pub(super) fn parse_queues(body: &[u8]) -> Result<Vec<(Name, QueueConfig)>, Repl
         return Ok(Vec::new());
     }
     plain::parse_queues(body).map_err(|why| Reply::error(remarks::bad_body("topic route", why)))
-}
-
-fn shared(text: &str) -> Name {
-    Arc::from(text)
 }
 
 #[cfg(test)]

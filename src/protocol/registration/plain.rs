@@ -1,7 +1,7 @@
 //! Bodies in JSON.
 
 use super::blocks::{BlockWalk, Blocks, SkippedTopics};
-use super::{Body, FILTER_SERVERS_MAX, shared};
+use super::{Body, FILTER_SERVERS_MAX};
 use crate::wire::json::{Event, Reader};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -203,7 +203,7 @@ fn queue_config(
             "writeQueueNums" => config.write = reader.int()?.unwrap_or(unset.write),
             "perm" => config.perm = reader.int()?.unwrap_or(unset.perm),
             "topicSysFlag" => config.sys_flag = reader.int()?.unwrap_or(unset.sys_flag),
-            key if key == name_key => name = reader.text()?.as_deref().map(shared),
+            key if key == name_key => name = reader.text()?.as_deref().map(Name::new),
             _ => reader.skip()?,
         }
     }
@@ -220,7 +220,7 @@ fn static_infos(reader: &mut Reader<'_>, max: usize) -> Parsed<Vec<(Name, Static
             return Err("too many static topics");
         }
         if let Some(info) = static_info(reader)? {
-            infos.push((shared(&topic), info));
+            infos.push((Name::new(topic), info));
         }
     }
     Ok(infos)
@@ -235,11 +235,11 @@ fn static_info(reader: &mut Reader<'_>) -> Parsed<Option<StaticTopicInfo>> {
         broker: None,
         total_queues: 0,
         epoch: 0,
-        scope: Some(shared("__global__")),
+        scope: Some(Name::new("__global__")),
         dirty: false,
         current_ids: Some(BTreeMap::new()),
     };
-    let name = |reader: &mut Reader<'_>| reader.text().map(|text| text.as_deref().map(shared));
+    let name = |reader: &mut Reader<'_>| reader.text().map(|text| text.as_deref().map(Name::new));
     while let Some(key) = reader.key()? {
         match &*key {
             "topic" => info.topic = name(reader)?,
@@ -281,7 +281,7 @@ fn filter_servers(reader: &mut Reader<'_>) -> Parsed<Option<Vec<Name>>> {
         if servers.len() == FILTER_SERVERS_MAX {
             return Err("too many filter servers");
         }
-        servers.push(shared(&reader.text()?.ok_or("a filter server that is null")?));
+        servers.push(Name::new(reader.text()?.ok_or("a filter server that is null")?));
     }
     Ok(Some(servers))
 }

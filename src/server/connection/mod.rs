@@ -12,6 +12,7 @@ mod requests;
 use super::admission::ConnectionPermit;
 use super::message::{CloseReason, Response, ToConnection};
 use super::repeated_heartbeat::RepeatedHeartbeat;
+use super::repeated_lookup::RepeatedLookup;
 use super::shared::Shared;
 use super::socket::ClientStream;
 use super::worker::Task;
@@ -57,6 +58,7 @@ struct Connection<S> {
     /// Whether a request came that only brokers send.
     of_broker: bool,
     heartbeat: RepeatedHeartbeat,
+    lookup: RepeatedLookup,
     /// Whether there may be a whole frame that is not decoded.
     undecoded: bool,
     /// When the frame began of which a part is there; `None` while the server does not read it on.
@@ -91,6 +93,7 @@ pub(super) fn serve<S: ClientStream>(
             worker: None,
             of_broker: false,
             heartbeat: RepeatedHeartbeat::default(),
+            lookup: RepeatedLookup::default(),
             undecoded: false,
             frame_begun: None,
             frame_revision: None,

@@ -1,6 +1,6 @@
 //! Replies that the socket has not taken.
 
-use crate::budget::{Budgets, Charge, FREE_BYTES, SMALL_BYTES};
+use crate::budget::{Budgets, Charge, FREE_BYTES, has_own_charge};
 use crate::protocol::Reply;
 use crate::wire::Serialization;
 use bytes::{Buf, Bytes, BytesMut};
@@ -96,7 +96,7 @@ impl Outbound {
         if with_body && reply.body.len() >= SHARED_BYTES_MIN {
             let before = self.buffer.split().freeze();
             self.push_chunk(Chunk { bytes: before, is_charged: false });
-            self.push_chunk(Chunk { bytes: reply.body.clone(), is_charged: reply.body.len() > SMALL_BYTES });
+            self.push_chunk(Chunk { bytes: reply.body.clone(), is_charged: has_own_charge(&reply.body) });
         } else if with_body {
             self.buffer.extend_from_slice(&reply.body);
         }
@@ -146,7 +146,7 @@ impl Outbound {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::BudgetLimits;
+    use crate::budget::{BudgetLimits, SMALL_BYTES};
     use proptest::prelude::*;
 
     fn outbound() -> (Outbound, Arc<Budgets>) {

@@ -33,38 +33,16 @@ impl<S: ClientStream> Connection<S> {
     }
 
     fn take_frames(&mut self, run: &mut ResponseRun) -> Result<(), WireError> {
+        // One clone of the table per buffer: all connections share the reference count.
         let (mut table, mut taken) = (None, false);
         while self.may_take_more() {
-            if self.take_repeated_heartbeat(&mut table) {
-                taken = true;
-                continue;
-            }
-            let inbound = &mut self.stream.inbound.buffer;
-            let frame = if self.of_broker { Repeat::front(inbound) } else { None };
-            let frame: Option<Box<[u8]>> = frame.map(Into::into);
-            let before = inbound.len();
-            let Some(mut command) = self.decoder.next(inbound)? else {
+            let is_repeated =
+                self.take_repeated_lookup(&mut table, run) || self.take_repeated_heartbeat(&mut table);
+            if !is_repeated && !self.take_frame(&mut table, run)? {
                 self.undecoded = false;
                 break;
-            };
-            let bytes = before - inbound.len();
-            self.stream.inbound.pacing.pass_to(&mut command.body);
+            }
             taken = true;
-            if command.is_response() {
-                continue;
-            }
-            // One clone per buffer: all connections share the reference count.
-            let table = table.get_or_insert_with(|| self.shared.service.table());
-            self.shared.counters.requests.add_one(command.code);
-            match self.authorize(&command, table) {
-                Ok(user) => {
-                    if let Some(frame) = frame {
-                        self.heartbeat.remember(&frame, &command);
-                    }
-                    self.begin(command, user, bytes, table, run);
-                }
-                Err(refusal) => self.answer(command.code, opaque_of(&command), &refusal, run),
-            }
             if self.stream.outbound.len() >= FLUSH_BYTES && self.stream.flush().is_err() {
                 break; // the next read or write reports the error
             }
@@ -74,6 +52,39 @@ impl<S: ClientStream> Connection<S> {
         }
         self.note_frame(taken);
         Ok(())
+    }
+
+    /// Decodes the frame at the front and begins its request. `false`: the frame is not whole yet.
+    fn take_frame(
+        &mut self,
+        table: &mut Option<Arc<RouteInfo>>,
+        run: &mut ResponseRun,
+    ) -> Result<bool, WireError> {
+        let inbound = &mut self.stream.inbound.buffer;
+        let may_repeat = self.of_broker || self.lookup.wants_frames();
+        let frame: Option<Box<[u8]>> = Repeat::front(inbound).filter(|_| may_repeat).map(Into::into);
+        let before = inbound.len();
+        let Some(mut command) = self.decoder.next(inbound)? else { return Ok(false) };
+        let bytes = before - inbound.len();
+        self.stream.inbound.pacing.pass_to(&mut command.body);
+        if command.is_response() {
+            return Ok(true);
+        }
+        let table = table.get_or_insert_with(|| self.shared.service.table());
+        self.shared.counters.requests.add_one(command.code);
+        match self.authorize(&command, table) {
+            Ok(user) => {
+                if let Some(frame) = frame {
+                    self.lookup.remember(&frame, &command);
+                    if self.of_broker {
+                        self.heartbeat.remember(&frame, &command);
+                    }
+                }
+                self.begin(command, user, bytes, table, run);
+            }
+            Err(refusal) => self.answer(command.code, opaque_of(&command), &refusal, run),
+        }
+        Ok(true)
     }
 
     /// Whether the peer has not left too many responses unread, after another attempt to send them.
@@ -95,6 +106,25 @@ impl<S: ClientStream> Connection<S> {
             self.frame_begun = Some(self.stream.last_moved);
             self.frame_revision = self.shared.service.table().revision().map(|id| id.index);
         }
+    }
+
+    /// Answers a look-up that is like the first one, without decoding it. One that needs a signature, a span or more than
+    /// the tables of this node is left to the decoder.
+    fn take_repeated_lookup(&mut self, table: &mut Option<Arc<RouteInfo>>, run: &mut ResponseRun) -> bool {
+        let inbound = &mut self.stream.inbound.buffer;
+        let frame =
+            Repeat::front(inbound).filter(|frame| self.decoder.front_bytes(inbound) == Some(frame.len()));
+        let Some(frame) = frame else { return false };
+        let Some((opaque, ask)) = self.lookup.read(frame) else { return false };
+        let table = table.get_or_insert_with(|| self.shared.service.table());
+        if !self.shared.options.access.are_reads_open(table) || logs_requests() {
+            return false;
+        }
+        let Some(reply) = self.shared.service.look_up(ask, table) else { return false };
+        inbound.advance(frame.len());
+        self.shared.counters.requests.add_one(request::GET_ROUTEINFO_BY_TOPIC);
+        self.answer(request::GET_ROUTEINFO_BY_TOPIC, Some(opaque), &reply, run);
+        true
     }
 
     /// Takes a heartbeat that repeats the last one, without decoding it.
@@ -159,8 +189,7 @@ impl<S: ClientStream> Connection<S> {
         }
         let (code, opaque) = (command.code, opaque_of(&command));
         let audited = AuditedChange::of(&self.shared.service.audit, &command, &session.peer, user);
-        // At the default level a look-up pays for this comparison, and for no span.
-        let span = (LevelFilter::current() >= LevelFilter::DEBUG).then(|| enter_span(&session, &command));
+        let span = logs_requests().then(|| enter_span(&session, &command));
         let reply = match self.shared.service.begin(&session, user, command, self.frame_revision, table) {
             Progress::Done(reply) => reply,
             progress => match self.shared.admission.request(&self.permit, bytes) {
@@ -171,7 +200,7 @@ impl<S: ClientStream> Connection<S> {
                         code,
                         received: run.received,
                         begun: None,
-                        peer: Arc::clone(&session.peer),
+                        peer: session.peer.clone(),
                         span: span.map_or_else(Span::none, EnteredSpan::exit),
                         audited,
                     };
@@ -231,6 +260,11 @@ impl<S: ClientStream> Connection<S> {
 /// `None` for a oneway request.
 fn opaque_of(command: &RemotingCommand) -> Option<i32> {
     (!command.is_oneway()).then_some(command.opaque)
+}
+
+/// At the default level a request pays for this comparison, and for no span.
+fn logs_requests() -> bool {
+    LevelFilter::current() >= LevelFilter::DEBUG
 }
 
 #[cold]

@@ -3,7 +3,7 @@
 
 /// The length of the text between two double quotes, if it has no escape.
 #[inline]
-pub(super) fn text(bytes: &[u8]) -> Option<usize> {
+pub(in crate::wire) fn text(bytes: &[u8]) -> Option<usize> {
     let inner = bytes.strip_prefix(b"\"")?;
     let length = text_end(inner, b'"')?;
     (inner.get(length) == Some(&b'"')).then_some(length)
@@ -17,7 +17,7 @@ pub(super) fn key(bytes: &[u8]) -> Option<usize> {
 
 /// A whole number and its length: digits, perhaps after a minus, and then a comma or the end of the object.
 #[inline]
-pub(super) fn number(bytes: &[u8]) -> Option<(i64, usize)> {
+pub(in crate::wire) fn number(bytes: &[u8]) -> Option<(i64, usize)> {
     /// So many digits always fit.
     const DIGITS_MAX: usize = 18;
     let sign = usize::from(bytes.first() == Some(&b'-'));

@@ -1,7 +1,7 @@
 //! JSON as RocketMQ's peers use it: a reader that accepts what Java's fastjson accepts, and a writer that writes as it
 //! does. The reader builds no tree: it walks over the text, and the caller keeps what it needs.
 
-mod compact;
+pub(super) mod compact;
 mod reader;
 mod writer;
 

@@ -12,7 +12,15 @@ pub enum Charset {
 }
 
 /// Appends a number.
+#[inline]
 pub fn put_int(number: i64, out: &mut BytesMut) {
+    match u8::try_from(number) {
+        Ok(digit @ 0..10) => out.extend_from_slice(&[b'0' + digit]),
+        _ => put_digits(number, out),
+    }
+}
+
+fn put_digits(number: i64, out: &mut BytesMut) {
     let mut digits = [0u8; 20];
     let mut start = digits.len();
     let mut rest = number.unsigned_abs();

@@ -82,9 +82,13 @@ impl RouteInfo {
                 self.kv.len()
             ));
         }
-        let (before, after) =
-            (self.kv_entry_bytes(&put.namespace, &put.key), kv::entry_bytes(&put.key, put.value.as_ref()));
-        let total = (self.kv_namespace_bytes(&put.namespace) + in_flight + after).saturating_sub(before);
+        let after = kv::entry_bytes(&put.key, put.value.as_ref());
+        let as_new_key = self.kv_namespace_bytes(&put.namespace) + in_flight + after;
+        if as_new_key <= KV_NAMESPACE_BYTES_MAX {
+            return Ok(());
+        }
+        let before = self.kv_entry_bytes(&put.namespace, &put.key);
+        let total = as_new_key.saturating_sub(before);
         if after <= before || total <= KV_NAMESPACE_BYTES_MAX {
             return Ok(());
         }

@@ -41,7 +41,7 @@ impl fmt::Display for StateHash {
 /// Bytes collected before they go through the hash function, which is slow on small pieces.
 const BLOCK_BYTES: usize = 64 << 10;
 
-/// Values as bytes, each with its length or in a fixed width, so that no two states read the same.
+/// Hashes what it is given.
 struct Hasher {
     state: Xxh3,
     block: Vec<u8>,
@@ -52,6 +52,13 @@ impl Hasher {
         Self { state: Xxh3::new(), block: Vec::with_capacity(BLOCK_BYTES) }
     }
 
+    fn finish(mut self) -> u128 {
+        self.state.update(&self.block);
+        self.state.digest128()
+    }
+}
+
+impl Sink for Hasher {
     fn bytes(&mut self, bytes: &[u8]) {
         if self.block.len() + bytes.len() > BLOCK_BYTES {
             self.state.update(&self.block);
@@ -63,6 +70,17 @@ impl Hasher {
             self.block.extend_from_slice(bytes);
         }
     }
+}
+
+impl Sink for Vec<u8> {
+    fn bytes(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
+}
+
+/// Takes values as bytes, each with its length or in a fixed width, so that no two states read the same.
+trait Sink {
+    fn bytes(&mut self, bytes: &[u8]);
 
     fn number(&mut self, number: u64) {
         self.bytes(&number.to_le_bytes());
@@ -117,25 +135,16 @@ impl Hasher {
         self.text(&origin.peer);
         self.number(origin.unix_ms);
     }
-
-    fn finish(mut self) -> u128 {
-        self.state.update(&self.block);
-        self.block.clear();
-        self.state.digest128()
-    }
 }
 
-/// A list of queues, with numbers and texts as [`Hasher`] takes them.
 fn queue_bytes(queues: &[(Name, QueueConfig)]) -> Vec<u8> {
-    let mut bytes = (queues.len() as u64).to_le_bytes().to_vec();
+    let mut out = Vec::new();
+    out.number(queues.len() as u64);
     for (broker, queue) in queues {
-        bytes.extend_from_slice(&(broker.len() as u64).to_le_bytes());
-        bytes.extend_from_slice(broker.as_bytes());
-        bytes.extend_from_slice(
-            [queue.read, queue.write, queue.perm, queue.sys_flag].map(i32::to_le_bytes).as_flattened(),
-        );
+        out.text(broker);
+        out.bytes([queue.read, queue.write, queue.perm, queue.sys_flag].map(i32::to_le_bytes).as_flattened());
     }
-    bytes
+    out
 }
 
 impl RouteInfo {

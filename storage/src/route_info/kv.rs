@@ -30,8 +30,10 @@ impl RouteInfo {
 
     /// Counts an entry of a namespace in place of another one.
     pub(super) fn count_kv(&mut self, namespace: &Name, before: usize, after: usize) {
-        let bytes = self.kv_bytes.entry(namespace.clone()).or_default();
-        *bytes = (*bytes + after).saturating_sub(before);
+        match self.kv_bytes.get_mut(namespace) {
+            Some(bytes) => *bytes = (*bytes + after).saturating_sub(before),
+            None => drop(self.kv_bytes.insert(namespace.clone(), after)),
+        }
         self.count_bytes(before, after);
     }
 
@@ -43,12 +45,16 @@ impl RouteInfo {
 
     /// Carries PUT_KV_CONFIG out.
     pub(super) fn put_kv(&mut self, at: Position, put: &PutKv, events: &mut Vec<Event>) -> Outcome {
-        let changed = self.put_kv_changes(put);
+        let (key, value) = (put.key.clone(), put.value.clone());
+        // One search: the leader has left out nearly all puts that change nothing.
+        let before = match self.kv.get_mut(&put.namespace) {
+            Some(keys) => keys.insert(key, value),
+            None => self.kv.entry(put.namespace.clone()).or_default().insert(key, value),
+        };
+        let changed = before.as_ref() != Some(&put.value);
         if changed {
-            let before = self.kv_entry_bytes(&put.namespace, &put.key);
+            let before = before.map_or(0, |value| entry_bytes(&put.key, value.as_ref()));
             self.count_kv(&put.namespace, before, entry_bytes(&put.key, put.value.as_ref()));
-            let keys = self.kv.entry(put.namespace.clone()).or_default();
-            keys.insert(put.key.clone(), put.value.clone());
             self.kv_changed(at, &put.namespace);
             events.push(Event::KvChanged {
                 namespace: put.namespace.clone(),

@@ -131,6 +131,8 @@ impl RouteInfo {
     /// Entries without commands (blank, membership) move the revision too.
     pub fn apply_entry(&mut self, id: LogId, commands: &[Command]) -> Applied {
         let mut applied = Applied::default();
+        applied.outcomes.reserve(commands.len());
+        applied.events.reserve(commands.len());
         for (number, command) in (0u32..).zip(commands) {
             let at = At { term: id.term, index: id.index, number };
             let before = applied.events.len();

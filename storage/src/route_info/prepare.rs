@@ -1,7 +1,7 @@
 //! The leader's last check of a command before it goes into an entry.
 
 use super::{Prepared, RouteInfo};
-use crate::command::{Change, Command, RemoveBrokers};
+use crate::command::{Change, Command, Origin, RemoveBrokers};
 use crate::outcome::Outcome;
 
 impl RouteInfo {
@@ -11,9 +11,9 @@ impl RouteInfo {
     /// This table lacks what is proposed and not yet applied: a registration that changes nothing now does after a
     /// removal that is on its way. The caller checks that ([`crate::removed`]).
     #[must_use]
-    pub fn prepare(&self, mut command: Command) -> Prepared {
-        let done = match &mut command.change {
-            Change::RemoveBrokers(removals) => self.prepare_removals(removals),
+    pub fn prepare(&self, command: Command) -> Prepared {
+        let done = match &command.change {
+            Change::RemoveBrokers(removals) => return self.prepare_removals(command.origin, removals),
             Change::RegisterBroker(registration) | Change::RegisterBrokerWithDigest(registration, _) => {
                 match self.plan_registration(registration) {
                     Ok(plan) => plan.is_empty().then_some(Outcome::Done { changed: false }),
@@ -60,20 +60,20 @@ impl RouteInfo {
                 (!self.put_kv_changes(put)).then_some(Outcome::Done { changed: false })
             }
         };
-        match done {
-            Some(outcome) => Prepared::Done(outcome),
-            None if matches!(command.change, Change::RemoveBrokers(_)) => Prepared::Completed(command),
-            None => Prepared::Propose(command),
-        }
+        done.map_or(Prepared::Propose(command), Prepared::Done)
     }
 
     /// Drops removals that mean no broker here, and names the incarnation of the others.
-    fn prepare_removals(&self, removals: &mut RemoveBrokers) -> Option<Outcome> {
+    fn prepare_removals(&self, origin: Origin, removals: &RemoveBrokers) -> Prepared {
+        let mut removals = removals.clone();
         removals.brokers.retain_mut(|removal| {
             let incarnation = self.removal_target(removal).map(|(_, live)| live.incarnation);
             removal.incarnation = incarnation.or(removal.incarnation);
             incarnation.is_some()
         });
-        removals.brokers.is_empty().then_some(Outcome::Removed { count: 0 })
+        if removals.brokers.is_empty() {
+            return Prepared::Done(Outcome::Removed { count: 0 });
+        }
+        Prepared::Completed(Command { origin, change: Change::RemoveBrokers(removals) })
     }
 }

@@ -117,6 +117,8 @@ pub(super) struct RecentLists(VecDeque<(QueueList, Vec<u8>)>);
 impl RecentLists {
     /// Topics of a few kinds may alternate in name order.
     const LISTS_MAX: usize = 8;
+    /// Of all lists; a larger one is kept alone.
+    const BYTES_MAX: usize = 1 << 20;
 
     /// The bytes of a list; `encode` makes them unless it is a recent one.
     pub(super) fn bytes_of<E>(
@@ -135,9 +137,14 @@ impl RecentLists {
         self.use_first(|_, recent| recent == bytes).cloned()
     }
 
-    /// Takes the place of the list that was unused for longest.
+    /// Takes the place of the lists that were unused for longest.
     pub(super) fn add(&mut self, list: QueueList, bytes: Vec<u8>) {
         self.0.truncate(Self::LISTS_MAX - 1);
+        let mut total = bytes.len();
+        self.0.retain(|(_, older)| {
+            total += older.len();
+            total <= Self::BYTES_MAX
+        });
         self.0.push_front((list, bytes));
     }
 
@@ -147,5 +154,22 @@ impl RecentLists {
         let found = self.0.remove(place)?;
         self.0.push_front(found);
         self.0.front().map(|(list, _)| list)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recent_lists_are_bounded_in_number_and_in_bytes() {
+        let mut lists = RecentLists::default();
+        let mut add = |bytes| {
+            lists.add(QueueList::default(), vec![0; bytes]);
+            lists.0.len()
+        };
+        assert_eq!([1; 10].map(&mut add).last(), Some(&RecentLists::LISTS_MAX));
+        let half = RecentLists::BYTES_MAX / 2;
+        assert_eq!([half, half, half, 3 * half, 1].map(add), [RecentLists::LISTS_MAX, 2, 2, 1, 1]);
     }
 }

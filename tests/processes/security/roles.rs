@@ -134,6 +134,20 @@ fn audited(node: &Node, verdict: &str) -> u64 {
 }
 
 #[test]
+fn look_ups_on_an_open_connection_need_a_signature_once_there_is_a_user() {
+    for (flags, expected) in [("-DaclMode=enforce", 16), ("-DaclMode=enforce -DaclOpenReads=true", 17)] {
+        let dir = tempfile::tempdir().unwrap();
+        let files = Files(dir.path());
+        let node = files.node(flags);
+        let mut client = connect(&node);
+        let mut look_up = |topic| client.ask(&request(105, &[("topic", topic)])).unwrap().code;
+        assert_eq!(["t", "u"].map(&mut look_up), [17, 17]);
+        files.add_user(&node, "admin");
+        assert_eq!(look_up("v"), expected, "{flags}");
+    }
+}
+
+#[test]
 fn the_repeated_heartbeats_of_a_deleted_user_are_refused_on_its_open_connection() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());

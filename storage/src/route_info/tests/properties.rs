@@ -159,19 +159,20 @@ fn one_topic_leaves_the_other_routes_alone() {
 }
 
 #[test]
-fn names_are_shared() {
-    let mut w = World::default();
-    w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
-    w.reg(Reg::new("c", "b2", 0, "a2").topics(TWO));
-    w.reg(Reg::new("c", "b", 1, "s").topics(TWO).acting(true));
+fn long_names_are_shared() {
+    let [b, b2, t] = ["b", "b2", "t"].map(|name| format!("{name}-is-too-long-to-lie-in-place"));
+    let (mut w, topics) = (World::default(), [(&*t, 4), ("u", 8)]);
+    w.reg(Reg::new("c", &b, 0, "a").topics(&topics));
+    w.reg(Reg::new("c", &b2, 0, "a2").topics(&topics));
+    w.reg(Reg::new("c", &b, 1, "s").topics(&topics).acting(true));
     for table in [w.table.clone(), load(&saved(&w.table))] {
         let (group, _) = table.groups().next().unwrap();
         let (topic, queues) = table.topics().next().unwrap();
-        let same = |a: &Name, b: &Name| std::sync::Arc::ptr_eq(a, b);
+        let same = |a: &Name, b: &Name| a.as_ptr() == b.as_ptr();
         assert!(same(group, &queues.queues[0].0));
         assert!(same(group, &table.live(&key("c", "a")).unwrap().broker));
         assert!(same(group, table.clusters().next().unwrap().1.get_min().unwrap()));
-        for name in ["b", "b2"] {
+        for name in [&b, &b2] {
             assert!(same(topic, table.topics_of([&name.into()])[0]));
         }
     }

@@ -15,7 +15,7 @@ type Known = (Registration, Position);
 #[derive(Debug, Clone)]
 enum Step {
     Other(Change),
-    Register(Registration),
+    Register(Box<Registration>),
     /// A broker registers again what it registered before, but for some topics.
     Again {
         known: Index,
@@ -29,7 +29,7 @@ fn step() -> impl Strategy<Value = Step> {
     let again = (any::<Index>(), 1i64..4, vec(topic, 0..3));
     prop_oneof![
         1 => other_change().prop_map(Step::Other),
-        2 => honest_registration().prop_map(Step::Register),
+        2 => honest_registration().prop_map(|whole| Step::Register(Box::new(whole))),
         5 => again.prop_map(|(known, version, topics)| Step::Again { known, version, topics }),
     ]
 }
@@ -105,7 +105,7 @@ proptest! {
                     table.apply_entry(LogId { term: 1, index }, &[command]);
                     continue;
                 }
-                Step::Register(whole) => whole,
+                Step::Register(whole) => *whole,
                 Step::Again { .. } if known.is_empty() => continue,
                 Step::Again { known: which, version, topics } => changed(&which.get(&known).0, version, topics),
             };

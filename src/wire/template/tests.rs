@@ -36,7 +36,7 @@ fn any_plain_topic_and_any_opaque_fill_the_holes() {
 }
 
 #[test]
-fn a_frame_that_differs_elsewhere_is_left_to_the_decoder() {
+fn a_frame_that_differs_outside_of_the_holes_is_left_to_the_decoder() {
     let (header, template) = (HEADERS[0], template(HEADERS[0]).unwrap());
     let like = |header: &str| frame(header, b"\"t\"", "8");
     let (with_body, mut binary) = ([like(header), b"}".to_vec()].concat(), like(header));

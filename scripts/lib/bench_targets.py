@@ -60,8 +60,8 @@ SAME, CHANGED = "registrations", "registrations --change"
 TARGETS = [
     Target("look-up, CPU µs", "one", bench("lookups", cpu_us), "≤", 1 / 3, "java", "system calls"),
     Target("look-ups per second", "one", bench("lookups", rate), "≥", 0.9, "bare", "system calls"),
-    Target("16 at a time, CPU µs", "one", bench(DEEP, cpu_us), "≤", 1 / 5, "java", "the header, the copy into the socket"),
-    Target("16 at a time, per second", "one", bench(DEEP, rate), "≥", 0.9, "bare", "the bare server reads no header"),
+    Target("16 at a time, CPU µs", "one", bench(DEEP, cpu_us), "≤", 1 / 5, "java", "the copy into the socket"),
+    Target("16 at a time, per second", "one", bench(DEEP, rate), "≥", 0.9, "bare", "the route cache, the header of the reply"),
     Target("routes of 300 brokers per second", "one", bench(WIDE, rate), "≥", 10, "java", "50 KB through the socket"),
     Target("unchanged registration, CPU µs", "one", bench(SAME, cpu_us), "≤", 1 / 20, "java", "receiving and hashing 180 KB"),
     Target("unchanged, per second", "three", bench(SAME, rate), "≥", 8000, "", "the load's one thread; the confirmation"),

@@ -273,6 +273,10 @@ impl Cluster {
             cluster.start(id).await;
         }
         cluster.leader().await;
+        // A new node hears of its leader before it has the members. When they come it connects again, and a command that
+        // it has forwarded by then has no outcome.
+        let has_members = |id| cluster.node(id).applied().borrow().is_some();
+        eventually("all have applied the members", || (1..=count as u64).all(has_members)).await;
         cluster
     }
 

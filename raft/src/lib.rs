@@ -1,16 +1,17 @@
 //! Consensus for raft-namesrv: one Raft group over the log and the tables of `storage`.
 //!
-//! The only crate that names openraft, and it does not show it: [`Node`] is the surface of a running node. It knows no
-//! RocketMQ: commands and outcomes are data to it.
+//! The only crate that names openraft, and its API hides it: [`Node`] is the handle of a running node.
+//! It is not a general Raft library: its state machine is `storage::RouteInfo`, and its errors and alerts
+//! mention brokers and `raft-namesrv` commands. It does not parse the RocketMQ protocol.
 //!
-//! The rooms, from top to bottom; each uses only rooms below it:
+//! Each module depends only on those below it:
 //!
-//! | room | what it holds |
+//! | module | responsibility |
 //! | --- | --- |
-//! | [`node`] | the façade; makes the owners and starts the tasks |
+//! | [`node`] | the public handle; builds the components and starts their tasks |
 //! | [`offline`] | the state in the files of a stopped node; the first state of a restored cluster |
 //! | [`rpc_handlers`] | requests from other nodes |
-//! | [`observer`] | follows openraft's metrics and tells the owners |
+//! | [`observer`] | watches openraft's metrics and notifies the other components |
 //! | [`health`] | status, disk watch, state check, truncated tail |
 //! | [`membership`] | bootstrap, changes of the members, leadership transfer |
 //! | [`proposals`] | a command's way into the log, the request to the leader, read barriers |
@@ -19,7 +20,9 @@
 //! | [`consensus`] | the adapters between openraft and this project |
 //! | [`peer`] | the peer protocol: streams, handshake, frames, messages, channels, the peer port |
 //! | [`local`] | this node's identity, members, alerts, tasks |
-//! | [`api`] | the types of the façade |
+//! | [`api`] | the public types |
+
+#![forbid(unsafe_code)]
 
 mod api;
 #[cfg(any(test, fuzzing))]

@@ -11,7 +11,7 @@ const OF_OTHERS: u32 = 0o077;
 /// Made by the file system, not by a node.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// Takes the rights of others away from a data directory and all in it: a node of an earlier version left them.
+/// Removes other users' permissions from a data directory and its contents; format 1 does not restrict them.
 pub(super) fn keep_private(path: &Path) {
     if let Err(error) = restrict(path) {
         tracing::warn!(path = %path.display(), %error, "other users may read the data directory");

@@ -45,7 +45,7 @@ pub fn registration_lost(table: &RouteInfo) -> Reply {
     reply
 }
 
-/// An earlier version has taken more than fits a frame. The registration counts all the same.
+/// Data in directory format 1 has no size limits and may not fit a frame. The registration still succeeds.
 fn warn_of_left_out(bytes: usize) {
     static LEFT_OUT: WarnLimit = WarnLimit::new();
     if let Some(held_back) = LEFT_OUT.allow() {
@@ -119,7 +119,7 @@ mod tests {
     use storage::command::{Origin, PutKv, Registration};
     use storage::{Command, LogId};
 
-    /// An earlier version took values of any size.
+    /// Data in directory format 1 may hold values of any size.
     #[test]
     fn a_registration_is_answered_though_the_order_topics_fit_no_frame() {
         let mut table = RouteInfo::default();

@@ -1,5 +1,5 @@
 //! The limits of names and values ([`storage::limits`]) in requests that add something. Requests that take something
-//! away have none: what an earlier version has taken can be removed.
+//! away have none, so oversized names from directory format 1 can be removed.
 
 use super::{Reply, remarks};
 use storage::command::{Name, QueueConfig, Registration, StaticTopicInfo};

@@ -2,7 +2,7 @@
 //!
 //! Each build knows all versions up to [`ClusterVersion::KNOWN`]. Each cluster has one version, as part of its tables; the
 //! leader raises it when all members know a later one. It never goes down. What a version brings is used from that
-//! version on, so no member meets anything that it cannot read. See decision 059.
+//! version on, so no member meets anything that it cannot read. See `docs/design/formats.md`.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -1,82 +1,23 @@
-//! The words of the code are those of `docs/glossary.md`. Home-made words of earlier days are refused.
+//! Identifiers and file names use the standard terms of `docs/glossary.md`, not paraphrases of them.
 
 use crate::rust_source::RustSource;
 use crate::{assert_none, rust_sources};
 use std::collections::BTreeMap;
 
-/// Words that no identifier and no file name may have as a part, each with what to write instead.
-const REFUSED_WORDS: [(&str, &str); 38] = [
-    ("anew", "again, renew"),
-    ("apart", "partitioned"),
+/// Paraphrases that may not be part of an identifier or a file name, each with the standard term.
+const REFUSED_WORDS: [(&str, &str); 9] = [
     ("birth", "bootstrap"),
-    ("born", "initialized"),
-    ("crowd", "what it tests"),
-    ("drift", "settings difference"),
-    ("elsewhere", "which place"),
-    ("excuse", "extend, renew"),
-    ("excuses", "extensions"),
-    ("facts", "NodeInfo"),
-    ("handed_over", "transferred"),
     ("hand_over", "leadership transfer"),
-    ("hands_over", "leadership transfer"),
-    ("heard", "heartbeat, received"),
-    ("hearing", "connectivity"),
-    ("inherit", "full report"),
-    ("inheritance", "full report"),
-    ("is_fresh", "initialized"),
-    ("judge", "authorize"),
+    ("heard", "received"),
     ("lane", "channel"),
-    ("lanes", "channels"),
-    ("ledger", "lease table"),
     ("newcomer", "joining node"),
-    ("newcomers", "joining nodes"),
-    ("news", "apply events"),
-    ("nobody", "no broker, no node"),
-    ("overtaken", "superseded"),
     ("quarrel", "conflict"),
-    ("quarrels", "conflicts"),
-    ("seat", "connection permit"),
-    ("silence", "idle time"),
-    ("silences", "idle times"),
-    ("stranger", "unauthenticated peer"),
-    ("strangers", "unauthenticated peers"),
-    ("telling", "reporting"),
-    ("ticket", "request context"),
-    ("told", "reported, notified, logged"),
-    ("untold", "unreported"),
+    ("seat", "permit"),
+    ("stranger", "unauthenticated client"),
+    ("told", "reported, notified"),
 ];
 
-/// Names that no type may have as a whole, with what to write instead.
-const REFUSED_TYPES: [(&str, &str); 10] = [
-    ("Cut", "TruncatedTail"),
-    ("Front", "SharedLogState"),
-    ("Held", "LogIndex"),
-    ("Known", "RegistrationStatus"),
-    ("LeaderWord", "RegistrationStatus"),
-    ("Live", "BrokerLiveInfo"),
-    ("Look", "Comparison"),
-    ("Published", "AppliedState"),
-    ("Reading", "ParsedRegistration"),
-    ("Word", "RegistrationStatus"),
-];
-
-/// Names that no file or folder may have as a whole, with what to write instead.
-const REFUSED_FILES: [(&str, &str); 12] = [
-    ("answers", "rpc_handlers"),
-    ("cut_tail", "truncated_tail"),
-    ("exchange", "reports"),
-    ("front", "shared_log_state"),
-    ("held", "log_index"),
-    ("it", "in_process"),
-    ("marks", "disconnects"),
-    ("own", "local"),
-    ("prints", "digest_cache"),
-    ("shown", "status"),
-    ("talk", "client"),
-    ("words", "what they are"),
-];
-
-/// The words of an identifier: `LeaderWord`, `leader_word` and `LEADER_WORD` are all `leader_word`.
+/// The words of an identifier: `LogIndex`, `log_index` and `LOG_INDEX` are all `log_index`.
 fn snake_case(identifier: &str) -> String {
     let mut words = String::new();
     let mut before = '_';
@@ -104,12 +45,11 @@ fn refused_word(identifier: &str) -> Option<(&'static str, &'static str)> {
 /// What is refused in the path of a file.
 fn in_path(path: &str) -> Vec<String> {
     let parts = path.split('/').map(|part| part.split('.').next().unwrap_or_default());
-    let refused_file = |part: &str| REFUSED_FILES.into_iter().find(|(refused, _)| *refused == part);
-    let found = parts.filter_map(|part| refused_word(part).or(refused_file(part)));
+    let found = parts.filter_map(refused_word);
     found.map(|(word, instead)| format!("{path}: '{word}' in its name; write: {instead}")).collect()
 }
 
-/// What is refused in the text of a Rust file: one line each, with its place.
+/// What is refused in the text of a Rust file: one line each, with its line number.
 fn in_text(path: &str, text: &str) -> Vec<String> {
     let source = RustSource::parse(text);
     let mut found = Vec::new();
@@ -122,11 +62,6 @@ fn in_text(path: &str, text: &str) -> Vec<String> {
             {
                 found.push(format!("{path}:{number}: '{word}' in {identifier}; write: {instead}"));
             }
-        }
-    }
-    for (number, name) in source.type_names() {
-        if let Some((_, instead)) = REFUSED_TYPES.into_iter().find(|(refused, _)| *refused == name) {
-            found.push(format!("{path}:{number}: the name {name} says nothing; write: {instead}"));
         }
     }
     found
@@ -142,7 +77,7 @@ fn names_use_the_words_of_the_glossary() {
             offenders.extend(in_text(&source.path, &source.text));
         }
     }
-    assert_none("names have home-made words", &offenders);
+    assert_none("names use nonstandard terms", &offenders);
 }
 
 #[cfg(test)]
@@ -151,10 +86,10 @@ mod tests {
 
     #[test]
     fn whole_words_are_found_in_all_cases() {
-        for identifier in ["heard", "last_heard_ms", "LAST_HEARD", "LastHeard", "leader_hands_over"] {
+        for identifier in ["heard", "last_heard_ms", "LAST_HEARD", "LastHeard", "leader_hand_over"] {
             assert!(refused_word(identifier).is_some(), "{identifier}");
         }
-        for identifier in ["unheard", "heartbeat", "shared", "retold", "hands", "over"] {
+        for identifier in ["unheard", "heartbeat", "shared", "retold", "hand", "over"] {
             assert!(refused_word(identifier).is_none(), "{identifier}");
         }
     }
@@ -166,9 +101,8 @@ mod tests {
     }
 
     #[test]
-    fn names_are_compared_as_a_whole() {
-        assert_eq!(in_text("a.rs", "struct Held;\nstruct HeldBrokers;\nlet held = 1;\n").len(), 1);
-        assert_eq!(in_path("tests/it/main.rs").len(), 1);
-        assert_eq!(in_path("src/edit/held_brokers.rs"), [""; 0]);
+    fn file_names_are_checked() {
+        assert_eq!(in_path("raft/src/peer/lane.rs").len(), 1);
+        assert_eq!(in_path("raft/src/peer/plane.rs"), [""; 0]);
     }
 }

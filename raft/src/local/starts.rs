@@ -3,7 +3,7 @@
 //! A node counts the starts of its data directory and draws a random id for each process. Every node remembers the
 //! newest start of each other member, and what that member has acknowledged to it. A process whose number, vote or log
 //! went back runs on an older copy of the directory. It may have forgotten votes and entries that it acknowledged: it
-//! must not vote again. See decision 057.
+//! must not vote again. See `docs/design/identity.md`.
 
 use crate::api::Directory;
 use serde::{Deserialize, Serialize};

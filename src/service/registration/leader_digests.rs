@@ -23,7 +23,7 @@ const HOLD_MAX: Duration = Duration::from_millis(100);
 const ANSWER_WITHIN: Duration = Duration::from_millis(350);
 
 /// What a node asks. The digest comes first: its encoding begins with no format number of liveness, which takes this
-/// channel's messages in older builds.
+/// channel's messages on nodes that know only cluster version 1.
 #[derive(Debug, Serialize, Deserialize)]
 struct Question {
     digest: u128,

@@ -2,7 +2,7 @@
 //!
 //! To ensure correctness, the ring is a function of the records alone: the newest ones that keep both limits, each with its
 //! names shortened. So nodes have the same ring at the same revision, also when one of them has loaded a snapshot that
-//! an earlier version wrote without these limits.
+//! was written without these limits (directory format 1).
 
 use super::tables::CountedRecord;
 use super::{AuditRecord, RouteInfo};

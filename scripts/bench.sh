@@ -1,23 +1,32 @@
 #!/usr/bin/env bash
-# Measures Java's nameserver, one node, three nodes and a bare server in one run, and writes a table and a plot.
-#   scripts/bench.sh [--seconds N] [--out DIR] [--release VERSION] [--before BINARY] [PART...]        without a part: all
-# lookups        8 brokers x 1,000 topics; 64 connections with 1 and with 16 requests each under way, and over TLS
-# registrations  the same brokers over and over: unchanged, and with one topic changed
-# large          8 brokers x 60,000 topics and 300 x 10,000, each at new processes: memory and look-ups
-# events         with large tables: all brokers register at once, a topic list, brokers vanish, a restart, snapshots
-# commits        durable writes at three nodes, beside one sync of the same disk (benches/commits.rs)
-# --seconds of each measurement (8); --out, the folder for README.md, plot.svg and results.json (docs/benchmarks);
-# --release of RocketMQ (5.5.0); --before, an earlier build to measure beside this one. Needs JDK 17, Maven and Python 3.
-# BIN names the server's binary (default: the release build). Leave the machine alone meanwhile, and compare figures of
-# one run only.
+# Measures Java's nameserver, one node, three nodes and a bare server, and writes a page of tables and a plot.
+#   scripts/bench.sh [--seconds N] [--runs N] [--out DIR] [--release VERSION] [--before BINARY] [PART...]
+#   scripts/bench.sh --report [--out DIR]        rewrites the page from DIR/results.json, without measuring
+# Parts (default: all):
+#   lookups        8 brokers x 1,000 topics; 64 connections with 1 and 16 requests in flight each, and over TLS
+#   registrations  the same brokers register repeatedly: unchanged, and with one topic changed
+#   large          8 brokers x 60,000 topics and 300 x 10,000: registration, lookups, memory, mass removal
+#   events         with large tables: a topic list, a restart, snapshots
+#   commits        durable writes at three nodes, and one sync of the same disk (benches/commits.rs)
+# Options:
+#   --seconds  duration of each measurement (8)
+#   --runs     repetitions of all parts (3); the page shows median, minimum and maximum
+#   --out      directory for README.md, plot.svg and results.json (docs/benchmarks), rewritten after each part
+#   --release  RocketMQ version (5.5.0)
+#   --before   another build to measure; the comparison is printed and not saved
+# BIN names the server's binary (default: the release build). BARE_BIN and COMMITS_BIN name builds of
+# benches/bare.rs and benches/commits.rs (default: `cargo bench` builds them).
+# Needs JDK 17, Maven and Python 3. Keep the machine otherwise idle.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
-seconds=8 out=$repository/docs/benchmarks release=5.5.0 before='' parts=()
+seconds=8 runs=3 out=$repository/docs/benchmarks release=5.5.0 before='' report_only='' parts=()
 while [ $# -gt 0 ]; do
   case "$1" in
     -h | --help) usage; exit 0 ;;
     --seconds) seconds=${2:?}; shift ;;
+    --runs) runs=${2:?}; shift ;;
+    --report) report_only=yes ;;
     --out) out=${2:?}; shift ;;
     --release) release=${2:?}; shift ;;
     --before) before=${2:?}; shift ;;
@@ -26,6 +35,15 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
+report() { python3 -B "$repository/scripts/lib/bench_report.py" "$@"; }
+if [ -n "$report_only" ]; then
+  [ -f "$out/results.json" ] || die "$out/results.json does not exist; run without --report first"
+  report page "$out"
+  exit
+fi
+[[ $runs =~ ^[1-9][0-9]*$ ]] || die "--runs $runs is not a positive integer"
+[[ $seconds =~ ^[1-9][0-9]*$ ]] || die "--seconds $seconds is not a positive integer"
+warmup_seconds=$((2 * seconds))
 [ ${#parts[@]} -gt 0 ] || parts=(lookups registrations large events commits)
 ours=(one three)
 if [ -n "$before" ]; then
@@ -46,6 +64,14 @@ built() {
   (cd "$repository" && cargo bench --locked --no-run --bench "$1" --message-format json) \
     | sed -n "s|.*\"executable\":\"\([^\"]*/$1-[^\"]*\)\".*|\1|p"
 }
+
+# Build before the first measurement, and only what the chosen parts need.
+for part in "${parts[@]}"; do
+  case $part in
+    lookups | registrations | large) BARE_BIN=${BARE_BIN:-$(built bare)} ;;
+    commits) COMMITS_BIN=${COMMITS_BIN:-$(built commits)} ;;
+  esac
+done
 
 start_java() {
   printf '%s\n' "listenPort=$base_port" "rocketmqHome=$work/data" "kvConfigPath=$work/data/kv.json" >"$work/namesrv.conf"
@@ -68,8 +94,7 @@ start_three_before() { start_three "$before"; }
 
 # The bare server copies its one answer from a node: a route of `bare_brokers` brokers (8).
 start_bare() {
-  local program address node=${addresses%%,*} copies=$addresses brokers=${bare_brokers:-8}
-  program=$(built bare)
+  local address node=${addresses%%,*} copies=$addresses brokers=${bare_brokers:-8}
   addresses=$node start_one
   wait_until 60 port_open "$base_port"
   spawn brokers "$BIN" bench lookups --addr "$node" --brokers "$brokers" --topics 10 --rate 100 --seconds 600
@@ -77,11 +102,11 @@ start_bare() {
   pick_ports ,
   [[ $copies == *,* ]] || addresses=${addresses%%,*}
   for address in ${addresses//,/ }; do
-    spawn "bare${address#*:}" "$program" "$address" "$node" bench-topic-00000
+    spawn "bare${address#*:}" "$BARE_BIN" "$address" "$node" bench-topic-00000
     wait_until 60 port_open "${address#*:}"
   done
-  end brokers
-  end one
+  end brokers KILL
+  end one KILL
 }
 start_three_bare() { start_bare; }
 all_registered() { "$BIN" route bench-topic-00000 --addr "$1" | grep -o 'bench-[0-9][0-9]*' | sort -u | wc -l | grep -qx "$2"; }
@@ -101,70 +126,82 @@ start() {
 
 bench() { "$BIN" bench "$@" --addr "$addresses" --seconds "$seconds" --timeout-ms 60000 --json; }
 
-# measure SERVER TITLE ARGUMENT...
+# record SERVER WORKLOAD KEY JSON: one line of the results.
+record() { echo "{\"run\": $run, \"server\": \"$1\", \"workload\": \"$2\", \"$3\": ${4//$'\n'/}}" >>"$work/results"; }
+
+# measure SERVER WORKLOAD ARGUMENT...
 measure() {
-  local server=$1 title=$2 processes=${pids[*]} more=() report
+  local server=$1 workload=$2 processes=${pids[*]} more=() report
   shift 2
-  echo "$title: $server" >&2
+  echo "run $run, $workload: $server" >&2
   [ "$server $1" != "bare lookups" ] || more=(--brokers 0)
   # The JVM compiles what runs often.
-  [ "$server" != java ] || seconds=$((3 * seconds)) bench "$@" >/dev/null
-  report=$(bench "$@" "${more[@]}" --pid "${processes// /,}" | tr -d '\n')
-  echo "{\"title\": \"$title\", \"command\": \"bench $*\", \"server\": \"$server\", \"report\": $report}" >>"$work/results"
+  [ "$server" != java ] || seconds=$warmup_seconds bench "$@" >/dev/null
+  report=$(bench "$@" "${more[@]}" --pid "${processes// /,}")
+  record "$server" "$workload" report "$report"
+}
+
+# scenario SERVER NAME: one scenario of bench_large.py, at new processes.
+scenario() {
+  local server=$1 name=$2 warmup=0 processes figures
+  echo "run $run, $name: $server" >&2
+  start "$server"
+  [ "$server" != java ] || warmup=$warmup_seconds
+  processes=${pids[java]:-${pids[node1]},${pids[node2]},${pids[node3]}}
+  figures=$(python3 "$repository/scripts/lib/bench_large.py" "$name" "$BIN" "$addresses" "$processes" "$seconds" "$warmup")
+  record "$server" "$name" figures "$figures"
 }
 
 lookups() {
   for server in java "${ours[@]}" bare; do
     start "$server"
-    measure "$server" 'Look-ups, one at a time' lookups
-    measure "$server" 'Look-ups, 16 at a time' lookups --depth 16
-    [ "$server" = bare ] || measure "$server" 'The same over TLS' lookups --depth 16 --tls --insecure-skip-tls-verify
+    measure "$server" lookups lookups
+    measure "$server" pipelined lookups --depth 16
+    [ "$server" = bare ] || measure "$server" tls lookups --depth 16 --tls --insecure-skip-tls-verify
   done
 }
 
 registrations() {
   for server in java "${ours[@]}" bare three_bare; do
     start "$server"
-    measure "$server" 'Unchanged registrations' registrations
-    [[ $server == *bare ]] || measure "$server" 'Registrations that change one topic' registrations --change
+    measure "$server" unchanged registrations
+    [[ $server == *bare ]] || measure "$server" changed registrations --change
   done
 }
 
 large() {
-  for server in java "${ours[@]}"; do
-    start "$server"
-    measure "$server" 'Look-ups, 8 brokers × 60,000 topics' lookups --topics 60000
-    start "$server"
-    measure "$server" 'Look-ups, 300 brokers × 10,000 topics' lookups --brokers 300 --topics 10000
+  for server in java ${before:+three_before} three; do
+    scenario "$server" burst
+    scenario "$server" vanish
   done
   bare_brokers=300 start bare
-  measure bare 'Look-ups, 300 brokers × 10,000 topics' lookups
+  measure bare vanish lookups
 }
 
 events() {
-  local scenario processes figures
   for server in java ${before:+three_before} three; do
-    for scenario in burst list vanish restart; do
-      # Java keeps no routes on disk.
-      [ "$server $scenario" != "java restart" ] || continue
-      echo "$scenario: $server" >&2
-      start "$server"
-      processes=${pids[java]:-${pids[node1]},${pids[node2]},${pids[node3]}}
-      figures=$(python3 "$repository/scripts/lib/bench_large.py" "$scenario" "$BIN" "$addresses" "$processes")
-      echo "{\"server\": \"$server\", \"figures\": $figures}" >>"$work/results"
-    done
+    scenario "$server" list
+    # Java keeps no routes on disk.
+    [ "$server" = java ] || scenario "$server" restart
   done
 }
 
 commits() {
-  local program report
+  local figures
   end_all KILL
-  program=$(built commits)
-  report=$("$program")
-  echo "{\"commits\": $report}" >>"$work/results"
+  figures=$("$COMMITS_BIN")
+  record three commits figures "$figures"
 }
 
-for part in "${parts[@]}"; do "$part"; done
+report method "$BIN" "$release" "$seconds" "$warmup_seconds" "$work" >"$work/results"
 mkdir -p "$out"
-python3 -B "$repository/scripts/lib/bench_report.py" "$work/results" "$out" "$release" "$seconds"
+for run in $(seq "$runs"); do
+  for part in "${parts[@]}"; do
+    began=$SECONDS
+    "$part"
+    report save "$work/results" "$out"
+    echo "run $run of $runs: $part took $((SECONDS - began)) s" >&2
+  done
+done
 cat "$out/README.md"
+[ -z "$before" ] || report compare "$work/results"

@@ -1,6 +1,6 @@
 """What happens to nameservers with large tables, for scripts/bench.sh.
 
-    bench_large.py SCENARIO BIN ADDRESSES PIDS      prints the figures of one of the SCENARIOS as a JSON object
+    bench_large.py SCENARIO BIN ADDRESSES PIDS SECONDS WARMUP_SECONDS      prints the figures of one of the SCENARIOS as a JSON object
 
 BIN makes the look-ups beside an event. Times include this script's own work, so they err on the slow side.
 """
@@ -25,6 +25,7 @@ PUT_KV, REGISTER_BROKER, GET_ROUTE, GET_ALL_TOPICS = 100, 103, 105, 206
 PATIENCE_SECONDS = 60
 SCENARIO, BIN = sys.argv[1:3]
 ADDRESSES, PIDS = sys.argv[3].split(","), [int(pid) for pid in sys.argv[4].split(",")]
+SECONDS, WARMUP_SECONDS = map(int, sys.argv[5:7])
 
 
 class Connection:
@@ -116,12 +117,26 @@ def lookups(figures, name, seconds, addresses=ADDRESSES):
     figures[name] = json.loads(report)["loads"][0]["p99Us"] / 1000
 
 
+def saturate(figures, topics):
+    """Lookups of the registered topics at full speed. The report includes CPU time and memory."""
+
+    def run(seconds):
+        flags = f"--brokers 0 --topics {topics} --seconds {seconds} --timeout-ms 60000 --json"
+        command = [BIN, "bench", "lookups", "--addr", ",".join(ADDRESSES), "--pid", ",".join(map(str, PIDS))]
+        return json.loads(subprocess.run([*command, *flags.split()], stdout=subprocess.PIPE, check=True).stdout)
+
+    if WARMUP_SECONDS:
+        run(WARMUP_SECONDS)
+    figures["report"] = run(SECONDS)
+
+
 def burst(figures):
     """8 brokers with 60,000 topics register at the same moment."""
     table = topic_table(0, 60_000)
     with ThreadPoolExecutor(8) as brokers:
         connections = list(brokers.map(lambda broker: register(broker, table), range(8)))
         figures["burstPeakMiB"] = max(memory_mib(pid, "VmHWM") for pid in PIDS)
+    saturate(figures, 60_000)
     return connections
 
 
@@ -144,8 +159,7 @@ def register_300(figures):
 def vanish(figures):
     """300 brokers with 10,000 topics register one after the other. Then the connections of 150 end."""
     brokers, clients = register_300(figures), [Connection(address) for address in ADDRESSES]
-    with lookups(figures, "quietP99Ms", 2):
-        pass
+    saturate(figures, 10_000)
     with lookups(figures, "vanishP99Ms", 1):
         for connection in sum(brokers[150:], []):
             connection.close()

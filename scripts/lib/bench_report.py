@@ -1,87 +1,248 @@
-"""Turns the results of scripts/bench.sh, one JSON document a line, into README.md, plot.svg and results.json."""
+"""Turns the results of scripts/bench.sh into README.md, plot.svg and results.json.
+
+    bench_report.py method BIN RELEASE SECONDS WARMUP_SECONDS DATA_DIR    prints the first line of the results
+    bench_report.py save RESULTS OUT    writes all three files from RESULTS, one JSON document a line
+    bench_report.py page OUT            rewrites README.md and plot.svg from OUT/results.json
+    bench_report.py compare RESULTS     prints the tables with the rows of the build that --before named
+"""
 
 import datetime
 import json
 import os
+import platform
+import subprocess
 import sys
 from pathlib import Path
-
-import bench_targets
-from bench_targets import cpu_us, rate
+from statistics import median
 
 SERVERS = {
     "java": ("Java, one node", "#c2702d"),
-    "one_before": ("earlier build, one node", "#b9cfdf"),
+    "one_before": ("other build, one node", "#b9cfdf"),
     "one": ("raft-namesrv, one node", "#6aa6d8"),
-    "three_before": ("earlier build, three nodes", "#8fa3b8"),
+    "three_before": ("other build, three nodes", "#8fa3b8"),
     "three": ("raft-namesrv, three nodes", "#24609c"),
     "bare": ("bare server", "#8a8a8a"),
     "three_bare": ("three bare servers", "#5a5a5a"),
 }
 
+LOAD = {
+    "rate": "requests per second",
+    "cpuUs": "CPU per request, µs",
+    "p50Ms": "p50, ms",
+    "p99Ms": "p99, ms",
+    "residentMiB": "resident memory, MiB",
+}
 
-def table(title, results):
-    """The first result is Java's."""
-    java = results[0]
-    yield f"\n## {title}\n\n`raft-namesrv {java['command']}`\n"
-    yield "| server | per second | × Java | CPU per request, µs | × Java | p50, ms | p99, ms | resident, MiB | peak, MiB |"
-    yield "| --- |" + " ---: |" * 8
-    for result in results:
-        load, usage = result["report"]["loads"][0], result["report"]["usage"]
-        yield (
-            f"| {SERVERS[result['server']][0]} | {rate(result):,.0f} | {rate(result) / rate(java):.1f}"
-            f" | {cpu_us(result):,.1f} | {cpu_us(result) / cpu_us(java):.3f}"
-            f" | {load['p50Us'] / 1000:.2f} | {load['p99Us'] / 1000:.2f}"
-            f" | {usage['residentBytes'] >> 20} | {usage['peakResidentBytes'] >> 20} |"
-        )
+# Workload, title, how it is measured, and the columns by their keys in `figures`.
+TABLES = [
+    ("lookups", "Lookups", "`raft-namesrv bench lookups`: one request in flight per connection.", LOAD),
+    ("pipelined", "Pipelined lookups", "`raft-namesrv bench lookups --depth 16`", LOAD),
+    ("tls", "Pipelined lookups over TLS", "`raft-namesrv bench lookups --depth 16 --tls --insecure-skip-tls-verify`", LOAD),
+    ("unchanged", "Unchanged registrations", "`raft-namesrv bench registrations`", LOAD),
+    (
+        "changed",
+        "Registrations that change one topic",
+        "`raft-namesrv bench registrations --change`. raft-namesrv syncs each change to disk; Java keeps it in memory.",
+        LOAD,
+    ),
+    (
+        "burst",
+        "8 brokers × 60,000 topics",
+        "`scripts/bench.sh large`: all brokers register at the same moment, then 64 connections look up their topics.",
+        {"burstPeakMiB": "peak memory while registering, MiB", **LOAD},
+    ),
+    (
+        "vanish",
+        "300 brokers × 10,000 topics",
+        "`scripts/bench.sh large`: the brokers register one after another, then 64 connections look up their topics.\n"
+        "Every route lists all 300 brokers and is about 50 KB.",
+        {"registerCpuSeconds": "CPU to register all, busiest process, s", **LOAD, "peakMiB": "peak memory, MiB"},
+    ),
+    (
+        "vanish",
+        "Mass removal",
+        "`scripts/bench.sh large`: 150 of those 300 brokers disconnect during 1,000 lookups per second.",
+        {"vanishMs": "removed from every node's routes after, ms", "vanishP99Ms": "lookup p99, ms"},
+    ),
+    (
+        "list",
+        "Listing 100,000 topics",
+        "`scripts/bench.sh events`: five lists (code 206) during 1,000 lookups per second at the same node. No warm-up.",
+        {"listMs": "slowest list, ms", "listP99Ms": "lookup p99, ms"},
+    ),
+    (
+        "restart",
+        "Restart and snapshots",
+        "`scripts/bench.sh events`: one node with 300 brokers × 10,000 topics is killed and restarted. It then takes a\n"
+        "snapshot every second during 1,000 lookups per second. Java keeps no routes on disk.",
+        {
+            "restartMs": "serves all routes after, ms",
+            "snapshotGrowth": "peak ÷ resident memory during snapshots",
+            "snapshotP99Ms": "lookup p99 during snapshots, ms",
+        },
+    ),
+    (
+        "commits",
+        "Durable writes",
+        "`cargo bench --bench commits`: three nodes in one process, small KV writes at the leader, no client sockets.\n"
+        "Each phase lasts 4 s.",
+        {
+            "syncP50Us": "one `fdatasync`, p50, µs",
+            "commitP50Us": "one commit, p50, µs",
+            "perSecond": "commands per second, 1,024 writers",
+        },
+    ),
+]
+
+INTRODUCTION = """# Benchmarks
+
+Each cell is the **median** of the runs, followed by the minimum and maximum. `scripts/bench.sh` generates this page;
+[results.json](results.json) has every measurement.
+
+## Method
+
+| | |
+| --- | --- |
+| Command | `scripts/bench.sh --seconds {seconds} --runs {runs}`, on {date} |
+| Machine | {cores} cores ({cpu}), {memoryGiB} GiB, {system}, data on {fileSystem} |
+| Servers | {version}; RocketMQ {release} on {java}, with the JVM's default options |
+| Duration | {seconds} s per measurement; Java first gets {warmupSeconds} s of the same load as a warm-up |
+
+- The servers and the load generator share the machine and talk over loopback, so three nodes compete for the same
+  cores. Compare the rows of one table; absolute figures depend on the machine.
+- Every run starts new processes on empty directories and measures one kind of server at a time.
+- Unless stated otherwise there are 8 brokers with 1,000 topics each, and lookups use 64 connections.
+- At three nodes, a registration counts as one request although the broker sends it to all three. CPU time is the sum
+  of all server processes; memory is that of the largest.
+- The bare server (`benches/bare.rs`) answers every frame with the same bytes. It shows what the sockets alone cost.
+
+![Median requests per second; the tables have the same figures](plot.svg)"""
+
+SLOW_DISKS = """
+## Slower disks
+
+Write latency follows the disk's sync time. These single measurements are not part of `scripts/bench.sh`. They use
+three nodes on a two-core virtual machine, with a delay added to every `fdatasync`.
+
+| one sync, ms | one commit, p50, ms | changed registration, one broker, p50, ms | eight brokers, p50, ms |
+| ---: | ---: | ---: | ---: |
+| 1.3 | 2.0 | 2.8 | 6.6 |
+| about 4.3 | – | 6.2 | 11.1 |"""
 
 
-def plot(by_title):
-    """One group of bars for each measurement, each group on a scale of its own."""
+def figures(result):
+    """All figures of one result, with those of its `raft-namesrv bench` report."""
+    found = result.get("figures", {})
+    report = result.get("report") or found.get("report")
+    if report is None:
+        return found
+    load, usage = report["loads"][0], report["usage"]
+    return found | {
+        "rate": load["perSecond"],
+        "cpuUs": usage["cpuSeconds"] * 1e6 / load["succeeded"],
+        "p50Ms": load["p50Us"] / 1000,
+        "p99Ms": load["p99Us"] / 1000,
+        "residentMiB": usage["residentBytes"] / 2**20,
+        "peakMiB": usage["peakResidentBytes"] / 2**20,
+    }
+
+
+def samples(results, workload, server, key):
+    matching = (figures(result) for result in results if (result["workload"], result["server"]) == (workload, server))
+    return [found[key] for found in matching if key in found]
+
+
+def number(value):
+    """Three significant digits, and no more than two decimals."""
+    value = float(f"{value:.3g}")
+    return f"{value:,.{0 if value >= 100 else 1 if value >= 10 else 2}f}"
+
+
+def cell(values, runs):
+    if not values:
+        return "–"
+    spread = f" ({number(min(values))}–{number(max(values))})" if len(values) > 1 else ""
+    incomplete = f", {len(values)} of {runs} runs" if len(values) < runs else ""
+    return f"**{number(median(values))}**{spread}{incomplete}"
+
+
+def run_count(results):
+    return max(result["run"] for result in results)
+
+
+def tables(results):
+    for workload, title, how, columns in TABLES:
+        rows = {name: [samples(results, workload, server, key) for key in columns] for server, (name, _) in SERVERS.items()}
+        rows = {name: row for name, row in rows.items() if any(row)}
+        if rows:
+            yield f"\n## {title}\n\n{how}\n"
+            yield f"| server | {' | '.join(columns.values())} |"
+            yield "| --- |" + " ---: |" * len(columns)
+            for name, row in rows.items():
+                yield f"| {name} | {' | '.join(cell(values, run_count(results)) for values in row)} |"
+
+
+def plot(results):
+    """One group of bars for each table of request rates, each group on a scale of its own."""
     shapes, y = [], 0
-    for title, results in by_title.items():
+    for workload, title, _, columns in TABLES:
+        rates = {server: median(values) for server in SERVERS if (values := samples(results, workload, server, "rate"))}
+        if "rate" not in columns or not rates:
+            continue
         y += 30
         shapes.append(f'<text x="10" y="{y}" font-weight="bold">{title}: requests per second</text>')
-        for result in results:
+        for server, rate in rates.items():
             y += 20
-            name, colour = SERVERS[result["server"]]
-            width = round(420 * rate(result) / max(map(rate, results)))
+            name, color = SERVERS[server]
+            width = round(420 * rate / max(rates.values()))
             shapes.append(f'<text x="10" y="{y}">{name}</text>')
-            shapes.append(f'<rect x="200" y="{y - 12}" width="{width}" height="15" fill="{colour}"/>')
-            shapes.append(f'<text x="{206 + width}" y="{y}">{rate(result):,.0f}</text>')
+            shapes.append(f'<rect x="200" y="{y - 12}" width="{width}" height="15" fill="{color}"/>')
+            shapes.append(f'<text x="{206 + width}" y="{y}">{number(rate)}</text>')
     head = f'<svg xmlns="http://www.w3.org/2000/svg" width="700" height="{y + 20}" font-family="sans-serif" font-size="13">'
     return "\n".join([head, '<rect width="100%" height="100%" fill="white"/>', *shapes, "</svg>\n"])
 
 
-def page(results, by_title, commits, release, seconds):
-    yield f"""# Benchmarks
-
-`scripts/bench.sh` wrote this page on {datetime.date.today()}. Servers and load shared one machine with {os.cpu_count()} cores, for {seconds} s
-each; RocketMQ {release} ran with the JVM's defaults, after a warm-up three times as long. Compare figures of one run only.
-
-Unless the command says otherwise, there are 8 brokers with 1,000 topics each, and 64 connections. A registration at three nodes is one
-request: the broker sends it to all three, and the CPU time is that of all three. Memory is that of the largest process. The bare server
-answers every frame with the same bytes: it shows what the sockets alone cost."""
-    yield from bench_targets.table(results)
-    yield "\n![Requests per second; the tables below have the same figures](plot.svg)"
-    for title, of_title in by_title.items():
-        yield from table(title, of_title)
-    for result in commits:
-        yield "\n## Durable writes at three nodes\n\n`cargo bench --bench commits`\n"
-        yield "| one sync, p50 µs | one commit, p50 µs | commands per second, 1,024 waiting |\n| ---: | ---: | ---: |"
-        yield f"| {result['syncP50Us']} | {result['commitP50Us']} | {result['perSecond']:,} |"
+def output(*command):
+    return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True).stdout.splitlines()
 
 
-def main(source, out, release, seconds):
-    results = [json.loads(line) for line in Path(source).read_text("utf-8").splitlines()]
-    by_title = {}
-    for result in results:
-        if "title" in result:
-            by_title.setdefault(result["title"], []).append(result)
-    commits = [result["commits"] for result in results if "commits" in result]
-    Path(out, "README.md").write_text("\n".join(page(results, by_title, commits, release, seconds)) + "\n", "utf-8")
-    Path(out, "plot.svg").write_text(plot(by_title), "utf-8")
-    Path(out, "results.json").write_text("[\n" + ",\n".join(map(json.dumps, results)) + "\n]\n", "utf-8")
+def method(binary, release, seconds, warmup_seconds, data_dir):
+    models = (line.partition(":")[2].strip() for line in Path("/proc/cpuinfo").read_text().splitlines() if "model name" in line)
+    described = {
+        "date": str(datetime.date.today()),
+        "cores": len(os.sched_getaffinity(0)),
+        "cpu": next(models, platform.machine()),
+        "memoryGiB": round(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30),
+        "system": f"{platform.system()} {platform.release().partition('-')[0]}",
+        "fileSystem": output("df", "--output=fstype", data_dir)[-1],
+        "version": output(binary, "--version")[0],
+        "release": release,
+        "java": next(line for line in output("java", "--version") if not line.startswith(("Picked up", "NOTE:"))),
+        "seconds": int(seconds),
+        "warmupSeconds": int(warmup_seconds),
+    }
+    print(json.dumps({"method": described}))
 
 
-main(*sys.argv[1:])
+def read_lines(source):
+    return [json.loads(line) for line in Path(source).read_text("utf-8").splitlines()]
+
+
+def save(source, out):
+    kept = [record for record in read_lines(source) if not record.get("server", "").endswith("_before")]
+    Path(out, "results.json").write_text("[\n" + ",\n".join(map(json.dumps, kept)) + "\n]\n", "utf-8")
+    page(out)
+
+
+def page(out):
+    head, *results = json.loads(Path(out, "results.json").read_text("utf-8"))
+    introduction = INTRODUCTION.format(runs=run_count(results), **head["method"])
+    Path(out, "README.md").write_text("\n".join([introduction, *tables(results), SLOW_DISKS]) + "\n", "utf-8")
+    Path(out, "plot.svg").write_text(plot(results), "utf-8")
+
+
+def compare(source):
+    print("\n# Comparison with the other build", *tables(read_lines(source)[1:]), sep="\n")
+
+
+{"method": method, "save": save, "page": page, "compare": compare}[sys.argv[1]](*sys.argv[2:])

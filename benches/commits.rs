@@ -5,6 +5,10 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a measurement, printed")]
 
+#[cfg(feature = "jemalloc")]
+#[path = "../src/allocator.rs"]
+mod allocator;
+
 use raft::{Member, Node};
 use raft_namesrv::{Listeners, NodeConfig};
 use std::os::unix::fs::FileExt;
@@ -15,11 +19,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
-/// `cargo test` only shows that it runs.
-const DURATION: Duration = Duration::from_secs(if cfg!(debug_assertions) { 1 } else { 4 });
+const DURATION: Duration = Duration::from_secs(4);
 /// For the first command of each writer: a busy machine may cause an election.
 const PATIENCE: Duration = Duration::from_secs(60);
 

@@ -11,8 +11,7 @@ use std::fmt::Write;
 use std::hint::black_box;
 use std::time::Instant;
 
-/// `cargo test` only shows that it runs.
-const ROUNDS: usize = if cfg!(debug_assertions) { 1 } else { 15 };
+const ROUNDS: usize = 15;
 
 /// Runs `work` and prints the best round's time for one.
 fn measure(what: &str, repeats: u32, mut work: impl FnMut()) {

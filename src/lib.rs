@@ -24,6 +24,8 @@
 //! - [`admin`]: the HTTP port. `run`: starts and stops a node.
 //! - [`config`]: the settings of a node from flags, environment and file; [`cli`]: the command line.
 
+#![forbid(unsafe_code)]
+
 pub mod access;
 pub mod admin;
 pub mod budget;

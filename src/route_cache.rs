@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use storage::command::Name;
 use storage::route_info::{QueueList, Topic};
 use storage::{Position, RouteInfo};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use twox_hash::XxHash3_64;
 
 /// Parts with a lock each, so that connections rarely wait for each other.
 const SHARDS: usize = 16;
@@ -188,7 +188,7 @@ impl RouteCache {
     }
 
     fn shard(&self, topic: &str) -> Option<std::sync::MutexGuard<'_, Shard>> {
-        let hash = xxh3_64_with_seed(topic.as_bytes(), self.seed);
+        let hash = XxHash3_64::oneshot_with_seed(self.seed, topic.as_bytes());
         let place = usize::try_from(hash % self.shards.len() as u64).unwrap_or(0);
         self.shards.get(place).map(|shard| shard.lock().unwrap_or_else(PoisonError::into_inner))
     }

@@ -6,7 +6,7 @@
 use crate::wire::codes::request::REGISTER_BROKER;
 use crate::wire::{ExtFields, RemotingCommand};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha1::Sha1;
 use std::collections::BTreeMap;
 use storage::user::Secret;

@@ -7,7 +7,7 @@ use crate::node::RunningNode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use storage::RouteInfo;
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 /// Items of a page.
 const PAGE_ITEMS: usize = 50;
@@ -100,7 +100,7 @@ fn topics(table: &RouteInfo, query: &TopicsQuery) -> Value {
                 "brokerNames": queues.len(),
                 "readQueues": queues.iter().map(|(_, queues)| i64::from(queues.read)).sum::<i64>(),
                 "writeQueues": queues.iter().map(|(_, queues)| i64::from(queues.write)).sum::<i64>(),
-                "routeDigest": format!("{:016x}", xxh3_64(&route_body(table, name))),
+                "routeDigest": format!("{:016x}", XxHash3_64::oneshot(&route_body(table, name))),
             })
         },
     )

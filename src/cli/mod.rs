@@ -13,6 +13,7 @@ mod drain;
 mod http;
 mod identity;
 mod kv;
+mod man;
 mod members;
 mod output;
 mod play;
@@ -102,6 +103,8 @@ enum Command {
         /// bash, zsh, fish, elvish or powershell
         shell: clap_complete::Shell,
     },
+    /// Write man pages for all commands to a directory
+    Man(man::Args),
 }
 
 /// Why a command ends without success.
@@ -248,6 +251,7 @@ async fn run(command: Command) -> Result<(), Failure> {
             clap_complete::generate(shell, &mut Cli::command(), "raft-namesrv", &mut io::stdout());
             Ok(())
         }
+        Command::Man(args) => man::run(&args, Cli::command()),
     }
 }
 

@@ -12,7 +12,7 @@ const WRITABLE_BY_OTHERS: u32 = 0o022;
 
 /// The hash of a token as its file has it.
 pub(crate) fn hash(token: &str) -> String {
-    format!("{:x}", Sha256::digest(token))
+    Sha256::digest(token).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// The hashes of a file with their names.

@@ -14,6 +14,7 @@ use crate::server::Server;
 use crate::service::Service;
 use background::BackgroundTasks;
 use consensus_runtime::{ConsensusRuntime, adopt};
+use futures_util::future::BoxFuture;
 use raft::{Member, TcpPeers};
 use std::future::Future;
 use std::net::SocketAddr;
@@ -36,11 +37,58 @@ const CLIENTS_TIMEOUT: Duration = Duration::from_millis(700);
 /// # Errors
 /// See [`RunError`]: the node could not start, or had to end.
 pub async fn run(
-    mut config: NodeConfig,
+    config: NodeConfig,
     listeners: Listeners,
     shutdown: impl Future<Output = ()>,
     started: impl FnOnce(&RunningNode),
 ) -> Result<(), RunError> {
+    let node = Started::new(config, listeners).await?;
+    started(&node.running);
+    let failure = tokio::select! {
+        biased;
+        () = shutdown => None,
+        why = node.running.node.died() => Some(why),
+    };
+    node.end(failure).await
+}
+
+/// A running node and what it owns. When `run` is cancelled, the fields are dropped in this order: tasks before the
+/// runtime they use, the directory lock last.
+struct Started {
+    serving: AbortOnDropHandle<()>,
+    _background: BackgroundTasks,
+    running: RunningNode,
+    peers: Arc<TcpPeers>,
+    _consensus: ConsensusRuntime,
+    directory: DataDirectory,
+}
+
+// `run` is generic, so each calling crate compiles it. Boxed futures keep the rest of the server in this crate.
+impl Started {
+    #[inline(never)]
+    fn new(config: NodeConfig, listeners: Listeners) -> BoxFuture<'static, Result<Self, RunError>> {
+        Box::pin(start(config, listeners))
+    }
+
+    /// Stops the node: gracefully, unless Raft or the disk has failed.
+    #[inline(never)]
+    fn end(self, failure: Option<String>) -> BoxFuture<'static, Result<(), RunError>> {
+        Box::pin(async move {
+            // Moved as a whole, so that a cancelled stop keeps the drop order.
+            let node = self;
+            node.running.server.set_drained(true);
+            if failure.is_none() {
+                leave(&node.running).await;
+            }
+            node.serving.abort();
+            stop(&node.running, &node.directory).await;
+            node.peers.close();
+            failure.map_or(Ok(()), |why| Err(RunError::Failed(why)))
+        })
+    }
+}
+
+async fn start(mut config: NodeConfig, listeners: Listeners) -> Result<Started, RunError> {
     let runtime: Arc<dyn Runtime> = Arc::new(SystemRuntime);
     let credentials = load_credentials(&mut config)?;
     let peer_address = local(&listeners.peers)?;
@@ -56,7 +104,7 @@ pub async fn run(
     let consensus = ConsensusRuntime::start()?;
     let peers = consensus.run(async { adopt(listeners.peers).map(TcpPeers::new).map(Arc::new) }).await??;
     let parts = raft_parts(&directory, Arc::clone(&runtime), Arc::clone(&peers), messages);
-    let opening = Box::pin(raft::Node::open(raft_options(&config, &credentials, peer_address), parts));
+    let opening = raft::Node::open(raft_options(&config, &credentials, peer_address), parts);
     let node = consensus.run(opening).await??;
     liveness.start(node.clone());
 
@@ -87,21 +135,7 @@ pub async fn run(
     let background = BackgroundTasks::start(&running, &config, listeners.http, questions);
     let (server, clients) = (running.server.clone(), listeners.clients);
     let serving = AbortOnDropHandle::new(tokio::spawn(async move { server.run(clients, expired).await }));
-    started(&running);
-    let ended = tokio::select! {
-        biased;
-        () = shutdown => None,
-        why = running.node.died() => Some(why),
-    };
-    running.server.set_drained(true);
-    if ended.is_none() {
-        leave(&running).await;
-    }
-    drop(serving);
-    stop(&running, &directory).await;
-    peers.close();
-    drop(background);
-    ended.map_or(Ok(()), |why| Err(RunError::Failed(why)))
+    Ok(Started { serving, _background: background, running, peers, _consensus: consensus, directory })
 }
 
 /// Reads the files, and gives the RocketMQ port its part.

@@ -12,7 +12,7 @@ use crate::snapshots::CHUNK_BYTES_MAX;
 use crate::{LogId, RouteInfo, format};
 use serde::{Deserialize, Serialize};
 use std::io::{self, Read};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use twox_hash::XxHash3_64;
 
 /// Format of a backup.
 pub const BACKUP_FORMAT: u16 = 1;
@@ -77,7 +77,7 @@ pub fn write(
     for bytes in [format::encode(HEAD, head)].into_iter().chain(table.chunks()).chain([Ok(Vec::new())]) {
         let bytes = bytes.map_err(io::Error::other)?;
         let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
-        checksum = xxh3_64_with_seed(&bytes, checksum);
+        checksum = XxHash3_64::oneshot_with_seed(checksum, &bytes);
         out([&length.to_le_bytes()[..], &checksum.to_le_bytes(), &bytes].concat())?;
     }
     Ok(())
@@ -133,7 +133,7 @@ impl<R: Read> Frames<R> {
         }
         let mut bytes = vec![0; length];
         self.fill(&mut bytes)?;
-        self.checksum = xxh3_64_with_seed(&bytes, self.checksum);
+        self.checksum = XxHash3_64::oneshot_with_seed(self.checksum, &bytes);
         if self.checksum == written { Ok(bytes) } else { Err(self.damaged("a checksum does not match")) }
     }
 

@@ -20,6 +20,8 @@
 //!
 //! This crate knows no network and no consensus.
 
+#![forbid(unsafe_code)]
+
 pub mod backup;
 #[cfg(any(test, fuzzing, feature = "test-kit"))]
 #[doc(hidden)]

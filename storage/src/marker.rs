@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 /// Name of the file.
 pub const MARKER_FILE: &str = "marker";
@@ -147,7 +147,7 @@ impl Marker {
         let version = Some(self.cluster_version).filter(|version| *version > ClusterVersion::FIRST);
         bytes.extend_from_slice(&version.map_or(0, |version| u16::from(version.0)).to_le_bytes());
         bytes.extend_from_slice(&body);
-        let checksum = xxh3_64(&bytes);
+        let checksum = XxHash3_64::oneshot(&bytes);
         bytes.extend_from_slice(&checksum.to_le_bytes());
         Ok(bytes)
     }
@@ -159,7 +159,7 @@ impl Marker {
     pub fn decode(bytes: &[u8]) -> Result<Self, MarkerError> {
         let (content, checksum) = bytes.split_last_chunk::<8>().ok_or(MarkerError::Damaged)?;
         let rest = content.strip_prefix(&MAGIC).ok_or(MarkerError::Damaged)?;
-        if xxh3_64(content) != u64::from_le_bytes(*checksum) {
+        if XxHash3_64::oneshot(content) != u64::from_le_bytes(*checksum) {
             return Err(MarkerError::Damaged);
         }
         let (&[a, b, c, d], body) = rest.split_first_chunk::<4>().ok_or(MarkerError::Damaged)?;

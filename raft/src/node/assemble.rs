@@ -177,7 +177,7 @@ pub(super) async fn assemble(options: Options, parts: Parts) -> Result<(Node, Ta
 fn fingerprint(options: &Options) -> Result<u128, OpenError> {
     let encoded = format::encode("first commands", &options.initial_commands)
         .map_err(|e| OpenError::Refused(format!("the initial commands of a cluster: {e}")))?;
-    Ok(xxhash_rust::xxh3::xxh3_128(&encoded))
+    Ok(twox_hash::XxHash3_128::oneshot(&encoded))
 }
 
 /// The owners that the others are made of.

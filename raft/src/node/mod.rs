@@ -23,6 +23,7 @@ use crate::proposals::proposer::Proposer;
 use crate::proposals::read_barrier::ReadBarrier;
 use crate::rpc_handlers::messages::MessageHandlers;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::log::Log;
@@ -85,10 +86,14 @@ impl Node {
     ///
     /// # Errors
     /// See [`OpenError`].
-    pub async fn open(options: Options, parts: Parts) -> Result<Self, OpenError> {
-        let (node, tasks) = assemble::assemble(options, parts).await?;
-        tasks.start().await;
-        Ok(node)
+    // Not an `async fn`: its body, and with it openraft's core, would be compiled again in every crate that awaits it.
+    #[inline(never)]
+    pub fn open(options: Options, parts: Parts) -> BoxFuture<'static, Result<Self, OpenError>> {
+        Box::pin(async move {
+            let (node, tasks) = assemble::assemble(options, parts).await?;
+            tasks.start().await;
+            Ok(node)
+        })
     }
 
     /// The tables as of the last applied entry. A reader keeps what it got; it never waits.

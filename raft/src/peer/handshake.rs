@@ -13,7 +13,7 @@
 use super::frame::{self, HANDSHAKE_BYTES_MAX};
 use super::node_info::NodeInfo;
 use crate::local::StartRefusal;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use std::io;

@@ -42,6 +42,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// Probes without an answer before the connection is dead.
 const KEEPALIVE_RETRIES: u32 = 3;
 /// Sent bytes that are not acknowledged for so long mean that the connection is dead.
+#[cfg(target_os = "linux")]
 const USER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Connections over TCP.
@@ -106,9 +107,10 @@ impl PeerNetwork for TcpPeers {
 fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = socket2::SockRef::from(stream);
-    let keepalive = socket2::TcpKeepalive::new().with_time(KEEPALIVE_IDLE).with_interval(KEEPALIVE_INTERVAL);
-    #[cfg(target_os = "linux")]
-    let keepalive = keepalive.with_retries(KEEPALIVE_RETRIES);
+    let keepalive = socket2::TcpKeepalive::new()
+        .with_time(KEEPALIVE_IDLE)
+        .with_interval(KEEPALIVE_INTERVAL)
+        .with_retries(KEEPALIVE_RETRIES);
     socket.set_tcp_keepalive(&keepalive)?;
     #[cfg(target_os = "linux")]
     socket.set_tcp_user_timeout(Some(USER_TIMEOUT))?;

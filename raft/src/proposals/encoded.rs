@@ -6,7 +6,7 @@ use storage::Command;
 use storage::command::Origin;
 use storage::format::{self, FormatError};
 use storage::limits::{ALONE_BYTES, COMMAND_BYTES_MAX};
-use xxhash_rust::xxh3::xxh3_128_with_seed;
+use twox_hash::XxHash3_128;
 
 /// A command's origin without the address of the peer, encoded, bytes.
 const ORIGIN_BYTES: usize = 32;
@@ -54,11 +54,11 @@ impl EncodedCommand {
     /// A hash of its change: equal changes have equal hashes. A large one is hashed beside the caller's thread.
     pub(super) async fn hash(&self, seed: u64) -> Result<u128, String> {
         if self.change.len() <= ALONE_BYTES {
-            return Ok(xxh3_128_with_seed(&self.change, seed));
+            return Ok(XxHash3_128::oneshot_with_seed(seed, &self.change));
         }
         let change = self.change.clone();
         // Not at low priority: the command holds room that others wait for.
-        blocking(move || Ok(xxh3_128_with_seed(&change, seed))).await.map_err(|e| e.to_string())
+        blocking(move || Ok(XxHash3_128::oneshot_with_seed(seed, &change))).await.map_err(|e| e.to_string())
     }
 
     /// Its size in an entry, at most.

@@ -5,7 +5,7 @@ use crate::admin::api::{route_body, route_json};
 use crate::admin::history::{RecordView, Subject};
 use storage::route_info::{AuditRecord, may_lack_topics};
 use storage::{Position, RouteInfo};
-use xxhash_rust::xxh3::xxh3_128;
+use twox_hash::XxHash3_128;
 
 /// A step ends with the revision that takes it beyond so many bytes.
 const STEP_BYTES: usize = 64 << 10;
@@ -78,7 +78,7 @@ impl Cursor {
             return None;
         }
         let body = route_body(table, topic);
-        let digest = xxh3_128(&body);
+        let digest = XxHash3_128::oneshot(&body);
         (self.route_digest.replace(digest) != Some(digest)).then(|| WatchEvent::Route {
             revision: self.revision,
             topic: topic.to_owned(),

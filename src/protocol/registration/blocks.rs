@@ -5,8 +5,7 @@
 //! knows.
 
 use storage::command::Name;
-use twox_hash::XxHash3_128;
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::{XxHash3_64, XxHash3_128};
 
 /// Topics of a block.
 const BLOCK_TOPICS: usize = 16;
@@ -191,7 +190,7 @@ fn place(name: u32) -> (usize, u64) {
 
 #[allow(clippy::cast_possible_truncation)]
 fn name_digest(name: &Name) -> u32 {
-    xxh3_64(name.as_bytes()) as u32
+    XxHash3_64::oneshot(name.as_bytes()) as u32
 }
 
 #[allow(clippy::cast_possible_truncation)]

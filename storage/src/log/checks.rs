@@ -13,7 +13,7 @@ use crate::{LogId, Vote};
 use bytes::Bytes;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use twox_hash::XxHash3_64;
 
 /// Makes all checksums right, so that what they guard is looked at.
 const SEAL: u8 = 1;
@@ -72,7 +72,7 @@ pub fn marker(bytes: &[u8]) {
     let mut content = content.to_vec();
     if how & SEAL != 0 {
         content.splice(0..0, *b"rnsmark\n\x01\0\0\0");
-        content.extend_from_slice(&xxh3_64(&content).to_le_bytes());
+        content.extend_from_slice(&XxHash3_64::oneshot(&content).to_le_bytes());
     }
     if let Ok(marker) = Marker::decode(&content) {
         assert_eq!(marker.encode().map(|bytes| Marker::decode(&bytes)).ok(), Some(Ok(marker)));
@@ -111,7 +111,7 @@ fn seal_segment(bytes: &mut [u8], number: u64) {
     header[..16].copy_from_slice(b"rnslog\r\n\x01\0\0\0\0\0\0\0");
     header[16..24].copy_from_slice(&number.to_le_bytes());
     header[32..48].copy_from_slice(&DIRECTORY_ID.to_le_bytes());
-    let checksum = xxh3_64(&header[..56]);
+    let checksum = XxHash3_64::oneshot(&header[..56]);
     header[56..].copy_from_slice(&checksum.to_le_bytes());
     let mut seed = u64_at(header, 24).wrapping_add(SEGMENT_HEADER_BYTES);
     while let Some((header, payload)) = rest.split_first_chunk_mut::<HEADER_BYTES>() {
@@ -131,8 +131,8 @@ fn seal_segment(bytes: &mut [u8], number: u64) {
             &[]
         };
         header[..4].copy_from_slice(b"rnR1");
-        header[48..56].copy_from_slice(&xxh3_64_with_seed(payload, seed).to_le_bytes());
-        let checksum = xxh3_64_with_seed(&header[..56], seed);
+        header[48..56].copy_from_slice(&XxHash3_64::oneshot_with_seed(seed, payload).to_le_bytes());
+        let checksum = XxHash3_64::oneshot_with_seed(seed, &header[..56]);
         header[56..].copy_from_slice(&checksum.to_le_bytes());
         seed = seed.wrapping_add(HEADER_BYTES.saturating_add(padded) as u64);
     }

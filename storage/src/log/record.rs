@@ -16,7 +16,7 @@ use crate::limits::LOG_PAYLOAD_BYTES_MAX;
 use crate::log_place::LogPlace;
 use crate::{LogId, Vote};
 use bytes::Bytes;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use twox_hash::XxHash3_64;
 
 /// Length of a record's header, bytes.
 pub(crate) const HEADER_BYTES: usize = 64;
@@ -147,7 +147,7 @@ impl Record {
             synced,
             term: id.term,
             index: id.index,
-            payload_checksum: xxh3_64_with_seed(payload, seed),
+            payload_checksum: XxHash3_64::oneshot_with_seed(seed, payload),
         };
         out.extend_from_slice(&header.encode(seed));
         out.extend_from_slice(payload);
@@ -164,7 +164,7 @@ impl Record {
         let end = HEADER_BYTES + length.next_multiple_of(ALIGN);
         let body = bytes.get(HEADER_BYTES..end).ok_or(RecordError::Short)?;
         let (payload, padding) = body.split_at(length);
-        if xxh3_64_with_seed(payload, seed(salt, offset)) != header.payload_checksum {
+        if XxHash3_64::oneshot_with_seed(seed(salt, offset), payload) != header.payload_checksum {
             return Err(RecordError::PayloadChecksum);
         }
         if padding.iter().any(|&byte| byte != 0) {
@@ -183,7 +183,7 @@ impl Header {
         if bytes[..4] != MAGIC.to_le_bytes() {
             return Err(RecordError::Magic);
         }
-        if xxh3_64_with_seed(&bytes[..56], seed(salt, offset)) != word(56) {
+        if XxHash3_64::oneshot_with_seed(seed(salt, offset), &bytes[..56]) != word(56) {
             return Err(RecordError::HeaderChecksum);
         }
         Ok(Self {
@@ -213,7 +213,7 @@ impl Header {
         for (at, word) in (8..).step_by(8).zip(words) {
             bytes[at..at + 8].copy_from_slice(&word.to_le_bytes());
         }
-        let checksum = xxh3_64_with_seed(&bytes[..56], seed);
+        let checksum = XxHash3_64::oneshot_with_seed(seed, &bytes[..56]);
         bytes[56..].copy_from_slice(&checksum.to_le_bytes());
         bytes
     }

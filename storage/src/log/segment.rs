@@ -16,7 +16,7 @@ use crate::log_place::LogPlace;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 /// Length of a segment's header, bytes; the first record follows.
 pub(crate) const SEGMENT_HEADER_BYTES: u64 = 64;
@@ -86,7 +86,7 @@ impl Segment {
         header.extend_from_slice(&salt.to_le_bytes());
         header.extend_from_slice(&directory_id.to_le_bytes());
         header.extend_from_slice(&size.to_le_bytes());
-        let checksum = xxh3_64(&header);
+        let checksum = XxHash3_64::oneshot(&header);
         header.extend_from_slice(&checksum.to_le_bytes());
         file.allocate(size)?;
         file.write_at(&header, 0)?;
@@ -103,7 +103,7 @@ impl Segment {
         header: &[u8],
     ) -> Result<Self, SegmentError> {
         let header = header.get(..64).ok_or(SegmentError::Header)?;
-        if header[..8] != MAGIC || xxh3_64(&header[..56]) != u64_at(header, 56) {
+        if header[..8] != MAGIC || XxHash3_64::oneshot(&header[..56]) != u64_at(header, 56) {
             return Err(SegmentError::Header);
         }
         let word = u64_at(header, 8);

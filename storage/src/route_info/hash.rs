@@ -7,7 +7,7 @@ use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
 use std::convert::Infallible;
 use std::fmt;
-use xxhash_rust::xxh3::Xxh3;
+use twox_hash::XxHash3_128;
 
 /// How a state is hashed. Only hashes of one format can be compared.
 pub const HASH_FORMAT: u32 = 1;
@@ -43,29 +43,29 @@ const BLOCK_BYTES: usize = 64 << 10;
 
 /// Hashes what it is given.
 struct Hasher {
-    state: Xxh3,
+    state: XxHash3_128,
     block: Vec<u8>,
 }
 
 impl Hasher {
     fn new() -> Self {
-        Self { state: Xxh3::new(), block: Vec::with_capacity(BLOCK_BYTES) }
+        Self { state: XxHash3_128::new(), block: Vec::with_capacity(BLOCK_BYTES) }
     }
 
     fn finish(mut self) -> u128 {
-        self.state.update(&self.block);
-        self.state.digest128()
+        self.state.write(&self.block);
+        self.state.finish_128()
     }
 }
 
 impl Sink for Hasher {
     fn bytes(&mut self, bytes: &[u8]) {
         if self.block.len() + bytes.len() > BLOCK_BYTES {
-            self.state.update(&self.block);
+            self.state.write(&self.block);
             self.block.clear();
         }
         if bytes.len() > BLOCK_BYTES {
-            self.state.update(bytes);
+            self.state.write(bytes);
         } else {
             self.block.extend_from_slice(bytes);
         }

@@ -62,7 +62,7 @@ proptest! {
         if seal && bytes.len() >= HEADER_BYTES {
             // A header of anything, with the right checksum.
             bytes[..4].copy_from_slice(&MAGIC.to_le_bytes());
-            let checksum = xxh3_64_with_seed(&bytes[..56], seed(42, 640));
+            let checksum = XxHash3_64::oneshot_with_seed(seed(42, 640), &bytes[..56]);
             bytes[56..64].copy_from_slice(&checksum.to_le_bytes());
         }
         let _ = Record::decode(&bytes, 42, 640);

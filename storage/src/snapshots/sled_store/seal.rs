@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::Path;
-use xxhash_rust::xxh3::Xxh3;
+use twox_hash::XxHash3_128;
 
 const SEAL: &str = "seal";
 
@@ -123,15 +123,15 @@ pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
 
 fn hash_file(path: &Path) -> io::Result<(u64, u128)> {
     let mut file = File::open(path)?;
-    let mut hasher = Xxh3::new();
+    let mut hasher = XxHash3_128::new();
     let mut buffer = vec![0; 256 << 10];
     let mut bytes = 0;
     loop {
         let read = file.read(&mut buffer)?;
         if read == 0 {
-            return Ok((bytes, hasher.digest128()));
+            return Ok((bytes, hasher.finish_128()));
         }
-        hasher.update(buffer.get(..read).unwrap_or_default());
+        hasher.write(buffer.get(..read).unwrap_or_default());
         bytes += read as u64;
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
-use xxhash_rust::xxh3::Xxh3;
+use twox_hash::XxHash3_128;
 
 /// A sealed snapshot. Its database is open only while it is read.
 #[derive(Debug)]
@@ -76,11 +76,11 @@ pub(super) fn read_back(
     if read_pointer(database, directory)? != *pointer {
         return Err(damaged("the pointer record is another than was written".to_owned()));
     }
-    let mut hasher = Xxh3::new();
+    let mut hasher = XxHash3_128::new();
     for number in 0..pointer.chunks {
-        hasher.update(&read_chunk(database, directory, number)?);
+        hasher.write(&read_chunk(database, directory, number)?);
     }
-    if hasher.digest128() != pointer.hash {
+    if hasher.finish_128() != pointer.hash {
         return Err(damaged("the hash over all chunks does not match".to_owned()));
     }
     let expected = usize::try_from(pointer.chunks).unwrap_or(usize::MAX).saturating_add(1);

@@ -10,7 +10,7 @@ use crate::snapshots::{SnapshotError, SnapshotMeta, SnapshotWriter, check_chunk_
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use xxhash_rust::xxh3::Xxh3;
+use twox_hash::XxHash3_128;
 
 /// How often a finished database is opened, read and closed until its files stay as they are. sled tidies up when
 /// it opens what it wrote; four times were seen to be enough.
@@ -23,7 +23,7 @@ pub(super) struct Writer {
     meta: SnapshotMeta,
     chunks: u32,
     bytes: u64,
-    hasher: Xxh3,
+    hasher: XxHash3_128,
     /// `None` once it was closed for good.
     database: Option<Database>,
 }
@@ -41,7 +41,7 @@ impl Writer {
             meta,
             chunks: 0,
             bytes: 0,
-            hasher: Xxh3::new(),
+            hasher: XxHash3_128::new(),
             database: None,
         };
         // From here on dropping the writer removes what it began.
@@ -60,7 +60,7 @@ impl Writer {
             meta: self.meta.clone(),
             chunks: self.chunks,
             bytes: self.bytes,
-            hash: self.hasher.digest128(),
+            hash: self.hasher.finish_128(),
         };
         let record = encode_checked("pointer record", &pointer).map_err(|reason| {
             io_error("write the pointer record", &self.directory, io::Error::other(reason))
@@ -85,7 +85,7 @@ impl SnapshotWriter for Writer {
             self.database = None;
             return Err(error.into());
         }
-        self.hasher.update(bytes);
+        self.hasher.write(bytes);
         self.chunks = next;
         self.bytes += bytes.len() as u64;
         Ok(())

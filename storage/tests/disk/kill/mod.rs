@@ -3,7 +3,7 @@
 //! The writer is this test program itself, started again with [`CHILD`] in its environment.
 //! `KILL_SEED=N` repeats the moments of a run as nearly as a running machine allows, `KILL_ROUNDS=N` asks for more.
 
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
+#![allow(clippy::print_stdout)]
 #![allow(unreachable_pub, reason = "the harness is shared with an example")]
 #![allow(clippy::disallowed_methods, reason = "a real process is killed at a real moment")]
 
@@ -94,7 +94,7 @@ fn rounds(
         u64::from(since.subsec_nanos())
     });
     let rounds = number("KILL_ROUNDS").unwrap_or(rounds);
-    println!("{part}: repeat with KILL_SEED={seed} cargo test -p storage --test kill");
+    println!("{part}: repeat with KILL_SEED={seed} cargo test --workspace --test disk kill::");
     let parts = Parts::only(part).unwrap_or_default();
     let directory = fast_directory();
     let (mut before, mut hit) = (Found::default(), Hit::default());
@@ -131,7 +131,7 @@ fn fast_directory() -> TempDir {
 /// more time, and is killed as soon as it asks for a purge.
 fn write_and_kill(directory: &Path, part: &str, seed: u64, longest_ms: u64, at_purge: bool) -> String {
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "child", "--nocapture", "--test-threads=1"])
+        .args(["--exact", "kill::child", "--nocapture", "--test-threads=1"])
         .env(CHILD, format!("{seed} {part} {}", directory.display()))
         .stdout(Stdio::piped())
         .stderr(Stdio::null())

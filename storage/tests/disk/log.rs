@@ -1,5 +1,4 @@
 //! The log through its trait: order, reopening after each kind of operation, reads beside truncation and purge.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use bytes::Bytes;
 use std::path::Path;

@@ -1,5 +1,4 @@
 //! Damage at every place of a log: refused with nothing changed, or truncated where no write was acknowledged.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use bytes::Bytes;
 use proptest::prelude::*;

@@ -1,5 +1,4 @@
 //! A data directory that is not whole, not this node's, or of another time is refused, untouched, with what to do.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use bytes::Bytes;
 use std::path::{Path, PathBuf};
@@ -100,7 +99,7 @@ fn a_marker_of_a_later_format() {
     let mut bytes = files.bytes(&marker_path()).unwrap();
     let body = bytes.len() - 8;
     bytes[8..10].copy_from_slice(&(DIRECTORY_FORMAT + 1).to_le_bytes());
-    let checksum = xxhash_rust::xxh3::xxh3_64(&bytes[..body]);
+    let checksum = twox_hash::XxHash3_64::oneshot(&bytes[..body]);
     bytes[body..].copy_from_slice(&checksum.to_le_bytes());
     files.put(&marker_path(), bytes);
     refused(&files, &["format 3", "this version reads 2", "start the version"]);
@@ -125,7 +124,7 @@ fn a_record_of_an_unknown_kind_at_the_end_of_the_log() {
     let at = (64..bytes.len()).step_by(8).rfind(|at| bytes[*at..].starts_with(record)).unwrap();
     bytes[at + 4] = 99;
     let seed = salt.wrapping_add(at as u64);
-    let checksum = xxhash_rust::xxh3::xxh3_64_with_seed(&bytes[at..at + 56], seed);
+    let checksum = twox_hash::XxHash3_64::oneshot_with_seed(seed, &bytes[at..at + 56]);
     bytes[at + 56..at + 64].copy_from_slice(&checksum.to_le_bytes());
     files.put(&path, bytes);
     let offset = format!("the record at offset {at} of");
@@ -138,7 +137,7 @@ fn a_segment_of_a_later_format() {
     let path = segment(2);
     let mut bytes = files.bytes(&path).unwrap();
     bytes[8] = 2;
-    let checksum = xxhash_rust::xxh3::xxh3_64(&bytes[..56]);
+    let checksum = twox_hash::XxHash3_64::oneshot(&bytes[..56]);
     bytes[56..64].copy_from_slice(&checksum.to_le_bytes());
     files.put(&path, bytes);
     refused(&files, &["log segment 2: it has format 2", "start the version that wrote it"]);

@@ -1,6 +1,5 @@
 //! The power goes at every operation of random histories: what was acknowledged is there, and what is there is a
 //! state that the log once had.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use bytes::Bytes;
 use proptest::prelude::*;

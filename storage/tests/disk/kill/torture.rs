@@ -5,7 +5,7 @@
 //! torture checker DIR HISTORY [--only snapshots|log]       exit code 1 if anything acknowledged is not there
 //! ```
 //!
-//! The test in `main.rs` drives the same code with kill -9, `scripts/power-cut.sh` with power cuts.
+//! The test in `mod.rs` drives the same code with kill -9, `scripts/power-cut.sh` with power cuts.
 
 #![allow(unreachable_pub, reason = "the harness is shared with a test")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program for the command line")]

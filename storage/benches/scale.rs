@@ -1,5 +1,5 @@
 //! What large tables cost: time of registrations, of the edge's check, of a mass removal, of hash and snapshot,
-//! and resident memory. `cargo run --release -p storage --example scale`.
+//! and resident memory. `cargo bench -p storage --bench scale`.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::disallowed_methods)]
 

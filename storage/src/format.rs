@@ -3,6 +3,10 @@
 //! Everything stored or sent starts with a format number, so that a later version can refuse or upgrade it.
 
 use crate::limits::VALUE_BYTES_MAX;
+use bincode::de::read::{BorrowReader, Reader};
+use bincode::de::{BorrowDecode, Decoder, DecoderImpl};
+use bincode::error::DecodeError;
+use bincode::serde::BorrowCompat;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io::{self, Write};
@@ -47,15 +51,17 @@ pub enum FormatError {
     },
 }
 
-/// Encoded bytes → the limit of what they decode to. bincode makes room for a text before it looks whether the text is
-/// there, so the limit of a length follows the number of bytes that came.
+/// Decoding may claim this much memory per encoded byte. bincode allocates a string before it checks that the bytes are
+/// there, so the limit has to follow the size of the input.
 ///
-/// To ensure correctness: all that [`encode`] writes decodes. bincode counts a number by its size in memory, which is at
-/// most [`GROWTH`] times what the number takes here.
-const STEPS: [usize; 6] = [4 << 10, 32 << 10, 256 << 10, 2 << 20, 16 << 20, VALUE_BYTES_MAX];
-
-/// A `u128` takes 16 bytes in memory and may take one here. No type grows by more.
+/// To ensure correctness: all that [`encode`] writes decodes. bincode counts a number by its size in memory; a `u128` takes
+/// 16 bytes there and may take one here. No type grows by more.
 const GROWTH: usize = 16;
+
+/// The limit for short inputs.
+const MEMORY_BYTES_MIN: usize = 64 << 10;
+/// The limit for the longest input.
+const MEMORY_BYTES_MAX: usize = GROWTH * VALUE_BYTES_MAX;
 
 /// Most values fit, so that their buffers need not grow.
 const USUAL_BYTES: usize = 256;
@@ -161,23 +167,49 @@ pub(crate) fn decode_front<'a, T: DeserializeOwned>(
         return Err(FormatError::Version { what, found: format, known });
     }
     check_size(what, rest.len())?;
-    let step = STEPS.iter().position(|step| rest.len() <= *step);
-    let decoded = match step {
-        Some(0) => decode_within::<T, { GROWTH * STEPS[0] }>(rest),
-        Some(1) => decode_within::<T, { GROWTH * STEPS[1] }>(rest),
-        Some(2) => decode_within::<T, { GROWTH * STEPS[2] }>(rest),
-        Some(3) => decode_within::<T, { GROWTH * STEPS[3] }>(rest),
-        Some(4) => decode_within::<T, { GROWTH * STEPS[4] }>(rest),
-        _ => decode_within::<T, { GROWTH * STEPS[5] }>(rest),
-    };
-    let (value, read) = decoded.map_err(|e| FormatError::Broken { what, reason: e.to_string() })?;
-    Ok((value, rest.get(read..).unwrap_or_default()))
+    decode_bounded(rest).map_err(|e| FormatError::Broken { what, reason: e.to_string() })
 }
 
-fn decode_within<T: DeserializeOwned, const LIMIT: usize>(
-    bytes: &[u8],
-) -> Result<(T, usize), bincode::error::DecodeError> {
-    bincode::serde::decode_from_slice(bytes, bincode::config::standard().with_limit::<LIMIT>())
+fn decode_bounded<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), DecodeError> {
+    // bincode's limit is a type parameter, and each value of it compiles every decoder again. So there is one limit, and
+    // the part that this input is not entitled to is claimed up front.
+    let config = bincode::config::standard().with_limit::<MEMORY_BYTES_MAX>();
+    let mut decoder = DecoderImpl::new(Unread(bytes), config, ());
+    decoder.claim_bytes_read(MEMORY_BYTES_MAX - (GROWTH * bytes.len()).max(MEMORY_BYTES_MIN))?;
+    let BorrowCompat(value) = BorrowCompat::borrow_decode(&mut decoder)?;
+    Ok((value, decoder.reader().0))
+}
+
+/// The bytes not decoded yet. bincode's own reader of slices does not expose them.
+struct Unread<'a>(&'a [u8]);
+
+impl Reader for Unread<'_> {
+    #[inline]
+    fn read(&mut self, bytes: &mut [u8]) -> Result<(), DecodeError> {
+        bytes.copy_from_slice(self.take_bytes(bytes.len())?);
+        Ok(())
+    }
+
+    #[inline]
+    fn peek_read(&mut self, length: usize) -> Option<&[u8]> {
+        self.0.get(..length)
+    }
+
+    #[inline]
+    fn consume(&mut self, length: usize) {
+        self.0 = self.0.get(length..).unwrap_or_default();
+    }
+}
+
+impl<'a> BorrowReader<'a> for Unread<'a> {
+    #[inline]
+    fn take_bytes(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
+        let Some((taken, rest)) = self.0.split_at_checked(length) else {
+            return Err(DecodeError::UnexpectedEnd { additional: length - self.0.len() });
+        };
+        self.0 = rest;
+        Ok(taken)
+    }
 }
 
 /// Checks the size of a value without its format number.
@@ -242,8 +274,8 @@ mod tests {
 
     #[test]
     fn the_most_that_so_many_bytes_can_hold_is_read() {
-        let at_steps = STEPS[..4].iter().flat_map(|step| [step - 10, *step, step + 1]);
-        for count in [0, 1].into_iter().chain(at_steps) {
+        let at_minimum = MEMORY_BYTES_MIN / GROWTH;
+        for count in [0, 1, at_minimum - 10, at_minimum, at_minimum + 1, 1 << 18] {
             // In memory each takes 16 bytes, encoded one.
             let numbers = vec![0_u128; count];
             let bytes = encode("numbers", &numbers).unwrap();

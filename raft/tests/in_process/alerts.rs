@@ -2,7 +2,7 @@
 
 use crate::common::{Cluster, Disk, eventually, free_address};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dead_voter_is_one_alert_of_the_leader_until_it_is_back() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -20,11 +20,12 @@ async fn a_dead_voter_is_one_alert_of_the_leader_until_it_is_back() {
 }
 
 /// Nodes of another cluster take a healthy node for one of theirs: an address of theirs is wrong.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_foreign_handshake_is_no_alert_about_the_node_that_is_right() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let mut foreign = Cluster::new(3, |_| ());
+    foreign.partitions = cluster.partitions.clone();
     foreign.disks = (1..=3).map(|id| Disk::new(70 + id)).collect();
     for id in 1..=3 {
         foreign.start(id).await;
@@ -50,12 +51,13 @@ async fn a_foreign_handshake_is_no_alert_about_the_node_that_is_right() {
 }
 
 /// An empty directory is started with the id of a member that is well.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_alert_about_a_second_process_with_the_id_of_a_member_ends_with_that_process() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let member = cluster.follower_of(leader);
     let mut second = Cluster::new(3, |_| ());
+    second.partitions = cluster.partitions.clone();
     second.options.clone_from(&cluster.options);
     let at = member as usize - 1;
     for options in &mut second.options {

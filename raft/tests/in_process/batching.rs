@@ -1,15 +1,13 @@
 //! Many commands at once: few entries, no election, equal states.
 
 use crate::common::{Cluster, in_secs, put};
-use tokio::time::Instant;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn many_commands_share_entries_and_cause_no_election() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let term = cluster.node(leader).leadership().borrow().term;
     let before = cluster.node(leader).status().last.unwrap().index;
-    let begin = Instant::now();
     let (tasks, each) = (512, 20);
     let writers: Vec<_> = (0..tasks)
         .map(|w| {
@@ -26,7 +24,6 @@ async fn many_commands_share_entries_and_cause_no_election() {
     }
     let commands = tasks * each;
     let entries = cluster.node(leader).status().last.unwrap().index - before;
-    println!("{commands} commands in {entries} entries, {:?}", begin.elapsed());
     assert!(entries * 8 < commands, "{entries} entries for {commands} commands");
     assert_eq!(cluster.node(leader).leadership().borrow().term, term, "an election under load");
     let last = cluster.node(leader).read_barrier(in_secs(5)).await.unwrap();

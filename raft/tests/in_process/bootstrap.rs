@@ -1,15 +1,17 @@
 //! The bootstrap of a cluster, and all the cases in which nodes must form none.
 
-use crate::common::{Cluster, Disk, eventually, in_secs, put};
+use crate::common::{Cluster, Disk, eventually, free_address, in_secs, put};
 use raft::{MemberChange, Phase};
 use std::time::Duration;
+use storage::disk::SpaceLevel;
+use storage::log::Log;
 
 /// Long enough for a bootstrap or an election that must not happen.
 async fn a_while() {
     tokio::time::sleep(Duration::from_millis(2500)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn all_listed_nodes_are_needed_once() {
     let mut cluster = Cluster::new(3, |o| o.initial_commands = vec![put("initial", &"once".repeat(3))]);
     cluster.start(1).await;
@@ -21,18 +23,15 @@ async fn all_listed_nodes_are_needed_once() {
         assert!(status.alerts.contains("Missing: node 3"), "{}", status.alerts);
     }
     cluster.start(3).await;
-    let deadline = in_secs(20);
-    let mut ready = 0;
-    while ready < 3 {
-        assert!(tokio::time::Instant::now() < deadline, "never ready");
-        tokio::task::yield_now().await;
+    eventually("all are ready", || {
         let may_answer = |id: &u64| cluster.node(*id).status().phase == Phase::Recovered;
         let answering: Vec<u64> = (1..=3).filter(may_answer).collect();
         for id in &answering {
             assert!(cluster.node(*id).table().kv("test", "initial").is_some(), "node {id} answers too early");
         }
-        ready = answering.len();
-    }
+        answering.len() == 3
+    })
+    .await;
     let cluster_id = cluster.node(1).status().cluster_id;
     assert!(cluster_id.is_some());
 
@@ -49,8 +48,43 @@ async fn all_listed_nodes_are_needed_once() {
     cluster.stop().await;
 }
 
+/// A new follower learns of its leader from heartbeats, and may forward a write before it has the membership.
+#[tokio::test(start_paused = true)]
+async fn forwarded_write_survives_arrival_of_membership() {
+    let mut cluster = Cluster::new(3, |_| ());
+    // With a full disk it accepts heartbeats, but no entries.
+    cluster.disks[2].directory.set_space(SpaceLevel::Min);
+    for id in 1..=3 {
+        cluster.start(id).await;
+    }
+    let leader = cluster.leader().await;
+    let (follower, log) = (cluster.node(3), &cluster.disks[leader as usize - 1].log);
+    assert!(follower.status().members.is_empty());
+
+    // The write stays in flight while the other two disks hang.
+    let hang = |hang| cluster.disks[..2].iter().for_each(|disk| disk.log.hang(hang));
+    hang(true);
+    let before = log.state().last;
+    let first = follower.propose(put("first", "v"), in_secs(5));
+    let second = async {
+        eventually("the leader has the first write", || log.state().last > before).await;
+        cluster.disks[2].directory.set_space(SpaceLevel::Ok);
+        eventually("the follower has the membership", || follower.status().members.len() == 3).await;
+        // The first call that knows the leader's data directory reconnects.
+        let release = async {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+            hang(false);
+        };
+        tokio::join!(follower.propose(put("second", "v"), in_secs(5)), release).0
+    };
+    let (first, second) = tokio::join!(first, second);
+    first.unwrap();
+    second.unwrap();
+    cluster.stop().await;
+}
+
 /// Initial commands in later options change nothing, although the cluster has not had a command yet.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_without_initial_commands_takes_none_later() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let recovered = |cluster: &Cluster| (1..=3).all(|id| cluster.node(id).status().phase == Phase::Recovered);
@@ -69,10 +103,10 @@ async fn a_cluster_without_initial_commands_takes_none_later() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nodes_with_other_members_or_other_initial_commands_wait() {
     let mut cluster = Cluster::new(2, |_| ());
-    cluster.options[1].members[0].address = "127.0.0.2:1".into();
+    cluster.options[1].members[0].address = free_address();
     let listed = cluster.options[0].members.clone();
     cluster.start(1).await;
     cluster.start(2).await;
@@ -98,7 +132,7 @@ async fn nodes_with_other_members_or_other_initial_commands_wait() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unauthenticated_peers_are_refused() {
     let mut cluster = Cluster::new(2, |_| ());
     cluster.options[1].credentials = raft::PeerCredentials::unencrypted(b"guessed");
@@ -113,7 +147,7 @@ async fn unauthenticated_peers_are_refused() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wiped_member_gets_commands_to_run_and_no_traffic() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -141,7 +175,7 @@ async fn a_wiped_member_gets_commands_to_run_and_no_traffic() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_wiped_members_of_three_form_no_cluster() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     for id in 1..=3 {

@@ -3,7 +3,7 @@
 use crate::common::{Cluster, in_secs, put};
 use std::sync::atomic::Ordering;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn nodes_that_count_their_starts_and_nodes_that_do_not_are_one_cluster() {
     let mut cluster = Cluster::new(3, |_| ());
     for disk in &cluster.disks[..2] {

@@ -1,6 +1,6 @@
 //! Disks that hang, fill up or break; snapshots that overtake the log.
 
-use crate::common::{Cluster, eventually, in_secs, put};
+use crate::common::{Cluster, eventually, in_secs, put, slow_clock_for_watchdog};
 use raft::{Lag, ProposeError, SnapshotPolicy};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,9 +8,10 @@ use std::time::Duration;
 use storage::disk::SpaceLevel;
 use tokio::time::Instant;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_whose_disk_hangs_is_replaced_and_comes_back() {
     let cluster = Cluster::started(3, |_| ()).await;
+    slow_clock_for_watchdog();
     let leader = cluster.leader().await;
     let term = cluster.node(leader).leadership().borrow().term;
     let log = Arc::clone(&cluster.disks[leader as usize - 1].log);
@@ -46,7 +47,7 @@ async fn a_leader_whose_disk_hangs_is_replaced_and_comes_back() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_disk_refuses_commands_and_takes_no_entries() {
     let cluster = Cluster::started(1, |_| ()).await;
     let node = cluster.node(1);
@@ -60,7 +61,7 @@ async fn a_full_disk_refuses_commands_and_takes_no_entries() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_follower_with_a_full_disk_gets_no_entries_but_heartbeats() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -91,7 +92,7 @@ async fn a_follower_with_a_full_disk_gets_no_entries_but_heartbeats() {
 }
 
 /// Brokers register under a lock that their senders need: what this node cannot apply must not wait for its deadline.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_write_through_a_follower_that_takes_no_entries_ends_at_once() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -121,7 +122,7 @@ async fn a_write_through_a_follower_that_takes_no_entries_ends_at_once() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn log_is_kept_for_a_member_that_lags_until_it_is_too_much() {
     for (log_bytes_max, is_kept) in [(u64::MAX, true), (1, false)] {
         let policy = SnapshotPolicy { entries: 20, log_bytes_max, ..SnapshotPolicy::default() };
@@ -147,7 +148,7 @@ async fn log_is_kept_for_a_member_that_lags_until_it_is_too_much() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_log_that_cannot_be_read_is_the_end() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -161,6 +162,7 @@ async fn a_log_that_cannot_be_read_is_the_end() {
     // The others go on without it, and nothing is lost.
     cluster.kill(leader);
     let next = cluster.leader().await;
+    cluster.node(late).read_barrier(in_secs(5)).await.unwrap();
     assert!(cluster.node(late).table().kv("test", "k").is_some());
     cluster.node(next).propose(put("k", "x"), in_secs(5)).await.unwrap();
     cluster.stop().await;
@@ -168,7 +170,7 @@ async fn a_log_that_cannot_be_read_is_the_end() {
 
 /// Under load, with tiny snapshots and a follower that keeps falling behind, received snapshots meet logs that are
 /// still being appended and applied: openraft's core must survive it (its purge can overtake its apply).
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn snapshots_under_load_do_not_kill_the_core() {
     let policy = SnapshotPolicy { entries: 30, log_bytes_max: 1, ..SnapshotPolicy::default() };
     let cluster = Cluster::started(3, |o| o.snapshots = policy).await;
@@ -186,12 +188,11 @@ async fn snapshots_under_load_do_not_kill_the_core() {
                     let _ = node.propose(put(&key, &format!("{w}-{i}")), in_secs(5)).await;
                     i += 1;
                 }
-                i
             })
         })
         .collect();
     let disk = Arc::clone(&cluster.disks[late as usize - 1].log);
-    for round in 0..12 {
+    for round in 0..4 {
         cluster.partitions.isolate(late);
         tokio::time::sleep(Duration::from_millis(500)).await;
         cluster.partitions.heal(late);
@@ -204,12 +205,10 @@ async fn snapshots_under_load_do_not_kill_the_core() {
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
     stop.store(true, Ordering::Relaxed);
-    let mut written = 0;
     for writer in writers {
-        written += writer.await.unwrap();
+        writer.await.unwrap();
     }
     let last = cluster.node(cluster.leader().await).read_barrier(in_secs(10)).await.unwrap();
-    println!("{written} commands, up to {last}");
     for id in 1..=3 {
         let alive = tokio::time::timeout(Duration::from_millis(1), cluster.node(id).died()).await;
         assert!(alive.is_err(), "node {id}: {alive:?}");

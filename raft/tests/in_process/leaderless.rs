@@ -28,7 +28,7 @@ async fn refused(node: &Node) {
     assert!(barrier.is_err() && begun.elapsed() < AT_ONCE, "{barrier:?} after {:?}", begun.elapsed());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_is_cut_off_refuses_at_once_until_it_is_back() {
     let cluster = Cluster::started(3, |_| ()).await;
     let isolated = cluster.follower_of(cluster.leader().await);
@@ -43,7 +43,7 @@ async fn a_node_that_is_cut_off_refuses_at_once_until_it_is_back() {
 }
 
 /// What it lacks may have been acknowledged meanwhile, and that does not end with the first message of the leader.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_was_cut_off_is_not_current_until_it_has_caught_up() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -56,18 +56,14 @@ async fn a_node_that_was_cut_off_is_not_current_until_it_has_caught_up() {
         let key = format!("k{round}");
         cluster.node(leader).propose(put(&key, "v"), in_secs(5)).await.unwrap();
         cluster.partitions.heal(isolated);
-        let deadline = in_secs(30);
-        while !node.is_current() {
-            assert!(Instant::now() < deadline, "never current again");
-            tokio::task::yield_now().await;
-        }
+        eventually("it is current again", || node.is_current()).await;
         assert!(node.table().kv("test", &key).is_some(), "it would deny what was acknowledged");
     }
     cluster.stop().await;
 }
 
 /// A log alone does not say what was acknowledged after it ended.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_starts_without_a_leader_is_not_current() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -84,7 +80,7 @@ async fn a_node_that_starts_without_a_leader_is_not_current() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_whose_cluster_is_not_initialized_refuses_at_once() {
     let mut cluster = Cluster::new(3, |_| ());
     cluster.start(1).await;
@@ -93,7 +89,7 @@ async fn a_node_whose_cluster_is_not_initialized_refuses_at_once() {
 }
 
 /// A paused or cut off leader never answers: what was sent to it must not hold up what comes after it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_write_that_was_sent_to_a_vanished_leader_ends_once_another_leads() {
     let cluster = Cluster::started(3, |_| ()).await;
     let old = cluster.leader().await;

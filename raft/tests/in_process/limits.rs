@@ -26,7 +26,7 @@ fn registration(static_topics: usize) -> Command {
     Command { origin: Origin::default(), change: Change::RegisterBroker(Box::new(registration)) }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_command_that_grows_fourfold_in_memory_is_applied_and_applied_again_after_a_restart() {
     let mut cluster = Cluster::started(1, |_| ()).await;
     cluster.node(1).propose(registration(34_000), in_secs(60)).await.unwrap();
@@ -40,7 +40,7 @@ async fn a_command_that_grows_fourfold_in_memory_is_applied_and_applied_again_af
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_command_over_the_limit_is_refused_by_every_node_and_the_next_one_is_carried_out() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -63,7 +63,7 @@ async fn a_command_over_the_limit_is_refused_by_every_node_and_the_next_one_is_c
 }
 
 /// From all nodes at the same time: what is in flight counts.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_kv_namespace_never_grows_over_its_limit() {
     let cluster = Cluster::started(3, |_| ()).await;
     let value = "v".repeat(KV_VALUE_BYTES_MAX);

@@ -8,7 +8,7 @@ use storage::log::Log;
 use tokio::time::Instant;
 
 /// Its heartbeats would keep the others quiet for ever, if it went on for ever.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_receives_nothing_is_replaced_although_its_heartbeats_arrive() {
     let cluster = Cluster::started(3, |_| ()).await;
     let deaf = cluster.leader().await;
@@ -49,7 +49,7 @@ async fn a_leader_that_receives_nothing_is_replaced_although_its_heartbeats_arri
 }
 
 /// It may have been carried out: only the caller may decide to send it again.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_command_whose_answer_is_lost_is_unknown_and_not_sent_again() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -69,7 +69,7 @@ async fn a_command_whose_answer_is_lost_is_unknown_and_not_sent_again() {
 }
 
 /// The caller has given up and may do something else by now: the leader must not carry it out later.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_forwarded_command_whose_time_is_over_is_dropped_by_the_leader() {
     let cluster = Cluster::started(2, |_| ()).await;
     let leader = cluster.leader().await;
@@ -87,6 +87,8 @@ async fn a_forwarded_command_whose_time_is_over_is_dropped_by_the_leader() {
     }
     let late = follower.propose(put("late", "v"), Instant::now() + Duration::from_millis(400)).await;
     assert!(matches!(&late, Err(ProposeError::Unknown(_))), "it did not come as far as the leader: {late:?}");
+    // The leader counts the time from the arrival of the command.
+    tokio::time::sleep(Duration::from_millis(10)).await;
     log.hang(false);
     for waiting in waiting {
         waiting.await.unwrap().unwrap();

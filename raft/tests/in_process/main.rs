@@ -1,5 +1,5 @@
-//! Consensus from outside: nodes in this process, over real sockets. One program, since most of its build time goes into
-//! openraft's generics.
+//! Consensus through its public API, with nodes in this process. All tests but `real_disk` run on paused
+//! time. One binary, since most of its build time goes into openraft's generics.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

@@ -39,7 +39,7 @@ async fn all_propose(cluster: &Cluster) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wrong_address_of_the_node_that_bootstraps_is_found_by_the_others() {
     let unused = free_address();
     let named = |cluster: &Cluster, id| if id == 1 { unused.clone() } else { cluster.address(id) };
@@ -66,7 +66,7 @@ async fn a_wrong_address_of_the_node_that_bootstraps_is_found_by_the_others() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_address_of_a_name_is_tried() {
     let mut cluster = cluster_at(3, |_, id| format!("node-{id}:1"));
     let unused = free_address();
@@ -82,7 +82,7 @@ async fn every_address_of_a_name_is_tried() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_name_of_all_nodes_leads_to_the_node_that_is_looked_for() {
     let mut cluster = cluster_at(3, |_, _| "nodes:1".into());
     let all = [1, 2, 3].map(|id| cluster.address(id));
@@ -101,7 +101,7 @@ async fn a_name_of_all_nodes_leads_to_the_node_that_is_looked_for() {
 }
 
 /// Nothing but their own lists of members says where the nodes are now.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn all_voters_move_and_the_membership_and_the_learners_follow() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -134,7 +134,7 @@ async fn all_voters_move_and_the_membership_and_the_learners_follow() {
 }
 
 /// The leader cannot reach it where it was, and it has heard of no leader since its start.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_learner_that_moves_is_found_again() {
     let mut cluster = Cluster::started(1, |_| ()).await;
     let learner = cluster.add_non_member();
@@ -153,7 +153,7 @@ async fn a_learner_that_moves_is_found_again() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_address_that_is_announced_and_leads_nowhere_is_not_recorded() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -169,7 +169,7 @@ async fn an_address_that_is_announced_and_leads_nowhere_is_not_recorded() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_address_is_updated_once_the_node_is_reached_there() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -206,7 +206,7 @@ async fn an_address_is_updated_once_the_node_is_reached_there() {
 }
 
 /// A node alone is born with any address; others join once they can reach it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_joins_only_if_it_reaches_the_voters_at_their_recorded_addresses() {
     let mut cluster = cluster_at(1, |cluster, id| cluster.address(id).replace("127.0.0.1", "0.0.0.0"));
     cluster.start(1).await;

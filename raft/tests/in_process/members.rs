@@ -18,7 +18,7 @@ async fn kill_follower(cluster: &mut Cluster, leader: NodeId) -> NodeId {
     dead
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_learner_follows_then_votes_then_goes() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -63,7 +63,7 @@ async fn a_learner_follows_then_votes_then_goes() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_learner_that_lacks_few_entries_for_long_is_not_promoted() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -82,7 +82,7 @@ async fn a_learner_that_lacks_few_entries_for_long_is_not_promoted() {
 }
 
 /// A former leader has connections of every kind, so no new one tells it by the way.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_misses_the_entry_of_its_removal_learns_of_it_though_its_connections_are_open() {
     let cluster = Cluster::started(3, |_| ()).await;
     let old = cluster.leader().await;
@@ -94,7 +94,7 @@ async fn a_node_that_misses_the_entry_of_its_removal_learns_of_it_though_its_con
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dead_member_is_replaced() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -116,7 +116,7 @@ async fn a_dead_member_is_replaced() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_next_leader_finishes_a_replacement() {
     let mut cluster = Cluster::started(5, |_| ()).await;
     let leader = cluster.leader().await;
@@ -144,7 +144,7 @@ async fn the_next_leader_finishes_a_replacement() {
 
 /// A client leaves when its patience is over: the change is carried out nevertheless, and can be
 /// asked for again.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_change_goes_on_when_its_caller_leaves_and_can_be_repeated() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -174,7 +174,7 @@ async fn a_change_goes_on_when_its_caller_leaves_and_can_be_repeated() {
 }
 
 /// A flag that stays set would refuse all writes for as long as the term lasts.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_transfer_whose_caller_leaves_does_not_stop_writes() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -192,7 +192,7 @@ async fn a_transfer_whose_caller_leaves_does_not_stop_writes() {
 }
 
 /// A leader that dies between the two steps of a change leaves a joint configuration, which no later entry ends.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_leader_ends_a_joint_configuration() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let old = cluster.leader().await;
@@ -220,7 +220,7 @@ async fn a_new_leader_ends_a_joint_configuration() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_change_that_would_lose_the_majority_is_refused() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -240,7 +240,7 @@ async fn current_cluster(count: usize) -> Cluster {
     cluster
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_spent_id_is_refused_and_no_node_replaces_itself() {
     let cluster = current_cluster(3).await;
     let leader = cluster.leader().await;
@@ -257,7 +257,7 @@ async fn a_spent_id_is_refused_and_no_node_replaces_itself() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_replacement_is_finished_though_the_leader_that_was_asked_dies() {
     let mut cluster = current_cluster(5).await;
     let leader = cluster.leader().await;

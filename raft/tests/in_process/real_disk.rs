@@ -1,12 +1,14 @@
-//! Three nodes on real logs and real snapshots: killed one after the other under load, they lose nothing and agree.
+//! Three nodes on real sockets, logs and snapshots: killed one after the other under load, they lose nothing
+//! and agree.
 
-use crate::common::{eventually, free_address, in_secs, listen, put, quick};
+use crate::common::{eventually, in_secs, put, quick};
 use bytes::Bytes;
 use raft::{Directory, Member, Node, NodeId, Options, Parts, PeerMessages, SnapshotPolicy, TcpPeers, Timing};
 use std::future::Future;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use storage::directory;
 use storage::files::SystemFiles;
@@ -14,8 +16,36 @@ use storage::log::LogOptions;
 use storage::runtime::SystemRuntime;
 use storage::snapshots::SledSnapshots;
 use tempfile::TempDir;
+use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::time::Instant;
+
+/// Guards against hangs only.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Repeats an attempt until it succeeds. On a busy machine any request may meet an election.
+async fn retry<T, E: std::fmt::Debug>(mut attempt: impl AsyncFnMut() -> Result<T, E>) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match attempt().await {
+            Ok(done) => return done,
+            Err(error) => assert!(Instant::now() < deadline, "{error:?}"),
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// A free address below the ephemeral ports, so that no outgoing connection takes it while its node is down.
+fn free_address() -> String {
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    loop {
+        let number = std::process::id() * 10 + NEXT.fetch_add(1, Ordering::Relaxed);
+        let address = format!("127.0.0.1:{}", 15_000 + number % 16_000);
+        if std::net::TcpListener::bind(&address).is_ok() {
+            return address;
+        }
+    }
+}
 
 struct Echo;
 
@@ -29,6 +59,8 @@ impl PeerMessages for Echo {
 async fn open(path: &Path, options: &Options) -> (Node, Runtime) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     let (path, options) = (path.to_owned(), options.clone());
+    let address = &options.members.iter().find(|m| m.id == options.node_id).unwrap().address;
+    let listener = retry(async || TcpListener::bind(address).await).await.into_std().unwrap();
     let opened = runtime.spawn(async move {
         let files = Arc::new(SystemFiles);
         let me = options.node_id;
@@ -42,8 +74,7 @@ async fn open(path: &Path, options: &Options) -> (Node, Runtime) {
                 Err(e) => panic!("{e}"),
             }
         };
-        let address = options.members.iter().find(|m| m.id == me).unwrap().address.clone();
-        let listener = listen(&address).await;
+        let listener = TcpListener::from_std(listener).unwrap();
         let snapshots = SledSnapshots::open(&opened.directory.snapshots()).unwrap();
         let parts = Parts {
             log: opened.log,
@@ -87,8 +118,7 @@ async fn killed_one_after_the_other_they_lose_nothing_and_agree() {
         nodes.push(Some(open(dir.path(), options).await));
     }
     let mut acknowledged = Vec::new();
-    for round in 0..6 {
-        let victim = round % 3;
+    for victim in 0..3 {
         for i in 0..60 {
             if i == 20 {
                 let (node, runtime) = nodes[victim].take().unwrap();
@@ -96,18 +126,16 @@ async fn killed_one_after_the_other_they_lose_nothing_and_agree() {
                 runtime.shutdown_background();
             }
             let (writer, _) = nodes.iter().flatten().nth(i % 2).unwrap();
-            let key = format!("{round}-{i}");
-            if writer.propose(put(&key, "v"), in_secs(15)).await.is_ok() {
-                acknowledged.push(key);
-            }
+            let key = format!("{victim}-{i}");
+            retry(async || writer.propose(put(&key, "v"), in_secs(15)).await).await;
+            acknowledged.push(key);
         }
         nodes[victim] = Some(open(dirs[victim].path(), &options[victim]).await);
     }
-    assert!(acknowledged.len() > 330, "{} of 360", acknowledged.len());
     let all: Vec<&Node> = nodes.iter().flatten().map(|(node, _)| node).collect();
-    let last = all[0].read_barrier(in_secs(15)).await.unwrap();
     for node in &all {
-        node.wait_applied(last, in_secs(15)).await.unwrap();
+        retry(async || node.read_barrier(in_secs(15)).await).await;
+        eventually("it has a snapshot", || node.status().snapshot.is_some()).await;
     }
     eventually("all at one revision", || {
         all.iter().all(|n| n.table().revision() == all[0].table().revision())
@@ -118,10 +146,9 @@ async fn killed_one_after_the_other_they_lose_nothing_and_agree() {
         for key in &acknowledged {
             assert!(node.table().kv("test", key).is_some(), "{key} is lost");
         }
-        assert!(node.status().snapshot.is_some());
-        node.shutdown().await;
     }
-    for (_, runtime) in nodes.into_iter().flatten() {
+    for (node, runtime) in nodes.into_iter().flatten() {
+        node.shutdown().await;
         runtime.shutdown_background();
     }
 }

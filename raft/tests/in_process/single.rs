@@ -7,10 +7,11 @@ use storage::command::{Cause, Origin, Registration, Removal, RemoveBrokers};
 use storage::{Change, Command, Outcome};
 use tokio::time::Instant;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_command_is_carried_out_and_published() {
     let cluster = Cluster::started(1, |_| ()).await;
     let node = cluster.node(1);
+    eventually("recovered", || node.status().phase == Phase::Recovered).await;
     let mut entries = node.entries();
     let done = node.propose(put("k", "v"), in_secs(5)).await.unwrap();
     assert_eq!(done.outcome, Outcome::Done { changed: true });
@@ -20,7 +21,6 @@ async fn a_command_is_carried_out_and_published() {
     assert!(!entry.replay);
     assert_eq!(node.is_leader_with_lease(), Some(node.leadership().borrow().term));
     assert_eq!(node.read_barrier(in_secs(5)).await.unwrap(), done.position.index);
-    assert_eq!(node.status().phase, Phase::Recovered);
     assert_eq!(node.status().alerts, "");
 
     // The same again changes nothing, so nothing is written.
@@ -31,7 +31,7 @@ async fn a_command_is_carried_out_and_published() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn equal_commands_in_flight_share_an_entry() {
     let cluster = Cluster::started(1, |_| ()).await;
     let node = cluster.node(1);
@@ -49,7 +49,7 @@ async fn equal_commands_in_flight_share_an_entry() {
 const TRIES: usize = 50;
 
 /// The table's entry of a broker does not count while its removal is in flight.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_registration_behind_a_removal_is_not_lost() {
     let cluster = Cluster::started(1, |_| ()).await;
     let node = cluster.node(1);
@@ -109,7 +109,7 @@ fn remove(address: &str) -> Command {
     Command { origin: Origin::default(), change: Change::RemoveBrokers(removals) }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restart_keeps_everything_and_needs_no_command() {
     let mut cluster = Cluster::started(1, |o| o.initial_commands = vec![put("initial", "yes")]).await;
     eventually("the first commands", || cluster.node(1).table().kv("test", "initial").is_some()).await;
@@ -131,7 +131,7 @@ async fn a_restart_keeps_everything_and_needs_no_command() {
 const NEVER: SnapshotPolicy =
     SnapshotPolicy { log_bytes: u64::MAX, entries: u64::MAX, age: Duration::MAX, log_bytes_max: u64::MAX };
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_is_made_after_so_many_bytes() {
     let policy = SnapshotPolicy { log_bytes: 10_000, ..NEVER };
     let cluster = Cluster::started(1, |o| o.snapshots = policy).await;
@@ -154,7 +154,7 @@ async fn a_snapshot_is_made_after_so_many_bytes() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_is_made_after_some_time_if_there_is_something_new() {
     let age = Duration::from_secs(1);
     let begun = Instant::now();
@@ -175,7 +175,7 @@ async fn a_snapshot_is_made_after_some_time_if_there_is_something_new() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn impossible_commands_are_refused() {
     let cluster = Cluster::started(1, |_| ()).await;
     let node = cluster.node(1);

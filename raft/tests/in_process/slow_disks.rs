@@ -1,7 +1,7 @@
 //! Disks whose syncs take seconds, at two of three nodes: writes go on at their pace, and the leader stays.
 
-use crate::common::{Cluster, eventually, in_secs, put};
-use raft::NodeId;
+use crate::common::{Cluster, eventually, in_secs, put, slow_clock_for_watchdog};
+use raft::{NodeId, Timing};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::checks::memory_log::MemoryLog;
@@ -14,6 +14,13 @@ const SYNC: Duration = Duration::from_secs(2);
 const WRITE_MAX: Duration = Duration::from_secs(10);
 /// So many writes, one after the other.
 const WRITES: usize = 4;
+
+/// Three nodes whose disk watchdogs see every slow sync.
+async fn watched_cluster() -> Cluster {
+    let cluster = Cluster::started(3, |options| options.timing = Timing::default()).await;
+    slow_clock_for_watchdog();
+    cluster
+}
 
 /// From now on, until the task is aborted, each sync of a log takes [`SYNC`].
 fn slow_down(log: &Arc<MemoryLog>) -> JoinHandle<()> {
@@ -57,9 +64,9 @@ async fn writes_go_on(cluster: &Cluster, slow: [NodeId; 2]) {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn slow_disks_at_both_followers_cause_no_election() {
-    let cluster = Cluster::started(3, |_| ()).await;
+    let cluster = watched_cluster().await;
     let leader = cluster.leader().await;
     let followers: Vec<NodeId> = (1..=3).filter(|id| *id != leader).collect();
     writes_go_on(&cluster, [followers[0], followers[1]]).await;
@@ -67,18 +74,18 @@ async fn slow_disks_at_both_followers_cause_no_election() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn slow_disks_at_the_leader_and_a_follower_cause_no_election() {
-    let cluster = Cluster::started(3, |_| ()).await;
+    let cluster = watched_cluster().await;
     let leader = cluster.leader().await;
     writes_go_on(&cluster, [leader, cluster.follower_of(leader)]).await;
     cluster.stop().await;
 }
 
 /// The slow follower would have to sync its vote in time for another leader.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_leader_does_not_yield_to_a_slow_follower_that_is_ahead() {
-    let cluster = Cluster::started(3, |_| ()).await;
+    let cluster = watched_cluster().await;
     let leader = cluster.leader().await;
     let node = cluster.node(leader);
     let term = node.leadership().borrow().term;
@@ -95,9 +102,9 @@ async fn a_slow_leader_does_not_yield_to_a_slow_follower_that_is_ahead() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn disks_that_recover_a_sync_after_each_other_cause_no_election() {
-    let cluster = Cluster::started(3, |_| ()).await;
+    let cluster = watched_cluster().await;
     let leader = cluster.leader().await;
     let node = cluster.node(leader);
     let term = node.leadership().borrow().term;

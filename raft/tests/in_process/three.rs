@@ -1,15 +1,16 @@
-//! Three nodes over real sockets: forwarding, failover, catching up, being cut off.
+//! Three nodes: forwarding, failover, catching up, being cut off.
 
 use crate::common::{Cluster, eventually, in_secs, put, put_in};
 use bytes::Bytes;
 use raft::{Phase, ProposeError, SnapshotPolicy};
 use std::time::Duration;
+use storage::limits::PEER_FRAME_BYTES_MAX;
 use storage::log::Log;
 use storage::log_place::{LogPlace, TruncatedTail};
 use storage::{Change, Command, Outcome};
 use tokio::time::Instant;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn any_node_carries_commands_out() {
     let cluster = Cluster::started(3, |o| o.initial_commands = vec![put("initial", "yes")]).await;
     for id in 1..=3 {
@@ -32,7 +33,7 @@ async fn any_node_carries_commands_out() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_truncated_tail_is_an_alert_until_the_node_has_caught_up() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     cluster.node(2).propose(put("k", "v"), in_secs(5)).await.unwrap();
@@ -55,7 +56,7 @@ async fn a_truncated_tail_is_an_alert_until_the_node_has_caught_up() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn messages_arrive_in_order_with_their_sender() {
     let cluster = Cluster::started(3, |_| ()).await;
     let node = cluster.node(2);
@@ -68,7 +69,7 @@ async fn messages_arrive_in_order_with_their_sender() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_acknowledged_write_is_lost_when_the_leader_dies() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -89,10 +90,8 @@ async fn no_acknowledged_write_is_lost_when_the_leader_dies() {
         acknowledged
     });
     tokio::time::sleep(Duration::from_millis(150)).await;
-    let killed = Instant::now();
     cluster.kill(leader);
     let next = cluster.leader().await;
-    println!("next leader after {:?}", killed.elapsed());
     assert_ne!(next, leader);
     let acknowledged = writing.await.unwrap();
     assert!(acknowledged.len() > 300, "{} acknowledged", acknowledged.len());
@@ -103,7 +102,7 @@ async fn no_acknowledged_write_is_lost_when_the_leader_dies() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_without_a_quorum_names_no_leader_and_the_voters_it_misses() {
     for leads in [true, false] {
         names_no_leader_without_a_quorum(leads).await;
@@ -139,7 +138,7 @@ async fn names_no_leader_without_a_quorum(leads: bool) {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_isolated_node_comes_back_without_moving_the_term() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
@@ -162,7 +161,7 @@ async fn an_isolated_node_comes_back_without_moving_the_term() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_isolated_leader_has_no_lease_and_is_replaced() {
     let cluster = Cluster::started(3, |_| ()).await;
     let old = cluster.leader().await;
@@ -193,7 +192,7 @@ async fn an_isolated_leader_has_no_lease_and_is_replaced() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_catches_up_by_snapshot() {
     let policy = SnapshotPolicy { entries: 40, ..SnapshotPolicy::default() };
     let mut cluster = Cluster::started(3, |o| o.snapshots = policy).await;
@@ -223,15 +222,16 @@ async fn a_node_catches_up_by_snapshot() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn large_entries_are_sent_in_bounded_pieces() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let term = cluster.node(leader).leadership().borrow().term;
     let late = cluster.follower_of(leader);
     cluster.kill(late);
-    for i in 0..20 {
-        let value = format!("{i}").repeat(5 << 20 >> (i.to_string().len() - 1));
+    // Together they exceed the largest peer frame.
+    for i in 0..PEER_FRAME_BYTES_MAX / (5 << 20) + 2 {
+        let value = "v".repeat(5 << 20);
         cluster.node(leader).propose(put_in(&format!("n{i}"), "k", &value), in_secs(20)).await.unwrap();
     }
     cluster.start(late).await;
@@ -241,7 +241,7 @@ async fn large_entries_are_sent_in_bounded_pieces() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn leadership_is_transferred_to_the_wanted_voter() {
     let cluster = Cluster::started(3, |_| ()).await;
     let old = cluster.leader().await;
@@ -256,7 +256,6 @@ async fn leadership_is_transferred_to_the_wanted_voter() {
     // A leader that stops transfers its leadership first.
     let begin = Instant::now();
     cluster.node(to).shutdown().await;
-    println!("stopped after {:?}", begin.elapsed());
     assert!(begin.elapsed() < Duration::from_secs(5));
     let rest: Vec<u64> = (1..=3).filter(|id| *id != to).collect();
     cluster.leader_among(&rest).await;
@@ -264,7 +263,7 @@ async fn leadership_is_transferred_to_the_wanted_voter() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn conflicts_pass_through() {
     let cluster = Cluster::started(3, |_| ()).await;
     let follower = cluster.follower_of(cluster.leader().await);
@@ -283,7 +282,7 @@ async fn conflicts_pass_through() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_barrier_sees_what_another_node_acknowledged() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;

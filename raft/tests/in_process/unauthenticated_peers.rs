@@ -1,10 +1,12 @@
 //! Strangers at the peer port.
 
+use crate::common::partitions::Partitions;
 use crate::common::{Cluster, eventually, in_secs, put};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 /// Far more than the port has places for.
 const SILENT_CONNECTIONS: usize = 200;
@@ -15,22 +17,22 @@ const BACK_MAX: Duration = Duration::from_secs(3);
 const RENEWED_AFTER: Duration = Duration::from_secs(2);
 
 /// Connects and says nothing, again and again.
-async fn silent_peer(address: String) {
+async fn silent_peer(network: Arc<Partitions>, address: String) {
     loop {
-        let stream = TcpStream::connect(&address).await;
+        let stream = network.connect(&address, CancellationToken::new());
         // The node is down for a moment.
         let renewed_after = if stream.is_ok() { RENEWED_AFTER } else { Duration::from_millis(20) };
         sleep(renewed_after).await;
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn silent_unauthenticated_peers_keep_no_restarted_node_out() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let addresses: Vec<_> = cluster.options[0].members.iter().map(|member| member.address.clone()).collect();
     let mut silent = JoinSet::new();
     for address in addresses.iter().flat_map(|address| [address].repeat(SILENT_CONNECTIONS)) {
-        silent.spawn(silent_peer(address.clone()));
+        silent.spawn(silent_peer(cluster.partitions.clone(), address.clone()));
     }
     for round in 0..3 {
         let leader = cluster.leader().await;

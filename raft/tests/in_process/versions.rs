@@ -62,7 +62,7 @@ async fn all_have_version(cluster: &Cluster, version: ClusterVersion) {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_command_is_taken_once_all_members_know_it_learners_too() {
     let mut cluster = Cluster::started(3, of_the_first).await;
     let learner = cluster.add_non_member();
@@ -105,7 +105,7 @@ async fn a_new_command_is_taken_once_all_members_know_it_learners_too() {
     cluster.stop().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_knows_less_than_the_cluster_is_not_added() {
     let mut cluster = Cluster::started(1, |options| options.known_version = NEXT).await;
     all_have_version(&cluster, NEXT).await;
@@ -131,7 +131,7 @@ async fn a_node_that_knows_less_than_the_cluster_is_not_added() {
 }
 
 /// What the leader decides by itself goes past the node that a client asks: the leader looks at it too.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_command_that_the_leader_refuses_takes_no_other_of_its_batch_along() {
     let cluster = Cluster::started(1, of_the_first).await;
     let node = cluster.node(1);
@@ -153,7 +153,7 @@ async fn a_command_that_the_leader_refuses_takes_no_other_of_its_batch_along() {
 }
 
 /// The initial commands of a cluster come before the raise: both are in its log.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_cluster_begins_with_its_initial_commands_and_is_raised_then() {
     let cluster = Cluster::started(3, |options| {
         options.known_version = NEXT;
@@ -168,7 +168,7 @@ async fn a_new_cluster_begins_with_its_initial_commands_and_is_raised_then() {
 
 /// A member that was down while the version was raised, and starts as an older build: it keeps what it has, says why it
 /// goes no further, and goes on as a newer one.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_older_build_takes_no_entry_of_a_later_version_and_a_newer_one_goes_on() {
     for by_snapshot in [false, true] {
         let mut cluster = Cluster::started(3, |options| {

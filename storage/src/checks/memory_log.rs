@@ -7,6 +7,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+use tokio::runtime::Handle;
 
 /// A log in memory, durable at once unless it is held up.
 #[derive(Default)]
@@ -22,6 +23,8 @@ struct Inner {
     vote: Option<Vote>,
     /// While the disk hangs: callbacks that wait, and since when.
     waiting: Option<(tokio::time::Instant, Vec<Done>)>,
+    /// The runtime whose clock times the wait. It may be paused, and the watchdog asks from another thread.
+    clock: Option<Handle>,
     reads_fail: bool,
 }
 
@@ -30,6 +33,7 @@ impl MemoryLog {
     pub fn hang(&self, hang: bool) {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         if hang {
+            inner.clock = Handle::try_current().ok();
             inner.waiting.get_or_insert_with(|| (tokio::time::Instant::now(), Vec::new()));
         } else if let Some((_, waiting)) = inner.waiting.take() {
             drop(inner);
@@ -129,6 +133,7 @@ impl Log for MemoryLog {
     fn oldest_wait(&self) -> Option<Duration> {
         let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         let (since, waiting) = inner.waiting.as_ref()?;
+        let _clock = inner.clock.as_ref().map(Handle::enter);
         (!waiting.is_empty()).then(|| since.elapsed())
     }
 

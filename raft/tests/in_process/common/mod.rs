@@ -1,8 +1,10 @@
-//! Nodes for tests: in one process, each on a runtime of its own (so that one can be killed), over real sockets,
-//! with disks that outlive them.
+//! Test clusters. All nodes share the test's single-threaded runtime, and their network and disks are in
+//! memory. With `start_paused` a timeout therefore costs no real time, and a busy machine cannot make one
+//! expire.
 
 #![allow(unreachable_pub, reason = "helpers of all files beside")]
 
+mod cable;
 pub mod partitions;
 
 use bytes::Bytes;
@@ -12,6 +14,7 @@ use raft::{
 };
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -22,12 +25,12 @@ use storage::command::{Origin, PutKv};
 use storage::disk::SpaceLevel;
 use storage::log::Log;
 use storage::log_place::TruncatedTail;
-use storage::runtime::SystemRuntime;
+use storage::runtime::{Runtime, SystemRuntime};
 use storage::snapshots::{MemorySnapshots, Snapshots};
 use storage::{Change, Command};
-use tokio::net::TcpListener;
-use tokio::runtime::Runtime;
-use tokio::time::Instant;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 /// What survives the death of a node.
 #[derive(Clone)]
@@ -107,27 +110,30 @@ impl PeerMessages for Echo {
     }
 }
 
+/// Repeatable random numbers, so that a test sees the same election timeouts in every run.
+struct Seeded {
+    /// The data directory and its start count.
+    seed: (u128, u64),
+    drawn: AtomicU64,
+}
+
+impl Runtime for Seeded {
+    fn unix_ms(&self) -> u64 {
+        SystemRuntime.unix_ms()
+    }
+
+    fn random_u64(&self) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        (self.seed, self.drawn.fetch_add(1, Ordering::Relaxed)).hash(&mut hasher);
+        hasher.finish()
+    }
+}
+
 /// A running node.
 pub struct Running {
     pub node: Node,
-    runtime: Option<Runtime>,
-}
-
-impl Running {
-    /// Ends all tasks at once, as `kill -9` does.
-    pub fn kill(mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
-    }
+    /// Ends all its connections.
+    unplugged: CancellationToken,
 }
 
 /// Several nodes.
@@ -138,6 +144,8 @@ pub struct Cluster {
     pub partitions: Arc<Partitions>,
     /// Where a node listens, if that is not its address in `options`.
     pub listens: BTreeMap<NodeId, String>,
+    /// Killed nodes that may still use their disks.
+    dying: BTreeMap<NodeId, JoinHandle<()>>,
 }
 
 pub fn quick() -> Timing {
@@ -160,31 +168,24 @@ pub fn put_in(namespace: &str, key: &str, value: &str) -> Command {
     Command { origin: Origin::default(), change }
 }
 
-/// A free address, below the ports that the kernel gives to outgoing connections: no other process takes it while its
-/// node is down.
+/// An unused address of the in-memory network.
 pub fn free_address() -> String {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let number = std::process::id() * 10 + NEXT.fetch_add(1, Ordering::Relaxed);
-        let address = format!("127.0.0.1:{}", 15_000 + number % 16_000);
-        if std::net::TcpListener::bind(&address).is_ok() {
-            return address;
-        }
-    }
+    static NEXT: AtomicU32 = AtomicU32::new(10_000);
+    format!("127.0.0.1:{}", NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Listens, once the killed node's port is free.
-pub async fn listen(address: &str) -> TcpListener {
-    let bound = async {
+/// Limits the paused clock to twice the real speed for the rest of the test. The disk watchdog is a thread
+/// that samples in real time, and would miss a hang that passes in an instant.
+#[allow(clippy::disallowed_methods, reason = "it paces the clock, and waits for no condition")]
+pub fn slow_clock_for_watchdog() {
+    const STEP: Duration = Duration::from_millis(10);
+    tokio::spawn(async {
         loop {
-            match TcpListener::bind(address).await {
-                Ok(listener) => return listener,
-                Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
-            }
+            // The paused clock stands still while blocking work runs.
+            tokio::task::spawn_blocking(|| std::thread::sleep(STEP / 2)).await.unwrap();
+            sleep(STEP).await;
         }
-    };
-    let bound = tokio::time::timeout(Duration::from_secs(20), bound).await;
-    bound.unwrap_or_else(|_| panic!("another process has taken {address}"))
+    });
 }
 
 impl Cluster {
@@ -214,7 +215,14 @@ impl Cluster {
             .collect();
         let disks = members.iter().map(|m| Disk::new(u128::from(m.id) * 1000)).collect();
         let nodes = members.iter().map(|_| None).collect();
-        Self { nodes, disks, options, partitions: Arc::default(), listens: BTreeMap::new() }
+        Self {
+            nodes,
+            disks,
+            options,
+            partitions: Arc::default(),
+            listens: BTreeMap::new(),
+            dying: BTreeMap::new(),
+        }
     }
 
     /// Adds a node that is no member; not started. Gives its id.
@@ -242,27 +250,22 @@ impl Cluster {
     pub async fn start(&mut self, id: NodeId) -> String {
         let at = id as usize - 1;
         let address = self.address(id);
-        let (disk, options, partitions) =
-            (self.disks[at].clone(), self.options[at].clone(), self.partitions.clone());
-        let runtime =
-            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        let at_address = address.clone();
-        let opened = runtime.spawn(async move {
-            let listener = listen(&at_address).await;
-            disk.directory.starts.fetch_add(1, Ordering::Relaxed);
-            let parts = Parts {
-                log: disk.log.clone() as Arc<dyn Log>,
-                snapshots: Arc::new(disk.snapshots.clone()) as Arc<dyn Snapshots>,
-                runtime: Arc::new(SystemRuntime),
-                network: partitions.network(id, listener),
-                directory_id: disk.directory_id,
-                directory: disk.directory.clone(),
-                messages: Arc::new(Echo),
-            };
-            Node::open(options, parts).await
-        });
-        let node = opened.await.unwrap().unwrap();
-        self.nodes[at] = Some(Running { node, runtime: Some(runtime) });
+        if let Some(dying) = self.dying.remove(&id) {
+            dying.await.unwrap();
+        }
+        let (disk, unplugged) = (&self.disks[at], CancellationToken::new());
+        let starts = disk.directory.starts.fetch_add(1, Ordering::Relaxed);
+        let parts = Parts {
+            log: disk.log.clone() as Arc<dyn Log>,
+            snapshots: Arc::new(disk.snapshots.clone()) as Arc<dyn Snapshots>,
+            runtime: Arc::new(Seeded { seed: (disk.directory_id, starts), drawn: AtomicU64::new(0) }),
+            network: self.partitions.network(id, &address, unplugged.clone()),
+            directory_id: disk.directory_id,
+            directory: disk.directory.clone(),
+            messages: Arc::new(Echo),
+        };
+        let node = Node::open(self.options[at].clone(), parts).await.unwrap();
+        self.nodes[at] = Some(Running { node, unplugged });
         address
     }
 
@@ -273,10 +276,6 @@ impl Cluster {
             cluster.start(id).await;
         }
         cluster.leader().await;
-        // A new node hears of its leader before it has the members. When they come it connects again, and a command that
-        // it has forwarded by then has no outcome.
-        let has_members = |id| cluster.node(id).applied().borrow().is_some();
-        eventually("all have applied the members", || (1..=count as u64).all(has_members)).await;
         cluster
     }
 
@@ -284,9 +283,11 @@ impl Cluster {
         &self.nodes[id as usize - 1].as_ref().unwrap().node
     }
 
+    /// To the other nodes this is a crash: its connections end at once, and it hands nothing over.
     pub fn kill(&mut self, id: NodeId) {
-        if let Some(running) = self.nodes[id as usize - 1].take() {
-            running.kill();
+        if let Some(Running { node, unplugged }) = self.nodes[id as usize - 1].take() {
+            unplugged.cancel();
+            self.dying.insert(id, tokio::spawn(async move { node.shutdown().await }));
         }
     }
 
@@ -343,6 +344,6 @@ pub async fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
     let begin = Instant::now();
     while !is_so() {
         assert!(begin.elapsed() < Duration::from_secs(30), "not within 30 s: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        sleep(Duration::from_millis(1)).await;
     }
 }

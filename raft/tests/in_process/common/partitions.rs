@@ -1,14 +1,16 @@
-//! A network with faults: connections over real sockets end and are refused while a node is isolated; what comes in is
-//! lost while a node is deaf; and a connection breaks between a request and its reply.
+//! An in-memory network with faults: connections end and are refused while a node is isolated, incoming data
+//! is lost while a node is deaf, and a connection can break between a request and its reply.
 
-use raft::{BoxedStream, NetworkFuture, NodeId, PeerNetwork, TcpPeers};
+use super::cable;
+use raft::{BoxedStream, NetworkFuture, NodeId, PeerNetwork};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 
 /// The faults of now.
 #[derive(Default)]
@@ -16,8 +18,16 @@ pub struct Partitions {
     isolated: Mutex<BTreeSet<NodeId>>,
     deaf: Mutex<BTreeSet<NodeId>>,
     losing: Mutex<Option<Losing>>,
-    owners: Mutex<Vec<(String, NodeId)>>,
+    ports: Mutex<BTreeMap<String, Port>>,
     names: Mutex<BTreeMap<String, Vec<String>>>,
+}
+
+/// Where a node listens.
+#[derive(Clone)]
+struct Port {
+    id: NodeId,
+    incoming: mpsc::UnboundedSender<BoxedStream>,
+    unplugged: CancellationToken,
 }
 
 /// An address of a host that drops everything: no attempt to connect ends.
@@ -87,18 +97,35 @@ impl Partitions {
         self.names.lock().unwrap().insert(name.to_owned(), addresses);
     }
 
-    /// The network of one node.
-    pub fn network(self: &Arc<Self>, id: NodeId, listener: TcpListener) -> Arc<dyn PeerNetwork> {
-        let address = listener.local_addr().unwrap().to_string();
-        self.owners.lock().unwrap().push((address, id));
-        Arc::new(FaultyNetwork { id, partitions: Arc::clone(self), tcp: TcpPeers::new(listener) })
+    /// The network of a node that listens at `address` until it is unplugged.
+    pub fn network(
+        self: &Arc<Self>,
+        id: NodeId,
+        address: &str,
+        unplugged: CancellationToken,
+    ) -> Arc<dyn PeerNetwork> {
+        let (incoming, accepted) = mpsc::unbounded_channel();
+        let port = Port { id, incoming, unplugged: unplugged.clone() };
+        self.ports.lock().unwrap().insert(address.to_owned(), port);
+        Arc::new(FaultyNetwork { id, partitions: Arc::clone(self), accepted: accepted.into(), unplugged })
+    }
+
+    /// Connects to an address, without faults.
+    pub fn connect(&self, address: &str, unplugged: CancellationToken) -> io::Result<BoxedStream> {
+        let port = self.ports.lock().unwrap().get(address).cloned();
+        let port = port.filter(|port| !port.unplugged.is_cancelled() && !unplugged.is_cancelled());
+        let port = port.ok_or(io::ErrorKind::ConnectionRefused)?;
+        let (near, far) = cable::connect([unplugged, port.unplugged]);
+        port.incoming.send(Box::new(far)).map_err(|_| io::ErrorKind::ConnectionRefused)?;
+        Ok(Box::new(near))
     }
 }
 
 struct FaultyNetwork {
     id: NodeId,
     partitions: Arc<Partitions>,
-    tcp: TcpPeers,
+    accepted: tokio::sync::Mutex<mpsc::UnboundedReceiver<BoxedStream>>,
+    unplugged: CancellationToken,
 }
 
 impl PeerNetwork for FaultyNetwork {
@@ -112,20 +139,19 @@ impl PeerNetwork for FaultyNetwork {
             if address == BLACK_HOLE {
                 return std::future::pending().await;
             }
-            let owners = self.partitions.owners.lock().unwrap().clone();
-            let other = owners.iter().rev().find(|(at, _)| at == address).map(|(_, id)| *id);
+            let other = self.partitions.ports.lock().unwrap().get(address).map(|port| port.id);
             if self.partitions.is_isolated(self.id, other) {
                 return Err(io::ErrorKind::HostUnreachable.into());
             }
-            let stream = self.tcp.connect(address).await?;
+            let stream = self.partitions.connect(address, self.unplugged.clone())?;
             Ok(Box::new(FaultyStream::new(self, other, stream)) as BoxedStream)
         })
     }
 
     fn accept(&self) -> NetworkFuture<'_, (BoxedStream, String)> {
         Box::pin(async move {
-            let (stream, from) = self.tcp.accept().await?;
-            Ok((Box::new(FaultyStream::new(self, None, stream)) as BoxedStream, from))
+            let stream = self.accepted.lock().await.recv().await.ok_or(io::ErrorKind::NotConnected)?;
+            Ok((Box::new(FaultyStream::new(self, None, stream)) as BoxedStream, "127.0.0.1:1".to_owned()))
         })
     }
 }

@@ -66,11 +66,13 @@ impl PeerChannel {
         connection.filter(|c| c.is_open())
     }
 
-    /// Ends the connection, if there is one.
-    pub(crate) fn close(&self) {
-        if let Some(connection) = self.open() {
+    /// Makes the next call open a new connection. Calls in flight finish on the old one, which closes after
+    /// the last of them, or at once if it leads to another data directory than `directory_id`.
+    pub(crate) fn reconnect(&self, directory_id: u128) {
+        if let Some(connection) = self.open().filter(|open| open.info.directory_id != directory_id) {
             connection.close();
         }
+        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
     /// Sends a request, and waits for the reply.

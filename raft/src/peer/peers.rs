@@ -65,12 +65,13 @@ impl Peer {
         control.info().map(|info| info.known_version())
     }
 
-    /// Sets the data directory that this peer must have. Another one than before ends all connections.
-    fn set_directory(&self, directory_id: Option<u128>) {
-        let mut directory = self.directory.lock().unwrap_or_else(PoisonError::into_inner);
-        if directory_id.is_some() && *directory != directory_id {
-            *directory = directory_id;
-            self.channels.values().for_each(PeerChannel::close);
+    /// Sets the data directory that this peer must have. A change makes every channel reconnect, since only
+    /// the handshake with a known member checks its directory and its process.
+    fn set_directory(&self, directory_id: u128) {
+        // Unlocked before the channels are: they take the two locks in the opposite order.
+        let before = self.directory.lock().unwrap_or_else(PoisonError::into_inner).replace(directory_id);
+        if before != Some(directory_id) {
+            self.channels.values().for_each(|channel| channel.reconnect(directory_id));
         }
     }
 }
@@ -97,7 +98,9 @@ impl Peers {
     pub(crate) fn peer_with(&self, id: NodeId, directory_id: Option<u128>) -> Arc<Peer> {
         let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         let peer = peers.entry(id).or_insert_with(|| Arc::new(self.new_peer(id)));
-        peer.set_directory(directory_id);
+        if let Some(directory_id) = directory_id {
+            peer.set_directory(directory_id);
+        }
         Arc::clone(peer)
     }
 

@@ -1,13 +1,12 @@
 //! A body is parsed once in the cluster.
 
 use super::client::{Broker, Client, request};
-use super::nodes::{self, Node};
+use super::nodes::{self, Node, simulated};
 use futures_util::future::join_all;
 use raft_namesrv::wire::codes::request as code;
 
 async fn cluster() -> (Vec<Node>, Vec<Client>) {
-    let nodes = nodes::cluster(3).await;
-    join_all(nodes.iter().map(Node::settled)).await;
+    let nodes = simulated::cluster(3).await;
     let clients = join_all(nodes.iter().map(|node| Client::connect(node.address()))).await;
     (nodes, clients)
 }
@@ -17,7 +16,7 @@ fn parsed_by(nodes: &[Node]) -> u64 {
     counters.map(|counted| counted.unchanged.get() + counted.differences.get()).sum()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn followers_leave_a_change_that_comes_to_all_nodes_at_once_to_the_leader() {
     let (nodes, mut clients) = cluster().await;
     let mut broker = Broker::new("b", 300);
@@ -26,7 +25,7 @@ async fn followers_leave_a_change_that_comes_to_all_nodes_at_once_to_the_leader(
     for client in &mut clients {
         client.done(&broker.register()).await;
     }
-    // On a busy machine a copy or an answer may be late; then a follower parses, and another round follows.
+    // A copy or an answer may be late; then a follower parses, and another round follows.
     nodes::until("one node parses and two wait for it", async || {
         let (parsed, known, topic) = (parsed_by(&nodes), waited(), format!("new{}", broker.topics.len()));
         broker.topics.push((topic.clone(), 4));
@@ -41,7 +40,7 @@ async fn followers_leave_a_change_that_comes_to_all_nodes_at_once_to_the_leader(
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn no_node_parses_what_a_follower_has_registered_until_the_table_changes() {
     let (nodes, mut clients) = cluster().await;
     let (broker, follower) = (Broker::new("b", 300), (nodes::leader(&nodes).await + 1) % 3);

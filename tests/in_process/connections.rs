@@ -1,7 +1,7 @@
 //! Connections of clients: frames in pieces, limits, ends.
 
 use super::client::{Broker, Client, bytes_of, request};
-use super::nodes::{Node, PATIENCE, until};
+use super::nodes::{Node, PATIENCE, simulated, until};
 use raft_namesrv::credentials::TlsMode;
 use raft_namesrv::wire::codes::request as code;
 use std::time::Duration;
@@ -95,10 +95,10 @@ async fn broken_bytes_end_their_own_connection_only() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
     let idle = Duration::from_millis(300);
-    let node = Node::alone_with(|config| config.server.limits.idle = idle).await;
+    let node = simulated::alone_with(|config| config.server.limits.idle = idle).await;
     let mut busy = Client::connect(node.address()).await;
     let begun = Instant::now();
     let mut quiet = Client::connect(node.address()).await;
@@ -146,9 +146,9 @@ async fn a_peer_that_takes_no_answers_is_closed() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn too_many_writes_under_way_are_answered_busy() {
-    let node = Node::alone_with(|config| config.server.limits.in_flight_per_connection = 4).await;
+    let node = simulated::alone_with(|config| config.server.limits.in_flight_per_connection = 4).await;
     let mut client = Client::connect(node.address()).await;
     let puts: Vec<_> = (0..50)
         .map(|n| request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", &n.to_string()), ("value", "v")]))
@@ -166,9 +166,9 @@ async fn too_many_writes_under_way_are_answered_busy() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn writes_keep_their_order_and_look_ups_do_not_wait_for_them() {
-    let node = Node::alone().await;
+    let node = simulated::alone_with(|_| {}).await;
     let mut client = Client::connect(node.address()).await;
     let puts: Vec<_> = (0..100)
         .map(|n| request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "k"), ("value", &n.to_string())]))
@@ -251,10 +251,7 @@ async fn what_was_sent_before_a_close_is_carried_out() {
     client.send(&put).await;
     drop(client);
     let get = request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "k")]);
-    let deadline = Instant::now() + PATIENCE;
-    while other.ask(&get).await.code != 0 {
-        assert!(Instant::now() < deadline, "the put was not carried out");
-    }
+    until("the put is carried out", async || other.ask(&get).await.code == 0).await;
     assert_eq!(other.route("b_t0").await, Err(17));
     node.stop().await;
 }
@@ -279,10 +276,10 @@ async fn a_stopping_node_answers_what_is_under_way_and_closes() {
 }
 
 /// One byte now and then keeps a connection from being idle.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_frame_that_trickles_in_loses_its_place_and_whole_frames_keep_theirs() {
     let frame_time = Duration::from_millis(400);
-    let node = Node::alone_with(|config| {
+    let node = simulated::alone_with(|config| {
         config.server.limits.connections = 3;
         config.server.limits.frame_time = frame_time;
     })

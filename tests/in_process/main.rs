@@ -1,5 +1,5 @@
-//! Nodes in this process, one to five, over real sockets and real disks: what they answer, and what they do when nodes
-//! stop, die or join.
+//! One to five nodes in this process: what they answer, and what they do when nodes stop, die or join. A test
+//! that depends on a timeout or an election runs on paused time, with `nodes::simulated`.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
@@ -9,9 +9,9 @@ mod connections;
 mod limits;
 mod liveness;
 mod nodes;
+mod public_paths;
 mod readiness;
 mod reads;
-mod recordings;
 mod registration;
 mod requests;
 mod snapshots;

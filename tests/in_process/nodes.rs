@@ -1,10 +1,17 @@
 //! Nodes in this process, each on free ports with a directory of its own, started and stopped as the program does.
 
-use raft_namesrv::server::{Listening, Port};
-use raft_namesrv::service::Ready;
+pub(crate) mod simulated;
+
+use raft::Timing;
+use raft_namesrv::liveness::Liveness;
+use raft_namesrv::min_broker_id::NoticeCounters;
+use raft_namesrv::server::{Listening, Port, Server};
+use raft_namesrv::service::{Ready, Service};
 use raft_namesrv::{Listeners, NodeConfig, RunError, RunningNode, run};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use storage::ClusterVersion;
 use tempfile::TempDir;
@@ -14,18 +21,58 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Limit of waits that end at once on an idle machine and may take long on a busy one.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+/// Guards against hangs only: such waits end at once on an idle machine, and may take long on a busy one.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Election timeouts for real time, which a busy machine does not reach. Only clusters need them.
+const PATIENT_TIMING: Timing = Timing { heartbeat_ms: 100, election_min_ms: 1_000, election_max_ms: 2_000 };
 
 /// A running node.
 pub(crate) struct Node {
-    pub(crate) running: RunningNode,
-    stop: Option<oneshot::Sender<()>>,
+    pub(crate) running: Running,
+    /// Dropping it stops the node.
+    stop: oneshot::Sender<()>,
     task: JoinHandle<Result<(), RunError>>,
-    machine: Machine,
+    host: Host,
     pub(crate) config: NodeConfig,
-    /// Its data, removed when this is dropped.
-    dir: TempDir,
+}
+
+/// The parts of a [`RunningNode`] that simulated nodes have too.
+#[derive(Clone)]
+pub(crate) struct Running {
+    pub(crate) address: SocketAddr,
+    pub(crate) peer_address: SocketAddr,
+    pub(crate) http_address: Option<SocketAddr>,
+    pub(crate) node: raft::Node,
+    pub(crate) service: Arc<Service>,
+    pub(crate) server: Server,
+    pub(crate) liveness: Liveness,
+    pub(crate) notices: Arc<NoticeCounters>,
+}
+
+impl From<RunningNode> for Running {
+    fn from(running: RunningNode) -> Self {
+        let RunningNode {
+            address, peer_address, http_address, node, service, server, liveness, notices, ..
+        } = running;
+        Self { address, peer_address, http_address, node, service, server, liveness, notices }
+    }
+}
+
+/// Where a node runs.
+enum Host {
+    /// With its data, which is removed when this is dropped.
+    Real(Machine, TempDir),
+    Simulated(simulated::Host),
+}
+
+/// Settings for real time: a write succeeds however slow a busy machine makes it.
+fn patient_config(id: u64, dir: &TempDir) -> NodeConfig {
+    let mut config = NodeConfig::new(id, dir.path().join("data"));
+    config.service.request_deadline = PATIENCE / 2;
+    config.service.registration_deadline = PATIENCE / 2;
+    config.server.limits.drain = PATIENCE / 2;
+    config
 }
 
 /// The runtime of a node's tasks, so that all can end at once as those of a killed process do.
@@ -65,7 +112,7 @@ impl Node {
     /// A cluster of one with other settings, ready.
     pub(crate) async fn alone_with(change: impl FnOnce(&mut NodeConfig)) -> Self {
         let dir = TempDir::new().unwrap();
-        let mut config = NodeConfig::new(1, dir.path().join("data"));
+        let mut config = patient_config(1, &dir);
         change(&mut config);
         let node = Self::start(config, dir, client_port(), free_port().await).await;
         node.settled().await;
@@ -74,7 +121,7 @@ impl Node {
 
     /// A cluster of one on the directory `data` that is in `dir` already, ready.
     pub(crate) async fn on(dir: TempDir) -> Self {
-        let config = NodeConfig::new(1, dir.path().join("data"));
+        let config = patient_config(1, &dir);
         let node = Self::start(config, dir, client_port(), free_port().await).await;
         node.settled().await;
         node
@@ -83,7 +130,7 @@ impl Node {
     /// A node with an empty directory that knows one node of a cluster, and waits to be added.
     pub(crate) async fn joining(id: u64, contact: &Self) -> Self {
         let dir = TempDir::new().unwrap();
-        let mut config = NodeConfig::new(id, dir.path().join("data"));
+        let mut config = patient_config(id, &dir);
         config.members = vec![raft::Member { id: 1, address: contact.running.peer_address.to_string() }];
         Self::start(config, dir, client_port(), free_port().await).await
     }
@@ -115,7 +162,7 @@ impl Node {
             run(with, listeners, shutdown, |running| drop(started.send(running.clone()))).await
         });
         let Ok(running) = starting.await else { return Err(task.await.unwrap()) };
-        Ok(Self { running, stop: Some(stop), task, machine, config, dir })
+        Ok(Self { running: running.into(), stop, task, host: Host::Real(machine, dir), config })
     }
 
     /// Where brokers and clients connect to.
@@ -129,13 +176,16 @@ impl Node {
         self.listens(true).await;
     }
 
-    /// Waits until it is ready and has published its addresses: from then on each entry is the test's own.
+    /// Waits until it is ready and has written what it writes by itself: from then on each entry is the
+    /// test's own.
     pub(crate) async fn settled(&self) {
         self.ready().await;
+        let (table, address) = (|| self.running.node.table(), self.address().to_string());
         let is_published =
-            || self.running.node.table().addresses_of(self.config.node_id) == Some(&self.running.addresses());
-        until("it has published", async || {
-            self.config.known_version == ClusterVersion::FIRST || is_published()
+            || table().addresses_of(self.config.node_id).is_some_and(|at| *at.client == address);
+        until("it has settled", async || match self.host {
+            Host::Real(..) => self.config.known_version == ClusterVersion::FIRST || is_published(),
+            Host::Simulated(_) => table().cluster_version() == self.config.known_version,
         })
         .await;
     }
@@ -162,32 +212,52 @@ impl Node {
     }
 
     /// Stops it as SIGTERM does; gives what a later start needs.
-    pub(crate) async fn stop(mut self) -> Stopped {
-        let addresses = (self.running.address, self.running.peer_address);
-        drop(self.stop.take());
-        tokio::time::timeout(PATIENCE, self.task).await.expect("it did not stop").unwrap().unwrap();
-        drop(self.running);
-        Stopped { config: self.config, dir: self.dir, addresses }
+    pub(crate) async fn stop(self) -> Stopped {
+        let Self { running, stop, task, host, config } = self;
+        drop(stop);
+        tokio::time::timeout(PATIENCE, task).await.expect("it did not stop").unwrap().unwrap();
+        let remains = match host {
+            Host::Real(_, dir) => Remains::Real(dir),
+            Host::Simulated(host) => Remains::Simulated { host, dying: None },
+        };
+        Stopped { config, remains, addresses: (running.address, running.peer_address) }
     }
 
     /// Ends it as kill -9 does: it sends nothing, transfers no leadership, and its connections are closed.
     pub(crate) async fn kill(self) -> Stopped {
-        let addresses = (self.running.address, self.running.peer_address);
         // If it were dropped before, `stop` would end the node gracefully.
-        let Self { running, stop: _stop, machine, config, dir, .. } = self;
-        machine.halt().await;
-        // No task runs any more; but liveness and the node hold each other, and so files and ports would stay open.
+        let Self { running, stop: _stop, task, host, config } = self;
+        let remains = match host {
+            Host::Real(machine, dir) => {
+                machine.halt().await;
+                Remains::Real(dir)
+            }
+            Host::Simulated(host) => {
+                host.unplugged.cancel();
+                Remains::Simulated { host, dying: Some(task) }
+            }
+        };
+        // Liveness and the node hold each other, and so files and ports would stay open.
         running.liveness.stop();
-        drop(running);
-        Stopped { config, dir, addresses }
+        Stopped { config, remains, addresses: (running.address, running.peer_address) }
     }
 }
 
 /// A node that was stopped.
 pub(crate) struct Stopped {
     config: NodeConfig,
-    dir: TempDir,
+    remains: Remains,
     addresses: (SocketAddr, SocketAddr),
+}
+
+/// What it starts again from.
+enum Remains {
+    Real(TempDir),
+    /// A killed node stops in the background, cut off from the others.
+    Simulated {
+        host: simulated::Host,
+        dying: Option<JoinHandle<Result<(), RunError>>>,
+    },
 }
 
 impl Stopped {
@@ -214,9 +284,19 @@ impl Stopped {
 
     /// Starts it again on its ports. Does not wait until it is ready.
     pub(crate) async fn start(self) -> Node {
-        let clients = Port::bind(self.addresses.0).unwrap();
-        let peers = TcpListener::bind(self.addresses.1).await.unwrap();
-        Node::start(self.config, self.dir, clients, peers).await
+        let (clients, peers) = self.addresses;
+        match self.remains {
+            Remains::Real(dir) => {
+                let peers = TcpListener::bind(peers).await.unwrap();
+                Node::start(self.config, dir, Port::bind(clients).unwrap(), peers).await
+            }
+            Remains::Simulated { host, dying } => {
+                if let Some(dying) = dying {
+                    dying.await.unwrap().unwrap();
+                }
+                host.start(self.config, Port::bind(clients).unwrap()).await
+            }
+        }
     }
 }
 
@@ -247,8 +327,9 @@ async fn start(nodes: u64, change: impl Fn(&mut NodeConfig)) -> Vec<Node> {
     let mut starting = Vec::new();
     for (id, clients, peers) in ports {
         let dir = TempDir::new().unwrap();
-        let mut config = NodeConfig::new(id, dir.path().join("data"));
+        let mut config = patient_config(id, &dir);
         config.members = members.clone();
+        config.timing = PATIENT_TIMING;
         change(&mut config);
         starting.push(Node::start(config, dir, clients, peers));
     }
@@ -311,26 +392,32 @@ pub(crate) async fn was_elected(leaderless: JoinHandle<Duration>) {
 /// Waits until all nodes have applied the highest revision of all.
 pub(crate) async fn same_revision(nodes: &[Node]) -> u64 {
     let furthest = nodes.iter().map(Node::revision).max().unwrap();
-    let deadline = Instant::now() + PATIENCE;
-    for node in nodes {
-        node.running.node.wait_applied(furthest, deadline).await.unwrap();
-    }
+    until("all have that revision", async || nodes.iter().all(|node| node.revision() >= furthest)).await;
     furthest
 }
 
 /// Waits for a condition that other tasks bring about.
 pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let begun = Instant::now();
     while !holds().await {
-        assert!(Instant::now() < deadline, "not in time: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await;
+        assert!(begun.elapsed() < PATIENCE, "not in time: {what}");
+        // A long wait polls less often.
+        let pause = (begun.elapsed() / 10).clamp(Duration::from_millis(5), Duration::from_millis(100));
+        tokio::time::sleep(pause).await;
     }
 }
 
+/// Any port of a loopback address that nothing else in this process uses, so that no other test takes the
+/// port while its node is down.
+fn own_address() -> SocketAddr {
+    static NEXT: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
+    SocketAddr::from((Ipv4Addr::from_bits(NEXT.fetch_add(1, Ordering::Relaxed)), 0))
+}
+
 fn client_port() -> Port {
-    Port::bind("127.0.0.1:0".parse().unwrap()).unwrap()
+    Port::bind(own_address()).unwrap()
 }
 
 async fn free_port() -> TcpListener {
-    TcpListener::bind("127.0.0.1:0").await.unwrap()
+    TcpListener::bind(own_address()).await.unwrap()
 }

@@ -2,7 +2,7 @@
 
 use super::client::{Broker, Client, bytes_of, request};
 use super::liveness::{assert_stays, let_another_pass};
-use super::nodes::{self, Node, PATIENCE, Stopped};
+use super::nodes::{self, Node, PATIENCE, Stopped, simulated};
 use raft::{MemberChange, Phase, SnapshotPolicy};
 use raft_namesrv::service::Ready;
 use raft_namesrv::wire::RemotingCommand;
@@ -25,6 +25,37 @@ async fn http(node: &Node, path: &str) -> u16 {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).await.unwrap();
     answer.split(' ').nth(1).unwrap().parse().unwrap()
+}
+
+/// Status codes of `/livez` and `/readyz`.
+async fn probes(node: &Node) -> (u16, u16) {
+    (http(node, "/livez").await, http(node, "/readyz").await)
+}
+
+/// The smoke test in real time of the states that the tests on paused time go through.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn probes_follow_readiness() {
+    let mut nodes = nodes::cluster_with(5, |config| {
+        config.service.readiness.staleness_max = (config.node_id == 2).then_some(Duration::from_secs(3));
+    })
+    .await;
+    nodes::let_lead(&nodes[0]).await;
+    let removed = nodes.pop().unwrap();
+    nodes[0].running.node.change_members(MemberChange::Remove(5), Instant::now() + PATIENCE).await.unwrap();
+    removed.becomes(Ready::No).await;
+    assert_eq!(probes(&removed).await, (200, 503));
+
+    // Two of four voters are no quorum.
+    let mut stopped = futures_util::future::join_all(nodes.drain(2..).map(Node::stop)).await;
+    nodes[0].becomes(Ready::Stale).await;
+    assert_eq!(probes(&nodes[0]).await, (200, 200));
+    nodes[1].becomes(Ready::No).await;
+    assert_eq!(probes(&nodes[1]).await, (200, 503), "beyond its staleness limit");
+
+    nodes.push(stopped.remove(0).start().await);
+    for node in &nodes {
+        nodes::until("it is ready again", async || probes(node).await == (200, 200)).await;
+    }
 }
 
 /// A connection to the first node, of a broker `b` that all nodes know.
@@ -50,9 +81,9 @@ async fn put(client: &mut Client, key: &str, value: &str) {
 
 /// The entries that it lacks are purged, so it gets a snapshot. Until it has caught up it answers "not ready", and never
 /// with the old table.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_was_away_for_long_answers_nothing_from_before() {
-    let mut nodes = nodes::cluster_with(3, |config| {
+    let mut nodes = simulated::cluster_with(3, |config| {
         config.snapshots = SnapshotPolicy { entries: 20, log_bytes_max: 1, ..SnapshotPolicy::default() };
     })
     .await;
@@ -72,6 +103,7 @@ async fn a_node_that_was_away_for_long_answers_nothing_from_before() {
         assert!(begun.elapsed() < PATIENCE, "nothing is purged");
         put(&mut client, "k", &n.to_string()).await;
         n += 1;
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
     // The broker has registered and sent nothing since.
     let key = BrokerKey { cluster: new.cluster.as_str().into(), address: new.address.as_str().into() };
@@ -128,10 +160,11 @@ async fn put_entries(nodes: &[Node], count: usize) {
 }
 
 /// Only the log can bring it up to date, and that takes a while.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_ten_thousand_entries_behind_answers_nothing_from_between() {
-    const ENTRIES: usize = 10_000;
-    let mut nodes = nodes::cluster_with(3, |config| {
+#[tokio::test(start_paused = true)]
+async fn a_node_that_is_far_behind_answers_nothing_from_between() {
+    /// More than the 1,024 that fit one append.
+    const ENTRIES: usize = 1_200;
+    let mut nodes = simulated::cluster_with(3, |config| {
         config.batch_commands_max = 1;
         config.service.readiness.recovery_wait = None;
     })
@@ -172,9 +205,9 @@ async fn a_node_that_is_ten_thousand_entries_behind_answers_nothing_from_between
 
 /// One node runs when it is removed, and one is down and learns it later from the others. Neither serves again, and both
 /// close their connections: clients would stay with them as long as they answer anything.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn removed_nodes_answer_nothing_also_when_they_were_away() {
-    let mut nodes = nodes::cluster_with(5, |config| {
+    let mut nodes = simulated::cluster_with(5, |config| {
         config.service.readiness.recovery_wait = Some(Duration::from_millis(500));
     })
     .await;
@@ -198,7 +231,6 @@ async fn removed_nodes_answer_nothing_also_when_they_were_away() {
     assert!(Client::is_refused(here.address()).await);
     let_another_pass(&nodes, "other").await;
     assert_stays(&nodes, &second).await;
-    assert_eq!((http(&here, "/livez").await, http(&here, "/readyz").await), (200, 503));
 
     let away = away.start().await;
     let begun = Instant::now();
@@ -208,7 +240,6 @@ async fn removed_nodes_answer_nothing_also_when_they_were_away() {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(Client::is_refused(away.address()).await);
-    assert_eq!((http(&away, "/livez").await, http(&away, "/readyz").await), (200, 503));
     for node in nodes.into_iter().chain([here, away]) {
         node.stop().await;
     }
@@ -223,11 +254,11 @@ async fn denies(client: &mut Client, look_up: &RemotingCommand) {
     }
 }
 
-/// Beyond `max_staleness` it stops answering look-ups, sends its clients on, and later goes on by itself. It is alive all the
-/// time, and closing the connections of its brokers removes none.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_its_quorum_is_alive_and_beyond_max_staleness_not_ready() {
-    let nodes = nodes::cluster_with(3, |config| {
+/// Beyond `max_staleness` it stops answering look-ups, sends its clients on, and later goes on by itself.
+/// Closing the connections of its brokers removes none.
+#[tokio::test(start_paused = true)]
+async fn a_node_without_its_quorum_is_not_ready_beyond_max_staleness() {
+    let nodes = simulated::cluster_with(3, |config| {
         config.service.readiness.staleness_max = Some(Duration::from_secs(5));
     })
     .await;
@@ -250,13 +281,11 @@ async fn a_node_without_its_quorum_is_alive_and_beyond_max_staleness_not_ready()
     assert!(lost.elapsed() < Duration::from_secs(3), "{:?}", lost.elapsed());
     left.listens(false).await;
     assert!(Client::is_refused(left.address()).await);
-    assert_eq!((http(&left, "/livez").await, http(&left, "/readyz").await), (200, 503));
 
     let back = stopped.pop().unwrap().start().await;
     let nodes = [left, back];
     for node in &nodes {
         node.ready().await;
-        assert_eq!(http(node, "/readyz").await, 200);
     }
     assert_stays(&nodes, &Broker::new("b", 3)).await;
     for node in nodes {
@@ -280,9 +309,9 @@ async fn when_clients_are_sent_on_the_connections_of_brokers_stay() {
 }
 
 /// By default a running node goes on, marks its answers as stale, and stops doing so once a leader is there.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_running_node_that_loses_its_leader_goes_on_marked_stale() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let mut client = with_a_broker(&nodes).await;
     let (left, mut stopped) = all_but_one_stopped(nodes).await;
     left.becomes(Ready::Stale).await;
@@ -293,7 +322,6 @@ async fn a_running_node_that_loses_its_leader_goes_on_marked_stale() {
     assert!(client.route("b_t0").await.is_ok());
     denies_nothing(&mut client).await;
     assert!(Client::connect(left.address()).await.route("b_t0").await.is_ok());
-    assert_eq!((http(&left, "/livez").await, http(&left, "/readyz").await), (200, 200));
     let back = stopped.pop().unwrap().start().await;
     left.becomes(Ready::Yes).await;
     for node in [left, back] {
@@ -317,9 +345,9 @@ async fn denies_nothing(client: &mut Client) {
 }
 
 /// Its log does not say what the majority has acknowledged after it ended.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_restarted_node_without_a_leader_shows_what_it_has_and_denies_nothing() {
-    let nodes = nodes::cluster_with(3, |config| {
+    let nodes = simulated::cluster_with(3, |config| {
         config.service.readiness.recovery_wait = Some(Duration::from_millis(500));
     })
     .await;
@@ -344,7 +372,7 @@ async fn a_joining_node_answers_nothing_before_it_has_caught_up() {
     }
     let joining = Node::joining(2, &first).await;
     assert!(Client::is_refused(joining.address()).await);
-    assert_eq!((http(&joining, "/livez").await, http(&joining, "/readyz").await), (200, 503));
+    assert_eq!(probes(&joining).await, (200, 503));
     let member = raft::Member { id: 2, address: joining.running.peer_address.to_string() };
     let deadline = Instant::now() + PATIENCE;
     let adding = first.running.node.change_members(MemberChange::AddLearner(member), deadline);
@@ -371,6 +399,6 @@ async fn a_node_that_begins_to_stop_refuses_writes_and_answers_look_ups() {
     node.running.service.stop();
     assert!(client.route("b_t0").await.is_ok());
     assert_eq!(client.ask(&Broker::new("c", 3).register()).await.code, 1);
-    assert_eq!((http(&node, "/livez").await, http(&node, "/readyz").await), (200, 503));
+    assert_eq!(probes(&node).await, (200, 503));
     node.stop().await;
 }

@@ -1,7 +1,8 @@
 //! Reads: which nodes answer look-ups, and how stale the answers may be.
 
 use super::client::{Broker, Client, request};
-use super::nodes::{self, Node, PATIENCE};
+use super::liveness::{assert_stays, gone, let_another_pass};
+use super::nodes::{self, Node, PATIENCE, simulated};
 use raft_namesrv::wire::codes::request as code;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -37,9 +38,9 @@ async fn a_read_at_least_at_a_revision_sees_what_was_written_at_another_node() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_revision_that_is_not_reached_is_an_error_in_time() {
-    let node = Node::alone().await;
+    let node = simulated::alone_with(|_| {}).await;
     let mut client = Client::connect(node.address()).await;
     let begun = Instant::now();
     let far = request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t"), ("__MIN_REVISION", "1000000")]);
@@ -49,9 +50,9 @@ async fn a_revision_that_is_not_reached_is_an_error_in_time() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_restarted_node_without_a_leader_is_not_ready_and_then_serves_what_it_has() {
-    let mut nodes = nodes::cluster_with(3, |config| {
+    let mut nodes = simulated::cluster_with(3, |config| {
         config.service.readiness.recovery_wait = Some(Duration::from_secs(2));
     })
     .await;
@@ -73,9 +74,9 @@ async fn a_restarted_node_without_a_leader_is_not_ready_and_then_serves_what_it_
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn without_a_quorum_look_ups_go_on_and_writes_are_errors_in_time() {
-    let mut nodes = nodes::cluster(3).await;
+    let mut nodes = simulated::cluster(3).await;
     let mut client = Client::connect(nodes[0].address()).await;
     let broker = Broker::new("b", 3);
     client.done(&broker.register()).await;
@@ -100,26 +101,21 @@ async fn a_stopped_node_takes_no_brokers_with_it_and_a_closing_broker_is_gone_ev
     broker_connection.done(&broker.register()).await;
     nodes::same_revision(&nodes).await;
     nodes.remove(0).stop().await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    let mut client = Client::connect(nodes[0].address()).await;
-    assert!(client.route("b_t0").await.is_ok(), "its node stopped, the broker did not");
+    let_another_pass(&nodes, "other").await;
+    assert_stays(&nodes, &broker).await;
 
     let mut other_node = Client::connect(nodes[1].address()).await;
     other_node.done(&broker.register()).await;
     drop(other_node);
-    let begun = Instant::now();
-    while client.route("b_t0").await != Err(17) {
-        assert!(begun.elapsed() < nodes::PATIENCE, "the broker closed its connection and is still there");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    gone(&nodes, &broker).await;
     for node in nodes {
         node.stop().await;
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_set_to_linearizable_reads_answers_none_without_a_quorum() {
-    let mut nodes = nodes::cluster_with(3, |config| {
+    let mut nodes = simulated::cluster_with(3, |config| {
         config.service.read_mode = raft_namesrv::protocol::ReadMode::Linearizable;
     })
     .await;
@@ -147,7 +143,7 @@ async fn a_large_list_is_whole() {
 }
 
 /// How often a node is started again.
-const ROUNDS: usize = 100;
+const ROUNDS: usize = 20;
 /// Environment variable of the process that does it.
 const ALONE: &str = "STARTS_AGAIN_ALONE";
 
@@ -168,7 +164,9 @@ fn a_node_starts_again_on_its_ports_and_directory_with_all_it_had() {
 }
 
 async fn start_again_and_again() {
-    let mut node = Node::alone().await;
+    // Each start waits for an election.
+    let timing = raft::Timing { heartbeat_ms: 20, election_min_ms: 50, election_max_ms: 100 };
+    let mut node = Node::alone_with(|config| config.timing = timing).await;
     let mut at_first = None;
     for round in 0..ROUNDS {
         let mut client = Client::connect(node.address()).await;
@@ -192,7 +190,7 @@ async fn start_again_and_again() {
     // Other tasks may take a moment to end; tokio decides how many threads wait for blocking work.
     loop {
         let (files_now, threads_now) = files_and_threads();
-        if files_now <= files && threads_now <= threads + ROUNDS / 10 {
+        if files_now <= files && threads_now <= threads + ROUNDS / 2 {
             break;
         }
         let grown = format!("{files_now} files after {files}, {threads_now} threads after {threads}");

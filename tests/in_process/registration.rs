@@ -1,9 +1,10 @@
 //! Registrations: unchanged, refused, superseded, large.
 
 use super::client::{Broker, Client, bytes_of, request};
-use super::nodes::{self, Node};
+use super::nodes::{self, Node, simulated};
 use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unchanged_registration_writes_no_entry_and_is_known_by_its_bytes() {
@@ -155,9 +156,9 @@ async fn odd_registrations_are_taken_whole_or_change_nothing() {
     node.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn three_copies_of_a_registration_are_one_change() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let mut clients = Vec::new();
     for node in &nodes {
         clients.push(Client::connect(node.address()).await);
@@ -187,10 +188,10 @@ async fn three_copies_of_a_registration_are_one_change() {
 
 /// Two registrations of a broker are under way through different nodes. When the older one finds that the newer one was
 /// carried out, it is superseded.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_registration_that_waited_never_undoes_a_later_one() {
-    const ROUNDS_MAX: i64 = 300;
-    let nodes = nodes::cluster(3).await;
+    const ROUNDS: i64 = 20;
+    let nodes = simulated::cluster(3).await;
     let mut early = Client::connect(nodes[0].address()).await;
     let mut late = Client::connect(nodes[1].address()).await;
     let superseded = &nodes[0].running.service.registrations.conflicts;
@@ -201,10 +202,15 @@ async fn a_registration_that_waited_never_undoes_a_later_one() {
     };
     early.done(&state(1).register()).await;
     let mut seen = 0;
-    for round in 1..=ROUNDS_MAX {
+    for round in 1..=ROUNDS {
         let (older, newer) = (state(round * 2).register(), state(round * 2 + 1).register());
         let before = superseded.get();
-        tokio::join!(late.done(&newer), early.done(&older));
+        // Some of these delays let it arrive after the newer one was proposed, and before that is applied.
+        let delayed = async {
+            tokio::time::sleep(Duration::from_millis(round.unsigned_abs() % 10)).await;
+            early.done(&older).await
+        };
+        tokio::join!(late.done(&newer), delayed);
         nodes::same_revision(&nodes).await;
         if superseded.get() == before {
             continue;
@@ -213,11 +219,8 @@ async fn a_registration_that_waited_never_undoes_a_later_one() {
         let queues = route["queueDatas"][0]["readQueueNums"].as_i64();
         assert_eq!(queues, Some(round * 2 + 1), "round {round}: the older one took the newer one back");
         seen += 1;
-        if seen == 5 {
-            break;
-        }
     }
-    assert!(seen > 0, "in {ROUNDS_MAX} rounds the older one never came second");
+    assert!(seen > 0, "in {ROUNDS} rounds the older one never came second");
     for node in nodes {
         node.stop().await;
     }

@@ -5,7 +5,7 @@ use super::{
     removals, routes_to, send_oneway, until,
 };
 use crate::client::{Broker, Client, request};
-use crate::nodes::{self, Node, PATIENCE};
+use crate::nodes::{self, Node, PATIENCE, simulated};
 use raft::{MemberChange, Phase};
 use raft_namesrv::wire::codes::request::DELETE_TOPIC_IN_NAMESRV;
 use std::time::Duration;
@@ -26,18 +26,18 @@ async fn beat(client: &mut Client, broker: &Broker, with: Beat) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_broker_that_closes_everything_is_gone_everywhere_at_once() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     leaves_at_once(&nodes).await;
     for node in nodes {
         node.stop().await;
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_broker_that_has_changed_topics_without_a_new_data_version_leaves_too() {
-    let (nodes, broker) = ([Node::alone().await], Broker::new("b", 2));
+    let (nodes, broker) = ([simulated::alone_with(|_| {}).await], Broker::new("b", 2));
     let mut connection = registered(&nodes[0], &broker).await;
     let_another_pass(&nodes, "other").await;
     connection.done(&request(DELETE_TOPIC_IN_NAMESRV, &[("topic", "b_t1")])).await;
@@ -48,9 +48,9 @@ async fn a_broker_that_has_changed_topics_without_a_new_data_version_leaves_too(
 }
 
 /// The leader probes members only, and waits for their answers only.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn removed_nodes_that_still_run_hold_up_no_leave() {
-    let mut nodes = nodes::cluster(5).await;
+    let mut nodes = simulated::cluster(5).await;
     let hears_all = |node: &Node| {
         let others = node.running.liveness.nodes();
         others.len() == 4 && others.iter().all(|other| other.reachable)
@@ -74,10 +74,9 @@ async fn removed_nodes_that_still_run_hold_up_no_leave() {
 /// A broker closes its connections to all nodes, several times.
 async fn leaves_at_once(nodes: &[Node]) {
     const ROUNDS: usize = 5;
-    /// More often than not, since a machine may be busy. A leader that waits for somebody in vain waits a second.
+    /// A leader that waits for a node in vain waits a second.
     const AT_ONCE: Duration = Duration::from_millis(500);
     let broker = Broker::new("b", 2);
-    let mut took = Vec::new();
     for _ in 0..ROUNDS {
         let connections = registered_everywhere(nodes, &broker).await;
         nodes::same_revision(nodes).await;
@@ -85,18 +84,16 @@ async fn leaves_at_once(nodes: &[Node]) {
         let closed = Instant::now();
         drop(connections);
         gone(nodes, &broker).await;
-        took.push(closed.elapsed());
+        assert!(closed.elapsed() < AT_ONCE, "{:?}", closed.elapsed());
     }
-    took.sort_unstable();
-    assert!(took[ROUNDS / 2] < AT_ONCE, "{took:?}");
     for node in nodes {
         assert_eq!(removals(node, &broker), [Cause::Disconnected; ROUNDS]);
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn one_connection_anywhere_keeps_a_broker_until_that_closes_too() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let leader = nodes::leader(&nodes).await;
     let broker = Broker::new("b", 2);
     for kept in [leader, (leader + 1) % 3] {
@@ -114,9 +111,9 @@ async fn one_connection_anywhere_keeps_a_broker_until_that_closes_too() {
 }
 
 /// Several brokers over one connection: Java loses only one of them.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn all_brokers_of_a_connection_go_with_it_but_for_one_that_has_another() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let leader = nodes::leader(&nodes).await;
     for (at, other) in [(leader, (leader + 1) % 3), ((leader + 1) % 3, (leader + 2) % 3)] {
         let both = [Broker::new("one", 2), Broker::new("two", 2)];
@@ -147,9 +144,9 @@ async fn all_brokers_of_a_connection_go_with_it_but_for_one_that_has_another() {
 }
 
 /// A connection over which it never registered counts too.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_connection_with_heartbeats_only_keeps_a_broker_until_it_closes() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let leader = nodes::leader(&nodes).await;
     let (one, two) = ((leader + 1) % 3, (leader + 2) % 3);
     let places = [(leader, one), (one, leader), (one, two), (one, one), (leader, leader)];
@@ -174,9 +171,9 @@ async fn a_connection_with_heartbeats_only_keeps_a_broker_until_it_closes() {
 }
 
 /// Its connections were closed by us.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn brokers_of_a_node_that_stops_live_until_their_timeout() {
-    let mut nodes = nodes::cluster(3).await;
+    let mut nodes = simulated::cluster(3).await;
     let at = (nodes::leader(&nodes).await + 1) % 3;
     let (brief, long) = (broker("brief", 3_000), Broker::new("long", 2));
     let mut connections = [registered(&nodes[at], &brief).await, registered(&nodes[at], &long).await];
@@ -196,16 +193,16 @@ async fn brokers_of_a_node_that_stops_live_until_their_timeout() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn brokers_of_a_follower_that_dies_live_until_their_timeout() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let at = (nodes::leader(&nodes).await + 1) % 3;
     without_the_node_that_knows_them(nodes, at, async |follower, _| drop(follower.kill().await)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn brokers_of_a_leader_that_dies_live_until_their_timeout() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let at = nodes::leader(&nodes).await;
     without_the_node_that_knows_them(nodes, at, async |leader, others| {
         let (_dead, leaderless) = nodes::kill_leader(leader, others).await;
@@ -237,9 +234,9 @@ async fn without_the_node_that_knows_them(
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_close_of_an_old_connection_does_not_remove_who_registered_on_a_new_one() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let leader = nodes::leader(&nodes).await;
     let places = [(leader, leader), (leader, (leader + 1) % 3), ((leader + 1) % 3, (leader + 2) % 3)];
     for (at, (old, new)) in places.into_iter().enumerate() {
@@ -260,9 +257,9 @@ async fn the_close_of_an_old_connection_does_not_remove_who_registered_on_a_new_
 
 /// The broker closes, and registers again before the leader can have decided: it may leave for a moment at most, and the
 /// last answer that it got holds.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_broker_that_reconnects_at_once_is_there_after_its_answer() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let broker = Broker::new("b", 2);
     let mut last = registered_everywhere(&nodes, &broker).await;
     for round in 0..20 {
@@ -272,7 +269,11 @@ async fn a_broker_that_reconnects_at_once_is_there_after_its_answer() {
         for step in 0..3 {
             let node = &nodes[(round + step) % 3];
             next.push(registered(node, &broker).await);
-            assert!(routes_to(node, &broker).await, "round {round}: told success and not there");
+            assert_eq!(
+                routes_to(node, &broker).await,
+                Some(true),
+                "round {round}: told success and not there"
+            );
         }
         last = next;
     }
@@ -283,9 +284,9 @@ async fn a_broker_that_reconnects_at_once_is_there_after_its_answer() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn what_an_old_master_does_late_leaves_its_successor_alone() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let old = Broker { address: "old.test:10911".into(), state_version: 1, ..Broker::new("b", 2) };
     let new = Broker { address: "new.test:10911".into(), state_version: 2, ..Broker::new("b", 2) };
     let old_connections = registered_everywhere(&nodes, &old).await;

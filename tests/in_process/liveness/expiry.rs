@@ -5,15 +5,15 @@ use super::{
     while_beating,
 };
 use crate::client::{Broker, Client, request};
-use crate::nodes::{self, Node};
+use crate::nodes::{self, Node, simulated};
 use raft_namesrv::wire::codes::request as code;
 use serde_json::json;
 use std::time::Duration;
 use storage::route_info::BrokerKey;
 use tokio::time::Instant;
 
-/// Beyond a broker's own timeout, for a busy machine: what a majority could not hear of each other is left out of silences.
-const MARGIN: Duration = Duration::from_secs(8);
+/// Beyond a broker's own timeout: an election, and the grace that a new leader adds.
+const MARGIN: Duration = Duration::from_secs(5);
 
 /// Until when a broker that says nothing since then must be gone.
 fn time_of(silent: &Broker) -> Duration {
@@ -27,9 +27,9 @@ async fn gone_in_time(nodes: &[Node], silent: &Broker, since: Instant) {
     assert!(took < time_of(silent), "{} was there for {took:?}", silent.name);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_silent_broker_goes_and_its_connections_are_closed() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let silent = broker("silent", 1_500);
     let begun = Instant::now();
     let mut connections = registered_everywhere(&nodes, &silent).await;
@@ -46,10 +46,20 @@ async fn a_silent_broker_goes_and_its_connections_are_closed() {
     }
 }
 
-/// A slave that may act for its master does so by the master's own timeout, and until the master is back.
+/// The smoke test of expiry in real time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn silent_broker_expires_in_real_time() {
+    let (nodes, silent) = ([Node::alone().await], broker("silent", 1_000));
+    let mut connection = registered(&nodes[0], &silent).await;
+    gone(&nodes, &silent).await;
+    assert_expired(&nodes[0], &silent);
+    assert!(connection.is_closed().await);
+}
+
+/// A slave that may act for its master does so by the master's own timeout, and until the master is back.
+#[tokio::test(start_paused = true)]
 async fn the_slave_of_a_silent_master_stands_in_for_it_at_every_node() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let change = request(code::UPDATE_NAMESRV_CONFIG, &[]).with_body(b"supportActingMaster=true".to_vec());
     Client::connect(nodes[0].address()).await.done(&change).await;
     let acting = |broker: &Broker| broker.register().with("enableActingMaster", "true");
@@ -100,9 +110,9 @@ async fn two_timeouts_pass(nodes: &[Node], timeout_ms: i64) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn heartbeats_through_any_node_keep_a_broker() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let leader = nodes::leader(&nodes).await;
     let (one, two) = ((leader + 1) % 3, (leader + 2) % 3);
     let brokers = [broker("beats", 3_000), broker("asks", 3_000), broker("asks-leader", 3_000)];
@@ -140,10 +150,10 @@ async fn heartbeats_through_any_node_keep_a_broker() {
 }
 
 /// Each change of leader leaves a lease the grace, which is the whole timeout of a broker with a short one, and no more.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leaders_that_change_keep_a_silent_broker_for_one_grace_and_lose_no_living_one() {
     const CHANGES: usize = 4;
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let (silent, living) = (broker("silent", 4_000), broker("living", 4_000));
     let _silent = registered(&nodes[0], &silent).await;
     let _living = registered(&nodes[1], &living).await;
@@ -168,12 +178,12 @@ async fn leaders_that_change_keep_a_silent_broker_for_one_grace_and_lose_no_livi
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_stops_neither_keeps_the_silent_nor_loses_the_living() {
     Box::pin(without_the_former_leader(async |former, _| drop(former.stop().await))).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_dies_neither_keeps_the_silent_nor_loses_the_living() {
     Box::pin(without_the_former_leader(async |former, others| {
         let (_dead, leaderless) = nodes::kill_leader(former, others).await;
@@ -183,7 +193,7 @@ async fn a_leader_that_dies_neither_keeps_the_silent_nor_loses_the_living() {
 }
 
 async fn without_the_former_leader(end: impl AsyncFnOnce(Node, &[Node])) {
-    let mut nodes = nodes::cluster(3).await;
+    let mut nodes = simulated::cluster(3).await;
     let former = nodes.remove(nodes::leader(&nodes).await);
     let (silent, living) = (broker("silent", 3_000), broker("living", 3_000));
     let _silent = registered(&nodes[0], &silent).await;
@@ -206,9 +216,9 @@ async fn without_the_former_leader(end: impl AsyncFnOnce(Node, &[Node])) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn after_a_restart_of_all_nodes_every_broker_has_its_full_time() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let (returning, lost) = (broker("returning", 4_000), broker("lost", 4_000));
     let connections =
         [registered_everywhere(&nodes, &returning).await, registered_everywhere(&nodes, &lost).await];

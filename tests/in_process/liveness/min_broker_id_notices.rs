@@ -2,7 +2,7 @@
 
 use super::{Broker, gone, until};
 use crate::client::{Client, request};
-use crate::nodes::{self, Node, PATIENCE};
+use crate::nodes::{self, Node, PATIENCE, simulated};
 use bytes::BytesMut;
 use raft_namesrv::wire::{Decoder, RemotingCommand, codes::request as code};
 use std::net::SocketAddr;
@@ -48,7 +48,8 @@ async fn take_all(mut stream: TcpStream, to: mpsc::UnboundedSender<RemotingComma
     let (mut decoder, mut bytes) = (Decoder::for_client(), BytesMut::new());
     while stream.read_buf(&mut bytes).await.is_ok_and(|read| read > 0) {
         while let Some(command) = decoder.next(&mut bytes).unwrap() {
-            to.send(command).unwrap();
+            // The test may not care what this port receives.
+            let _ = to.send(command);
         }
     }
 }
@@ -110,11 +111,11 @@ fn said(notice: &RemotingCommand) -> (i32, i64, Option<&str>) {
     (notice.code, id, notice.field("offlineBrokerAddr"))
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn each_change_causes_one_notice_and_a_restart_none() {
-    let mut nodes = nodes::cluster(3).await;
+    let mut nodes = simulated::cluster(3).await;
     let (mut one, mut two) = (Port::open().await, Port::open().await);
-    let lowest = member(0, "127.0.0.1:9".parse().unwrap());
+    let lowest = member(0, Port::open().await.address);
     let (first, second) = (member(1, one.address), member(2, two.address));
     let mut stay = Vec::new();
     for node in &nodes {
@@ -173,13 +174,13 @@ async fn each_change_causes_one_notice_and_a_restart_none() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn brokers_that_take_no_connection_or_do_not_read_hold_up_neither_the_table_nor_another() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let (hole, mut two) = (BlackHole::open().await, Port::open().await);
     // The kernel takes connections for it, and nobody reads.
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let lowest = member(0, "127.0.0.1:9".parse().unwrap());
+    let lowest = member(0, Port::open().await.address);
     let mut stay = Vec::new();
     for member in [member(1, hole.address), member(2, mute.local_addr().unwrap()), member(3, two.address)] {
         stay.push(join(&nodes[0], &member).await);
@@ -206,12 +207,12 @@ async fn brokers_that_take_no_connection_or_do_not_read_hold_up_neither_the_tabl
 }
 
 /// The leader dies: the next one may tell it again, and tells what follows.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_change_causes_a_notice_also_when_the_leader_has_just_gone() {
-    let mut nodes = nodes::cluster(3).await;
+    let mut nodes = simulated::cluster(3).await;
     let mut two = Port::open().await;
     let former = nodes.remove(nodes::leader(&nodes).await);
-    let lowest = member(1, "127.0.0.1:9".parse().unwrap());
+    let lowest = member(1, Port::open().await.address);
     let _stays = join(&nodes[0], &member(2, two.address)).await;
     let connection = join(&nodes[1], &lowest).await;
     switch_on(&nodes[0]).await;

@@ -1,4 +1,4 @@
-//! Which brokers stay and which go, at three nodes over real connections.
+//! Which brokers stay and which go, mostly at three nodes on paused time.
 
 mod disconnects;
 mod expiry;
@@ -43,27 +43,28 @@ async fn send_oneway(client: &mut Client, command: RemotingCommand) {
     assert_eq!(client.route("no such topic").await, Err(17));
 }
 
-/// Whether a client of this node is sent to the broker.
-async fn routes_to(node: &Node, broker: &Broker) -> bool {
+/// Whether a client of this node is sent to the broker. `None`: the node lacks the topic, and may be behind.
+async fn routes_to(node: &Node, broker: &Broker) -> Option<bool> {
     match Client::once_it_listens(node.address()).await.route(&broker.topics[0].0).await {
-        Ok(route) => route["brokerDatas"].to_string().contains(&format!("\"{}\"", broker.address)),
-        Err(17) => false,
+        Ok(route) => Some(route["brokerDatas"].to_string().contains(&format!("\"{}\"", broker.address))),
+        Err(17) => Some(false),
+        Err(1) => None,
         Err(code) => panic!("code {code}"),
     }
 }
 
 pub(crate) async fn assert_stays(nodes: &[Node], broker: &Broker) {
     for node in nodes {
-        let (id, stays) = (node.config.node_id, routes_to(node, broker).await);
+        let (id, stays) = (node.config.node_id, routes_to(node, broker).await == Some(true));
         assert!(stays, "{} is gone from node {id}: {:?}", broker.name, removals(node, broker));
     }
 }
 
 /// Waits until no node routes to the broker.
-async fn gone(nodes: &[Node], broker: &Broker) {
+pub(crate) async fn gone(nodes: &[Node], broker: &Broker) {
     for node in nodes {
         let what = format!("{} gone from node {}", broker.name, node.config.node_id);
-        until(&what, async || !routes_to(node, broker).await).await;
+        until(&what, async || routes_to(node, broker).await == Some(false)).await;
     }
 }
 

@@ -5,16 +5,16 @@ use super::{
     while_beating,
 };
 use crate::client::{Broker, Client, request};
-use crate::nodes::{self, Node};
+use crate::nodes::{self, Node, simulated};
 use raft_namesrv::wire::codes::request as code;
 use std::time::Duration;
 use storage::command::Cause;
 use storage::route_info::BrokerKey;
 use tokio::time::Instant;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn twenty_rounds_that_change_nothing_write_nothing_and_succeed_everywhere() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let brokers: Vec<_> = (0..3).map(|n| Broker::new(&format!("b{n}"), 2)).collect();
     let mut connections = Vec::new();
     for broker in &brokers {
@@ -39,10 +39,10 @@ async fn twenty_rounds_that_change_nothing_write_nothing_and_succeed_everywhere(
 }
 
 /// The next leader gives its word instead.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_registration_that_changes_nothing_succeeds_also_while_the_leader_changes() {
     for dies in [false, true] {
-        let mut nodes = nodes::cluster(3).await;
+        let mut nodes = simulated::cluster(3).await;
         let broker = Broker::new("b", 2);
         let mut connections = registered_everywhere(&nodes, &broker).await;
         nodes::same_revision(&nodes).await;
@@ -84,9 +84,9 @@ async fn registers_in_time(client: &mut Client, broker: &Broker) {
     until("registered", async || client.ask(&broker.register()).await.code == 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn without_a_quorum_nothing_succeeds_and_look_ups_go_on() {
-    let mut nodes = nodes::cluster(3).await;
+    let mut nodes = simulated::cluster(3).await;
     let kept = Broker::new("b", 2);
     let mut connections = Vec::new();
     for node in &nodes {
@@ -140,9 +140,9 @@ async fn without_a_quorum_nothing_succeeds_and_look_ups_go_on() {
 }
 
 /// A broker that goes on with heartbeats stays; a silent one has a full timeout from the return of the quorum on.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn without_a_quorum_no_broker_expires_and_after_it_each_has_its_time() {
-    let mut nodes = nodes::cluster(3).await;
+    let mut nodes = simulated::cluster(3).await;
     let (living, silent) = (broker("living", 3_000), broker("silent", 3_000));
     let mut connections = registered_everywhere(&nodes, &living).await;
     let _silent = registered_everywhere(&nodes, &silent).await;
@@ -179,13 +179,13 @@ async fn without_a_quorum_no_broker_expires_and_after_it_each_has_its_time() {
 
 /// The leader decides to remove it and cannot. Once the quorum is back it goes by that entry, or by another that is
 /// decided then.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn who_leaves_when_the_quorum_has_just_gone_is_gone_once_it_is_back() {
     /// From the return of the quorum on.
     const GONE_WITHIN: Duration = Duration::from_secs(8);
     /// After the first: a node counts as reachable for a second, and the leader waits so long for its word.
     const SECOND_DIES_AFTER: Duration = Duration::from_millis(750);
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let at = nodes::leader(&nodes).await;
     let leaves = Broker::new("leaves", 2);
     let living: Vec<_> = (0..3).map(|n| Broker::new(&format!("living{n}"), 2)).collect();
@@ -202,16 +202,13 @@ async fn who_leaves_when_the_quorum_has_just_gone_is_gone_once_it_is_back() {
         let peers = leader.running.liveness.nodes();
         peers.iter().find(|peer| peer.node == id).unwrap().since_report.unwrap()
     };
-    let (first_id, second_id) = (first.config.node_id, second.config.node_id);
+    let first_id = first.config.node_id;
     let mut dead = vec![first.kill().await];
     drop(last);
     until("almost unreachable", async || silent_for(first_id) >= SECOND_DIES_AFTER).await;
     dead.push(second.kill().await);
     let failed = || leader.running.liveness.totals().counters.removals_retried;
-    // On a busy machine it may have decided before or not at all.
-    let too_late = || silent_for(second_id) > Duration::from_secs(6);
-    until("the removal failed", async || failed() > 0 || too_late()).await;
-    println!("removals that failed: {}", failed());
+    until("the removal failed", async || failed() > 0).await;
 
     let mut nodes = futures_util::future::join_all(dead.into_iter().map(|node| node.start())).await;
     nodes.push(leader);

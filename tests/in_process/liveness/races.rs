@@ -2,7 +2,7 @@
 
 use super::{Broker, registered, removals, routes_to, until};
 use crate::client::Client;
-use crate::nodes::{self, Node, PATIENCE};
+use crate::nodes::{self, Node, PATIENCE, simulated};
 use std::slice;
 use std::time::Duration;
 use storage::command::{Cause, Change, Command, Origin, Removal, RemoveBrokers};
@@ -44,7 +44,7 @@ enum Step {
 }
 
 /// Each through a node of its own. In the end the broker is there, at all of them.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn all_orders_of_removal_registration_and_heartbeat_leave_the_broker() {
     use Step::{Heartbeat, Registration, Removal};
     let orders = [
@@ -55,7 +55,7 @@ async fn all_orders_of_removal_registration_and_heartbeat_leave_the_broker() {
         [Heartbeat, Removal, Registration],
         [Heartbeat, Registration, Removal],
     ];
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     for (at, order) in orders.into_iter().enumerate() {
         let removed_first = order.iter().position(|step| *step == Removal)
             < order.iter().position(|step| *step == Registration);
@@ -89,7 +89,11 @@ async fn one_order(nodes: &[Node], name: &str, order: [Step; 3], changed: bool, 
             Step::Removal => count = remove(&nodes[0]).await,
             Step::Registration => {
                 registers.done(&broker.register()).await;
-                assert!(routes_to(&nodes[1], &broker).await, "told success and not there: {what}");
+                assert_eq!(
+                    routes_to(&nodes[1], &broker).await,
+                    Some(true),
+                    "told success and not there: {what}"
+                );
             }
             Step::Heartbeat => super::send_oneway(&mut beats, broker.heartbeat()).await,
         }
@@ -110,9 +114,9 @@ async fn one_order(nodes: &[Node], name: &str, order: [Step; 3], changed: bool, 
 }
 
 /// As `one_order`, with all three under way at once.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_removal_a_registration_and_a_heartbeat_at_once_leave_the_broker() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let mut broker = Broker::new("b", 2);
     let mut connections = super::registered_everywhere(&nodes, &broker).await;
     let [_, registers, beats] = &mut connections[..] else { unreachable!("three nodes") };
@@ -125,25 +129,29 @@ async fn a_removal_a_registration_and_a_heartbeat_at_once_leave_the_broker() {
         let (register, beat) = (broker.register(), broker.heartbeat());
         let removal = async {
             // Before the registration in some rounds, and behind it in others.
-            tokio::time::sleep(Duration::from_millis(round % 5)).await;
+            tokio::time::sleep(Duration::from_millis(round % 10)).await;
             remove(&nodes[0]).await
         };
         let (count, ..) = tokio::join!(removal, registers.done(&register), super::send_oneway(beats, beat));
         removed += count;
-        assert!(routes_to(&nodes[1], &broker).await, "round {round}: told success and not there");
+        assert_eq!(
+            routes_to(&nodes[1], &broker).await,
+            Some(true),
+            "round {round}: told success and not there"
+        );
         nodes::same_revision(&nodes).await;
         super::assert_stays(&nodes, &broker).await;
     }
-    println!("in {removed} of 20 rounds the removal came first");
+    assert!((1..20).contains(&removed), "the removal came first in {removed} of 20 rounds");
     for node in nodes {
         node.stop().await;
     }
 }
 
 /// A slave learns where its master is from the answer to its own registration, at whichever node.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_slave_gets_its_master_again_after_the_master_was_unknown_for_a_moment() {
-    let nodes = nodes::cluster(3).await;
+    let nodes = simulated::cluster(3).await;
     let master = Broker::new("g", 2);
     let slave = Broker { id: 1, address: "slave.test:10911".into(), ..master.clone() };
     let mut slaves = Vec::new();

@@ -184,15 +184,21 @@ mod tests {
         (port, listener, waiting)
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn hundreds_of_black_holes_delay_no_other_broker_and_take_one_permit_each() {
+        // While a socket is awaited, the paused clock jumps to the next timer. Keep one near.
+        tokio::spawn(async {
+            loop {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        });
         let (port, _listener, _waiting) = black_hole().await;
+        let begun = Instant::now();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (to, notices) = mpsc::channel(16);
         let counters = Arc::new(NoticeCounters::default());
         let sending =
             tokio::spawn(send_all(notices, Serialization::Json, None, 1_024, Arc::clone(&counters)));
-        let begun = Instant::now();
         let holes: Vec<_> =
             (0..300).map(|n| format!("127.0.{}.{}:{port}", 1 + n / 200, 1 + n % 200)).collect();
         for _ in 0..4 {

@@ -173,7 +173,7 @@ async fn log_in_motion() -> Follower {
     follower
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_waits_until_the_log_rests() {
     let Follower { node, log, rpc, .. } = log_in_motion().await;
     let (meta, staged) = received(&node.owners.status.snapshots);
@@ -199,7 +199,7 @@ async fn a_snapshot_waits_until_the_log_rests() {
     node.shutdown().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_state_is_hashed_at_exactly_the_wanted_index() {
     let Follower { node, rpc, state_check, .. } = led().await;
     node.wait_applied(4, Instant::now() + Duration::from_secs(5)).await.unwrap();
@@ -227,7 +227,7 @@ async fn the_state_is_hashed_at_exactly_the_wanted_index() {
 }
 
 /// Nothing of the append is taken, and the node lives on; entries that it knows are taken as before.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn entries_of_a_later_cluster_version_are_refused_in_words() {
     let Follower { node, log, rpc, .. } = led().await;
     let later = [
@@ -255,7 +255,7 @@ async fn entries_of_a_later_cluster_version_are_refused_in_words() {
 }
 
 /// It must not be skipped: the tables would differ. The process ends, and says what is needed.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_entry_of_a_later_cluster_version_in_the_log_ends_the_node_in_words() {
     let Follower { node, rpc, .. } = led().await;
     let id = LogId { term: 5, index: 5 };
@@ -296,7 +296,7 @@ fn a_snapshot_of_a_later_cluster_version_is_refused_at_its_first_chunk() {
 }
 
 /// openraft's core begins beside the observer, and until then reports no members at all.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_node_is_removed_before_raft_has_begun() {
     let Follower { node, observer, .. } = led().await;
     while node.status().members.len() < 3 {
@@ -309,7 +309,7 @@ async fn no_node_is_removed_before_raft_has_begun() {
 }
 
 /// The advice of the alarm is to replace the node that disagrees: once it is gone, so is the alarm.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_alarm_about_a_node_ends_with_its_removal() {
     let Follower { node, observer, state_check, .. } = led().await;
     while node.status().members.len() < 3 {

@@ -173,7 +173,7 @@ fn with_copy(copied_starts: u64) -> WithCopy {
     WithCopy { first, node, copied, copy }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_is_not_taken_for_a_copy_because_a_copy_answers_at_another_address_of_its_name() {
     let WithCopy { first, node, copied, copy } = with_copy(5);
     // Neither is known.
@@ -187,7 +187,7 @@ async fn a_node_is_not_taken_for_a_copy_because_a_copy_answers_at_another_addres
     assert_eq!(call(&node, 1).await, Ok(own(&first)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_copy_at_another_address_of_the_name_is_not_taken_for_the_node_after_a_restart() {
     // It has counted more starts.
     let WithCopy { first, node, copy, .. } = with_copy(9);
@@ -196,7 +196,7 @@ async fn a_copy_at_another_address_of_the_name_is_not_taken_for_the_node_after_a
     until("the copy learns of it", || why_outdated(&copy) == Some(Outdated::RunsTwice)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn of_two_new_processes_the_one_away_from_the_address_waits_and_is_outdated_only_when_the_other_is_known()
  {
     let hosts = hosts(&["node:2"]);
@@ -214,7 +214,7 @@ async fn of_two_new_processes_the_one_away_from_the_address_waits_and_is_outdate
     assert_eq!(call(&moved, 1).await, Ok(own(&first)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_copy_that_was_taken_for_the_node_is_forgotten_for_good_when_it_says_that_it_is_one() {
     let hosts = hosts(&["node:2"]);
     let (kept, copied) = (directory(3), directory(6));
@@ -234,7 +234,7 @@ async fn a_copy_that_was_taken_for_the_node_is_forgotten_for_good_when_it_says_t
     assert_eq!(call(&node, 1).await, Ok(own(&first)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_is_left_of_a_process_that_was_killed_is_not_taken_for_a_second_one() {
     let hosts = hosts(&["node:2"]);
     let first = process(1, &directory(3), &hosts);

@@ -10,10 +10,11 @@ pub(crate) const IS_IT_READY: &str = "is it running? --addr or NAMESRV_ADDR name
 pub(crate) const WHERE_IS_HTTP: &str = "name its HTTP port with --http, or set advertiseHttpAddress at the node. \
     That port is on loopback unless httpListen says otherwise";
 /// For a cluster that has alerts.
-pub(crate) const ALERTS: &str = "docs/runbooks/alerts.md says what to do about each alert";
+pub(crate) const ALERTS: &str =
+    "docs/runbooks/alerts.md says what to do about each alert; `raft-namesrv docs alerts` prints it";
 /// For a cluster without a leader.
-pub(crate) const NO_LEADER: &str =
-    "does a majority run? See docs/runbooks/lost-quorum.md, and `raft-namesrv status` for each node";
+pub(crate) const NO_LEADER: &str = "is a majority running? Check `raft-namesrv status`, and see \
+    docs/runbooks/lost-quorum.md; `raft-namesrv docs lost-quorum` prints it";
 /// For a change over HTTP without a token.
 const TOKEN: &str = "give one with --token-file. On the node's host, `raft-namesrv token NAME --add-to DATA/http-tokens` \
     (or its httpTokenFile) makes one that counts at once; the node's log says why it refused";
@@ -24,4 +25,10 @@ const SIGN: &str = "sign with --access-key and --secret-key-file";
 pub(crate) fn about(answer: &str) -> Option<&'static str> {
     let all = [("no leader", NO_LEADER), ("needs a valid token", TOKEN), ("username cannot be null", SIGN)];
     all.into_iter().find_map(|(part, advice)| answer.contains(part).then_some(advice))
+}
+
+/// For a message that refers to a page of the manual, which may not be installed.
+pub(crate) fn about_docs(message: &str) -> Option<&'static str> {
+    let names_a_page = ["docs/runbooks/", "docs/settings.md"].iter().any(|path| message.contains(path));
+    names_a_page.then_some("`raft-namesrv docs PATH` prints that page")
 }

@@ -9,6 +9,7 @@ pub(crate) mod client;
 mod data;
 mod debug;
 mod dev;
+mod docs;
 mod drain;
 mod http;
 mod identity;
@@ -98,6 +99,8 @@ enum Command {
     Verify(data::verify::Args),
     /// Collect what a bug report needs
     Debug(debug::Args),
+    /// Print a runbook, or another page under docs/ that a message refers to
+    Docs(docs::Args),
     /// Print completions for a shell
     Completions {
         /// bash, zsh, fish, elvish or powershell
@@ -247,6 +250,7 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Recover(args) => data::recover::run(&args),
         Command::Verify(args) => data::verify::run(&args),
         Command::Debug(args) => debug::run(&args).await,
+        Command::Docs(args) => docs::run(&args),
         Command::Completions { shell } => {
             clap_complete::generate(shell, &mut Cli::command(), "raft-namesrv", &mut io::stdout());
             Ok(())
@@ -257,8 +261,9 @@ async fn run(command: Command) -> Result<(), Failure> {
 
 fn end(failure: &Failure) -> ExitCode {
     if failure.exit_code != 0 {
-        output::failure_as_json(&failure.message, failure.advice, failure.exit_code);
-        let advice = failure.advice.map_or_else(String::new, |advice| format!("\n  {advice}"));
+        let advice = failure.advice.or_else(|| advice::about_docs(&failure.message));
+        output::failure_as_json(&failure.message, advice, failure.exit_code);
+        let advice = advice.map_or_else(String::new, |advice| format!("\n  {advice}"));
         let text = format!("raft-namesrv: {}{advice}\n", failure.message);
         let text = match failure.log_format {
             LogFormat::Text => printable(&text, Keep::LineBreaks).into_owned(),

@@ -50,7 +50,9 @@ async function nodes({ api, cluster: asked }) {
   const [cluster, changes] = await Promise.all([asked, api('changes')]);
   const best = bestStatus(cluster);
   return [
-    element('div', {}, cluster.alerts.map(alertNotice)),
+    element('div', {}, cluster.alerts.map(alertNotice), cluster.alerts.length > 0 && quiet(
+      'Run ', element('code', {}, 'raft-namesrv docs alerts'), ' for what to do, or ',
+      element('code', {}, 'raft-namesrv docs PATH'), ' for a runbook that an alert names.')),
     figures({
       Leader: best?.leader == null ? 'none' : `node ${best.leader}`,
       'Voters that may fail': cluster.failureTolerance,

@@ -1,16 +1,15 @@
 //! What an operator does: reads `status`, and types the commands of a runbook or an alert.
 
+use crate::docs::examples::runbook_arguments;
 use crate::process::{Node, PATIENCE, get, json_of, run, until};
 use serde_json::Value;
 use std::time::Instant;
 
-/// The commands of a runbook, in their order and without the name of the program; each pair replaces a text in them.
+/// The commands of a runbook, in order and without the program's name. Each pair replaces a text in them.
 pub(crate) fn commands_of<const N: usize>(page: &str, replaced: &[(&str, &str)]) -> [String; N] {
-    let page =
-        std::fs::read_to_string(format!("{}/docs/runbooks/{page}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    let page = replaced.iter().fold(page, |page, (from, to)| page.replace(from, to));
-    let commands = page.lines().filter_map(|line| line.trim().strip_prefix("$ raft-namesrv "));
-    commands.map(str::to_owned).collect::<Vec<_>>().try_into().expect("the test knows each command")
+    let replace = |command| replaced.iter().fold(command, |text: String, (from, to)| text.replace(from, to));
+    let commands: Vec<_> = runbook_arguments(page, "").into_iter().map(replace).collect();
+    commands.try_into().expect("the test knows each command")
 }
 
 /// Types a command until it ends with this exit code: a busy machine may cause an election at any time. Gives its stdout.

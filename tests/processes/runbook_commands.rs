@@ -1,5 +1,6 @@
 //! The commands of a runbook as it prints them, with this test's addresses and files in place of its examples.
 
+use crate::docs::examples::runbook_arguments;
 use crate::process::{Node, free_address, program, run, stdout_of, until};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -54,11 +55,7 @@ impl Hosts {
 
     /// The commands under a heading of a runbook.
     pub(crate) fn section(&self, page: &str, heading: &str) -> Section<'_> {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/runbooks").join(page);
-        let text = std::fs::read_to_string(path).unwrap();
-        let section = text.split("\n## ").find(|section| section.starts_with(heading)).unwrap();
-        let commands = section.lines().filter_map(|line| line.trim().strip_prefix("$ raft-namesrv "));
-        Section { hosts: self, commands: commands.map(str::to_owned).collect() }
+        Section { hosts: self, commands: runbook_arguments(page, heading).into() }
     }
 }
 

@@ -1,0 +1,175 @@
+//! Generates `docs/cli.md` from the program's help, and checks the commands that other pages mention.
+
+use super::examples::parse;
+use super::{files, read, root};
+use crate::process::program;
+use std::collections::HashMap;
+
+const INTRODUCTION: &str = "\
+# Command line
+
+A test generates this page from the program's help: `WRITE_DOCS=1 cargo test --test processes cli_page`.
+Do not edit it.
+
+`raft-namesrv COMMAND --help` and `man raft-namesrv-COMMAND` show the same text. For the keys that `serve`
+accepts, see [Settings](settings.md).
+
+## Exit codes
+
+| Code | Meaning |
+| --- | --- |
+| 0 | Success |
+| 1 | Data, settings or a request were rejected, or no address responded |
+| 2 | Invalid arguments |
+| 3 | The node cannot listen on one of its ports |
+| 4 | Raft or the disk has failed; restart the node |
+| 5 | The cluster has an unacknowledged alert (`status` and `alerts`) |
+
+## Output
+
+A command reports each address that does not respond on stderr, and continues with the others.
+
+With `--json`, stdout has one JSON document, even after a failure: the result if there is one, otherwise an
+object with `error`, `advice` and `exitCode`. `watch` prints one document per line.
+";
+
+/// The options of every command that contacts a nameserver.
+const CONNECTION_OPTIONS: [&str; 4] = ["-n, --addr ", "--http ", "--json", "--timeout-ms "];
+
+/// A name and its description.
+type Row = (String, String);
+
+/// The short help of one command.
+#[derive(Default)]
+struct Help {
+    /// The summary, and any notes at the end.
+    paragraphs: Vec<String>,
+    usage: Vec<String>,
+    commands: Vec<Row>,
+    /// Positional arguments and options.
+    options: Vec<Row>,
+    /// Options that all commands share.
+    global_options: Vec<Row>,
+}
+
+impl Help {
+    fn of(command: &str) -> Self {
+        // So wide that each option takes one line.
+        let output = program().args(command.split(' ').skip(1)).arg("-h").env("COLUMNS", "10000").output();
+        let output = output.unwrap();
+        assert!(output.status.success(), "{command}: {output:?}");
+        let mut help = Self::default();
+        for block in String::from_utf8(output.stdout).unwrap().trim().split("\n\n") {
+            match block.split_once(":\n") {
+                Some(("Commands", lines)) => help.commands = parse_rows(lines),
+                Some(("Arguments" | "Options", lines)) => help.options.extend(parse_rows(lines)),
+                Some(("As a client of secured nodes", lines)) => help.global_options = parse_rows(lines),
+                _ => match block.strip_prefix("Usage: ") {
+                    Some(usage) => help.usage = usage.lines().map(|line| line.trim().to_owned()).collect(),
+                    None => help.paragraphs.push(block.to_owned()),
+                },
+            }
+        }
+        help
+    }
+}
+
+/// Omits what clap adds to every command.
+fn parse_rows(lines: &str) -> Vec<Row> {
+    let rows = lines.lines().map(|line| line.trim().split_once("  ").unwrap_or((line.trim(), "")));
+    let own = rows.filter(|(name, _)| !["help", "-h, --help", "-V, --version"].contains(name));
+    own.map(|(name, text)| (name.to_owned(), text.trim().to_owned())).collect()
+}
+
+fn table(title: &str, rows: &[Row]) -> String {
+    let mut table = format!("\n| {title} | Description |\n| --- | --- |\n");
+    for (name, text) in rows {
+        table += &format!("| `{name}` | {} |\n", text.replace('|', "\\|").replace("=]", "]"));
+    }
+    if rows.is_empty() { String::new() } else { table }
+}
+
+/// The section of a command, followed by those of its subcommands.
+fn section(command: &str, connection_options: &[Row]) -> String {
+    let mut help = Help::of(command);
+    let words: Vec<_> = command.split(' ').skip(1).collect();
+    let mut text = format!("\n{} {}\n", "#".repeat(words.len() + 1), words.join(" "));
+    for paragraph in &help.paragraphs {
+        text += &format!("\n{}.\n", paragraph.trim_end_matches('.'));
+    }
+    text += &format!("\n```text\n{}\n```\n", help.usage.join("\n"));
+    let connects = connection_options.iter().all(|option| help.options.contains(option));
+    help.options.retain(|option| !connects || !connection_options.contains(option));
+    text += &table("Argument or option", &help.options);
+    if connects {
+        text += "\nAccepts the [connection options](#connection-options).\n";
+    }
+    for (name, _) in &help.commands {
+        text += &section(&format!("{command} {name}"), connection_options);
+    }
+    text
+}
+
+fn generate() -> String {
+    let top = Help::of("raft-namesrv");
+    let mut connection_options = Help::of("raft-namesrv status").options;
+    connection_options.retain(|(name, _)| CONNECTION_OPTIONS.iter().any(|start| name.starts_with(start)));
+    let mut page = format!("{INTRODUCTION}\n## Commands\n\n| Command | Description |\n| --- | --- |\n");
+    for (name, summary) in &top.commands {
+        page += &format!("| [`{name}`](#{name}) | {summary} |\n");
+    }
+    page += &format!("\n## Connection options\n{}", table("Option", &connection_options));
+    page += "\n## Credentials\n\nAll commands accept these options. See [Security](security.md).\n";
+    page += &table("Option", &top.global_options);
+    for (name, _) in &top.commands {
+        page += &section(&format!("raft-namesrv {name}"), &connection_options);
+    }
+    page
+}
+
+#[test]
+fn page_matches_the_help() {
+    let page = generate();
+    if std::env::var_os("WRITE_DOCS").is_some() {
+        std::fs::write(root().join("docs/cli.md"), &page).unwrap();
+    }
+    let is_current = read("docs/cli.md") == page;
+    assert!(is_current, "docs/cli.md is out of date: WRITE_DOCS=1 cargo test --test processes cli_page");
+}
+
+/// Returns the first subcommand or long option of a command line that the program lacks.
+fn unknown_word<'a>(arguments: &'a str, cache: &mut HashMap<String, Help>) -> Option<&'a str> {
+    let mut command = "raft-namesrv".to_owned();
+    for word in arguments.split_whitespace().filter(|word| !["--help", "--version"].contains(word)) {
+        let help = cache.entry(command.clone()).or_insert_with(|| Help::of(&command));
+        let mut options = help.options.iter().chain(&help.global_options);
+        if word.starts_with("--") {
+            if !options.any(|(name, _)| name.split(' ').any(|option| option == word)) {
+                return Some(word);
+            }
+        } else if help.commands.iter().any(|(name, _)| name == word) {
+            command += &format!(" {word}");
+        } else if help.options.is_empty() && word.starts_with(char::is_lowercase) {
+            return Some(word);
+        }
+    }
+    None
+}
+
+/// Covers what no test runs: code spans in the text, and the examples of reference pages.
+#[test]
+fn mentioned_commands_and_options_exist() {
+    let cache = &mut HashMap::new();
+    assert_eq!(unknown_word("members promote 4 --wait --addr a", cache), None);
+    assert_eq!(unknown_word("members demote 4", cache), Some("demote"));
+    assert_eq!(unknown_word("status --force", cache), Some("--force"));
+    for page in [vec!["README.md".to_owned()], files("docs", ".md"), files("deploy", ".md")].concat() {
+        let text = read(&page);
+        let examples = parse(&text);
+        let spans = text.split("`raft-namesrv ").skip(1).filter_map(|rest| Some(rest.split_once('`')?.0));
+        let lines = examples.iter().filter_map(|example| example.command.strip_prefix("raft-namesrv "));
+        for arguments in spans.chain(lines) {
+            assert_eq!(unknown_word(arguments, cache), None, "{page}: raft-namesrv {arguments}");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! No example of the README or the runbooks goes untested.
+
+use super::examples::{EXCEPTIONS, parse, runnable};
+use super::{files, read};
+
+/// The calls that fail unless a test takes every example of a page or section, each with the directory
+/// that its first argument is relative to.
+const RUNNERS: [(&str, &str); 4] = [
+    ("commands_of(\"", "docs/runbooks/"),
+    (".section(\"", "docs/runbooks/"),
+    ("Transcript::of(\"", ""),
+    ("Transcript::section(\"", ""),
+];
+
+fn pages() -> Vec<String> {
+    [vec!["README.md".to_owned(), "docs/deployment.md".to_owned()], files("docs/runbooks", ".md")].concat()
+}
+
+fn without_whitespace(text: &str) -> String {
+    text.split_whitespace().collect()
+}
+
+/// The page and heading of each such call in the tests. An empty heading stands for the whole page.
+fn tested_sections() -> Vec<(String, String)> {
+    let sources: String = files("tests/processes", ".rs").iter().map(|path| read(path)).collect();
+    let sources = without_whitespace(&sources);
+    let mut sections = Vec::new();
+    for (call, directory) in RUNNERS {
+        for arguments in sources.split(call).skip(1) {
+            let (page, rest) = arguments.split_once('"').unwrap();
+            let heading = rest.strip_prefix(",\"").map_or("", |rest| rest.split_once('"').unwrap().0);
+            sections.push((format!("{directory}{page}"), heading.to_owned()));
+        }
+    }
+    sections
+}
+
+#[test]
+fn every_example_is_run_by_a_test() {
+    let (sections, mut untested) = (tested_sections(), Vec::new());
+    for page in pages() {
+        for example in runnable(&page, "") {
+            let heading = without_whitespace(&example.heading);
+            if !sections.iter().any(|(tested, start)| *tested == page && heading.starts_with(start)) {
+                untested.push(format!("{page}: {}", example.command));
+            }
+        }
+    }
+    assert!(untested.is_empty(), "run these with a Transcript, or list them in EXCEPTIONS: {untested:#?}");
+}
+
+#[test]
+fn every_exception_is_needed() {
+    let examples: Vec<_> = pages().iter().flat_map(|page| parse(&read(page))).collect();
+    for (prefix, _) in EXCEPTIONS {
+        assert!(examples.iter().any(|example| example.command.starts_with(prefix)), "no `{prefix}` is left");
+    }
+}
+
+/// A command without a prompt, or in another kind of block, would escape the check.
+#[test]
+fn shell_blocks_are_console_blocks() {
+    for page in pages() {
+        let text = read(&page);
+        let lines: Vec<_> = text.lines().map(str::trim).collect();
+        let fences: Vec<_> = (0..lines.len()).filter(|at| lines[*at].starts_with("```")).collect();
+        for opening in fences.into_iter().step_by(2) {
+            let is_console = lines[opening] == "```console" && lines[opening + 1].starts_with("$ ");
+            assert!(is_console || lines[opening] == "```properties", "{page}:{}", opening + 1);
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Someone who has only the binary can read every page that a message refers to.
+
+use super::{files, read};
+use crate::process::{Node, failure_of, stdout_of};
+use std::collections::BTreeSet;
+
+/// The pages that the program's strings and the Prometheus rules name.
+fn pages_in_messages() -> BTreeSet<String> {
+    let mut sources = ["src", "raft/src", "storage/src"].map(|directory| files(directory, ".rs")).concat();
+    sources.push("deploy/monitoring/alerts.yml".to_owned());
+    let mut pages = BTreeSet::new();
+    for text in sources.iter().map(|path| read(path)) {
+        for line in text.lines().filter(|line| !line.trim_start().starts_with(['/', '#'])) {
+            let words = line.split(|c: char| !c.is_ascii_alphanumeric() && !"/-.".contains(c));
+            let paths = words.map(|word| word.trim_end_matches('.'));
+            let named = paths.filter(|path| path.starts_with("docs/") && path.ends_with(".md"));
+            pages.extend(named.map(str::to_owned));
+        }
+    }
+    pages
+}
+
+#[test]
+fn binary_prints_all_runbooks_and_pages_named_in_messages() {
+    let mut pages = pages_in_messages();
+    assert!(pages.contains("docs/runbooks/damaged-log.md"), "{pages:?}");
+    pages.extend(files("docs/runbooks", ".md"));
+    for page in pages {
+        assert_eq!(stdout_of(&["docs", &page]), read(&page), "{page}");
+    }
+}
+
+#[test]
+fn pages_are_found_by_name_or_link() {
+    assert_eq!(stdout_of(&["docs"]), read("docs/runbooks/README.md"));
+    assert_eq!(stdout_of(&["docs", "alerts"]), read("docs/runbooks/alerts.md"));
+    assert_eq!(stdout_of(&["docs", "../security.md#floods"]), read("docs/security.md"));
+    let (code, stderr) = failure_of(&["docs", "no-such-page"]);
+    assert!(code == 2 && stderr.contains("lost-quorum"), "{code}: {stderr}");
+}
+
+#[test]
+fn startup_error_says_how_to_read_its_runbook() {
+    let dir = tempfile::tempdir().unwrap();
+    Node::start(dir.path(), &[]).stop();
+    std::fs::write(dir.path().join("marker"), "").unwrap();
+    let data = dir.path().to_str().unwrap();
+    let (_, stderr) = failure_of(&["serve", "--listen", "127.0.0.1:0", "--data", data]);
+    assert!(stderr.contains("docs/runbooks/data-directory.md"), "{stderr}");
+    assert!(stderr.contains("`raft-namesrv docs PATH`"), "{stderr}");
+}

@@ -1,0 +1,66 @@
+//! Finds the example commands of a page: the lines that start with `$ `.
+
+use super::read;
+
+/// Commands that `cargo test` does not run, by prefix, each with the reason.
+pub(super) const EXCEPTIONS: [(&str, &str); 5] = [
+    ("cargo install ", "it makes a release build; CI runs it"),
+    ("cargo test ", "it is this test suite"),
+    ("docker compose ", "it needs a Docker daemon; scripts/compose-test.sh runs it"),
+    ("mqadmin ", "it needs Java and a real broker; scripts/migration-test.sh runs it"),
+    ("scripts/chaos/", "the scripts limit failover times, which fails on a busy machine; CI runs them"),
+];
+
+/// One command of a page.
+#[derive(Debug)]
+pub(crate) struct Example {
+    /// The `## ` heading above it; empty before the first one.
+    pub(super) heading: String,
+    /// The command on one line, without its comment.
+    pub(crate) command: String,
+    /// The output that the page shows below it.
+    pub(super) output: String,
+}
+
+/// All examples of a page, in order.
+pub(super) fn parse(text: &str) -> Vec<Example> {
+    let text = text.replace("\\\n", " ");
+    let (mut examples, mut heading, mut in_output) = (Vec::<Example>::new(), "", false);
+    for line in text.lines().map(str::trim) {
+        if let Some(command) = line.strip_prefix("$ ") {
+            let words: Vec<_> = command.split_whitespace().take_while(|word| *word != "#").collect();
+            examples.push(Example {
+                heading: heading.into(),
+                command: words.join(" "),
+                output: String::new(),
+            });
+            in_output = true;
+        } else if line == "```" {
+            in_output = false;
+        } else if in_output {
+            examples.last_mut().unwrap().output += &format!("{line}\n");
+        } else if let Some(title) = line.strip_prefix("## ") {
+            heading = title;
+        }
+    }
+    examples
+}
+
+/// The examples that a test must run: those of a page whose heading starts with this text.
+pub(crate) fn runnable(page: &str, heading: &str) -> Vec<Example> {
+    let mut examples = parse(&read(page));
+    examples.retain(|example| {
+        let is_exception = EXCEPTIONS.iter().any(|(prefix, _)| example.command.starts_with(prefix));
+        example.heading.starts_with(heading) && !is_exception
+    });
+    examples
+}
+
+/// The same for a runbook that has only commands of the program, without the program's name.
+pub(crate) fn runbook_arguments(runbook: &str, heading: &str) -> Vec<String> {
+    let arguments = |example: Example| match example.command.strip_prefix("raft-namesrv ") {
+        Some(arguments) => arguments.to_owned(),
+        None => panic!("{runbook}: the test of this page cannot run `{}`", example.command),
+    };
+    runnable(&format!("docs/runbooks/{runbook}"), heading).into_iter().map(arguments).collect()
+}

@@ -1,0 +1,22 @@
+//! `docs/metrics.md` lists exactly the metrics that a node exports.
+
+use super::{read, rows};
+use crate::process::{Node, get, until};
+use std::collections::BTreeSet;
+
+#[test]
+fn page_lists_every_metric_with_its_type() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &[]);
+    let mut metrics = String::new();
+    until("the metrics that start out absent appear", || {
+        metrics = get(&node.http(), "/metrics");
+        metrics.contains("disk_free_bytes") && metrics.contains("since_leader_seconds")
+    });
+    let exported: BTreeSet<_> =
+        metrics.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' ')).collect();
+    let page = read("docs/metrics.md");
+    let listed = rows(&page).filter(|(_, kind)| ["counter", "gauge", "histogram"].contains(kind)).collect();
+    let different: Vec<_> = exported.symmetric_difference(&listed).collect();
+    assert!(different.is_empty(), "exported or in docs/metrics.md, but not both: {different:#?}");
+}

@@ -1,0 +1,45 @@
+//! The manual matches the program: its reference pages are complete, and its example commands work.
+
+mod cli_page;
+mod coverage;
+mod embedded;
+pub(crate) mod examples;
+mod http_page;
+mod metrics_page;
+mod readme;
+mod runbooks;
+mod transcript;
+
+use std::path::Path;
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Reads a file by its path in the repository.
+fn read(path: &str) -> String {
+    std::fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
+/// The paths of all files below a directory of the repository that have this suffix.
+fn files(directory: &str, suffix: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(root().join(directory)).unwrap().map(Result::unwrap) {
+        let path = format!("{directory}/{}", entry.file_name().display());
+        if entry.path().is_dir() {
+            found.extend(files(&path, suffix));
+        } else if path.ends_with(suffix) {
+            found.push(path);
+        }
+    }
+    found.sort();
+    found
+}
+
+/// The first two cells of each table row whose first cell is a single code span, without its backticks.
+fn rows(page: &str) -> impl Iterator<Item = (&str, &str)> {
+    page.lines().filter_map(|line| {
+        let (first, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
+        Some((first, rest.split_once(" |")?.0))
+    })
+}

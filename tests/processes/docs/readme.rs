@@ -1,0 +1,87 @@
+//! The examples of the README and of `docs/deployment.md`.
+
+use super::root;
+use super::transcript::{Host, Transcript};
+use crate::operator::until_prints;
+use crate::process::{PATIENCE, follow, until};
+use std::net::{TcpListener, UdpSocket};
+use std::process::Command;
+
+/// Reserves the ports of three nodes that `dev` and `cluster.sh` derive from the first one. The UDP socket
+/// is the lock. The range is below that of the other tests.
+fn reserve_base_port() -> (u16, UdpSocket) {
+    let reserve = |base: u16| {
+        let lock = UdpSocket::bind(("127.0.0.1", base)).ok()?;
+        let offsets = [0, 1, 2, 100, 101, 102, 200, 201, 202];
+        let is_free = |offset: &u16| TcpListener::bind(("127.0.0.1", base + offset)).is_ok();
+        offsets.iter().all(is_free).then_some((base, lock))
+    };
+    (12_000..12_100).step_by(3).find_map(reserve).expect("no free ports")
+}
+
+/// Runs a command when dropped, so that a failed test leaves no nodes behind.
+struct Cleanup(Command);
+
+impl Drop for Cleanup {
+    fn drop(&mut self) {
+        let _ = self.0.output();
+    }
+}
+
+#[test]
+fn quick_start_runs_three_nodes() {
+    let (dir, (port, _lock)) = (tempfile::tempdir().unwrap(), reserve_base_port());
+    let mut page = Transcript::section("README.md", "Quick start", dir.path());
+    page.replace("raft-namesrv dev", &format!("raft-namesrv dev --port {port}"));
+    let mut dev = page.spawn("raft-namesrv dev");
+    let lines = follow(dev.0.stdout.take().unwrap());
+    while !lines.recv_timeout(PATIENCE).unwrap().contains("NAMESRV_ADDR=") {}
+    until_prints(0, &format!("status --addr 127.0.0.1:{port}"), "the failure of one voter is tolerated");
+}
+
+#[test]
+fn tour_starts_kills_and_queries_nodes() {
+    let (dir, (port, _lock)) = (tempfile::tempdir().unwrap(), reserve_base_port());
+    let mut page = Transcript::section("README.md", "Start, kill and query", dir.path());
+    std::os::unix::fs::symlink(root().join("scripts"), dir.path().join("scripts")).unwrap();
+    page.export(&format!("BASE_PORT={port} DIR=$PWD/cluster HOST=127.0.0.1 NODES=3 NODE_ARGS="));
+    page.replace("127.0.0.1:9877", &format!("127.0.0.1:{}", port + 1));
+    let _cleanup = Cleanup(page.shell("scripts/cluster.sh stop"));
+
+    page.run("scripts/cluster.sh start", "");
+    let export = page.next("export NAMESRV_ADDR=").command;
+    page.export(export.strip_prefix("export ").unwrap());
+    let mut play = page.spawn("raft-namesrv play");
+    page.replace("$!", &play.0.id().to_string());
+    page.run("raft-namesrv status", "healthy; the failure of one voter is tolerated");
+
+    page.run("scripts/cluster.sh kill", "");
+    page.run_until("raft-namesrv status", 5, "not healthy; no further failure is tolerated");
+    page.run("scripts/cluster.sh start", "");
+
+    page.run("scripts/query.sh", "the same as");
+    page.run("raft-namesrv route", "play-broker-1");
+    page.run("kill", "");
+    until("play exits", || play.0.try_wait().unwrap().is_some());
+    page.run("scripts/cluster.sh stop", "");
+}
+
+#[test]
+fn deployment_starts_a_cluster_and_takes_a_backup() {
+    let (dir, hosts) = (tempfile::tempdir().unwrap(), [1, 2, 3].map(Host::new));
+    let mut page = Transcript::of("docs/deployment.md", dir.path());
+    page.export("RAFT_NAMESRV_HTTP_TRUST_LOOPBACK=false");
+    page.replace("/var/lib/raft-namesrv", "data-1");
+    for (name, host) in ["a", "b", "c"].iter().zip(&hosts) {
+        page.replace(&format!("{name}.example:9876"), &host.client);
+        page.replace(&format!("{name}.example:9976"), &host.peer);
+        page.replace(&format!("{name}.example:10076"), &host.http);
+    }
+    page.run("(umask 077; head", "");
+    let serve = page.next("raft-namesrv serve").command;
+    let _nodes = hosts.each_ref().map(|host| page.serve(&serve, host));
+    page.run("raft-namesrv status", "the failure of one voter is tolerated");
+    page.run("(umask 077; raft-namesrv token", "");
+    page.run("raft-namesrv backup", "");
+    until_prints(0, &format!("backup show {}/first.backup", dir.path().display()), "revision");
+}

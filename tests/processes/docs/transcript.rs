@@ -1,0 +1,129 @@
+//! Runs the examples of a page in a shell, as a reader would, with the test build on the PATH.
+
+use super::examples::{Example, runnable};
+use crate::process::{Node, PATIENCE, free_address, program_by, send_sigterm};
+use std::collections::VecDeque;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Instant;
+
+const BINARY: &str = env!("CARGO_BIN_EXE_raft-namesrv");
+
+/// Examples that a test must run, all of them and in order.
+pub(super) struct Transcript {
+    /// The working directory.
+    dir: PathBuf,
+    examples: VecDeque<Example>,
+    replacements: Vec<(String, String)>,
+    /// The `export` commands so far. Each later command starts with them.
+    exports: String,
+}
+
+impl Transcript {
+    pub(super) fn of(page: &str, dir: &Path) -> Self {
+        Self::section(page, "", dir)
+    }
+
+    pub(super) fn section(page: &str, heading: &str, dir: &Path) -> Self {
+        let examples = runnable(page, heading).into();
+        Self { dir: dir.to_owned(), examples, replacements: Vec::new(), exports: String::new() }
+    }
+
+    /// Replaces a text, such as an example address, in all later commands.
+    pub(super) fn replace(&mut self, from: &str, to: &str) {
+        self.replacements.push((from.to_owned(), to.to_owned()));
+    }
+
+    /// Sets a variable for all later commands.
+    pub(super) fn export(&mut self, assignment: &str) {
+        self.exports += &format!("export {assignment}\n");
+    }
+
+    /// Takes the next example, which must start with this text.
+    pub(super) fn next(&mut self, start: &str) -> Example {
+        let example = self.examples.pop_front().unwrap_or_else(|| panic!("the page lacks `{start}`"));
+        assert!(example.command.starts_with(start), "expected `{start}`, found `{}`", example.command);
+        example
+    }
+
+    pub(super) fn shell(&self, command: &str) -> Command {
+        let command = self.replacements.iter().fold(command.to_owned(), |text, (a, b)| text.replace(a, b));
+        let directory = Path::new(BINARY).parent().unwrap().display();
+        let mut shell = program_by("bash");
+        shell.args(["-ec", &format!("{}{command}", self.exports)]).current_dir(&self.dir);
+        shell.env("PATH", format!("{directory}:{}", std::env::var("PATH").unwrap())).env("BIN", BINARY);
+        shell
+    }
+
+    /// Repeats the next command until it succeeds and prints this text.
+    pub(super) fn run(&mut self, start: &str, text: &str) {
+        self.run_until(start, 0, text);
+    }
+
+    /// The same with any exit code. A busy machine can cause an election at any time, hence the retries.
+    pub(super) fn run_until(&mut self, start: &str, code: i32, text: &str) {
+        let Example { command, output: shown, .. } = self.next(start);
+        assert!(shown.is_empty() || shown.contains(text), "`{command}`: the page does not show '{text}'");
+        let begun = Instant::now();
+        loop {
+            let output = self.shell(&command).output().unwrap();
+            if output.status.code() == Some(code) && String::from_utf8_lossy(&output.stdout).contains(text) {
+                return;
+            }
+            assert!(begun.elapsed() < PATIENCE, "`{command}`: no exit code {code} with '{text}': {output:?}");
+            std::thread::park_timeout(PATIENCE / 500);
+        }
+    }
+
+    /// Starts the next command in the background.
+    pub(super) fn spawn(&mut self, start: &str) -> Job {
+        let command = format!("exec {}", self.next(start).command.trim_end_matches('&'));
+        Job(self.shell(&command).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap())
+    }
+
+    /// Runs a `serve` command on a host, with the host's ID, directory and ports instead of the example's.
+    pub(super) fn serve(&self, command: &str, host: &Host) -> Node {
+        let command = command
+            .replace("--node-id 1 ", &format!("--node-id {} ", host.id))
+            .replace("/var/lib/raft-namesrv", &format!("data-{}", host.id))
+            .replace("0.0.0.0:9886", &host.client)
+            .replace("0.0.0.0:9976", &host.peer)
+            .replace("0.0.0.0:10076", &host.http);
+        let mut shell = self.shell(&format!("exec {command}"));
+        shell.env("RAFT_NAMESRV_LISTEN", &host.client).env("RAFT_NAMESRV_PEER_LISTEN", &host.peer);
+        shell.env("RAFT_NAMESRV_HTTP_LISTEN", &host.http);
+        Node::start_as(shell)
+    }
+}
+
+impl Drop for Transcript {
+    fn drop(&mut self) {
+        assert!(self.examples.is_empty() || std::thread::panicking(), "not run: {:#?}", self.examples);
+    }
+}
+
+/// A background process. It gets SIGTERM when dropped, so that it can stop its children.
+pub(super) struct Job(pub(super) Child);
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        if matches!(self.0.try_wait(), Ok(None)) {
+            send_sigterm(&self.0);
+            let _ = self.0.wait();
+        }
+    }
+}
+
+/// Loopback addresses that stand in for one host of the examples.
+pub(super) struct Host {
+    id: u8,
+    pub(super) client: String,
+    pub(super) peer: String,
+    pub(super) http: String,
+}
+
+impl Host {
+    pub(super) fn new(id: u8) -> Self {
+        Self { id, client: free_address(), peer: free_address(), http: free_address() }
+    }
+}

@@ -1,5 +1,6 @@
 //! Settings from environment variables: each key of the file has one.
 
+use super::table::ALIASES;
 use super::{PropertiesFile, settings};
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -31,7 +32,9 @@ pub(crate) fn take_environment(
     let named = variables.into_iter().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
     let mut ours: BTreeMap<_, _> =
         named.filter(|(name, value)| name.starts_with(PREFIX) && !value.is_empty()).collect();
-    for key in settings().map(|setting| setting.key).chain(REPLICATED.iter().map(|setting| setting.name)) {
+    let keys = settings().map(|setting| setting.key).chain(REPLICATED.iter().map(|setting| setting.name));
+    // Aliases come first, so that the current name overrides them.
+    for key in ALIASES.into_iter().map(|(alias, _)| alias).chain(keys) {
         let Some((name, value)) = ours.remove_entry(&variable(key)) else { continue };
         let text = value.to_str().ok_or_else(|| format!("the value of {name} is not UTF-8"))?;
         file.put(key, text.trim(), name);

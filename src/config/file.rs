@@ -1,7 +1,8 @@
 //! The properties file: Java's keys, and our own for what has no Java name.
 
+use super::table::ALIASES;
 use crate::protocol::properties;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 const JAVA_TLS_FILE: &str = "/etc/rocketmq/tls.properties";
@@ -13,6 +14,8 @@ pub struct PropertiesFile {
     properties: BTreeMap<String, String>,
     /// By key: what gave its value instead of the file.
     sources: BTreeMap<String, String>,
+    /// The entries of [`ALIASES`] that any source used.
+    used_aliases: BTreeSet<(&'static str, &'static str)>,
 }
 
 impl PropertiesFile {
@@ -30,7 +33,14 @@ impl PropertiesFile {
         let properties = properties::parse(text)
             .map_err(|_| format!("{} is no properties file: a broken \\u escape", path.display()))?;
         let properties = properties.into_iter().map(|(k, v)| (k.to_string(), v.trim().to_owned())).collect();
-        Ok(Self { path: path.to_owned(), properties, sources: BTreeMap::new() })
+        let mut file = Self { path: path.to_owned(), properties, ..Self::default() };
+        for (alias, key) in ALIASES {
+            if let Some(text) = file.take(alias) {
+                file.used_aliases.insert((alias, key));
+                file.properties.entry(key.to_owned()).or_insert(text);
+            }
+        }
+        Ok(file)
     }
 
     /// Puts the `tls.*` keys of the file that `tls.config.file` names over all others, as Java does.
@@ -51,8 +61,17 @@ impl PropertiesFile {
 
     /// Sets a key from another source: an environment variable, a flag, another file.
     pub(crate) fn put(&mut self, key: &str, text: &str, source: String) {
+        // Resolved here, so that the precedence of the sources holds across both names.
+        let alias = ALIASES.into_iter().find(|(alias, _)| *alias == key);
+        self.used_aliases.extend(alias);
+        let key = alias.map_or(key, |(_, key)| key);
         self.properties.insert(key.to_owned(), text.to_owned());
         self.sources.insert(key.to_owned(), source);
+    }
+
+    /// One warning for each deprecated key that was used.
+    pub(super) fn deprecation_warnings(&self) -> impl Iterator<Item = String> {
+        self.used_aliases.iter().map(|(alias, key)| format!("the setting {alias} is deprecated; use {key}"))
     }
 
     /// Where the value of a key comes from, for error messages.

@@ -148,6 +148,7 @@ impl Config {
         let java = &mut config.node.credentials.java;
         java.enable |= !tls_enable_given && java.mode == TlsMode::Enforcing;
         check_timing(&config.node.timing)?;
+        config.warnings.extend(file.deprecation_warnings());
         config.take_remaining(file)?;
         Ok(config)
     }

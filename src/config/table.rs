@@ -18,6 +18,9 @@ pub(crate) fn settings() -> impl Iterator<Item = &'static Setting> {
     GENERAL.iter().chain(security::SECURITY)
 }
 
+/// Deprecated keys, each with the key that it is an alias of.
+pub(super) const ALIASES: [(&str, &str); 1] = [("sessionPairsMax", "sessionsMax")];
+
 const GENERAL: &[Setting] = &[
     Setting::text(
         Group::Node,

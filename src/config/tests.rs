@@ -41,6 +41,13 @@ fn every_setting_has_a_variable() {
 }
 
 #[test]
+fn a_deprecated_key_sets_its_setting_with_a_warning() {
+    let config = config(Flags::default(), "sessionPairsMax=7").unwrap();
+    assert_eq!(config.node.liveness.sessions_max, 7);
+    assert_eq!(config.warnings, ["the setting sessionPairsMax is deprecated; use sessionsMax"]);
+}
+
+#[test]
 fn a_pod_needs_an_ordinal_that_the_members_have() {
     let id = |text| config(Flags::default(), &format!("members=1=a:1,2=b:1\n{text}")).map(|c| c.node.node_id);
     assert_eq!(id("podName=name-srv-1"), Ok(2));

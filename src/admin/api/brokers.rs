@@ -19,6 +19,8 @@ pub struct BrokerView {
     /// HA address.
     pub ha_address: Option<String>,
     /// Idle time: milliseconds since its last heartbeat at any node, if this node knows it.
+    /// The JSON also has it under the deprecated name `silenceMs`.
+    #[serde(flatten, with = "super::deprecated_fields::idle_ms")]
     pub idle_ms: Option<u64>,
     /// Idle time after which it expires, milliseconds.
     pub timeout_ms: u64,

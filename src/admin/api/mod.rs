@@ -3,6 +3,7 @@
 mod alerts;
 mod brokers;
 mod cluster;
+mod deprecated_fields;
 mod members;
 mod node;
 mod readiness;

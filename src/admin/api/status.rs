@@ -83,6 +83,8 @@ pub struct StatusView {
     #[serde(default)]
     pub diverged_from: Vec<u64>,
     /// What an operator should know or do, in a sentence; empty when all is well.
+    /// The JSON also has it under the deprecated name `notice`.
+    #[serde(flatten, with = "super::deprecated_fields::alert")]
     pub alert: String,
     /// The same one by one.
     #[serde(default)]

@@ -2,6 +2,7 @@
 
 use super::config;
 use crate::config::setting::{Group, Setting};
+use crate::config::table::ALIASES;
 use crate::config::{Config, Flags, java_keys, settings};
 use crate::handlers::JAVA_PATHS;
 use std::fmt::Write;
@@ -63,6 +64,18 @@ fn of_a_node(page: &mut String, defaults: &Config) {
     }
 }
 
+fn aliases(page: &mut String) {
+    page.push_str(
+        "\n### Deprecated keys\n\nAn alias works in the file, with `-D` and as an environment variable, and logs a \
+         warning at startup. If the file or the environment has both names, the current one wins.\n\n",
+    );
+    page.push_str(&row(&["alias", "current key"]));
+    page.push_str(&row(&["---", "---"]));
+    for (alias, key) in ALIASES {
+        page.push_str(&row(&[&code(alias), &code(key)]));
+    }
+}
+
 fn of_the_cluster(page: &mut String) {
     page.push_str("\n## Settings of the cluster\n\n");
     page.push_str(&row(&["key", "default", "values", "what it does"]));
@@ -94,6 +107,7 @@ fn the_settings_page_has_what_the_tables_have() {
     let defaults = config(Flags::default(), "").unwrap();
     let mut page = INTRODUCTION.to_owned();
     of_a_node(&mut page, &defaults);
+    aliases(&mut page);
     of_the_cluster(&mut page);
     without_effect(&mut page);
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/settings.md");

@@ -159,3 +159,47 @@ async fn answer(
     head.extensions.insert(Arc::clone(&running));
     TowerToHyperService::new(router).call(Request::from_parts(head, Body::from(body))).await
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::task::JoinHandle;
+    use tokio::time::{self, Instant};
+
+    /// A client that has sent `bytes`, and the task that serves it.
+    async fn connect(bytes: &str) -> (TcpStream, JoinHandle<()>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        client.write_all(bytes.as_bytes()).await.unwrap();
+        let (stream, peer) = listener.accept().await.unwrap();
+        let slot = Places::new(1).take().unwrap();
+        (client, tokio::spawn(serve(stream, peer, None, Router::new(), slot)))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_incomplete_head_times_out() {
+        for sent in ["", "GET /livez HT"] {
+            let (_client, serving) = connect(sent).await;
+            let begun = Instant::now();
+            timeout(2 * HEAD_MAX, serving).await.unwrap().unwrap();
+            assert!(begun.elapsed() >= HEAD_MAX / 2, "{sent:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_incomplete_body_times_out_with_408() {
+        const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
+        let head = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\nExpect: 100-continue\r\n\r\n";
+        let (mut client, serving) = connect(head).await;
+        // A paused clock does not wait for sockets: pause it once the server waits for the body.
+        let mut interim = [0; CONTINUE.len()];
+        client.read_exact(&mut interim).await.unwrap();
+        assert_eq!(interim, CONTINUE);
+        time::pause();
+        timeout(2 * BODY_MAX, serving).await.unwrap().unwrap();
+        let mut response = String::new();
+        client.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 408"), "{response}");
+    }
+}

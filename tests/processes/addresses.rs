@@ -1,21 +1,16 @@
 //! Several addresses of nodes, some of which do not answer, and where the commands find them without a flag.
 
-use crate::process::{Node, cluster, failure_of, program, run, stdout_of, until};
+use crate::process::{Node, cluster, failure_of, free_address, program, run, stdout_of, until};
 use std::path::Path;
 
 const ADVICE: &str = "is it running? --addr or NAMESRV_ADDR";
-
-/// An address on which no process listens.
-fn closed_address() -> String {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
 
 /// In an emergency an operator wants the answers of the other nodes.
 #[test]
 fn a_closed_address_is_named_and_the_others_are_shown() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
-    let closed = closed_address();
+    let closed = free_address();
     stdout_of(&["kv", "put", "NS", "key", "value", "-n", &node.at()]);
     let commands: [&[&str]; 8] = [
         &["brokers"],
@@ -62,7 +57,7 @@ fn a_closed_address_is_named_and_the_others_are_shown() {
 #[test]
 fn the_environment_names_the_addresses_and_a_flag_beats_it() {
     let dir = tempfile::tempdir().unwrap();
-    let (node, closed) = (Node::start(dir.path(), &[]), closed_address());
+    let (node, closed) = (Node::start(dir.path(), &[]), free_address());
     let put = ["kv", "put", "NS", "key", "value"];
     let named = program().env("NAMESRV_ADDR", node.at()).args(put).output().unwrap();
     assert!(named.status.success(), "{named:?}");

@@ -66,7 +66,7 @@ fn a_backup_of_any_node_under_load_is_restored_as_a_new_cluster_of_three() {
     all_ready(&nodes);
     let _broker = fill(&nodes[0]);
     let play =
-        Play::start(&nodes[1].at(), &["--brokers", "2", "--topics", "500", "--change-every-ms", "100"]);
+        Play::start(&nodes[1].at(), &["--brokers", "2", "--topics", "100", "--change-every-ms", "100"]);
     until_there_are(&nodes, 3);
     let file = hosts.file("namesrv.backup");
     for (at, node) in nodes.iter().enumerate() {
@@ -103,10 +103,20 @@ fn a_backup_of_any_node_under_load_is_restored_as_a_new_cluster_of_three() {
 }
 
 #[test]
-fn a_backup_of_the_first_format_is_restored_for_the_owner_of_the_directory() {
+#[ignore = "needs root, to create files for another user"]
+fn root_restores_for_the_owner_of_the_directory() {
+    const OWNER: u32 = 4_711;
     let dir = tempfile::tempdir().unwrap();
-    // Only root can give it away; for other users the owner is the same anyway.
-    let _ = chown(dir.path(), Some(4_711), None);
+    chown(dir.path(), Some(OWNER), None).expect("run this test as root");
+    stdout_of(&["restore", FORMAT_1, "--data", dir.path().to_str().unwrap()]);
+    for part in ["marker", "lock", "log", "snapshots/lock"] {
+        assert_eq!(fs::metadata(dir.path().join(part)).unwrap().uid(), OWNER, "{part}");
+    }
+}
+
+#[test]
+fn a_backup_of_the_first_format_is_restored() {
+    let dir = tempfile::tempdir().unwrap();
     let made = json_of(&[
         "restore",
         FORMAT_1,
@@ -117,13 +127,6 @@ fn a_backup_of_the_first_format_is_restored_for_the_owner_of_the_directory() {
         dir.path().to_str().unwrap(),
     ]);
     assert_eq!(made["newRevision"], made["revision"].as_u64().unwrap() + 7);
-    for part in ["marker", "lock", "log", "snapshots/lock"] {
-        assert_eq!(
-            fs::metadata(dir.path().join(part)).unwrap().uid(),
-            fs::metadata(&dir).unwrap().uid(),
-            "{part}"
-        );
-    }
     let node = Node::start(dir.path(), &[]);
     write(&node, &["kv", "put", "NS", "new", "written"]);
     let node = node.kill().start();

@@ -2,12 +2,11 @@
 //! finish. Look-ups go on meanwhile, and the memory comes back.
 
 use crate::client::{Client, compressed_registration, registration, request};
-use crate::process::{Node, metric, until};
+use crate::process::{Node, PATIENCE, metric, until};
 use raft_namesrv::wire::codes::request as code;
 use std::io::{ErrorKind, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::time::Duration;
 
 const MIB: usize = 1 << 20;
 
@@ -43,9 +42,10 @@ fn names(count: usize, bytes: usize) -> impl ExactSizeIterator<Item = String> {
 #[test]
 fn topic_lists_that_a_client_does_not_read_take_the_memory_of_one() {
     let dir = tempfile::tempdir().unwrap();
-    let node = node_with(dir.path(), "");
+    let node = node_with(dir.path(), "writeStallMillis=600000\n");
     let mut other = client_with_a_route(&node);
-    other.done(&compressed_registration("big", names(5_000, 2_000)));
+    let big = compressed_registration("big", names(5_000, 2_000));
+    until("it is registered", || other.ask(&big).unwrap().code == 0);
     let before = node.peak_resident_kib();
     let mut client = Client::connect(node.address).unwrap();
     for _ in 0..300 {
@@ -68,9 +68,9 @@ fn topic_lists_that_a_client_does_not_read_take_the_memory_of_one() {
 /// Reads that may have to wait are carried out beside the connection's task, which must not take what its peer does not read.
 #[test]
 fn small_replies_that_clients_do_not_read_have_one_budget() {
-    const CLIENTS: usize = 40;
+    const CLIENTS: usize = 4;
     let dir = tempfile::tempdir().unwrap();
-    let node = node_with(dir.path(), "unsentRepliesBytesMax=67108864\n");
+    let node = node_with(dir.path(), "unsentRepliesBytesMax=8388608\n");
     let mut other = client_with_a_route(&node);
     let value = "v".repeat(60_000);
     let key = [("namespace", "n"), ("key", "k")];
@@ -79,7 +79,7 @@ fn small_replies_that_clients_do_not_read_have_one_budget() {
     let before = node.peak_resident_kib();
     let mut clients: Vec<_> = (0..CLIENTS).map(|_| Client::connect(node.address).unwrap()).collect();
     for client in &mut clients {
-        for number in 0..500 {
+        for number in 0..300 {
             let by = if number % 2 == 0 { code::GET_KV_CONFIG } else { code::GET_KVLIST_BY_NAMESPACE };
             client.send(&request(by, &read)).unwrap();
         }
@@ -91,7 +91,7 @@ fn small_replies_that_clients_do_not_read_have_one_budget() {
     let first = clients[0].next().unwrap();
     assert_eq!(first.field("value"), Some(value.as_str()), "the first one is answered");
     let grown = (node.peak_resident_kib() - before) / 1024;
-    assert!(grown < 150, "{grown} MiB for {CLIENTS} clients that read nothing");
+    assert!(grown < 45, "{grown} MiB for {CLIENTS} clients that read none of 18 MB each");
     drop(clients);
     until("all is given back", || budget(&node, "small_replies") == 0);
 }
@@ -144,12 +144,12 @@ fn frames_that_are_not_finished_take_their_budget_and_are_closed() {
     });
     let grown = (node.peak_resident_kib() - before) / 1024;
     assert!(grown < 64 + 16 + 70, "{grown} MiB for a budget of 64 MiB, and one frame");
-    assert_eq!((budget(&node, "frames"), budget(&node, "small_frames")), (0, 0));
+    until("the budgets are empty", || (budget(&node, "frames"), budget(&node, "small_frames")) == (0, 0));
     until("the memory is given back", || node.resident_kib() < before + 50 * 1024);
     for sender in sending {
         sender.join().unwrap();
     }
-    assert_eq!(metric::<usize>(&node, "rocketmq_namesrv_connections_open"), 1);
+    until("one connection is left", || metric::<usize>(&node, "rocketmq_namesrv_connections_open") == 1);
 }
 
 /// A connection that sends a frame of 12 MiB but for its end.
@@ -160,7 +160,7 @@ impl Unfinished {
 
     fn connect(node: &Node) -> Self {
         let stream = TcpStream::connect(node.address).unwrap();
-        stream.set_write_timeout(Some(Duration::from_secs(20))).unwrap();
+        stream.set_write_timeout(Some(PATIENCE)).unwrap();
         Self(stream)
     }
 

@@ -1,16 +1,13 @@
 //! The RocketMQ port of a node that cannot serve: closed, so that clients go on to the next node.
 
 use crate::client::{Client, registration, request};
-use crate::process::{
-    Node, PATIENCE, Play, all_ready, cluster_behind, failure_of, free_address, get, leader, removed, run,
-    stay_for, stdout_of, until, until_there_are,
-};
-use crate::tcp_proxy::{State, TcpProxy};
+use crate::leases::{TIMEOUT, assert_live_broker_stayed, live_broker_at_all, outlast};
+use crate::partitions::{behind_proxies, partition};
+use crate::process::{Node, all_ready, failure_of, free_address, get, leader, status, stdout_of, until};
 use raft_namesrv::wire::codes::request as code;
-use std::io::{ErrorKind, Read};
+use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 fn refuses(at: SocketAddr) -> bool {
     TcpStream::connect(at).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
@@ -32,17 +29,14 @@ fn unborn(dir: &Path, listen: &str) -> Node {
 
 #[test]
 fn a_node_that_waits_for_its_cluster_refuses_clients_and_they_go_on_to_the_next() {
-    /// By then such a node once took connections.
-    const FOR: Duration = Duration::from_secs(2);
     let dir = tempfile::tempdir().unwrap();
     let (unborn, ready) =
         (unborn(&dir.path().join("1"), "127.0.0.1:0"), Node::start(&dir.path().join("2"), &[]));
     let mut broker = Client::connect(ready.address).unwrap();
     broker.done(&registration("b", "0", "10.0.0.1:10911", &["t0", "t1"]));
-    let begun = Instant::now();
-    until("it refused for long enough", || {
-        assert!(refuses(unborn.address), "after {:?}", begun.elapsed());
-        begun.elapsed() > FOR
+    until("it alerts, after two seconds of waiting", || {
+        assert!(refuses(unborn.address));
+        status(&unborn)["alerts"].to_string().contains("not bootstrapped")
     });
     assert!(get(&unborn.http(), "/livez").starts_with("HTTP/1.1 200"));
     assert!(get(&unborn.http(), "/readyz").starts_with("HTTP/1.1 503"));
@@ -60,69 +54,33 @@ fn the_port_of_a_node_that_refuses_clients_is_taken() {
     let dir = tempfile::tempdir().unwrap();
     let node = unborn(&dir.path().join("1"), &free_address());
     let data = dir.path().join("2");
-    let begun = Instant::now();
     let ports = ["--peer-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0"];
     let serve = ["serve", "--data", data.to_str().unwrap(), "--listen", &node.at()];
     let (code, text) = failure_of(&[&serve[..], &ports].concat());
     assert!(code == 3 && text.contains(&node.at()), "{code}: {text}");
-    assert!(begun.elapsed() < Duration::from_secs(2), "{:?}", begun.elapsed());
-}
-
-/// A connection that says nothing, and when the node closed it.
-fn closed_at(mut stream: TcpStream) -> std::thread::JoinHandle<Instant> {
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    std::thread::spawn(move || {
-        // A reset is a close too.
-        assert_eq!(stream.read(&mut [0]).unwrap_or(0), 0);
-        Instant::now()
-    })
 }
 
 /// Beyond `stalenessMaxMillis` its answers would be too old.
 #[test]
 fn a_node_cut_off_from_the_others_sends_its_clients_on_and_takes_no_broker_with_it() {
-    const BROKERS: usize = 3;
     let dir = tempfile::tempdir().unwrap();
-    let file = dir.path().join("namesrv.conf");
-    std::fs::write(&file, "stalenessMaxMillis=1500\n").unwrap();
-    let mut proxies = Vec::new();
-    let nodes = cluster_behind(dir.path(), &["-c", file.to_str().unwrap()], |at, own| {
-        let proxy = TcpProxy::per_process(own);
-        let address = proxy.address;
-        proxies.truncate(at);
-        proxies.push(proxy);
-        address
-    });
-    let addresses: Vec<_> = nodes.iter().map(Node::at).collect();
-    let _play = Play::with_timeout(&addresses, BROKERS, Duration::from_secs(10), &["--period", "1"]);
-    until_there_are(&nodes, BROKERS);
-    let at = (leader(&nodes) + 1) % nodes.len();
-    let cut = |cut: bool| {
-        for (to, proxy) in proxies.iter().enumerate() {
-            if to == at {
-                proxy.set(if cut { State::Blocked } else { State::Open });
-            } else {
-                proxy.set_blocked(nodes[at].process(), cut);
-            }
-        }
-    };
-    let closed = closed_at(TcpStream::connect(nodes[at].address).unwrap());
-    cut(true);
-    until("it is not ready", || !run(&["probe", "--http", &nodes[at].http()]).status.success());
-    let not_ready = Instant::now();
-    let closed = closed.join().unwrap().saturating_duration_since(not_ready);
-    assert!(closed < Duration::from_secs(3), "{closed:?}");
+    let (nodes, proxies) = behind_proxies(dir.path(), &["-DstalenessMaxMillis=2000"]);
+    let _live = live_broker_at_all(&nodes);
+    let leads = leader(&nodes);
+    let at = (leads + 1) % nodes.len();
+    let mut client = Client::connect(nodes[at].address).unwrap();
+    client.done(&request(code::GET_BROKER_CLUSTER_INFO, &[]));
+    partition(at, true, &nodes, &proxies);
+    let closed = client.next().unwrap_err().kind();
+    assert!([ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&closed), "{closed}");
     until("it refuses clients", || refuses(nodes[at].address));
+    assert!(get(&nodes[at].http(), "/readyz").starts_with("HTTP/1.1 503"));
     assert!(get(&nodes[at].http(), "/livez").starts_with("HTTP/1.1 200"));
-    let others = || nodes.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, node)| node);
-    stay_for(Duration::from_secs(12), others().collect::<Vec<_>>(), BROKERS);
+    outlast(&nodes[leads], TIMEOUT);
     assert!(refuses(nodes[at].address));
 
-    cut(false);
+    partition(at, false, &nodes, &proxies);
     all_ready(&nodes);
     stdout_of(&["topics", "-n", &nodes[at].at()]);
-    stay_for(Duration::from_secs(2), &nodes, BROKERS);
-    for node in &nodes {
-        assert_eq!(removed(node), (0, 0), "expired, disconnected");
-    }
+    assert_live_broker_stayed(&nodes);
 }

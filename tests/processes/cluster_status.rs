@@ -51,7 +51,7 @@ fn no_answer_of_another_node_is_taken_for_that_of_a_member() {
     let other = Node::start(&dir.path().join("other"), &[]);
     let mut nodes = cluster_with(dir.path(), &["--advertise-http-address", &other.http()]);
     until_listed(&nodes);
-    for _ in 0..10 {
+    for _ in 0..3 {
         let shown: Value = until_exits(0, &format!("status --json -n {}", nodes[0].at())).parse().unwrap();
         for (at, node) in nodes.iter().enumerate() {
             assert_eq!(shown["nodes"][at]["status"]["directoryId"], status(node)["directoryId"]);

@@ -1,9 +1,10 @@
 //! The commands that show and change things, against one node.
 
 use crate::client::{Client, registration, request};
-use crate::process::{Node, Play, failure_of, get, json_of, metric, program, stdout_of, until};
+use crate::process::{
+    Node, Play, STABLE, failure_of, free_address, get, json_of, metric, program, stdout_of, until,
+};
 use raft_namesrv::wire::codes::request as code;
-use std::time::{Duration, Instant};
 
 #[test]
 fn brokers_topics_and_routes_are_shown() {
@@ -94,7 +95,7 @@ fn an_unknown_topic_and_a_closed_address_are_failures_that_name_them() {
     assert_eq!(code, 1);
     assert!(text.contains("no-such-topic") && text.contains(&node.at()), "{text}");
 
-    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let closed = free_address();
     for command in ["status", "topics", "brokers", "settings"] {
         let (code, text) = failure_of(&[command, "-n", &closed, "--timeout-ms", "500"]);
         assert_eq!(code, 1, "{command}: {text}");
@@ -160,7 +161,7 @@ fn replicated_settings_change_and_others_say_that_they_do_not() {
 #[test]
 fn probes_and_metrics_answer_on_the_http_port() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path(), &[]);
+    let node = Node::start(dir.path(), &["--http-listen", &free_address()]);
     let http = node.http();
     assert_eq!(stdout_of(&["probe", "--http", &http]), "ready\n");
     assert_eq!(stdout_of(&["probe", "--live", "--http", &http]), "alive\n");
@@ -197,10 +198,11 @@ fn probes_and_metrics_answer_on_the_http_port() {
 #[test]
 fn a_node_joins_is_promoted_and_the_first_one_is_removed() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let first = Node::start(dirs[0].path(), &[]);
+    let first = Node::start(dirs[0].path(), STABLE);
     stdout_of(&["kv", "put", "-n", &first.at(), "NS", "key", "value"]);
     let contact = format!("1={}", first.peers());
-    let second = Node::start_unready(dirs[1].path(), &["--node-id", "2", "--members", &contact]);
+    let second =
+        Node::start_unready(dirs[1].path(), &[&["--node-id", "2", "--members", &contact], STABLE].concat());
     let (code, text) = failure_of(&["probe", "--http", &second.http()]);
     assert!(code == 1 && text.contains("waiting"), "{text}");
 
@@ -237,28 +239,21 @@ fn a_node_joins_is_promoted_and_the_first_one_is_removed() {
 /// An operator asks because something is wrong: the node that hangs must not hold the answer up.
 #[test]
 fn members_are_shown_within_one_deadline_though_a_node_hangs() {
-    /// Far more than the deadline, on a busy machine; asked one after the other it was a multiple of 10 s.
-    const TIME_MAX: Duration = Duration::from_secs(8);
+    /// A command that waited for it would fail the test as hanging.
+    const AN_HOUR_MS: &str = "3600000";
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let [hangs, answers] = dirs.each_ref().map(|dir| Node::start(dir.path(), &[]));
     hangs.pause(true);
     let both = format!("{},{}", hangs.at(), answers.at());
-    let begun = Instant::now();
-    let listed = stdout_of(&["members", "list", "-n", &both, "--timeout-ms", "10000"]);
-    assert!(
-        listed.contains(&answers.peers()) && begun.elapsed() < TIME_MAX,
-        "{:?}: {listed}",
-        begun.elapsed()
-    );
+    let listed = stdout_of(&["members", "list", "-n", &both, "--timeout-ms", AN_HOUR_MS]);
+    assert!(listed.contains(&answers.peers()), "{listed}");
     for action in [&["list"][..], &["remove", "2"], &["add", "2=127.0.0.1:1"]] {
-        let begun = Instant::now();
         let (code, text) =
-            failure_of(&[&["members"], action, &["-n", &hangs.at(), "--timeout-ms", "1000"]].concat());
-        assert_eq!(code, 1, "{action:?}: {text}");
-        assert!(begun.elapsed() < TIME_MAX, "{action:?}: {:?}", begun.elapsed());
+            failure_of(&[&["members"], action, &["-n", &hangs.at(), "--timeout-ms", "100"]].concat());
+        assert!(code == 1 && text.contains("no answer in 100 ms"), "{action:?}: {code}: {text}");
     }
     // A change goes to the node that answers.
-    let (_, text) = failure_of(&["members", "remove", "7", "-n", &both, "--timeout-ms", "10000"]);
+    let (_, text) = failure_of(&["members", "remove", "7", "-n", &both, "--timeout-ms", AN_HOUR_MS]);
     assert!(text.contains(&answers.http()) && text.contains('7'), "{text}");
 }
 

@@ -1,7 +1,7 @@
 //! Conflicts: two brokers claim one place.
 
 use crate::client::{Client, registration, registration_in, request};
-use crate::process::{Node, cluster, history, metric, until};
+use crate::process::{Node, history, metric, stable_cluster, until};
 use raft_namesrv::wire::codes::request as code;
 
 /// The answer of all nodes at one revision.
@@ -42,7 +42,7 @@ fn assert_histories(nodes: &[Node], name: &str, [first, second]: [&str; 2], time
 #[test]
 fn two_addresses_under_one_name_and_id_are_logged_counted_and_the_same_everywhere() {
     let dir = tempfile::tempdir().unwrap();
-    let nodes = cluster(dir.path());
+    let nodes = stable_cluster(dir.path());
     let mut clients: Vec<_> = nodes.iter().map(|node| Client::connect(node.address).unwrap()).collect();
     // Both pairs are in conflict at the same time, and the leader logs each.
     let pairs =
@@ -73,7 +73,7 @@ fn one_name_in_two_clusters_is_logged_once_counted_and_the_same_everywhere() {
     const CLUSTERS: [&str; 2] = ["C1", "C2"];
     const ROUNDS: usize = 4;
     let dir = tempfile::tempdir().unwrap();
-    let nodes = cluster(dir.path());
+    let nodes = stable_cluster(dir.path());
     let mut clients: Vec<_> = nodes.iter().map(|node| Client::connect(node.address).unwrap()).collect();
     let (own_ids, same_id) = (["10.0.0.1:10911", "10.0.0.2:10911"], ["10.0.0.3:10911", "10.0.0.4:10911"]);
     for round in 0..ROUNDS {

@@ -1,6 +1,6 @@
 //! `debug bundle`, unpacked by the system's tar.
 
-use crate::process::{cluster_with, failure_of, get, program_by, run, stdout_of, until};
+use crate::process::{STABLE, cluster_with, failure_of, get, program_by, run, stdout_of, until};
 
 #[test]
 fn a_bundle_has_all_nodes_that_run_and_no_secret() {
@@ -12,7 +12,7 @@ fn a_bundle_has_all_nodes_that_run_and_no_secret() {
         path("secret")
     );
     std::fs::write(path("settings"), settings).unwrap();
-    let mut nodes = cluster_with(dir.path(), &["-c", &path("settings")]);
+    let mut nodes = cluster_with(dir.path(), &[&["-c", &path("settings")], STABLE].concat());
     let (at, file) = (nodes[0].at(), path("bundle.tar.gz"));
     until("node 1 leads, and so logs changes", || {
         run(&["transfer", "--to", "1", "-n", &at]).status.success()

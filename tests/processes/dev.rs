@@ -107,13 +107,14 @@ fn three_nodes_serve_the_printed_commands_work_and_no_process_is_left() {
     let play = shell(&format!("{} --seconds 1", dev.command("play")));
     assert!(play.status.success(), "{play:?}");
     // Its brokers have left: the command runs, and says that the topic is gone.
-    let route = String::from_utf8(shell(dev.command("route")).stdout).unwrap();
-    assert_eq!(route.matches("code 17").count(), 3, "{route}");
+    until("no node has the topic", || {
+        String::from_utf8(shell(dev.command("route")).stdout).unwrap().matches("code 17").count() == 3
+    });
 
     let [[_, _, first, _], _, [_, pid, last, _]] = &nodes[..] else { panic!("{nodes:?}") };
     let status = stdout_of(&["status", "--wait", "60s", "-n", first]);
     assert_eq!(status.matches("  yes").count(), 3, "one address shows all members: {status}");
-    stdout_of(&["kv", "put", "NS", "key", "value", "-n", first]);
+    until("it is written", || run(&["kv", "put", "NS", "key", "value", "-n", first]).status.success());
     until("the entry is at another node", || {
         let output = program().args(["kv", "get", "NS", "key", "-n", last]).output().unwrap();
         output.stdout == b"value\n"

@@ -13,11 +13,11 @@ fn with_small_disk(place: &Path) -> Command {
 }
 
 #[test]
+#[ignore = "needs the right to mount in a namespace: root, or unprivileged user namespaces"]
 fn a_node_with_a_full_disk_is_shown_with_its_lag_and_comes_back_by_itself() {
     let [dir, small] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    if !with_small_disk(small.path()).arg("true").status().is_ok_and(|status| status.success()) {
-        return println!("skipped: this user may not mount a file system in a namespace");
-    }
+    let mounted = with_small_disk(small.path()).arg("true").output().expect("install `unshare`");
+    assert!(mounted.status.success(), "cannot mount a tmpfs; run this test as root: {mounted:?}");
     let first = Node::start(dir.path(), &[]);
     let mut serve = with_small_disk(small.path());
     serve.args([env!("CARGO_BIN_EXE_raft-namesrv"), "serve", "--node-id", "2", "--listen", "127.0.0.1:0"]);

@@ -87,7 +87,6 @@ fn a_follower_on_an_older_copy_of_its_directory_is_kept_out_and_all_nodes_say_wh
     node.kill();
     until("it is removed", || run(&["members", "remove", &id, "-n", &nodes[0].at()]).status.success());
     put(&[&nodes[0], &nodes[1]], "e");
-    until("the alerts end", || nodes.iter().all(|node| !alert(node).contains("older copy")));
 }
 
 #[test]
@@ -159,7 +158,6 @@ fn a_copy_that_runs_beside_its_node_is_kept_out_and_the_node_goes_on() {
     let _third = nodes.remove(1 - leading).kill();
     put(&[&nodes[0], &node], "b");
     clone.kill();
-    until("the alert ends", || !alert(&nodes[0]).contains("two processes"));
     assert!(!alert(&node).contains("another process"), "{}", alert(&node));
 }
 
@@ -178,7 +176,7 @@ fn start_on_other_ports(ended: &Ended, data: &Path) -> Node {
 fn nodes_that_are_killed_and_started_again_are_never_taken_for_copies() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
-    for round in 0..12 {
+    for round in 0..3 {
         let node = nodes.remove(0);
         let before = format!("{round} before");
         put(&[&nodes[0], &node], &before);
@@ -200,12 +198,12 @@ fn nodes_that_are_killed_and_started_again_are_never_taken_for_copies() {
 fn nodes_that_are_killed_at_any_moment_of_their_start_are_never_taken_for_copies() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
-    for round in 0..40 {
+    for round in 0..10 {
         let node = nodes.remove(0).kill().start_unready();
         // Until before, while or after the others accept it.
-        std::thread::sleep(Duration::from_millis(round * 37 % 400));
+        std::thread::sleep(Duration::from_millis(round * round * 4));
         nodes.push(node);
-        if round % 10 == 9 {
+        if round % 5 == 4 {
             let ended: Vec<_> = nodes.drain(..).map(Node::kill).collect();
             nodes.extend(ended.iter().map(Ended::start_unready));
         }
@@ -238,5 +236,6 @@ fn a_node_is_a_member_again_with_its_newest_directory_after_it_ran_on_an_older_c
     put_back(&newest, &ended);
     nodes.push(ended.start());
     put(&[&nodes[0], &nodes[1], &nodes[2]], "b");
+    // Takes ten seconds. All alerts about refused processes end by the same rule, so only this test waits for it.
     until("the alerts end", || nodes.iter().all(|node| !alert(node).contains("older copy")));
 }

@@ -2,8 +2,8 @@
 
 use crate::backup::write;
 use crate::process::{
-    Node, PATIENCE, cluster, cluster_with, failure_of, follow, free_address, json_of, leader, program, run,
-    send_sigterm, stdout_of, until,
+    Node, PATIENCE, SLOW_ELECTIONS, cluster, cluster_with, failure_of, follow, free_address, json_of, leader,
+    program, run, send_sigterm, stdout_of, until,
 };
 use serde_json::Value;
 use std::process::Stdio;
@@ -26,7 +26,7 @@ fn a_follower_tells_of_an_outage_in_plain_words_and_with_its_id() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("namesrv.conf");
     std::fs::write(&file, "snapshotEntries=1\n").unwrap();
-    let mut others = cluster_with(dir.path(), &["-c", file.to_str().unwrap()]);
+    let mut others = cluster_with(dir.path(), &[&["-c", file.to_str().unwrap()], SLOW_ELECTIONS].concat());
     let leads = leader(&others);
     let at = (leads + 1) % 3;
     let node = others.remove(at);

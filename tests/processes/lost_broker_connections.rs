@@ -1,51 +1,41 @@
-//! Brokers that lose their connections to one node after the other.
+//! A broker that loses its connections to some nodes, or to all.
 
-use crate::process::{Node, Play, cluster, leader, removed, stay_for, until, until_there_are};
+use crate::leases::{
+    TIMEOUT, TIMEOUT_MIN, assert_live_broker_stayed, live_broker, outlast, until_registered,
+};
+use crate::process::{Node, Play, leader, removed, stable_cluster, until};
 use crate::tcp_proxy::{State, TcpProxy};
-use std::time::{Duration, Instant};
 
-/// Timeout of the brokers, which send heartbeats every second.
-const TIMEOUT: Duration = Duration::from_secs(4);
-/// For a busy machine: time in which no majority was connected does not count as idle.
-const MARGIN: Duration = Duration::from_secs(8);
-const BROKERS: usize = 2;
-
-#[test]
-fn brokers_stay_while_one_of_their_connections_is_not_blocked() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = cluster(dir.path());
-    let took = lose_one_after_the_other(&nodes, State::Blocked);
-    assert!(took > TIMEOUT - Duration::from_secs(2), "they sent heartbeats a second ago: {took:?}");
-    assert!(took < TIMEOUT + MARGIN, "still there after {took:?}");
-    for node in &nodes {
-        assert_eq!(removed(node), (BROKERS as u64, 0), "expired, disconnected");
-    }
-}
-
-#[test]
-fn brokers_stay_while_one_of_their_connections_is_open() {
-    let dir = tempfile::tempdir().unwrap();
-    let nodes = cluster(dir.path());
-    lose_one_after_the_other(&nodes, State::Closed);
-    for node in &nodes {
-        assert_eq!(removed(node), (0, BROKERS as u64), "expired, disconnected");
-    }
-}
-
-/// Brings the proxy of the leader into a state, then one more, then the last. Gives how long the brokers stayed then.
-fn lose_one_after_the_other(nodes: &[Node], state: State) -> Duration {
-    let proxies: Vec<_> = nodes.iter().map(|node| TcpProxy::to(node.address)).collect();
+/// A broker that reaches each node through a proxy. The leader's proxy comes first.
+fn broker_behind_proxies(nodes: &[Node]) -> (Play, Vec<TcpProxy>) {
+    let mut proxies: Vec<_> = nodes.iter().map(|node| TcpProxy::to(node.address)).collect();
+    proxies.swap(0, leader(nodes));
     let addresses: Vec<_> = proxies.iter().map(|proxy| proxy.address.to_string()).collect();
-    let _play = Play::with_timeout(&addresses, BROKERS, TIMEOUT, &["--period", "1"]);
-    until("every node has answered brokers", || proxies.iter().all(TcpProxy::was_used));
-    until_there_are(nodes, BROKERS);
-    let first = leader(nodes);
-    for at in [first, first + 1] {
-        proxies[at % 3].set(state);
-        stay_for(TIMEOUT * 2, nodes, BROKERS);
+    let play = live_broker(nodes, &addresses);
+    until_registered(nodes, 1);
+    (play, proxies)
+}
+
+#[test]
+fn heartbeats_at_one_follower_keep_a_broker() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = stable_cluster(dir.path());
+    let (_play, proxies) = broker_behind_proxies(&nodes);
+    proxies[..2].iter().for_each(|proxy| proxy.set(State::Blocked));
+    outlast(&nodes[0], TIMEOUT);
+    assert_live_broker_stayed(&nodes);
+}
+
+#[test]
+fn a_broker_stays_until_its_last_connection_closes() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = stable_cluster(dir.path());
+    let (_play, proxies) = broker_behind_proxies(&nodes);
+    proxies[..2].iter().for_each(|proxy| proxy.set(State::Closed));
+    outlast(&nodes[0], TIMEOUT_MIN);
+    assert_live_broker_stayed(&nodes);
+    proxies[2].set(State::Closed);
+    for node in &nodes {
+        until("the silent broker has expired, and this one is disconnected", || removed(node) == (1, 1));
     }
-    proxies[(first + 2) % 3].set(state);
-    let lost = Instant::now();
-    until_there_are(nodes, 0);
-    lost.elapsed()
 }

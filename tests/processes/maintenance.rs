@@ -3,8 +3,8 @@
 use crate::client::{Client, request};
 use crate::operator::{address_list, alerted, commands_of, healthy, until_exits, until_listed, until_prints};
 use crate::process::{
-    Node, Play, all_ready, cluster, cluster_with, failure_of, json_of, leader, metric, program_by, status,
-    until, until_there_are,
+    Node, Play, all_ready, cluster_with, failure_of, json_of, leader, metric, program_by, stable_cluster,
+    status, until, until_there_are,
 };
 use crate::security::Files;
 use raft_namesrv::wire::codes::request as code;
@@ -59,7 +59,7 @@ impl Writer {
 fn a_rolling_restart_fails_no_look_up_and_loses_no_write() {
     const LOOK_UPS: &str = "rocketmq_namesrv_route_cache_lookups_total{result=\"hit\"}";
     let dir = tempfile::tempdir().unwrap();
-    let mut nodes = cluster(dir.path());
+    let mut nodes = stable_cluster(dir.path());
     let flags = [
         "--brokers",
         "2",
@@ -76,10 +76,9 @@ fn a_rolling_restart_fails_no_look_up_and_loses_no_write() {
     let play = Play::start(&address_list(&nodes), &flags);
     until_there_are(&nodes, 2);
     let writer = Writer::start(&nodes);
-    for round in 0..6 {
-        // Each node once, and then whichever leads.
-        let at = if round < 3 { round } else { leader(&nodes) };
-        until("clients use it", || metric::<u64>(&nodes[at], LOOK_UPS) > 100);
+    // One of them leads when its turn comes.
+    for at in 0..3 {
+        until("clients use it", || metric::<u64>(&nodes[at], LOOK_UPS) > 20);
         let node = nodes.remove(at).stop().start();
         healthy(&node);
         nodes.insert(at, node);
@@ -90,17 +89,27 @@ fn a_rolling_restart_fails_no_look_up_and_loses_no_write() {
     println!("{summary}");
 }
 
-/// `scripts/upgrade-test.sh` names a build of the cluster version before; otherwise this build replaces itself.
 #[test]
+fn the_runbook_restarts_a_cluster_that_takes_writes() {
+    follow_the_runbook(None);
+}
+
+#[test]
+#[ignore = "needs FORMER_BIN, a build of an earlier cluster version: run scripts/upgrade-test.sh"]
 fn the_runbook_upgrades_a_cluster_that_takes_writes() {
-    let former = std::env::var("FORMER_BIN").ok();
+    let former = std::env::var("FORMER_BIN").expect("set FORMER_BIN, or run scripts/upgrade-test.sh");
+    follow_the_runbook(Some(&former));
+}
+
+/// Replaces each node by this build. Without a `former` binary, this build replaces itself.
+fn follow_the_runbook(former: Option<&str>) {
     let dir = tempfile::tempdir().unwrap();
     // A former build may not encrypt, and may not know `-D`.
     let files = Files(dir.path());
     let secret = format!("peerSecretFile={}", files.write("secret", "sesame-of-all-peers"));
     let mut nodes = cluster_with(dir.path(), &["-c", &files.write("settings", &secret)]);
     let known = status(&nodes[0])["knownVersion"].as_u64();
-    if let Some(former) = &former {
+    if let Some(former) = former {
         let empty: Vec<_> = nodes.drain(..).map(|node| node.kill().wiped()).collect();
         nodes.extend(empty.iter().map(|node| node.start_by(program_by(former))));
         all_ready(&nodes);
@@ -120,7 +129,7 @@ fn the_runbook_upgrades_a_cluster_that_takes_writes() {
     until_listed(&nodes);
     until("it is raised", || nodes.iter().all(|node| status(node)["clusterVersion"].as_u64() == known));
     writer.assert_nothing_is_lost(&nodes);
-    if let Some(former) = &former {
+    if let Some(former) = former {
         let ended = nodes.remove(0).stop();
         let refused = program_by(former)
             .arg("serve")
@@ -136,7 +145,7 @@ fn the_runbook_upgrades_a_cluster_that_takes_writes() {
 #[test]
 fn a_drained_node_answers_what_it_has_begun_then_has_no_clients_and_does_not_lead() {
     let dir = tempfile::tempdir().unwrap();
-    let nodes = cluster(dir.path());
+    let nodes = stable_cluster(dir.path());
     let at = leader(&nodes);
     let (node, [_, drain, _, undo]) = (&nodes[at], commands(&nodes, at));
     let mut client = Client::connect(node.address).unwrap();

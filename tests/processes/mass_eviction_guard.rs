@@ -1,6 +1,9 @@
 //! The mass eviction guard: which brokers it keeps, what the commands show of it, and how it is switched off.
 
-use crate::process::{Node, Play, all_ready, cluster, cluster_with, get, leader, metric, removed, run};
+use crate::operator::until_prints;
+use crate::process::{
+    Node, Play, STABLE, all_ready, cluster, cluster_with, get, leader, metric, removed, run,
+};
 use crate::process::{status, stdout_of, until, until_there_are};
 
 const BROKERS: usize = 10;
@@ -10,7 +13,7 @@ const KEPT: usize = 4;
 fn play(nodes: &[Node], first: &str, brokers: usize) -> Play {
     let addresses: Vec<_> = nodes.iter().map(Node::at).collect();
     let count = brokers.to_string();
-    let flags = ["--first", first, "--brokers", &count, "--topics", "2", "--period", "2"];
+    let flags = ["--first", first, "--brokers", &count, "--topics", "2", "--period", "3600"];
     Play::start(&addresses.join(","), &flags)
 }
 
@@ -46,18 +49,21 @@ fn most_of_many_go_and_the_rest_is_kept_through_restarts_until_they_are_back() {
     drop(all);
     until_there_are(&nodes, KEPT);
     // The leader of then need not lead now.
-    assert!(nodes.iter().any(|node| node.has_logged("most brokers are gone at once")));
+    until("it is logged", || nodes.iter().any(|node| node.has_logged("most brokers are gone at once")));
     // A single broker still goes.
     come_and_go(&nodes, KEPT);
+    until("the leader shows it", || {
+        metric::<usize>(&nodes[leader(&nodes)], "rocketmq_namesrv_eviction_guard_held") == KEPT
+    });
     let leads = &nodes[leader(&nodes)];
-    until("the leader shows it", || metric::<usize>(leads, "rocketmq_namesrv_eviction_guard_held") == KEPT);
     until("the history has it", || {
         get(&leads.http(), "/api/v1/changes?search=guard").contains("guard began")
     });
-    let status = String::from_utf8(run(&["status", "-n", &leads.at()]).stdout).unwrap();
-    assert!(status.contains("guard has kept 4 brokers"), "{status}");
+    until_prints(5, &format!("status -n {}", leads.at()), "guard has kept 4 brokers");
     for node in &nodes {
-        assert!(metric::<f64>(node, "rocketmq_namesrv_eviction_guard_held_for_seconds") > 0.0);
+        until("each node shows it", || {
+            metric::<f64>(node, "rocketmq_namesrv_eviction_guard_held_for_seconds") > 0.0
+        });
     }
 
     // Each node is killed in turn and leads afterwards: it must keep brokers that it has never seen.
@@ -81,7 +87,7 @@ fn switched_off_it_keeps_no_broker() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("namesrv.conf");
     std::fs::write(&file, "massEvictionGuard=false\n").unwrap();
-    let nodes = cluster_with(dir.path(), &["-c", file.to_str().unwrap()]);
+    let nodes = cluster_with(dir.path(), &[&["-c", file.to_str().unwrap()], STABLE].concat());
     let all = play(&nodes, "0", BROKERS);
     until_there_are(&nodes, BROKERS);
     drop(all);

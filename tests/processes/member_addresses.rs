@@ -1,7 +1,8 @@
 //! Peer addresses of members: nodes join a node that was started without options, and a whole cluster moves.
 
 use crate::process::{
-    Node, cluster, failure_of, free_address, json_of, leader, run, status, stdout_of, until,
+    Node, SLOW_ELECTIONS, STABLE, cluster_with, failure_of, free_address, json_of, leader, run, status,
+    stdout_of, until,
 };
 use std::path::Path;
 
@@ -26,11 +27,14 @@ fn nodes_join_a_node_that_was_started_alone_at_a_wildcard() {
     let dir = tempfile::tempdir().unwrap();
     let reached_at = free_address();
     let wildcard = reached_at.replace("127.0.0.1", "0.0.0.0");
-    let mut nodes =
-        vec![Node::start(&dir.path().join("1"), &["--peer-listen", &wildcard, "-DinsecurePeers=true"])];
+    let flags = [&["--peer-listen", &wildcard, "-DinsecurePeers=true"], STABLE].concat();
+    let mut nodes = vec![Node::start(&dir.path().join("1"), &flags)];
     let (at, contact) = (nodes[0].at(), format!("1={reached_at}"));
     for id in ["2", "3"] {
-        let node = Node::start_unready(&dir.path().join(id), &["--node-id", id, "--members", &contact]);
+        let node = Node::start_unready(
+            &dir.path().join(id),
+            &[&["--node-id", id, "--members", &contact], STABLE].concat(),
+        );
         let member = format!("{id}={}", node.peers());
         if id == "2" {
             let (code, text) = failure_of(&["members", "add", &member, "-n", &at]);
@@ -91,12 +95,15 @@ fn a_cluster_whose_nodes_have_all_moved_ends_with_the_new_addresses() {
 #[test]
 fn a_paused_voter_is_no_part_of_a_majority_and_does_not_hold_up_its_replacement() {
     let dir = tempfile::tempdir().unwrap();
-    let nodes = cluster(dir.path());
+    let nodes = cluster_with(dir.path(), SLOW_ELECTIONS);
     let at = leader(&nodes);
     let [paused, healthy] = [1, 2].map(|n| (at + n) % 3);
     let address = nodes[at].at();
     let contact = format!("1={}", nodes[0].peers());
-    let new = Node::start_unready(&dir.path().join("new"), &["--node-id", "4", "--members", &contact]);
+    let new = Node::start_unready(
+        &dir.path().join("new"),
+        &[&["--node-id", "4", "--members", &contact], SLOW_ELECTIONS].concat(),
+    );
     let new = (format!("4={}", new.peers()), new);
     // The leader asks the others to dial it, over connections that stay open.
     stdout_of(&["members", "add", &new.0, "-n", &address]);

@@ -7,7 +7,6 @@ use raft_namesrv::wire::codes::request as code;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 /// Few, but more than the log, the snapshots and the other nodes need.
 const OPEN_FILES: &str = "200";
@@ -58,17 +57,13 @@ fn post(address: &str, path: &str, body: &str) -> String {
     answer
 }
 
-/// Until the node closes it; gives what came before, and how long that took.
-fn until_closed(mut stream: TcpStream) -> (String, Duration) {
-    let begun = Instant::now();
+/// Waits until the node closes a connection.
+fn until_closed(mut stream: TcpStream) {
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    let mut came = String::new();
     // A connection that ends with bytes unread is reset.
-    match stream.read_to_string(&mut came) {
-        Ok(_) => {}
-        Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset),
+    if let Err(error) = stream.read_to_end(&mut Vec::new()) {
+        assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
     }
-    (came, begun.elapsed())
 }
 
 #[test]
@@ -100,7 +95,8 @@ fn connections_leave_files_for_the_log_the_other_nodes_and_operators() {
     let before = segments(&data);
     for number in 0..VALUES {
         let value = format!("{number}{}", "v".repeat(VALUE_BYTES));
-        client.done(&request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "k"), ("value", &value)]));
+        let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "k"), ("value", &value)]);
+        until("it is written", || client.ask(&put).unwrap().code == 0);
     }
     assert!(segments(&data) > before, "{} segments", segments(&data));
     client.done(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t0")]));
@@ -116,8 +112,9 @@ fn connections_leave_files_for_the_log_the_other_nodes_and_operators() {
     assert_eq!(node.terminate(), 0);
 }
 
+/// `src/admin/server.rs` tests the timeouts of head and body.
 #[test]
-fn clients_of_the_http_port_that_do_nothing_keep_no_other_out_and_are_cut_off() {
+fn idle_http_clients_keep_no_other_out() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let http: SocketAddr = node.http().parse().unwrap();
@@ -128,20 +125,10 @@ fn clients_of_the_http_port_that_do_nothing_keep_no_other_out_and_are_cut_off() 
     }
     assert!(get(&node.http(), "/livez").ends_with("alive\n"));
     until_closed(begun.remove(0));
-    let newest = begun.pop().unwrap();
-    let (answer, took) = until_closed(newest);
-    assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 408"), "{answer}");
-    assert!(took > Duration::from_secs(1) && took < Duration::from_secs(30), "{took:?}");
 
     let gave_way: usize =
         metric(&node, "rocketmq_namesrv_http_connections_closed_total{reason=\"gave_way\"}");
     assert!(gave_way > IDLE_HTTP / 2, "{gave_way}");
-
-    let mut silent_body = TcpStream::connect(http).unwrap();
-    let head = "POST /api/v1/transfer HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{";
-    silent_body.write_all(head.as_bytes()).unwrap();
-    let (answer, _) = until_closed(silent_body);
-    assert!(answer.starts_with("HTTP/1.1 408"), "{answer}");
 
     let mut large = TcpStream::connect(http).unwrap();
     write!(large, "POST /api/v1/members HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000000\r\n\r\n")

@@ -1,20 +1,16 @@
 //! Partitions between nodes, while brokers go on at all of them.
 
+use crate::leases::{TIMEOUT, assert_live_broker_stayed, live_broker_at_all, outlast};
 use crate::operator::until_prints;
 use crate::process::{
-    Node, Play, brokers, cluster_behind, json_of, leader, removed, status, stay_for, until, until_there_are,
+    Node, Play, brokers, cluster_behind, json_of, leader, removed, status, until, until_there_are,
 };
 use crate::tcp_proxy::{State, TcpProxy};
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::{Duration, Instant};
-
-/// Timeout of the brokers, which send heartbeats every second.
-const TIMEOUT: Duration = Duration::from_secs(4);
-const BROKERS: usize = 4;
 
 /// Partitions a node from both others, or heals that.
-fn partition(at: usize, partitioned: bool, nodes: &[Node], proxies: &BTreeMap<usize, TcpProxy>) {
+pub(crate) fn partition(at: usize, partitioned: bool, nodes: &[Node], proxies: &BTreeMap<usize, TcpProxy>) {
     for (to, proxy) in proxies {
         if *to == at {
             proxy.set(if partitioned { State::Blocked } else { State::Open });
@@ -38,10 +34,10 @@ fn until_states_are_equal(nodes: &[Node]) {
 }
 
 /// Three nodes that reach each other through proxies.
-fn behind_proxies(dir: &Path) -> (Vec<Node>, BTreeMap<usize, TcpProxy>) {
+pub(crate) fn behind_proxies(dir: &Path, flags: &[&str]) -> (Vec<Node>, BTreeMap<usize, TcpProxy>) {
     let mut proxies = BTreeMap::new();
-    let nodes = cluster_behind(dir, &[], |at, own| {
-        let proxy = TcpProxy::per_process(own);
+    let nodes = cluster_behind(dir, flags, |at, own| {
+        let proxy = TcpProxy::to(own);
         let address = proxy.address;
         proxies.insert(at, proxy);
         address
@@ -57,42 +53,37 @@ fn until_partitioned(at: usize, nodes: &[Node]) {
     });
 }
 
+/// `client_port` partitions a follower.
 #[test]
-fn a_partitioned_follower_or_leader_takes_no_broker_with_it() {
+fn a_partitioned_leader_takes_no_broker_with_it() {
     let dir = tempfile::tempdir().unwrap();
-    let (nodes, proxies) = behind_proxies(dir.path());
+    let (nodes, proxies) = behind_proxies(dir.path(), &[]);
     let addresses: Vec<_> = nodes.iter().map(Node::at).collect();
-    let _play = Play::with_timeout(&addresses, BROKERS, TIMEOUT, &["--period", "1"]);
-    until_there_are(&nodes, BROKERS);
-    for led in [false, true] {
-        let leads = leader(&nodes);
-        let at = if led { leads } else { (leads + 1) % 3 };
-        partition(at, true, &nodes, &proxies);
-        until_partitioned(at, &nodes);
-        stay_for(TIMEOUT * 3, &nodes, BROKERS);
-        assert_eq!(status(&nodes[at])["stale"], true, "it was partitioned all the time");
-        until_prints(5, &format!("alerts -n {}", addresses.join(",")), &format!("stale-{}: ", at + 1));
-        partition(at, false, &nodes, &proxies);
-        until("it knows the leader", || status(&nodes[at])["stale"] == false);
-        stay_for(TIMEOUT, &nodes, BROKERS);
-        for node in &nodes {
-            assert_eq!(removed(node), (0, 0), "expired, disconnected; it was partitioned as a leader: {led}");
-        }
-        until_states_are_equal(&nodes);
-    }
+    let _live = live_broker_at_all(&nodes);
+    let at = leader(&nodes);
+    partition(at, true, &nodes, &proxies);
+    until_partitioned(at, &nodes);
+    std::thread::scope(|scope| {
+        let alerts = format!("alerts -n {}", addresses.join(","));
+        scope.spawn(move || until_prints(5, &alerts, &format!("stale-{}: ", at + 1)));
+        outlast(&nodes[(at + 1) % 3], TIMEOUT);
+    });
+    assert_eq!(status(&nodes[at])["stale"], true, "it is still partitioned");
+    assert_eq!(brokers(&addresses[at]).len(), 1);
+    partition(at, false, &nodes, &proxies);
+    until_states_are_equal(&nodes);
+    assert_live_broker_stayed(&nodes);
 }
 
 /// It alone knows of the disconnect, and cannot remove them: the next leader does.
 #[test]
-fn brokers_that_leave_a_partitioned_leader_are_gone_soon_after_the_partition_heals() {
-    /// The brokers' own timeout is far longer.
-    const GONE_WITHIN: Duration = Duration::from_secs(8);
+fn a_disconnect_at_a_partitioned_leader_counts_once_the_partition_heals() {
     let dir = tempfile::tempdir().unwrap();
-    let (nodes, proxies) = behind_proxies(dir.path());
+    let (nodes, proxies) = behind_proxies(dir.path(), &[]);
     let addresses: Vec<_> = nodes.iter().map(Node::at).collect();
     let at = leader(&nodes);
     let play = |addresses: &[String], first: &str, count: &str| {
-        let flags = ["--first", first, "--brokers", count, "--topics", "3", "--period", "1"];
+        let flags = ["--first", first, "--brokers", count, "--topics", "3", "--period", "3600"];
         Play::start(&addresses.join(","), &flags)
     };
     let _living = play(&addresses, "0", "3");
@@ -105,11 +96,9 @@ fn brokers_that_leave_a_partitioned_leader_are_gone_soon_after_the_partition_hea
         assert_eq!(brokers(&node.at()).len(), 4, "at {}", node.at());
     }
     partition(at, false, &nodes, &proxies);
-    let back = Instant::now();
     until_there_are(&nodes, 3);
-    assert!(back.elapsed() < GONE_WITHIN, "{:?}", back.elapsed());
     for node in &nodes {
-        assert_eq!(removed(node), (0, 1), "expired, disconnected");
+        until("it was disconnected, and did not expire", || removed(node) == (0, 1));
     }
     until_states_are_equal(&nodes);
 }

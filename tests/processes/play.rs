@@ -1,16 +1,17 @@
 //! `play`: pretend brokers as a tool of its own.
 
-use crate::process::{Node, Play, brokers, json_of, until};
+use crate::leases::until_registered;
+use crate::process::{Node, Play, brokers, json_of, removed, until};
 
 #[test]
 fn a_broker_that_dies_leaves_and_returns_and_nothing_fails_by_that() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
-    let flags = ["--json", "--brokers", "1", "--topics", "3", "--lookups", "1", "--die-every", "5"];
+    let flags = ["--json", "--brokers", "1", "--topics", "3", "--lookups", "1", "--die-every", "2"];
     let play = Play::start(&node.at(), &flags);
-    for (what, count) in [("it came", 1), ("it died", 0), ("it returned", 1)] {
-        until(what, || brokers(&node.at()).len() == count);
-    }
+    // Counters, unlike the table, still show what happened between two polls.
+    until("it died", || removed(&node).1 > 0);
+    until_registered(std::slice::from_ref(&node), 2);
     let summary: serde_json::Value = serde_json::from_str(&play.terminate()).unwrap();
     assert!(summary["registrations"].as_u64().unwrap() >= 2, "{summary}");
     assert!(summary["lookups"].as_u64().unwrap() > 0, "{summary}");
@@ -19,7 +20,7 @@ fn a_broker_that_dies_leaves_and_returns_and_nothing_fails_by_that() {
         (&0.into(), &0.into()),
         "{summary}"
     );
-    assert!(brokers(&node.at()).is_empty(), "it unregistered at the end");
+    until("it is gone", || brokers(&node.at()).is_empty());
 }
 
 #[test]
@@ -30,4 +31,6 @@ fn a_play_with_an_end_sums_up_as_json() {
     let summary = json_of(&[&["play", "--json", "-n", &node.at()], &flags[..]].concat());
     assert!(summary["registrations"].as_u64().unwrap() >= 2, "{summary}");
     assert_eq!(summary["missing"].as_array().unwrap().len(), 0, "{summary}");
+    assert!(brokers(&node.at()).is_empty());
+    assert_eq!(removed(&node), (0, 0), "they unregistered at the end");
 }

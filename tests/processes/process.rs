@@ -1,16 +1,25 @@
 //! Runs the program: to its end, or as a node.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::str::FromStr;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 /// Limit of waits that end at once on an idle machine and may take long on a busy one.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Flags for tests that need no failover. A busy machine causes no election with these timeouts, so the leader stays
+/// and writes succeed at the first attempt. Bootstrap and leadership transfers do not wait for a timeout.
+pub(crate) const STABLE: &[&str] = &["-DelectionTimeoutMinMillis=10000", "-DelectionTimeoutMaxMillis=15000"];
+
+/// Flags for tests that wait for the loss of a node to be detected, and need the leader to stay until then.
+pub(crate) const SLOW_ELECTIONS: &[&str] =
+    &["-DelectionTimeoutMinMillis=800", "-DelectionTimeoutMaxMillis=1200"];
 
 pub(crate) fn program() -> Command {
     program_by(env!("CARGO_BIN_EXE_raft-namesrv"))
@@ -46,9 +55,23 @@ pub(crate) fn limit_files_to(child: &Child, bytes: u64) {
     rustix::process::prlimit(Some(pid), rustix::process::Resource::Fsize, limit).unwrap();
 }
 
-/// Runs a command to its end.
+/// Runs a command to its end; kills it and fails if it hangs.
 pub(crate) fn run(arguments: &[&str]) -> Output {
-    program().args(arguments).output().unwrap()
+    let child = program().args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let pid = rustix::process::Pid::from_child(&child);
+    let (sender, exited) = channel();
+    std::thread::spawn(move || sender.send(child.wait_with_output().unwrap()));
+    // Some commands are themselves told to wait for PATIENCE.
+    exited.recv_timeout(2 * PATIENCE).unwrap_or_else(|_| {
+        let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
+        panic!("{arguments:?} hangs")
+    })
+}
+
+/// Waits for a process to exit.
+pub(crate) fn exit_status(child: &mut Child) -> ExitStatus {
+    until("the process exits", || child.try_wait().unwrap().is_some());
+    child.wait().unwrap()
 }
 
 /// Runs a command that must succeed; gives its stdout.
@@ -289,7 +312,7 @@ impl Node {
     /// Ends it as an operator does; gives its exit code.
     pub(crate) fn terminate(mut self) -> i32 {
         self.send_sigterm();
-        self.child.wait().unwrap().code().unwrap()
+        exit_status(&mut self.child).code().unwrap()
     }
 
     /// From now on it can write no byte beyond this place of any file.
@@ -299,18 +322,13 @@ impl Node {
 
     /// Waits until it ends by itself; gives its exit code and its log since it served.
     pub(crate) fn ended(mut self) -> (i32, Vec<String>) {
-        let mut code = None;
-        until("it ends by itself", || {
-            code = self.child.try_wait().unwrap();
-            code.is_some()
-        });
-        (code.unwrap().code().expect("no signal ended it"), self.log.iter().collect())
+        (exit_status(&mut self.child).code().expect("no signal ended it"), self.log.iter().collect())
     }
 
     /// Ends it as an operator does, to start it again.
     pub(crate) fn stop(mut self) -> Ended {
         self.send_sigterm();
-        assert!(self.child.wait().unwrap().success(), "{:#?}", self.logged());
+        assert!(exit_status(&mut self.child).success(), "{:#?}", self.logged());
         self.kill()
     }
 
@@ -335,6 +353,11 @@ pub(crate) fn cluster(dir: &Path) -> Vec<Node> {
     cluster_with(dir, &[])
 }
 
+/// The same with [`STABLE`] leadership.
+pub(crate) fn stable_cluster(dir: &Path) -> Vec<Node> {
+    cluster_with(dir, STABLE)
+}
+
 /// The same with more arguments for each node.
 pub(crate) fn cluster_with(dir: &Path, more: &[&str]) -> Vec<Node> {
     cluster_behind(dir, more, |_, address| address)
@@ -356,7 +379,7 @@ pub(crate) fn cluster_behind(
 /// Waits until nodes serve.
 pub(crate) fn all_ready(nodes: &[Node]) {
     until("all are ready", || {
-        nodes.iter().all(|node| run(&["probe", "--http", &node.http()]).status.success())
+        nodes.iter().all(|node| get(&node.http(), "/readyz").starts_with("HTTP/1.1 200"))
     });
 }
 
@@ -378,17 +401,34 @@ fn try_cluster(
     peers.iter().enumerate().map(start).collect()
 }
 
-/// Below the ports that the kernel gives to outgoing connections: no process takes it while its node is down.
+/// An address that no other test gets, in this process or another. Its port is below the kernel's ephemeral range, so
+/// it stays free while its node is down.
 pub(crate) fn free_address() -> String {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
+    static PORTS: Mutex<Range<u16>> = Mutex::new(0..0);
+    let mut ports = PORTS.lock().unwrap();
     loop {
-        let begin = u16::try_from(std::process::id() % 1_600).unwrap() * 10;
-        let port = 15_000 + begin.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 16_000;
-        let address = format!("127.0.0.1:{port}");
-        if std::net::TcpListener::bind(&address).is_ok() {
-            return address;
+        let Some(port) = ports.next() else {
+            *ports = reserve_ports();
+            continue;
+        };
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        // A child that another thread is spawning holds this socket until its exec. With SO_REUSEADDR and without
+        // listening, it neither blocks the port nor accepts connections.
+        let probe = tokio::net::TcpSocket::new_v4().unwrap();
+        probe.set_reuseaddr(true).unwrap();
+        if probe.bind(address).is_ok() {
+            return address.to_string();
         }
     }
+}
+
+/// Reserves a block of TCP ports until this process exits. The UDP port at its start is the lock.
+fn reserve_ports() -> Range<u16> {
+    const BLOCK: u16 = 100;
+    let lock = |first: u16| Some((first, UdpSocket::bind((Ipv4Addr::LOCALHOST, first)).ok()?));
+    let (first, socket) = (15_000..30_000).step_by(BLOCK.into()).find_map(lock).expect("no free ports");
+    std::mem::forget(socket);
+    first..first + BLOCK
 }
 
 /// The status of a node, whether it knows a leader or not.
@@ -445,20 +485,6 @@ pub(crate) fn until_there_are<'a>(nodes: impl IntoIterator<Item = &'a Node>, cou
     }
 }
 
-/// All the time these nodes know that many brokers.
-pub(crate) fn stay_for<'a>(
-    time: Duration,
-    nodes: impl IntoIterator<Item = &'a Node, IntoIter: Clone>,
-    count: usize,
-) {
-    let (begun, nodes) = (Instant::now(), nodes.into_iter());
-    while begun.elapsed() < time {
-        for node in nodes.clone() {
-            assert_eq!(brokers(&node.at()).len(), count, "at {} after {:?}", node.at(), begun.elapsed());
-        }
-    }
-}
-
 /// Pretend brokers, killed when dropped.
 pub(crate) struct Play(Child);
 
@@ -477,18 +503,6 @@ impl Play {
         let status = self.0.wait().unwrap();
         assert!(status.success(), "{status}: {printed}");
         printed
-    }
-
-    /// Brokers that register with this timeout.
-    pub(crate) fn with_timeout(
-        nameservers: &[String],
-        count: usize,
-        timeout: Duration,
-        more: &[&str],
-    ) -> Self {
-        let (count, timeout_ms) = (count.to_string(), timeout.as_millis().to_string());
-        let flags = ["--brokers", &count, "--topics", "3", "--broker-timeout-ms", &timeout_ms];
-        Self::start(&nameservers.join(","), &[&flags, more].concat())
     }
 }
 
@@ -521,7 +535,9 @@ pub(crate) fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let start = Instant::now();
     while !holds() {
         assert!(start.elapsed() < PATIENCE, "not in time: {what}");
-        std::thread::park_timeout(Duration::from_millis(50));
+        // Short waits end promptly, and long ones put no load on the machine.
+        let pause = (start.elapsed() / 8).clamp(Duration::from_millis(5), Duration::from_millis(100));
+        std::thread::park_timeout(pause);
     }
 }
 

@@ -1,9 +1,8 @@
 //! A TCP proxy in front of a node, for brokers or for the other nodes. A test can block it.
 
-use std::collections::BTreeSet;
-use std::io::{Read, Write};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
 /// What the proxy does with the bytes of its connections.
@@ -25,12 +24,8 @@ pub(crate) struct TcpProxy {
 
 struct Inside {
     to: SocketAddr,
-    /// Whether it finds out which process connects.
-    per_process: bool,
     shared: Mutex<Shared>,
     changed: Condvar,
-    /// Bytes that came from the node.
-    answered: AtomicU64,
 }
 
 struct Shared {
@@ -44,20 +39,10 @@ struct Shared {
 
 impl TcpProxy {
     pub(crate) fn to(node: SocketAddr) -> Self {
-        Self::new(node, false)
-    }
-
-    /// One that can block single processes.
-    pub(crate) fn per_process(node: SocketAddr) -> Self {
-        Self::new(node, true)
-    }
-
-    fn new(node: SocketAddr, per_process: bool) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let inside = Arc::new(Inside {
             to: node,
-            per_process,
             shared: Mutex::new(Shared {
                 state: State::Open,
                 blocked_processes: BTreeSet::new(),
@@ -65,7 +50,6 @@ impl TcpProxy {
                 recorded: None,
             }),
             changed: Condvar::new(),
-            answered: AtomicU64::new(0),
         });
         let accepting = inside.clone();
         std::thread::spawn(move || {
@@ -104,11 +88,6 @@ impl TcpProxy {
     pub(crate) fn record(&self) -> Vec<u8> {
         self.inside.shared.lock().unwrap().recorded.replace(Vec::new()).unwrap_or_default()
     }
-
-    /// Whether the node behind it ever answered.
-    pub(crate) fn was_used(&self) -> bool {
-        self.inside.answered.load(Ordering::Relaxed) > 0
-    }
 }
 
 impl Drop for TcpProxy {
@@ -118,18 +97,27 @@ impl Drop for TcpProxy {
 }
 
 impl Inside {
-    /// Waits while it blocks this process. `false`: it is closed.
-    fn passes(&self, from: u32) -> bool {
-        let shared = self.shared.lock().unwrap();
-        let blocked =
-            |shared: &mut Shared| shared.state == State::Blocked || shared.blocked_processes.contains(&from);
-        self.changed.wait_while(shared, blocked).unwrap().state == State::Open
+    /// Waits while it blocks this connection. `false`: it is closed.
+    fn passes(&self, origin: &Origin) -> bool {
+        loop {
+            // Without the lock: the answer may take a while, and other connections must go on.
+            let processes = self.shared.lock().unwrap().blocked_processes.clone();
+            let is_blocked = processes.iter().any(|process| origin.is(*process));
+            let shared = self.shared.lock().unwrap();
+            if shared.blocked_processes != processes {
+                continue;
+            }
+            if shared.state == State::Closed || (shared.state == State::Open && !is_blocked) {
+                return shared.state == State::Open;
+            }
+            drop(self.changed.wait(shared).unwrap());
+        }
     }
 
     fn connect(self: Arc<Self>, near: TcpStream) {
-        let from = if self.per_process { process_behind(&near) } else { Some(0) };
-        let Some(from) = from else { return };
-        if !self.passes(from) {
+        let (Ok(peer), Ok(local)) = (near.peer_addr(), near.local_addr()) else { return };
+        let origin = Origin { ports: [peer.port(), local.port()], known: Mutex::default() };
+        if !self.passes(&origin) {
             return;
         }
         let Ok(far) = TcpStream::connect(self.to) else { return };
@@ -141,48 +129,57 @@ impl Inside {
             shared.streams.extend([near.try_clone().unwrap(), far.try_clone().unwrap()]);
         }
         let (from_near, to_far) = (near.try_clone().unwrap(), far.try_clone().unwrap());
-        let requests = self.clone();
-        std::thread::spawn(move || requests.pass_on(from, from_near, to_far, |_| ()));
-        self.pass_on(from, far, near, |bytes| {
-            self.answered.fetch_add(bytes as u64, Ordering::Relaxed);
+        std::thread::scope(|scope| {
+            scope.spawn(|| self.pass_on(&origin, from_near, to_far));
+            self.pass_on(&origin, far, near);
         });
     }
 
-    fn pass_on(&self, process: u32, mut from: TcpStream, mut to: TcpStream, count: impl Fn(usize)) {
+    fn pass_on(&self, origin: &Origin, mut from: TcpStream, mut to: TcpStream) {
         let mut bytes = [0; 16 << 10];
         loop {
             let read = from.read(&mut bytes).unwrap_or(0);
             if let Some(recorded) = &mut self.shared.lock().unwrap().recorded {
                 recorded.extend_from_slice(&bytes[..read]);
             }
-            if !self.passes(process) || read == 0 || to.write_all(&bytes[..read]).is_err() {
+            if !self.passes(origin) || read == 0 || to.write_all(&bytes[..read]).is_err() {
                 let _ = from.shutdown(Shutdown::Both);
                 let _ = to.shutdown(Shutdown::Both);
                 return;
             }
-            count(read);
         }
     }
 }
 
-/// The other process of this host that made a connection; `None` when it has closed it already.
-fn process_behind(near: &TcpStream) -> Option<u32> {
-    let (its, ours) = (near.peer_addr().ok()?.port(), near.local_addr().ok()?.port());
-    let connections = std::fs::read_to_string("/proc/net/tcp").unwrap();
-    let socket = connections.lines().find_map(|line| {
-        let fields: Vec<_> = line.split_whitespace().collect();
-        let is_its =
-            fields[1].ends_with(&format!(":{its:04X}")) && fields[2].ends_with(&format!(":{ours:04X}"));
-        is_its.then(|| format!("socket:[{}]", fields[9]))
-    })?;
-    let holds = |process: &u32| {
-        // This test cannot read other users' processes; those that end meanwhile hold no file.
-        let files = std::fs::read_dir(format!("/proc/{process}/fd"));
-        files.into_iter().flatten().flatten().any(|file| {
-            std::fs::read_link(file.path()).is_ok_and(|target| target.as_os_str() == socket.as_str())
+/// Where a connection comes from.
+struct Origin {
+    /// Source and destination.
+    ports: [u16; 2],
+    /// Earlier answers of [`Origin::is`].
+    known: Mutex<BTreeMap<u32, bool>>,
+}
+
+impl Origin {
+    /// Whether this process made the connection. If its socket is closed already, it may have.
+    fn is(&self, process: u32) -> bool {
+        let holds = |socket: String| {
+            let files = std::fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
+            files.filter_map(|file| std::fs::read_link(file.path()).ok()).any(|to| to.as_os_str() == &*socket)
+        };
+        *self.known.lock().unwrap().entry(process).or_insert_with(|| self.socket().is_none_or(holds))
+    }
+
+    /// The socket of the connecting side, as `/proc/PID/fd` shows it.
+    fn socket(&self) -> Option<String> {
+        let [source, destination] = self.ports.map(|port| format!(":{port:04X}"));
+        // The kernel may skip a line while other sockets come and go.
+        (0..3).find_map(|_| {
+            let table = BufReader::new(std::fs::File::open("/proc/net/tcp").unwrap());
+            table.lines().map(Result::unwrap).find_map(|line| {
+                let fields: Vec<_> = line.split_whitespace().collect();
+                let matches = fields[1].ends_with(&source) && fields[2].ends_with(&destination);
+                (matches && fields[9] != "0").then(|| format!("socket:[{}]", fields[9]))
+            })
         })
-    };
-    let processes = std::fs::read_dir("/proc").unwrap().flatten();
-    let others = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    others.filter(|process| *process != std::process::id()).find(holds)
+    }
 }

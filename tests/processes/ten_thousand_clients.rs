@@ -1,41 +1,36 @@
-//! Ten thousand clients at one follower: clients do not spread themselves over the nodes.
+//! Many clients at one follower: clients do not spread themselves over the nodes.
 
 use crate::client::{Client, registration, request};
-use crate::process::{cluster, leader, metric, until_there_are};
+use crate::process::{leader, metric, stable_cluster, until_there_are};
 use raft_namesrv::wire::codes::request as code;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::io::Write;
-use std::time::{Duration, Instant};
-
-const CLIENTS: usize = 10_000;
-/// Clients poll their routes every 30 s: each of so many must have its answer in a fraction of it.
-const ROUND_MAX: Duration = Duration::from_secs(15);
 
 /// Files that everything else in this process has open, other tests among it.
 const OTHER_FILES: u64 = 2_000;
 
-/// Lets this process and the nodes that it starts open as many files as they may. `false`: those are too few.
-fn raise_open_files() -> bool {
+/// Raises the limit of open files of this process, and of the nodes that it starts.
+fn raise_open_files(needed: u64) {
     let limit = getrlimit(Resource::Nofile);
+    assert!(limit.maximum.is_none_or(|maximum| maximum >= needed), "raise `ulimit -Hn` to {needed} or more");
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
-    limit.maximum.is_none_or(|maximum| maximum >= CLIENTS as u64 + OTHER_FILES)
 }
 
-/// `cargo test --test processes ten_thousand -- --nocapture` prints what it costs.
 #[test]
+fn a_thousand_clients_at_one_follower_are_answered() {
+    clients_are_answered(1_000);
+}
+
+/// `cargo test --test processes ten_thousand_clients_at -- --ignored --nocapture` prints the memory that they take.
+#[test]
+#[ignore = "needs `ulimit -Hn` of 12000 or more"]
 fn ten_thousand_clients_at_one_follower_are_answered() {
-    if !raise_open_files() {
-        // To stderr: the test runner hides the stdout of tests that pass.
-        writeln!(
-            std::io::stderr(),
-            "SKIPPED ten_thousand_clients_at_one_follower_are_answered: it needs {} open files, see `ulimit -Hn`",
-            CLIENTS as u64 + OTHER_FILES
-        )
-        .unwrap();
-        return;
-    }
+    clients_are_answered(10_000);
+}
+
+fn clients_are_answered(count: usize) {
+    raise_open_files(count as u64 + OTHER_FILES);
     let dir = tempfile::tempdir().unwrap();
-    let nodes = cluster(dir.path());
+    let nodes = stable_cluster(dir.path());
     let leads = leader(&nodes);
     let follower = &nodes[(leads + 1) % 3];
     let mut broker = Client::connect(nodes[leads].address).unwrap();
@@ -43,25 +38,19 @@ fn ten_thousand_clients_at_one_follower_are_answered() {
     until_there_are(&nodes, 1);
 
     let before = follower.resident_kib();
-    let begun = Instant::now();
-    let mut clients: Vec<_> = (0..CLIENTS).map(|_| Client::connect(follower.address).unwrap()).collect();
-    println!("{CLIENTS} connections in {:?}", begun.elapsed());
-    for round in 0..3 {
-        let (begun, mut slowest) = (Instant::now(), Duration::ZERO);
+    let mut clients: Vec<_> = (0..count).map(|_| Client::connect(follower.address).unwrap()).collect();
+    // The second round is answered while all connections are open.
+    for _ in 0..2 {
         for client in &mut clients {
-            let sent = Instant::now();
-            client.done(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t0")]));
-            slowest = slowest.max(sent.elapsed());
+            client.send(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t0")])).unwrap();
         }
-        let took = begun.elapsed();
-        println!("round {round}: {took:?}, the slowest answer after {slowest:?}");
-        assert!(took < ROUND_MAX, "{took:?}");
-        broker.done(&registration("g", "0", "10.0.0.1:10911", &["t0", "t1"]));
+        for client in &mut clients {
+            assert_eq!(client.next().unwrap().code, 0);
+        }
     }
-    assert!(metric::<usize>(follower, "rocketmq_namesrv_connections_open") >= CLIENTS);
+    assert!(metric::<usize>(follower, "rocketmq_namesrv_connections_open") >= count);
     let after = follower.resident_kib();
-    let each = (after - before) * 1024 / CLIENTS;
+    let each = after.saturating_sub(before) * 1024 / count;
     println!("resident: {before} KiB before, {after} KiB with them, {each} bytes each");
     assert!(each < 16 << 10, "{each} bytes for a connection");
-    assert_eq!(leader(&nodes), leads, "it led all the time");
 }

@@ -3,13 +3,13 @@
 use super::{Files, connect, signed};
 use crate::client::{registration, request};
 use crate::operator::{until_exits, until_prints};
-use crate::process::{cluster_with, until};
+use crate::process::{STABLE, cluster_with, until};
 
 #[test]
 fn one_node_shows_the_records_of_all_with_user_peer_code_and_result() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let nodes = cluster_with(dir.path(), &["-DaclMode=enforce"]);
+    let nodes = cluster_with(dir.path(), &[&["-DaclMode=enforce"], STABLE].concat());
     files.add_user(&nodes[1], "broker");
     let mut client = connect(&nodes[1]);
     let registered = signed(registration("broker-a", "0", "10.0.0.1:10911", &["orders", "u"]), "broker");

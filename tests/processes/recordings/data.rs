@@ -28,7 +28,7 @@ pub(super) struct Step {
     pub(super) addr: Option<String>,
     /// Length of a sleep.
     pub(super) ms: Option<u64>,
-    /// How long it may take until the step fits.
+    /// Present if the step may be retried until it matches; the time that Java was allowed.
     pub(super) within_ms: Option<u64>,
     /// How long nothing may happen.
     pub(super) for_ms: Option<u64>,

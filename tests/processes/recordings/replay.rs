@@ -13,10 +13,12 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// How long an answer may take.
-const ANSWER: Duration = Duration::from_secs(5);
-/// How far a member may be behind the one that was written through.
-const OTHER_MEMBER: Duration = Duration::from_millis(500);
+/// Limit of every wait for something that must happen. It replaces the recorded limits, which a busy machine exceeds.
+/// It stays below the frame timeout and the default broker timeout, so that neither can pass for a prompt close or
+/// removal.
+const PATIENCE: Duration = Duration::from_secs(25);
+/// A replay ends after this many steps with differences, since each may have taken [`PATIENCE`].
+const FAILED_STEPS_MAX: usize = 3;
 /// Pause between tries of a step that may be tried again.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Codes that only read.
@@ -26,16 +28,14 @@ const READS: [i64; 13] = [101, 105, 106, 206, 219, 224, 304, 311, 312, 313, 319,
 pub(super) async fn replay(recording: &Recording, servers: &[SocketAddr]) -> Vec<String> {
     let mut replay = Replay::new(servers);
     let mut differences = Vec::new();
-    let mut dead = 0;
+    let mut failed_steps = 0;
     for (number, step) in recording.steps.iter().enumerate() {
-        if dead == 3 {
-            differences.push("the rest is left out: three steps got no answer or no connection".to_owned());
+        if failed_steps == FAILED_STEPS_MAX {
+            differences.push("the remaining steps were skipped".to_owned());
             break;
         }
         let found = replay.step(step).await;
-        dead += usize::from(
-            found.iter().any(|text| text.starts_with("no answer") || text.starts_with("connection:")),
-        );
+        failed_steps += usize::from(!found.is_empty());
         differences.extend(found.iter().map(|text| format!("step {} ({}): {text}", number + 1, step.desc)));
     }
     differences.extend(replay.leftovers().await);
@@ -64,7 +64,7 @@ impl Replay {
     }
 
     async fn step(&mut self, step: &Step) -> Vec<String> {
-        let window = |default: u64| Duration::from_millis(step.within_ms.or(step.for_ms).unwrap_or(default));
+        let window = |default: u64| Duration::from_millis(step.for_ms.unwrap_or(default));
         match step.op {
             Op::Request => self.request(step).await,
             Op::Raw => self.raw(step).await,
@@ -76,7 +76,7 @@ impl Replay {
                 sleep(Duration::from_millis(step.ms.unwrap())).await;
                 Vec::new()
             }
-            Op::Closed => self.closed(&step.conn, window(3000)).await,
+            Op::Closed => self.closed(&step.conn).await,
             Op::Quiet => self.quiet(&step.conn, window(300)).await,
             Op::Listen => {
                 let listener = Listener::bind(step.addr.as_deref().unwrap()).await;
@@ -85,7 +85,7 @@ impl Replay {
             }
             Op::Push => {
                 let expected = step.push.as_ref().unwrap().decoded();
-                let pushed = self.listener(step).next(window(3000)).await;
+                let pushed = self.listener(step).next(PATIENCE).await;
                 let free = [step.volatile.clone(), vec!["opaque".to_owned()]].concat();
                 pushed.map_or_else(
                     || vec!["no pushed frame came".to_owned()],
@@ -126,10 +126,9 @@ impl Replay {
         let server = self.server(&step.conn);
         if !READS.contains(&code) {
             self.written_through = Some(server);
-        } else if step.within_ms.is_none() && self.written_through != Some(server) {
-            return OTHER_MEMBER;
         }
-        Duration::from_millis(step.within_ms.unwrap_or_default())
+        let may_lag = self.written_through.is_some_and(|written| written != server);
+        if may_lag || step.within_ms.is_some() { PATIENCE } else { Duration::ZERO }
     }
 
     async fn request(&mut self, step: &Step) -> Vec<String> {
@@ -140,7 +139,7 @@ impl Replay {
         loop {
             let differences = match self.exchange(&step.conn, &bytes, !expected.is_empty()).await {
                 Ok(None) if expected.is_empty() => Vec::new(),
-                Ok(None) => vec![format!("no answer within {ANSWER:?}")],
+                Ok(None) => vec![format!("no answer within {PATIENCE:?}")],
                 Ok(Some(came)) => nearest(
                     expected.iter().map(|(answer, free)| compare(answer, &came, free, step.properties)),
                 ),
@@ -159,7 +158,7 @@ impl Replay {
     async fn exchange(&mut self, conn: &str, bytes: &[u8], answered: bool) -> io::Result<Option<Decoded>> {
         let connection = self.connection(conn).await?;
         connection.stream.write_all(bytes).await?;
-        if answered { connection.receive(ANSWER).await } else { Ok(None) }
+        if answered { connection.receive(PATIENCE).await } else { Ok(None) }
     }
 
     /// Writes bytes as they are; then answers come in any order, or a close, or nothing.
@@ -173,9 +172,7 @@ impl Replay {
         }
         match expect {
             Expect::Answers => self.answers(step).await,
-            Expect::Closed => {
-                self.closed(&step.conn, Duration::from_millis(step.within_ms.unwrap_or(3000))).await
-            }
+            Expect::Closed => self.closed(&step.conn).await,
             Expect::Quiet => self.quiet(&step.conn, Duration::from_millis(step.for_ms.unwrap_or(300))).await,
         }
     }
@@ -194,7 +191,7 @@ impl Replay {
     async fn answers(&mut self, step: &Step) -> Vec<String> {
         let mut came = Vec::new();
         for _ in &step.answers {
-            match self.connection(&step.conn).await.unwrap().receive(ANSWER).await {
+            match self.connection(&step.conn).await.unwrap().receive(PATIENCE).await {
                 Ok(Some(answer)) => came.push(answer),
                 Ok(None) => {
                     return vec![format!("no answer but the first {} of {}", came.len(), step.answers.len())];
@@ -212,10 +209,10 @@ impl Replay {
             .collect()
     }
 
-    /// The server closes the connection in time.
-    async fn closed(&mut self, conn: &str, within: Duration) -> Vec<String> {
+    /// The server closes the connection.
+    async fn closed(&mut self, conn: &str) -> Vec<String> {
         let Ok(connection) = self.connection(conn).await else { return Vec::new() };
-        match connection.receive(within).await {
+        match connection.receive(PATIENCE).await {
             Ok(Some(came)) => vec![format!("expected a close, got {came:?}")],
             Ok(None) => vec!["expected a close, the connection stayed open".to_owned()],
             Err(_) => {

@@ -1,4 +1,5 @@
-//! Recordings of a Java nameserver, replayed against this one: each request as it was sent, each answer compared.
+//! Recordings of a Java nameserver, replayed against `serve` processes: each request is sent as it was recorded, and
+//! each response is compared.
 //!
 //! `tests/recordings/json` was recorded from a server with default settings (5.3.3, with variants of 5.5.0 where these
 //! differ), `tests/recordings/rocketmq` from one that writes binary headers, `tests/recordings/captures` holds frames of
@@ -11,40 +12,53 @@ mod frame;
 mod replay;
 mod servers;
 
-use servers::{On, Servers};
+use data::{Op, Recording};
+use servers::{Servers, Topology};
+use std::sync::{Mutex, PoisonError};
 
-/// Replays one recording on servers of its own.
-async fn play(folder: &str, name: &str, on: On) {
-    let recording = data::load(folder, name);
-    let _alone = servers::alone(&recording).await;
-    let servers = Servers::start(folder, on).await;
-    let differences = replay::replay(&recording, &servers.addresses).await;
-    servers.stop().await;
-    assert!(differences.is_empty(), "{folder}/{name} differs:\n  {}", differences.join("\n  "));
+/// Replays a recording in all topologies. They run in parallel, because a replay mostly waits.
+fn play(folder: &str, name: &str) {
+    let recording = &data::load(folder, name);
+    std::thread::scope(|scope| {
+        for topology in Topology::all() {
+            scope.spawn(move || play_in(&topology, folder, recording));
+        }
+    });
 }
 
-/// One test per recording and kind of servers.
+fn play_in(topology: &Topology, folder: &str, recording: &Recording) {
+    /// The ports of simulated brokers are part of the recordings, so only one replay at a time can use them.
+    static BROKER_PORTS: Mutex<()> = Mutex::new(());
+    let listens = recording.steps.iter().any(|step| step.op == Op::Listen);
+    let _ports = listens.then(|| BROKER_PORTS.lock().unwrap_or_else(PoisonError::into_inner));
+
+    // Each folder is named after the header format that it was recorded with.
+    let servers = Servers::start(folder, topology);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let differences = runtime.block_on(replay::replay(recording, &servers.addresses));
+    let name = &recording.name;
+    assert!(
+        differences.is_empty(),
+        "{folder}/{name} differs ({topology:?}):\n  {}",
+        differences.join("\n  ")
+    );
+}
+
+/// One test per recording.
 macro_rules! replays {
     ($folder:ident: $($name:ident,)*) => {
         mod $folder {
-            replays!(@on one_node, OneNode, $folder: $($name,)*);
-            replays!(@on follower, Follower, $folder: $($name,)*);
-            replays!(@on spread, Spread, $folder: $($name,)*);
+            $(
+                #[test]
+                fn $name() {
+                    super::play(stringify!($folder), stringify!($name));
+                }
+            )*
 
             #[test]
             fn every_recording_is_listed() {
                 assert_eq!(super::data::names(stringify!($folder)), [$(stringify!($name)),*]);
             }
-        }
-    };
-    (@on $module:ident, $on:ident, $folder:ident: $($name:ident,)*) => {
-        mod $module {
-            $(
-                #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-                async fn $name() {
-                    super::super::play(stringify!($folder), stringify!($name), super::super::On::$on).await;
-                }
-            )*
         }
     };
 }

@@ -1,0 +1,59 @@
+//! The `serve` processes that recordings are replayed against.
+//!
+//! With `RECORDINGS_SERVERS=host:port,…` the recordings are replayed against those servers instead, such as a build
+//! on another machine, or Java. They must be newly started with default settings; pass `--test-threads=1`.
+
+use crate::binary;
+use crate::process::{Node, leader};
+use std::net::SocketAddr;
+use tempfile::TempDir;
+
+/// Which servers accept the connections of a recording.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Topology {
+    /// The only node of a cluster.
+    OneNode,
+    /// A follower of three nodes.
+    Follower,
+    /// All three nodes, in turn.
+    Spread,
+    /// Servers that are already running.
+    External(Vec<SocketAddr>),
+}
+
+impl Topology {
+    /// The topologies that each recording is replayed in.
+    pub(super) fn all() -> Vec<Self> {
+        match std::env::var("RECORDINGS_SERVERS") {
+            Ok(list) => vec![Self::External(list.split(',').map(|server| server.parse().unwrap()).collect())],
+            Err(_) => vec![Self::OneNode, Self::Follower, Self::Spread],
+        }
+    }
+}
+
+/// Running servers; killed when dropped.
+pub(super) struct Servers {
+    /// Where connections go, in turn.
+    pub(super) addresses: Vec<SocketAddr>,
+    _nodes: Vec<Node>,
+    _dir: TempDir,
+}
+
+impl Servers {
+    /// Starts a new cluster, because a recording leaves state behind. `serialization` is the header format.
+    pub(super) fn start(serialization: &str, topology: &Topology) -> Self {
+        let dir = TempDir::new().unwrap();
+        let cluster = |size| binary::cluster(dir.path(), size, &["--serialize-type", serialization]);
+        let nodes = match topology {
+            Topology::OneNode => cluster(1),
+            Topology::Follower | Topology::Spread => cluster(3),
+            Topology::External(_) => Vec::new(),
+        };
+        let addresses = match topology {
+            Topology::OneNode | Topology::Spread => nodes.iter().map(|node| node.address).collect(),
+            Topology::Follower => vec![nodes[(leader(&nodes) + 1) % nodes.len()].address],
+            Topology::External(addresses) => addresses.clone(),
+        };
+        Self { addresses, _nodes: nodes, _dir: dir }
+    }
+}

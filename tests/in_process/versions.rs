@@ -6,14 +6,18 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command as Program;
 use std::time::Duration;
-use storage::command::{Origin, PutKv};
+use storage::command::{DataVersion, Origin, PutKv, QueueConfig, RetireNode};
 use storage::files::{Files, SystemFiles};
-use storage::{Change, ClusterVersion, Command};
+use storage::route_info::BrokerKey;
+use storage::user::Role;
+use storage::{Change, ClusterVersion, Command, RouteInfo};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
 const FIRST: ClusterVersion = ClusterVersion::FIRST;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
+/// The cluster version of the last release.
+const RELEASED: u8 = 4;
 
 fn command(change: Change) -> Command {
     Command { origin: Origin::default(), change }
@@ -142,10 +146,10 @@ async fn a_directory_of_a_killed_node_is_refused_by_an_older_build_too() {
     node.stop().await;
 }
 
-/// Directories with two snapshots and a log behind them, as the builds of earlier cluster versions wrote them.
+/// Directories with two snapshots and a log behind them, as the last release and earlier builds wrote them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_each_earlier_version_is_opened_and_kept() {
-    for version in 1..NEXT.0 {
+    for version in 1..=RELEASED.max(NEXT.0 - 1) {
         opens_and_keeps(version).await;
     }
 }
@@ -157,24 +161,94 @@ async fn opens_and_keeps(version: u8) {
     let unpacked = Program::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
     assert!(unpacked.unwrap().success());
     let node = Node::on(dir).await;
-    holds_what_was_written(&node);
+    holds_what_was_written(&node.running.node.table(), version);
     put(&node, "later").await;
     let stopped = node.stop().await;
     let node = stopped.knowing(NEXT).start().await;
     node.ready().await;
     until("it has the version", async || node.running.node.status().cluster_version == NEXT).await;
-    holds_what_was_written(&node);
+    holds_what_was_written(&node.running.node.table(), version);
     put_of_the_next_version(&node, "new").await.unwrap();
     let stopped = node.stop().await;
     refused_by_an_older_build(stopped).await;
 }
 
-fn holds_what_was_written(node: &Node) {
-    let table = node.running.node.table();
+/// The backup was taken from the node that left `version-4.tar.gz`, after its last write.
+#[test]
+fn a_backup_of_version_4_has_all_its_state() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/processes/data/version-4.backup");
+    let (head, table) = storage::backup::read(&std::fs::read(path).unwrap()[..]).unwrap();
+    assert_eq!((head.node_id, head.stale, table.cluster_version().0), (1, false, 4));
+    holds_what_was_written(&table, 4);
+}
+
+fn holds_what_was_written(table: &RouteInfo, version: u8) {
     for number in 1..=45 {
         let value = table.kv("fixture", &format!("key-{number}"));
         assert_eq!(value.map(|value| &**value), Some(&*format!("value-{number}")));
     }
     assert_eq!(table.kv("fixture", "last").map(|value| &**value), Some("one"));
     assert_eq!((table.topics().len(), table.live_brokers().len()), (3, 2));
+    // From version 4 on, a fixture has every kind of state.
+    if version >= 4 {
+        holds_brokers(table);
+        holds_topics(table);
+        holds_administrative_state(table);
+    }
+}
+
+fn holds_brokers(table: &RouteInfo) {
+    assert_eq!((table.clusters().len(), table.groups().len()), (1, 1));
+    let group = table.group("broker-a").unwrap();
+    assert_eq!((&*group.cluster, group.zone.as_deref(), group.acting_master), ("C", Some("zone-1"), true));
+    for id in [0, 1] {
+        let key = BrokerKey { cluster: "C".into(), address: format!("a{id}.test:10911").into() };
+        assert_eq!(group.address(id), Some(&key.address));
+        let broker = table.live(&key).unwrap();
+        assert_eq!((&*broker.broker, broker.id, broker.timeout_ms), ("broker-a", id, 3_600_000));
+        assert_eq!(broker.ha_address, Some(format!("a{id}.test:10912").into()));
+        assert_eq!(
+            broker.data_version,
+            DataVersion { state_version: 2, timestamp: 1_700_000_000_000, counter: 2 }
+        );
+        assert!(broker.body.is_some(), "broker {id} has no body digest");
+        let filter_servers = table.filter_servers(&key).map(|servers| servers.join(","));
+        assert_eq!(filter_servers.as_deref(), (id == 0).then_some("filter.test:1"));
+    }
+}
+
+fn holds_topics(table: &RouteInfo) {
+    for (topic, read, write) in [("orders", 8, 6), ("payments", 1, 1), ("static", 2, 2)] {
+        // The write permission of the broker was wiped.
+        assert_eq!(table.queue(topic, "broker-a"), Some(QueueConfig { read, write, perm: 4, sys_flag: 0 }));
+        assert_eq!(table.topic(topic).unwrap().queues.len(), 1, "{topic}");
+    }
+    let mapping = &table.static_topic("static").unwrap()["broker-a"];
+    assert_eq!((mapping.epoch, mapping.total_queues), (7, 2));
+    assert_eq!(mapping.current_ids, Some(BTreeMap::from([(0, 0), (1, 1)])));
+}
+
+fn holds_administrative_state(table: &RouteInfo) {
+    assert_eq!(table.kv_namespace("fixture").unwrap().len(), 46);
+    let settings = table.settings().properties();
+    assert_eq!([&settings["orderMessageEnable"], &settings["waitSecondsForService"]], ["true", "7"]);
+
+    let users = table.users().map(|(name, user)| {
+        (
+            &**name,
+            user.role,
+            user.secrets.iter().map(|secret| str::from_utf8(secret.expose()).unwrap()).collect::<Vec<_>>(),
+        )
+    });
+    assert_eq!(
+        users.collect::<Vec<_>>(),
+        [
+            ("alice", Role::Admin, vec!["fixture-one", "fixture-two"]),
+            ("bob", Role::Broker, vec!["fixture-three"])
+        ]
+    );
+
+    assert_eq!(table.retired_nodes().collect::<Vec<_>>(), [RetireNode { node: 2, successor: None }]);
+    assert!(table.addresses_of(1).is_some());
+    assert_eq!(table.acknowledged_alerts().map(|(key, _)| &**key).collect::<Vec<_>>(), ["fixture-alert"]);
 }

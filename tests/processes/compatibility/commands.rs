@@ -1,0 +1,95 @@
+//! Commands, their flags, the environment variables of flags, and the keywords that arguments accept.
+
+use super::list::{List, Names};
+use super::{run, stdout};
+
+const PROGRAM: &str = "raft-namesrv";
+/// In `--help`, a command or flag is indented this far at most. Descriptions are indented further.
+const ENTRY_INDENT_MAX: usize = 6;
+
+#[test]
+fn commands_and_flags_are_kept() {
+    let list = List::read("commands");
+    let mut observed = Names::default();
+    read_help(PROGRAM, &mut observed);
+    // A deprecated command or flag may be hidden from the help, and still work.
+    for (command, name) in list.names.without(&observed).iter() {
+        if is_accepted(command, name) {
+            observed.add(command, name);
+            if !name.starts_with('-') {
+                read_help(&format!("{command} {name}"), &mut observed);
+            }
+        }
+    }
+    list.assert_kept_and_complete(&observed);
+}
+
+fn arguments(command: &str) -> &str {
+    command.strip_prefix(PROGRAM).unwrap()
+}
+
+/// Whether the parser knows a flag or subcommand. `--help` keeps the command from running.
+fn is_accepted(command: &str, name: &str) -> bool {
+    if name.contains('=') {
+        return false;
+    }
+    let output = run(&format!("{} {name} --help", arguments(command)));
+    if name.starts_with('-') {
+        output.status.success() || String::from_utf8_lossy(&output.stderr).contains("a value is required")
+    } else {
+        // A word that is parsed as a positional argument prints the help of the parent.
+        output.status.success() && output.stdout != run(&format!("{} --help", arguments(command))).stdout
+    }
+}
+
+/// Adds what the help of a command shows, and recurses into its subcommands.
+fn read_help(command: &str, observed: &mut Names) {
+    let help = stdout(&format!("{} --help", arguments(command)));
+    for entry in entries(&help, "Commands:") {
+        let name = entry.split(' ').next().unwrap();
+        observed.add(command, name);
+        if name != "help" {
+            read_help(&format!("{command} {name}"), observed);
+        }
+    }
+    // Flags appear under several headings.
+    let headings = help.lines().filter(|line| !line.starts_with(' ') && line.ends_with(':'));
+    for entry in headings.flat_map(|heading| entries(&help, heading)).filter(|entry| entry.starts_with('-')) {
+        let flags: Vec<_> =
+            entry.split([' ', ',']).take_while(|w| w.is_empty() || w.starts_with('-')).collect();
+        flags.iter().filter(|flag| !flag.is_empty()).for_each(|flag| observed.add(command, flag));
+        let flag = flags.last().unwrap();
+        if let Some((variable, _)) =
+            entry.split_once("[env: ").and_then(|(_, rest)| rest.split_once(['=', ']']))
+        {
+            observed.add(command, &format!("{flag}=${variable}"));
+        }
+        keywords(&entry).iter().for_each(|keyword| observed.add(command, &format!("{flag}={keyword}")));
+    }
+    for entry in entries(&help, "Arguments:") {
+        keywords(&entry).iter().for_each(|keyword| observed.add(command, &format!("ARG={keyword}")));
+    }
+}
+
+/// The entries of a section of the help, each on one line with single spaces.
+fn entries(help: &str, heading: &str) -> Vec<String> {
+    let section = help.lines().skip_while(|line| *line != heading).skip(1);
+    let mut entries: Vec<Vec<&str>> = Vec::new();
+    for line in section.filter(|line| !line.trim().is_empty()).take_while(|line| line.starts_with(' ')) {
+        if line.len() - line.trim_start().len() <= ENTRY_INDENT_MAX {
+            entries.push(Vec::new());
+        }
+        entries.last_mut().unwrap().extend(line.split_whitespace());
+    }
+    entries.iter().map(|words| words.join(" ")).collect()
+}
+
+/// The possible values of an entry, which clap prints as `[possible values: a, b]` or as `- a: description`.
+fn keywords(entry: &str) -> Vec<&str> {
+    if let Some((_, rest)) = entry.split_once("[possible values: ") {
+        return rest.split(']').next().unwrap().split(", ").collect();
+    }
+    let items =
+        entry.split_once("Possible values:").into_iter().flat_map(|(_, rest)| rest.split(" - ").skip(1));
+    items.map(|item| item.split([':', ' ']).next().unwrap()).collect()
+}

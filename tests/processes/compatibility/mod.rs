@@ -1,0 +1,51 @@
+//! The compatibility promise: what a release offered keeps working.
+//!
+//! Each test observes one part of the interface of the real binary and compares it with a file in `lists/`.
+//! `EXTEND_LISTS=1 cargo test --test processes compatibility::` adds new names to the files; it never removes one.
+
+mod commands;
+mod deprecated;
+mod exit_codes;
+mod http;
+mod json;
+mod list;
+mod metrics;
+mod settings;
+mod stored_data;
+
+use crate::binary;
+use crate::process::Node;
+use serde_json::Value;
+use std::path::Path;
+use std::process::{Command, Output};
+
+/// Runs a command line to its end. No argument may contain a space.
+fn run(line: &str) -> Output {
+    binary::command().args(line.split_whitespace()).output().unwrap()
+}
+
+/// Runs a command that must succeed, and returns its stdout.
+fn stdout(line: &str) -> String {
+    let output = run(line);
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Runs a command with `--json` that must succeed.
+fn document(line: &str) -> Value {
+    serde_json::from_str(&stdout(&format!("{line} --json"))).unwrap()
+}
+
+/// Starts a node and waits until it serves.
+fn start(serve: Command) -> Node {
+    let node = Node::start_as(serve);
+    node.boot_line();
+    node
+}
+
+/// Writes a file that only its owner can read, as secrets and keys require. Returns its path.
+fn private_file(dir: &Path, text: &str) -> String {
+    let (_, path) = tempfile::NamedTempFile::new_in(dir).unwrap().keep().unwrap();
+    std::fs::write(&path, text).unwrap();
+    path.display().to_string()
+}

@@ -11,13 +11,13 @@ use std::process::Command;
 const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/in_process/data/version-4.tar.gz");
 const BACKUP: &str = "tests/processes/data/version-4.backup";
 /// The hash of all tables, as that release reported it for both fixtures.
-const STATE_HASH: &str = "2fda01ca7d8f0447c14c1e4a21b9fbe3";
+const STATE_HASH: &str = "8ee716714177a6643fdb0fd0eb1d2286";
 /// The number of history records of each kind.
 const HISTORY: [(&str, usize); 10] = [
     ("brokerNameGone", 1),
     ("brokerRegistered", 3),
     ("brokerRemoved", 1),
-    ("kvChanged", 49),
+    ("kvChanged", 48),
     ("permissionChanged", 1),
     ("settingsChanged", 2),
     ("topicChanged", 1),

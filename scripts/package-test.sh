@@ -18,10 +18,8 @@ trap cleanup EXIT
 
 # build_package REVISION
 build_package() {
-  install -D "$BIN" "$work/target/release/raft-namesrv"
   mkdir -p "$work/packages"
-  cd "$repository"
-  CARGO_TARGET_DIR=$work/target cargo deb --no-build --fast --compress-type gzip --compress-system \
+  "$repository/scripts/dist.sh" --deb --fast --compress-type gzip --compress-system \
     --deb-revision "$1" --output "$work/packages/$1.deb"
 }
 
@@ -50,6 +48,13 @@ has_the_key() { eventually 60 prints '^kept$' on_host raft-namesrv kv get TEST k
 start_any_daemon
 check 'the package builds' build_package 1
 check '  and a later revision of it' build_package 2
+go_on
+dpkg-deb --extract "$work/packages/1.deb" "$work/files"
+check '  it has man pages' prints '^\.TH' zcat "$work/files/usr/share/man/man1/raft-namesrv-serve.1.gz"
+check '  and completions' test -s "$work/files/usr/share/bash-completion/completions/raft-namesrv"
+check '  and the runbooks' test -s "$work/files/usr/share/doc/raft-namesrv/docs/runbooks/README.md"
+check '  whose links are valid' links_are_valid "$work/files/usr/share/doc/raft-namesrv"
+check '  and depends on the C library' prints libc6 dpkg-deb --field "$work/packages/1.deb" Depends
 check 'a base image with systemd is imported' import_base_image bookworm-systemd --include=systemd
 go_on
 check 'systemd boots' boot
@@ -57,7 +62,7 @@ check 'the package installs' on_host apt-get install --yes /packages/1.deb
 go_on
 check '  and starts nothing' prints '^inactive$' unit ActiveState
 check '  the data directory is private' prints '^raft-namesrv 700$' on_host stat -c '%U %a' /var/lib/raft-namesrv
-check '  systemd accepts the unit' on_host systemd-analyze verify raft-namesrv.service
+check '  systemd accepts the unit' on_host systemd-analyze verify --man=no raft-namesrv.service
 check 'the node is configured' configure
 check '  and started' on_host systemctl enable --now raft-namesrv
 check '  it becomes ready' eventually 60 on_host raft-namesrv probe

@@ -117,6 +117,16 @@ prints() {
   grep -qE -e "$1" <<<"$output" || ! printf '%s\nexpected: %s\n' "$output" "$1"
 }
 
+# links_are_valid DIRECTORY: every relative link in its Markdown pages names a file; prints those that do not.
+links_are_valid() {
+  local page link links status=0
+  links=$(grep -roP --include='*.md' '\]\(\K(?![a-z]+://)[^)#]+' "$1") || return
+  while IFS=: read -r page link; do
+    [ -e "${page%/*}/$link" ] || { echo "$page: $link" && status=1; }
+  done <<<"$links"
+  return "$status"
+}
+
 # --- ports
 
 port_open() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }

@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# Builds the release tarball and its checksum in target/dist: the stripped binary, man pages, shell completions, a sample
+# config and the manual.
+#   scripts/dist.sh [--deb [CARGO-DEB-OPTION...]]
+# --deb  build the Debian package from the same files instead (needs cargo-deb: scripts/install-build-deps.sh package)
+# BIN names the server's binary (default: the release build). Prints the path of the result.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
+
+case "${1:-}" in
+  -h | --help) usage; exit 0 ;;
+  '' | --deb) ;;
+  *) die "unknown argument $1; see --help" ;;
+esac
+binary
+BIN=$(realpath "$BIN")
+cd "$repository"
+umask 022
+# Cargo.toml names this directory in the package's assets.
+root=target/dist/root
+
+# completions SHELL FILE
+completions() {
+  mkdir -p "$(dirname "$root/share/$2")"
+  "$BIN" completions "$1" >"$root/share/$2"
+}
+
+stage() {
+  local manual=$root/share/doc/raft-namesrv
+  rm -rf "$root"
+  install -D --strip "$BIN" "$root/bin/raft-namesrv"
+  install -D -m 0644 deploy/debian/namesrv.properties "$root/etc/namesrv.properties"
+  "$BIN" man "$root/share/man/man1"
+  completions bash bash-completion/completions/raft-namesrv
+  completions zsh zsh/site-functions/_raft-namesrv
+  completions fish fish/vendor_completions.d/raft-namesrv.fish
+  # In the repository's layout, so that links between the pages stay valid.
+  mkdir -p "$manual"
+  cp -R README.md CHANGELOG.md CONTRIBUTING.md LICENSE docker-compose.yml docs deploy "$manual"
+  chmod -R u=rwX,go=rX "$root"
+}
+
+tarball() {
+  local name
+  name=raft-namesrv-$("$BIN" --version | awk '{ print $2 }')-$(rustc --print host-tuple)
+  tar -C target/dist --sort=name --owner=0 --group=0 --numeric-owner --transform "s/^root/$name/" \
+    -czf "target/dist/$name.tar.gz" root
+  (cd target/dist && sha256sum "$name.tar.gz" >"$name.tar.gz.sha256")
+  echo "$repository/target/dist/$name.tar.gz"
+}
+
+stage
+if [ "${1:-}" = --deb ]; then
+  PATH=$PATH:$cache/package/bin cargo deb --no-build --no-strip "${@:2}"
+else
+  tarball
+fi

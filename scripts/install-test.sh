@@ -1,0 +1,81 @@
+#!/usr/bin/env bash
+# The ways to install, tried as a new user would: each must give a binary that runs `dev` outside the checkout with the
+# allocator's settings.
+#   scripts/install-test.sh [WAY...]        without a way: path and tarball
+# path     cargo install --locked --path .   (reuses the release build)
+# git      cargo install --locked --git file://…, of the last commit (compiles everything again)
+# tarball  make dist, then verify, unpack and run it. BIN names the binary to pack (default: the release build)
+# The last line is 'N passed, N failed'; the exit code is 1 if any failed.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
+
+for way in "$@"; do
+  case "$way" in
+    -h | --help) usage; exit 0 ;;
+    path | git | tarball) ;;
+    *) die "unknown argument $way; see --help" ;;
+  esac
+done
+[ $# -gt 0 ] || set -- path tarball
+work=$(mktemp -d)
+trap 'end_all; rm -rf "$work"' EXIT
+cd "$work"
+
+# check_binary FILE
+check_binary() {
+  local program=$1
+  check '  the allocator has its settings' prints 'Set conf value: narenas:2' \
+    env _RJEM_MALLOC_CONF=confirm_conf:true "$program" --version
+  pick_ports ';'
+  spawn dev "$program" dev --port "$base_port" --data "$(mktemp -d "$work/data.XXXXXX")"
+  check '  dev starts a healthy cluster' eventually 60 "$program" status --addr "$addresses"
+  check '  that accepts a write' eventually 60 "$program" kv put --addr "$addresses" TEST key value
+  end dev
+}
+
+try_path() {
+  check 'cargo install --path' env -C "$repository" cargo install --locked --path . --root "$work/path"
+  go_on
+  check_binary "$work/path/bin/raft-namesrv"
+}
+
+try_git() {
+  check 'cargo install --git' cargo install --locked --git "file://$repository" --root "$work/git" raft-namesrv
+  go_on
+  check_binary "$work/git/bin/raft-namesrv"
+}
+
+is_stripped() { ! readelf --section-headers "$1" | grep -E '\.(symtab|debug_)'; }
+
+has_a_man_page_per_command() {
+  local command commands
+  commands=$("$1/bin/raft-namesrv" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z]\+\) .*/\1/p' | grep -vx help) || return
+  for command in $commands; do
+    grep -H '^\.TH' "$1/share/man/man1/raft-namesrv-$command.1" || return
+  done
+}
+
+# shellcheck disable=SC2016  # expanded by the inner shell
+bash_completes() { bash -c '. "$0" && complete -p raft-namesrv' "$1"; }
+
+try_tarball() {
+  local tarball top
+  tarball=$(make --silent --no-print-directory -C "$repository" dist)
+  check 'the checksum of the tarball matches' env -C "${tarball%/*}" sha256sum --check "$tarball.sha256"
+  check '  it unpacks' tar -xzf "$tarball"
+  go_on
+  top=$work/$(basename "$tarball" .tar.gz)
+  check '  the binary is stripped' is_stripped "$top/bin/raft-namesrv"
+  check '  each command has a man page' has_a_man_page_per_command "$top"
+  check '  bash loads the completions' bash_completes "$top/share/bash-completion/completions/raft-namesrv"
+  check '  zsh has completions' grep -x '#compdef raft-namesrv' "$top/share/zsh/site-functions/_raft-namesrv"
+  check '  fish has completions' grep -m 1 '^complete -c raft-namesrv' "$top/share/fish/vendor_completions.d/raft-namesrv.fish"
+  check '  the sample config is valid' prints '^dataDirectory=/var/lib/raft-namesrv' \
+    "$top/bin/raft-namesrv" serve --config "$top/etc/namesrv.properties" -p
+  check '  the runbooks are there' test -s "$top/share/doc/raft-namesrv/docs/runbooks/README.md"
+  check '  links in the manual are valid' links_are_valid "$top/share/doc/raft-namesrv"
+  check_binary "$top/bin/raft-namesrv"
+}
+
+for way in "$@"; do "try_$way"; done
+summary

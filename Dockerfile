@@ -1,6 +1,6 @@
 # docker build -t raft-namesrv .
-# BINARY_FROM chooses the stage that the server's binary comes from: `build` compiles it from this folder; `prebuilt`
-# takes the file `raft-namesrv` of the build context (with BuildKit, which leaves out the stages that nobody needs).
+# Works with and without BuildKit. BINARY_FROM selects the stage that provides the binary: `build` compiles this directory;
+# `prebuilt` uses the file `raft-namesrv` in the build context (only with BuildKit, which skips unused stages).
 ARG BINARY_FROM=build
 
 FROM rust:1.95.0-slim-bookworm AS build
@@ -8,19 +8,21 @@ WORKDIR /src
 COPY scripts/install-build-deps.sh scripts/
 RUN scripts/install-build-deps.sh build
 COPY . .
-RUN cargo build --release --locked && cp target/release/raft-namesrv /raft-namesrv
+RUN cargo build --release --locked && install -D --strip target/release/raft-namesrv /out/raft-namesrv
 
-FROM scratch AS prebuilt
-COPY raft-namesrv /raft-namesrv
+# The legacy builder runs this stage too, so it must succeed without the file.
+FROM debian:bookworm-slim AS prebuilt
+COPY . /context/
+RUN if [ -f /context/raft-namesrv ]; then install -D /context/raft-namesrv /out/raft-namesrv; fi
 
 FROM ${BINARY_FROM} AS binary
 
 FROM debian:bookworm-slim
-# A volume takes its owner from the folder that it covers.
+# A new volume inherits the owner of the directory that it is mounted on.
 RUN groupadd --system --gid 9876 raft-namesrv \
  && useradd --system --uid 9876 --gid raft-namesrv --no-create-home --shell /usr/sbin/nologin raft-namesrv \
  && install -d -o raft-namesrv -g raft-namesrv -m 0750 /var/lib/raft-namesrv /etc/raft-namesrv
-COPY --from=binary --chmod=0755 /raft-namesrv /usr/local/bin/raft-namesrv
+COPY --from=binary /out/raft-namesrv /usr/local/bin/raft-namesrv
 USER raft-namesrv
 VOLUME /var/lib/raft-namesrv
 # RocketMQ, peers, HTTP. The last is on loopback until RAFT_NAMESRV_HTTP_LISTEN=0.0.0.0:10076.

@@ -4,8 +4,9 @@
 # A real cluster has its nodes on three machines; each then needs its own service of this file, and the same secret.
 
 x-node: &node
-  build: .
+  # Built once, by the service `secret`.
   image: raft-namesrv
+  pull_policy: never
   # A node that finds its disk or its consensus dead exits on purpose, and its restart is the cure.
   restart: unless-stopped
   stop_grace_period: 10s
@@ -17,10 +18,11 @@ x-node: &node
     RAFT_NAMESRV_HTTP_TRUST_LOOPBACK: "true"
 
 services:
-  # Draws the peer secret at the first start, and ends.
+  # Builds the image, generates the peer secret on the first start, and exits.
   secret:
     build: .
     image: raft-namesrv
+    pull_policy: never
     network_mode: none
     working_dir: /etc/raft-namesrv
     entrypoint: [sh, -ec, "umask 077; [ -s peer-secret ] || head -c 32 /dev/urandom | base64 >peer-secret"]

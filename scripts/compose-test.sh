@@ -1,18 +1,27 @@
 #!/usr/bin/env bash
-# The image and docker-compose.yml, tried with a Docker daemon of the test's own: three nodes become healthy, agree, lose
-# their leader, go on, and the restart policy brings it back.
-#   scripts/compose-test.sh [--keep | --help]
-# --keep  leave the working folder, with the daemon's log
-# Runs as root and installs what is missing (scripts/install-build-deps.sh containers). The daemon lives in a network
-# namespace of its own, so its bridges, rules and published ports end with it. The base image is made by debootstrap and kept
-# in the user's cache folder, so no image registry is needed. BIN names the server's binary (default: the release
-# build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
+# `docker compose up` in a fresh copy of the repository, with a Docker daemon of the test's own: the image is built once,
+# three nodes become healthy, agree, lose their leader, go on, and the restart policy brings it back. Then the same file
+# with docker-compose 1 and the legacy builder.
+#   scripts/compose-test.sh [--compile] [--keep | --help]
+# --compile  compile in the image's build stage, with this machine's Rust toolchain and downloaded crates. Without it, a
+#            stand-in for cargo delivers BIN (default: the release build)
+# --keep     leave the working folder, with the daemon's log
+# Runs as root and installs what is missing (scripts/install-build-deps.sh containers compose). The daemon lives in a
+# network namespace of its own, so its bridges, rules and published ports end with it. Both base images are made locally, so
+# no image registry is needed. The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 . "$repository/scripts/lib/containers.sh"
 
-prepare containers "$@"
+compile=no
+if [ "${1:-}" = --compile ]; then
+  compile=yes
+  shift
+fi
+prepare compose "$@"
 export COMPOSE_PROJECT_NAME=raftnamesrvtest
+clone=$work/clone
+rust_image=$(sed -n 's/^FROM \(rust:[^ ]*\).*/\1/p' "$repository/Dockerfile")
 
 cleanup() {
   compose down --volumes --timeout 5 >/dev/null 2>&1 || true
@@ -20,7 +29,60 @@ cleanup() {
 }
 trap cleanup EXIT
 
-compose() { docker-compose -f "$repository/docker-compose.yml" "$@"; }
+compose() { env -C "$clone" docker compose "$@"; }
+
+legacy_compose() { env -C "$clone" DOCKER_BUILDKIT=0 /usr/bin/docker-compose "$@"; }
+
+install_plugin() {
+  mkdir -p "$DOCKER_CONFIG/cli-plugins"
+  ln -s "$cache/compose/bin/docker-compose" "$DOCKER_CONFIG/cli-plugins/"
+}
+
+copy_repository() {
+  mkdir "$clone"
+  git -C "$repository" ls-files -z --cached --others --exclude-standard \
+    | tar -C "$repository" --null --ignore-failed-read -T - -cf - | tar -C "$clone" -xf -
+}
+
+# --- stand-ins for the rust image
+
+# Its cargo only copies the binary.
+import_rust_stand_in() {
+  local context=$work/stand-in
+  install -D "$BIN" "$context/raft-namesrv"
+  printf '%s\n' '#!/bin/sh' 'exec install -D /usr/local/raft-namesrv target/release/raft-namesrv' >"$context/cargo"
+  chmod +x "$context/cargo"
+  docker build --tag "$rust_image" --file - "$context" <<'DOCKERFILE'
+FROM debian:bookworm-slim
+COPY raft-namesrv /usr/local/
+COPY cargo /usr/local/bin/
+RUN for tool in cc make strip; do ln -s /bin/true /usr/local/bin/$tool; done
+DOCKERFILE
+}
+
+import_rust_toolchain() {
+  local context=$work/rust
+  import_base_image bookworm-compiler --include=gcc,libc6-dev,make || return
+  mkdir -p "$context/cargo"
+  (cd "$repository" && cargo fetch --locked && cp -R "$(rustc --print sysroot)"/{bin,lib} "$context") || return
+  cp -R "${CARGO_HOME:-$HOME/.cargo}/registry" "$context/cargo"
+  docker build --tag "$rust_image" --file - "$context" <<'DOCKERFILE'
+FROM debian:bookworm-compiler
+COPY . /usr/local/
+ENV CARGO_HOME=/usr/local/cargo CARGO_NET_OFFLINE=true
+DOCKERFILE
+}
+
+# What .dockerignore lets through must be a workspace that cargo can load, with every file that the sources include.
+context_is_complete() {
+  local source file
+  docker build --target build --tag build-stage "$clone" || return
+  docker run --rm --network none build-stage tar -C / -cf - src | tar -C "$work" -xf - || return
+  env -C "$work/src" cargo metadata --locked --no-deps --format-version 1 >/dev/null || return
+  while IFS=: read -r source file; do
+    ls "${source%/*}/$file" || return
+  done < <(grep -roP --include='*.rs' --exclude='tests.rs' --exclude-dir=tests 'include_(str|bytes)!\("\K[^"]+' "$work/src")
+}
 
 # Runs a command where the published ports are.
 inside() { nsenter --net="/proc/${pids[dockerd]}/ns/net" "$@"; }
@@ -57,9 +119,23 @@ restarted() { [ "$(docker inspect --format '{{.RestartCount}}' "$(compose ps -q 
 
 nothing_left() { [ -z "$(docker ps --all --quiet)$(docker volume ls --quiet)" ]; }
 
-start_daemon_with_image
+builds_once() { [ "$(compose config | grep -c '^ *build:')" = 1 ]; }
+
+install_plugin
+copy_repository
+start_any_daemon
+check 'the base image is imported' import_base_image bookworm-slim
+go_on
+if [ "$compile" = yes ]; then
+  check "this machine's toolchain stands in for $rust_image" import_rust_toolchain
+else
+  check "a stand-in for $rust_image is made" import_rust_stand_in
+fi
+check 'one service builds the image' builds_once
+check 'docker compose up builds it and starts three nodes' compose up --detach
+go_on
+check 'the build context is complete' context_is_complete
 check 'the server runs as a user of its own' [ "$(docker inspect --format '{{.Config.User}}' raft-namesrv)" = raft-namesrv ]
-check 'compose starts three nodes' compose up --detach --no-build
 check 'all become healthy' wait_until 60 healthy 1 2 3
 go_on
 check 'a key is put through node 1' namesrv kv put --addr "$(address 1)" TEST first 1
@@ -86,4 +162,11 @@ check '  and commands find the HTTP port of node 2' namesrv members list --addr 
 
 check 'compose takes everything down' compose down --volumes
 check '  and leaves nothing' nothing_left
+
+check 'the image is removed' docker rmi raft-namesrv
+# One compilation shows that it works.
+if [ "$compile" = yes ]; then check "a stand-in for $rust_image is made" import_rust_stand_in; fi
+check 'docker-compose 1 builds it without BuildKit, and starts the nodes' legacy_compose up --detach
+check '  which become healthy' eventually 60 namesrv status --addr "$(address 1)"
+check '  and are taken down' legacy_compose down --volumes
 summary

@@ -15,15 +15,24 @@ DURATION_S ?= 60
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-.PHONY: verify fmt-check shellcheck lint doc test
-verify: fmt-check shellcheck lint doc test ## everything that must be green; changes nothing
+.PHONY: dist deb
+dist: ## the release tarball and its checksum, in target/dist
+	@scripts/dist.sh
+
+deb: ## the Debian package, in target/debian (needs cargo-deb)
+	@scripts/dist.sh --deb
+
+.PHONY: verify fmt-check shellcheck lint-scripts lint doc test
+verify: fmt-check lint-scripts lint doc test ## everything that must be green; changes nothing
 
 fmt-check:
 	$(CARGO) fmt --all -- --check
 
-shellcheck: # where shellcheck is installed
-	@if command -v shellcheck >/dev/null; then git ls-files -z '*.sh' .ci/run | xargs -0 shellcheck -x; \
-	 else echo "shellcheck: not installed, skipped"; fi
+shellcheck:
+	scripts/lint.sh shell
+
+lint-scripts: ## linters and type checkers for shell, Python, JavaScript and Go
+	scripts/lint.sh
 
 lint: ## clippy, warnings are errors
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
@@ -65,6 +74,10 @@ interop: ## real brokers, Java and Go clients and mqadmin around three nodes
 	scripts/interop.sh --release $(JAVA_RELEASE)
 	scripts/interop.sh --release $(JAVA_RELEASE) --address-server
 	scripts/interop.sh --release $(JAVA_RELEASE) --secure
+
+.PHONY: install-test
+install-test: ## cargo install from a path and from git, and the tarball
+	scripts/install-test.sh path git tarball
 
 .PHONY: compose-test
 compose-test: ## the image and docker-compose.yml, with a Docker daemon of their own (as root)

@@ -2,12 +2,13 @@
 # Installs with apt what a part of this project needs from the system, and nothing that is there already.
 #   scripts/install-build-deps.sh GROUP...
 # Groups: build       a C compiler, linker and make, for cargo build (the image's builder stage and CI)
-#         lint        shellcheck, for make verify
-#         recordings  Python 3, for the player of the recordings
+#         lint        shellcheck; ruff and mypy (by pip), for scripts/lint.sh (which also needs Node.js 20 or later)
+#         recordings  nothing; accepted for older callers
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
 #         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
 #         interop     JDK 17, Maven, Go, Python 3, OpenSSL, for scripts/interop.sh
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
+#         compose     Compose 2 (conda-forge, by micromamba), for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
 #         package     dpkg-shlibdeps; cargo-deb (by cargo), for scripts/package-test.sh
 #         supply-chain  jq; cargo-deny and syft (conda-forge, by micromamba), for scripts/supply-chain.sh
@@ -38,8 +39,12 @@ for group in "$@"; do
       need cc gcc libc6-dev
       need make make
       ;;
-    lint) need shellcheck shellcheck ;;
-    recordings) need python3 python3 ;;
+    lint)
+      need shellcheck shellcheck
+      need go golang-go
+      python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+      ;;
+    recordings) ;;
     monitoring)
       need prometheus prometheus
       need promtool prometheus
@@ -59,6 +64,11 @@ for group in "$@"; do
       need iptables iptables
       need docker-compose docker-compose
       need debootstrap debootstrap
+      ;;
+    compose)
+      # Version 2 has BuildKit's client built in.
+      [ -x "$cache/compose/bin/docker-compose" ] || micromamba create --quiet --yes --prefix "$cache/compose" \
+        --channel conda-forge docker-compose=2.40
       ;;
     kubernetes)
       need etcd etcd-server
@@ -97,8 +107,15 @@ for group in "$@"; do
   esac
 done
 
-[ ${#missing[@]} -gt 0 ] || exit 0
-echo "installing: ${missing[*]}"
-export DEBIAN_FRONTEND=noninteractive
-apt-get update -qq
-apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+if [ ${#missing[@]} -gt 0 ]; then
+  echo "installing: ${missing[*]}"
+  export DEBIAN_FRONTEND=noninteractive
+  apt-get update -qq
+  apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+fi
+
+# After apt, which may have brought Python.
+if [[ " $* " == *' lint '* ]] && [ ! -x "$cache/lint/bin/mypy" ]; then
+  python3 -m venv "$cache/lint"
+  "$cache/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8 mypy==2.5.0
+fi

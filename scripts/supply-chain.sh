@@ -23,7 +23,7 @@ lists_every_crate() {
 }
 
 forbids_unsafe() {
-  grep -qx 'unsafe_code = "forbid"' Cargo.toml && [ "$(cat Cargo.toml {raft,storage}/Cargo.toml | grep -cx '\[lints\]')" = 3 ]
+  [ "$(cat {.,raft,storage}/src/lib.rs | grep -cxF '#![forbid(unsafe_code)]')" = 3 ]
 }
 
 check 'bans, licences and sources' cargo deny --locked check bans licenses sources
@@ -32,7 +32,7 @@ if timeout 60 cargo deny fetch db >/dev/null 2>&1 || has_database || [ $# -eq 0 
 else
   echo "ADVISORIES ARE NOT CHECKED: this machine does not reach the RustSec database"
 fi
-check 'all crates of the workspace forbid unsafe code' forbids_unsafe
+check 'the three libraries forbid unsafe code' forbids_unsafe
 mkdir -p target
 check "$sbom is written" env SYFT_CHECK_FOR_APP_UPDATE=false syft scan file:Cargo.lock --source-name raft-namesrv \
   --source-version "$(git describe --always)" --output "cyclonedx-json=$sbom"

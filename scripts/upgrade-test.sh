@@ -27,4 +27,4 @@ if [ -z "${FORMER_BIN:-}" ]; then
   cp "$target/debug/raft-namesrv" "$FORMER_BIN"
 fi
 export FORMER_BIN
-cargo test --workspace --locked --test processes the_runbook_upgrades -- --nocapture
+cargo test --workspace --locked --test processes the_runbook_upgrades -- --ignored --nocapture

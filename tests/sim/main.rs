@@ -31,8 +31,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use world::{Outcome, World};
 
-/// Seeds of a plain test run.
-const SEEDS: u64 = 160;
+/// Seeds of a plain test run. CI continues from here (`.ci/run`).
+const SEEDS: u64 = 24;
 /// Seeds that run side by side.
 const THREADS: usize = 2;
 

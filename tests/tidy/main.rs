@@ -214,9 +214,7 @@ fn no_leftovers_and_no_machine_paths() {
             let unfinished = line
                 .split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
                 .find(|word| words.contains(word));
-            // The replay of recordings is the one thing that CI takes from beside the clone.
-            let foreign =
-                texts.iter().find(|text| line.contains(**text) && source.path != ".ci/run").copied();
+            let foreign = texts.iter().find(|text| line.contains(**text)).copied();
             if let Some(found) = unfinished.or(foreign) {
                 offenders.push(format!("{}:{}: {found}", source.path, number + 1));
             }

@@ -4,7 +4,7 @@
 # with docker-compose 1 and the legacy builder.
 #   scripts/compose-test.sh [--compile] [--keep | --help]
 # --compile  compile in the image's build stage, with this machine's Rust toolchain and downloaded crates. Without it, a
-#            stand-in for cargo delivers BIN (default: the release build)
+#            stand-in for cargo delivers BIN, which must be in this checkout's target directory (default: the release build)
 # --keep     leave the working folder, with the daemon's log
 # Runs as root and installs what is missing (scripts/install-build-deps.sh containers compose). The daemon lives in a
 # network namespace of its own, so its bridges, rules and published ports end with it. Both base images are made locally, so
@@ -73,15 +73,17 @@ ENV CARGO_HOME=/usr/local/cargo CARGO_NET_OFFLINE=true
 DOCKERFILE
 }
 
-# What .dockerignore lets through must be a workspace that cargo can load, with every file that the sources include.
+# What .dockerignore lets through must be a workspace that cargo can load, with every file that BIN was compiled from. Cargo
+# lists those next to the binary.
 context_is_complete() {
-  local source file
+  local file files
   docker build --target build --tag build-stage "$clone" || return
   docker run --rm --network none build-stage tar -C / -cf - src | tar -C "$work" -xf - || return
   env -C "$work/src" cargo metadata --locked --no-deps --format-version 1 >/dev/null || return
-  while IFS=: read -r source file; do
-    ls "${source%/*}/$file" || return
-  done < <(grep -roP --include='*.rs' --exclude='tests.rs' --exclude-dir=tests 'include_(str|bytes)!\("\K[^"]+' "$work/src")
+  read -ra files <"$BIN.d" || return
+  for file in "${files[@]:1}"; do
+    ls "$work/src/${file#"$repository"/}" >/dev/null || return
+  done
 }
 
 # Runs a command where the published ports are.
@@ -134,7 +136,7 @@ fi
 check 'one service builds the image' builds_once
 check 'docker compose up builds it and starts three nodes' compose up --detach
 go_on
-check 'the build context is complete' context_is_complete
+[ "$compile" = yes ] || check 'the build context is complete' context_is_complete
 check 'the server runs as a user of its own' [ "$(docker inspect --format '{{.Config.User}}' raft-namesrv)" = raft-namesrv ]
 check 'all become healthy' wait_until 60 healthy 1 2 3
 go_on

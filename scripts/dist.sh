@@ -17,39 +17,39 @@ BIN=$(realpath "$BIN")
 cd "$repository"
 umask 022
 # Cargo.toml names this directory in the package's assets.
-root=target/dist/root
+stage=target/dist/stage
 
 # completions SHELL FILE
 completions() {
-  mkdir -p "$(dirname "$root/share/$2")"
-  "$BIN" completions "$1" >"$root/share/$2"
+  mkdir -p "$(dirname "$stage/share/$2")"
+  "$BIN" completions "$1" >"$stage/share/$2"
 }
 
-stage() {
-  local manual=$root/share/doc/raft-namesrv
-  rm -rf "$root"
-  install -D --strip "$BIN" "$root/bin/raft-namesrv"
-  install -D -m 0644 deploy/debian/namesrv.properties "$root/etc/namesrv.properties"
-  "$BIN" man "$root/share/man/man1"
+collect_files() {
+  local manual=$stage/share/doc/raft-namesrv
+  rm -rf "$stage"
+  install -D --strip "$BIN" "$stage/bin/raft-namesrv"
+  install -D -m 0644 deploy/debian/namesrv.properties "$stage/etc/namesrv.properties"
+  "$BIN" man "$stage/share/man/man1"
   completions bash bash-completion/completions/raft-namesrv
   completions zsh zsh/site-functions/_raft-namesrv
   completions fish fish/vendor_completions.d/raft-namesrv.fish
   # In the repository's layout, so that links between the pages stay valid.
   mkdir -p "$manual"
   cp -R README.md CHANGELOG.md CONTRIBUTING.md LICENSE docker-compose.yml docs deploy "$manual"
-  chmod -R u=rwX,go=rX "$root"
+  chmod -R u=rwX,go=rX "$stage"
 }
 
 tarball() {
   local name
   name=raft-namesrv-$("$BIN" --version | awk '{ print $2 }')-$(rustc --print host-tuple)
-  tar -C target/dist --sort=name --owner=0 --group=0 --numeric-owner --transform "s/^root/$name/" \
-    -czf "target/dist/$name.tar.gz" root
+  tar -C target/dist --sort=name --owner=0 --group=0 --numeric-owner --transform "s/^stage/$name/" \
+    -czf "target/dist/$name.tar.gz" stage
   (cd target/dist && sha256sum "$name.tar.gz" >"$name.tar.gz.sha256")
   echo "$repository/target/dist/$name.tar.gz"
 }
 
-stage
+collect_files
 if [ "${1:-}" = --deb ]; then
   PATH=$PATH:$cache/package/bin cargo deb --no-build --no-strip "${@:2}"
 else

@@ -21,6 +21,12 @@ while [ $# -gt 0 ]; do
 done
 cd "$repository"
 PATH=$PATH:$cache/fuzz/bin
+{
+  cat fuzz/Cargo.toml.in
+  for file in fuzz/fuzz_targets/*.rs; do
+    printf '\n[[bin]]\nname = "%s"\npath = "%s"\ntest = false\n' "$(basename "$file" .rs)" "${file#fuzz/}"
+  done
+} >fuzz/Cargo.toml
 [ ${#targets[@]} -gt 0 ] || mapfile -t targets < <(cargo fuzz list)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

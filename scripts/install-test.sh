@@ -40,7 +40,7 @@ try_path() {
 }
 
 try_git() {
-  check 'cargo install --git' cargo install --locked --git "file://$repository" --root "$work/git" raft-namesrv
+  check 'cargo install --git' cargo install --locked --git "file://$repository" --root "$work/git"
   go_on
   check_binary "$work/git/bin/raft-namesrv"
 }

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 #![allow(clippy::disallowed_methods, reason = "time limits of processes are real time")]
+#![allow(clippy::print_stdout, reason = "ignored tests print what they measured")]
 
 mod acting_master;
 mod addresses;

@@ -32,7 +32,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use world::{Outcome, World};
 
 /// Seeds of a plain test run. CI continues from here (`.ci/run`).
-const SEEDS: u64 = 24;
+const SEEDS: u64 = 20;
 /// Seeds that run side by side.
 const THREADS: usize = 2;
 

@@ -16,7 +16,7 @@ use data::{Op, Recording};
 use servers::{Servers, Topology};
 use std::sync::{Mutex, PoisonError};
 
-/// Replays a recording in all topologies. They run in parallel, because a replay mostly waits.
+/// Replays a recording in each topology. They run in parallel, because a replay mostly waits.
 fn play(folder: &str, name: &str) {
     let recording = &data::load(folder, name);
     std::thread::scope(|scope| {

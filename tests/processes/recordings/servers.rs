@@ -22,11 +22,13 @@ pub(super) enum Topology {
 }
 
 impl Topology {
-    /// The topologies that each recording is replayed in.
+    /// The topologies that each recording is replayed in. The unoptimized build plays only the strictest; CI names the
+    /// release build in `BIN`, which plays all.
     pub(super) fn all() -> Vec<Self> {
         match std::env::var("RECORDINGS_SERVERS") {
             Ok(list) => vec![Self::External(list.split(',').map(|server| server.parse().unwrap()).collect())],
-            Err(_) => vec![Self::OneNode, Self::Follower, Self::Spread],
+            Err(_) if std::env::var_os("BIN").is_some() => vec![Self::OneNode, Self::Follower, Self::Spread],
+            Err(_) => vec![Self::Spread],
         }
     }
 }

@@ -223,20 +223,27 @@ proptest! {
     }
 }
 
-/// The largest commands that are taken: of long texts, of many names, and of many small numbers.
+/// Checks a command of nearly the largest accepted size.
+fn largest_goes_all_the_way(large: Large, bytes: usize) {
+    let command = command(large, bytes, Content { character: 'a', name_characters: 100, number: 1 });
+    let encoded = storage::format::encode("command", &command).unwrap().len();
+    assert!((COMMAND_BYTES_MAX * 9 / 10..=COMMAND_BYTES_MAX).contains(&encoded), "{large:?}: {encoded}");
+    goes_all_the_way(command);
+}
+
 #[test]
-fn the_largest_commands_go_all_the_way() {
-    let content = Content { character: 'a', name_characters: 100, number: 1 };
-    for (large, bytes) in [
-        (Large::KvValue, COMMAND_BYTES_MAX - 100),
-        (Large::Topics, COMMAND_BYTES_MAX * 9 / 10),
-        (Large::StaticQueues, COMMAND_BYTES_MAX * 99 / 100),
-    ] {
-        let command = command(large, bytes, content);
-        let encoded = storage::format::encode("command", &command).unwrap().len();
-        assert!((COMMAND_BYTES_MAX * 9 / 10..=COMMAND_BYTES_MAX).contains(&encoded), "{large:?}: {encoded}");
-        goes_all_the_way(command);
-    }
+fn largest_text_goes_all_the_way() {
+    largest_goes_all_the_way(Large::KvValue, COMMAND_BYTES_MAX - 100);
+}
+
+#[test]
+fn largest_list_of_names_goes_all_the_way() {
+    largest_goes_all_the_way(Large::Topics, COMMAND_BYTES_MAX * 9 / 10);
+}
+
+#[test]
+fn largest_list_of_numbers_goes_all_the_way() {
+    largest_goes_all_the_way(Large::StaticQueues, COMMAND_BYTES_MAX * 99 / 100);
 }
 
 #[test]

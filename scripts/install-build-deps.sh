@@ -110,8 +110,11 @@ done
 if [ ${#missing[@]} -gt 0 ]; then
   echo "installing: ${missing[*]}"
   export DEBIAN_FRONTEND=noninteractive
+  # apt fails while another apt runs, and CI installs from two processes.
+  exec 9<"$0"
+  flock 9
   apt-get update -qq
-  apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+  apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null 9<&-
 fi
 
 # After apt, which may have brought Python.

@@ -29,7 +29,7 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// Take an acknowledgement back
+    /// Withdraw an acknowledgement
     Unack {
         /// The key of the alert
         key: String,

@@ -76,10 +76,10 @@ impl Group {
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Node => "This node",
-            Self::DeadHosts => "When the host of a broker is taken for dead",
+            Self::DeadHosts => "Detecting dead broker hosts",
             Self::Guard => "Mass eviction guard",
             Self::Limits => "Limits",
-            Self::Reads => "Look-ups",
+            Self::Reads => "Lookups",
             Self::Log => "Log and snapshots",
             Self::Peers => "Other nodes",
             Self::PeerSecurity => "Security of the peer port",

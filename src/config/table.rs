@@ -27,7 +27,7 @@ const GENERAL: &[Setting] = &[
         "nodeId",
         |c| Slot::NodeId(&mut c.node.node_id),
         "a number from 1",
-        "id of this node; needed when members names several",
+        "id of this node; required when members lists more than one",
     )
     .with_flag("--node-id", "RAFT_NAMESRV_NODE_ID"),
     Setting::text(
@@ -35,7 +35,7 @@ const GENERAL: &[Setting] = &[
         "dataDirectory",
         |c| Slot::Path(&mut c.node.data),
         "a directory",
-        "where log, snapshots and the identity of the node lie; made when it is missing",
+        "holds the log, snapshots and the node's identity; created if missing",
     )
     .with_flag("--data", "RAFT_NAMESRV_DATA"),
     Setting::text(
@@ -43,7 +43,7 @@ const GENERAL: &[Setting] = &[
         "bindAddress",
         |c| Slot::Ip(&mut c.listen),
         "an IP address, or a name of this host",
-        "address for brokers and clients; 0.0.0.0: all of this host",
+        "address for brokers and clients; 0.0.0.0: all interfaces",
     )
     .with_flag("--listen", "RAFT_NAMESRV_LISTEN")
     .shown_by_code_319(),
@@ -61,7 +61,7 @@ const GENERAL: &[Setting] = &[
         "peerListen",
         |c| Slot::Address(&mut c.peer_listen),
         "HOST:PORT",
-        "for the other nodes; by default the RocketMQ port + 100, on loopback for a node alone without a secret",
+        "peer port; default: the RocketMQ port + 100, on loopback for a single node without a secret",
     )
     .with_flag("--peer-listen", "RAFT_NAMESRV_PEER_LISTEN"),
     Setting::text(
@@ -69,7 +69,7 @@ const GENERAL: &[Setting] = &[
         "httpListen",
         |c| Slot::Address(&mut c.http_listen),
         "HOST:PORT",
-        "for operators: health, metrics, JSON; by default the RocketMQ port + 200 on loopback",
+        "HTTP port for health, metrics and the API; default: the RocketMQ port + 200, on loopback",
     )
     .with_flag("--http-listen", "RAFT_NAMESRV_HTTP_LISTEN"),
     Setting::text(
@@ -85,7 +85,7 @@ const GENERAL: &[Setting] = &[
         "advertiseHttpAddress",
         |c| Slot::Advertised(&mut c.node.advertised.http),
         "HOST:PORT",
-        "the same for operators and the HTTP port",
+        "where operators reach the HTTP port",
     )
     .with_flag("--advertise-http-address", "RAFT_NAMESRV_ADVERTISE_HTTP_ADDRESS"),
     Setting::text(
@@ -93,7 +93,7 @@ const GENERAL: &[Setting] = &[
         "members",
         |c| Slot::Members(&mut c.node.members),
         "1=HOST:PEERPORT,2=…",
-        "members of a new cluster, the same list at each node; empty: this node alone. A node announces its own entry at its start",
+        "members of a new cluster, the same list at each node; empty: this node alone. A node announces its own entry at startup",
     )
     .with_flag("--members", "RAFT_NAMESRV_MEMBERS"),
     Setting::text(
@@ -101,14 +101,14 @@ const GENERAL: &[Setting] = &[
         "podName",
         |c| Slot::Text(&mut c.pod_name),
         "NAME-ORDINAL",
-        "in a StatefulSet: the node's id is the ordinal + 1; a pod that is empty beside a running cluster takes a new id and replaces its old one",
+        "in a StatefulSet: the node's id is the ordinal + 1; a pod that lost its data joins with a new id and replaces the old one",
     ),
     Setting::text(
         Group::Node,
         "serializeType",
         |c| Slot::Serialization(&mut c.node.server.serialization),
         "JSON or ROCKETMQ",
-        "header of the answers: JSON text, or RocketMQ's binary one",
+        "header format of responses: JSON, or RocketMQ's binary format",
     )
     .with_flag("--serialize-type", "ROCKETMQ_SERIALIZE_TYPE"),
     Setting::text(
@@ -116,7 +116,7 @@ const GENERAL: &[Setting] = &[
         "configBlackList",
         |c| Slot::Text(&mut c.black_list),
         "KEY;KEY;…",
-        "keys that code 318 may not change, beside Java's own",
+        "keys that code 318 may not change, in addition to Java's list",
     ),
     Setting::number(
         Group::DeadHosts,
@@ -140,13 +140,13 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Millis(&mut c.node.server.dead_peer.user_timeout),
         (0, DAY_MS),
         "ms",
-        "bytes or probes that stay unacknowledged this long end the connection; 0: the kernel decides",
+        "the connection is closed when data or probes stay unacknowledged this long; 0: the kernel decides",
     ),
     Setting::switch(
         Group::Guard,
         "massEvictionGuard",
         |c| Slot::Switch(&mut c.node.liveness.guard),
-        "hold removals back when many brokers would go at once",
+        "delay removals when many brokers disappear at once",
     ),
     Setting::number(
         Group::Guard,
@@ -154,7 +154,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Percent(&mut c.node.liveness.guard_share_percent),
         (1, 100),
         "%",
-        "share of the brokers that may go within 10 s; the guard keeps the rest for a while",
+        "share of the brokers that may be removed within 10 s; the guard keeps the rest for a while",
     ),
     Setting::number(
         Group::Limits,
@@ -162,7 +162,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Seconds(&mut c.node.server.limits.idle),
         (0, DAY_S),
         "seconds",
-        "a connection without a byte for this long is closed",
+        "a connection that is idle this long is closed",
     )
     .shown_by_code_319(),
     Setting::number(
@@ -171,7 +171,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.server.limits.connections),
         (1, 10_000_000),
         "connections",
-        "one more is closed at once; fewer, with a warning at the start, when the process may open too few files",
+        "further connections are closed; lowered, with a warning, if the open-file limit is too low",
     ),
     Setting::number(
         Group::Limits,
@@ -179,7 +179,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.server.limits.in_flight),
         (1, 10_000_000),
         "requests",
-        "writes and linearizable reads under way in all; one more is answered SYSTEM_BUSY",
+        "writes and linearizable reads in flight; further ones get SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,
@@ -187,7 +187,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.server.limits.in_flight_per_connection),
         (1, 1_000_000),
         "requests",
-        "the same for one connection",
+        "the same limit per connection",
     ),
     Setting::number(
         Group::Limits,
@@ -195,7 +195,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.server.limits.in_flight_bytes),
         (MIB, 64 * GIB),
         "bytes",
-        "bytes of such requests in all; beyond, SYSTEM_BUSY",
+        "total size of requests in flight; further ones get SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,
@@ -203,7 +203,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.state_bytes_max),
         (MIB, 64 * GIB),
         "bytes",
-        "what the tables take in memory, about; beyond, the leader refuses what adds topics, brokers or KV entries",
+        "estimated size of the tables; above it, the leader rejects new topics, brokers and KV entries",
     ),
     Setting::number(
         Group::Limits,
@@ -211,7 +211,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.service.budgets.incomplete_frames),
         (MIB, 64 * GIB),
         "bytes",
-        "frames of all connections that have not arrived whole, and a quarter more for peers that may not write; beyond, such connections are not read",
+        "partly received frames, plus a quarter for clients that may not write; above it, reading from such connections pauses",
     ),
     Setting::number(
         Group::Limits,
@@ -219,7 +219,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.service.budgets.parsed_registrations),
         (MIB, 64 * GIB),
         "bytes",
-        "registrations, inflated, that are parsed and proposed at one time; others wait, large ones unread at first, then SYSTEM_BUSY",
+        "decompressed size of registrations being parsed and proposed; others wait, large ones unread, then get SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,
@@ -227,7 +227,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.service.budgets.unsent_replies),
         (MIB, 64 * GIB),
         "bytes",
-        "answers that all connections have not taken yet; beyond, large answers are SYSTEM_BUSY",
+        "unsent responses of all connections; above it, large responses become SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,
@@ -235,7 +235,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Seconds(&mut c.node.server.limits.frame_time),
         (1, DAY_S),
         "seconds",
-        "a connection is closed when a frame is not complete so long after its first byte",
+        "a connection is closed when a frame is incomplete this long after its first byte",
     ),
     Setting::number(
         Group::Limits,
@@ -251,7 +251,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.service.registration.inflated_bytes),
         (MIB, 64 * GIB),
         "bytes",
-        "a registration that is larger once it is inflated is refused",
+        "a registration that is larger after decompression is refused",
     ),
     Setting::number(
         Group::Limits,
@@ -267,7 +267,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.server.limits.write_buffer_bytes),
         (64 * KIB, GIB),
         "bytes",
-        "answers that a connection has not taken yet; beyond, no more of its requests are read",
+        "unsent responses of one connection; above it, reading from it pauses",
     ),
     Setting::number(
         Group::Limits,
@@ -275,7 +275,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Millis(&mut c.node.server.limits.write_stall),
         (1, DAY_MS),
         "ms",
-        "such a connection is closed when it takes nothing for this long",
+        "such a connection is closed when its client reads nothing for this long",
     ),
     Setting::number(
         Group::Limits,
@@ -283,7 +283,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.liveness.sessions_max),
         (0, 100_000_000),
         "sessions",
-        "pairs of a connection and a broker that are tracked, and 8 MiB of their names; a broker beyond gets SYSTEM_BUSY",
+        "tracked (connection, broker) pairs, with at most 8 MiB of names; further brokers get SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,
@@ -298,7 +298,7 @@ const GENERAL: &[Setting] = &[
         "readMode",
         |c| Slot::ReadMode(&mut c.node.service.read_mode),
         "local or linearizable",
-        "local: from this node's memory; linearizable: after a question to the leader",
+        "local: from this node's memory; linearizable: after confirming with the leader",
     ),
     Setting::text(
         Group::Reads,
@@ -322,13 +322,13 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Seconds(&mut c.recovery_wait),
         (0, DAY_S),
         "seconds",
-        "a restarted node that hears of no leader waits this long, then serves what it has",
+        "a restarted node that finds no leader waits this long, then serves what it has",
     ),
     Setting::switch(
         Group::Reads,
         "serveAfterRecoveryWait",
         |c| Slot::Switch(&mut c.serve_after_recovery_wait),
-        "false: such a node waits for a leader, however long",
+        "false: such a node waits for a leader indefinitely",
     ),
     Setting::number(
         Group::Reads,
@@ -336,7 +336,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::OptionalMillis(&mut c.node.service.readiness.staleness_max),
         (0, DAY_MS),
         "ms",
-        "a node without contact to a leader, or behind it, for this long stops serving; 0: it goes on",
+        "a node without contact to a leader, or behind it, for this long stops serving; 0: no limit",
     ),
     Setting::number(
         Group::Log,
@@ -344,7 +344,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.snapshots.log_bytes),
         (MIB, 64 * GIB),
         "bytes",
-        "a snapshot is made after so much log, or as much as the last one has; or by one of the next two, if earlier",
+        "take a snapshot after this much log, or the size of the last snapshot if that is more",
     ),
     Setting::number(
         Group::Log,
@@ -352,7 +352,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.snapshots.entries),
         (1, u64::MAX),
         "entries",
-        "… after so many log entries",
+        "take a snapshot after this many log entries",
     ),
     Setting::number(
         Group::Log,
@@ -360,7 +360,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Seconds(&mut c.node.snapshots.age),
         (1, 365 * DAY_S),
         "seconds",
-        "… after this time, when anything changed",
+        "take a snapshot after this time, if anything changed",
     ),
     Setting::number(
         Group::Log,
@@ -400,7 +400,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.timing.election_min_ms),
         (30, 600_000),
         "ms",
-        "shortest time without the leader after which a node stands for election; two heartbeats or more",
+        "minimum time without the leader before a node starts an election; at least two heartbeats",
     ),
     Setting::number(
         Group::Peers,
@@ -408,6 +408,6 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.timing.election_max_ms),
         (60, 600_000),
         "ms",
-        "longest such time",
+        "maximum time without the leader before a node starts an election",
     ),
 ];

@@ -15,7 +15,7 @@ pub(super) const SECURITY: &[Setting] = &[
         "peerSecret",
         |c| Slot::Secret(&mut c.node.credentials.peer_secret),
         "16 bytes or more",
-        "the secret itself instead; other users of this host can see a flag",
+        "the secret itself; as a flag, other users of this host can see it",
     )
     .with_flag("--peer-secret", "RAFT_NAMESRV_PEER_SECRET"),
     Setting::text(
@@ -50,14 +50,14 @@ pub(super) const SECURITY: &[Setting] = &[
         "tls.server.mode",
         |c| Slot::Choice(&mut c.node.credentials.java.mode),
         "disabled, permissive or enforcing",
-        "whether the RocketMQ port takes plain connections, both kinds, or only TLS",
+        "whether the RocketMQ port accepts plaintext, both, or only TLS",
     ),
     Setting::text(
         Group::Tls,
         "tls.config.file",
         |c| Slot::Text(&mut c.tls_file),
         "a properties file",
-        "its tls.* keys beat all other sources; empty: /etc/rocketmq/tls.properties if it exists",
+        "its tls.* keys override all other sources; empty: /etc/rocketmq/tls.properties if it exists",
     ),
     Setting::switch(
         Group::Tls,
@@ -98,7 +98,7 @@ pub(super) const SECURITY: &[Setting] = &[
         "tls.server.need.client.auth",
         |c| Slot::Choice(&mut c.node.credentials.java.client_auth),
         "none, optional or require",
-        "whether clients and brokers must show a certificate",
+        "whether clients and brokers must present a certificate",
     ),
     Setting::switch(
         Group::Tls,
@@ -117,7 +117,7 @@ pub(super) const SECURITY: &[Setting] = &[
         "tls.client.certPath",
         |c| Slot::Text(&mut c.node.credentials.java.client.certificate),
         "a PEM file",
-        "the certificate that this node shows to brokers",
+        "the certificate that this node presents to brokers",
     ),
     Setting::text(
         Group::Tls,
@@ -157,21 +157,21 @@ pub(super) const SECURITY: &[Setting] = &[
         Group::Access,
         "aclOpenReads",
         |c| Slot::Switch(&mut c.node.server.access.open_reads),
-        "what the role client may do needs no signature",
+        "requests that the client role allows need no signature",
     ),
     Setting::text(
         Group::Access,
         "writeNetworks",
         |c| Slot::Networks(&mut c.node.server.access.write_networks),
         "10.0.0.0/8,…",
-        "changes and heartbeats from other addresses are refused; empty: none are",
+        "changes and heartbeats from other addresses are refused; empty: all are allowed",
     ),
     Setting::text(
         Group::Access,
         "trustedProxies",
         |c| Slot::Networks(&mut c.node.server.access.trusted_proxies),
         "10.0.0.0/8,…",
-        "the address in a PROXY header counts only from these",
+        "PROXY headers are trusted only from these networks",
     ),
     Setting::text(
         Group::Access,

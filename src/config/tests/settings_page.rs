@@ -12,22 +12,21 @@ use storage::settings::{REPLICATED, SettingKind, Settings};
 const INTRODUCTION: &str = "\
 # Settings
 
-A test writes this page from the tables of the code (`src/config/table.rs`, `storage/src/settings.rs`):
-`WRITE_DOCS=1 cargo test --lib settings_page`. Do not edit it.
+This page is generated from `src/config/table.rs` and `storage/src/settings.rs` by
+`WRITE_DOCS=1 cargo test --workspace --lib settings_page`. Do not edit it.
 
 There are three kinds of settings:
 
-- **Settings of a node** hold for one process. A flag (`-DKEY=VALUE` takes any key) beats an environment variable, that beats the properties file
-  (`serve -c FILE`), and that beats the default. `serve -p` prints the values that hold, as the file takes them.
-- **Settings of the cluster** are replicated: they have one value, the same at all nodes. The file counts only when the
-  cluster is bootstrapped. After that `raft-namesrv settings` shows them and `raft-namesrv settings set KEY VALUE` (or
-  `mqadmin updateNamesrvConfig`, code 318) changes them. A node whose file asks for another value says so once in its log.
-- **Keys of Java without effect** may stand in the file, so that Java's own file can be taken as it is. One warning at the
-  start names them.
+- **Settings of a node** apply to one process. The order of precedence is: flag (`-DKEY=VALUE` sets any key), environment variable,
+  properties file (`serve -c FILE`), default. `serve -p` prints the effective values in the file's format.
+- **Settings of the cluster** are replicated, so all nodes have the same value. The file is used only at bootstrap. After that,
+  `raft-namesrv settings` shows them, and `raft-namesrv settings set KEY VALUE` or `mqadmin updateNamesrvConfig` (code 318)
+  changes them. A node whose file has another value logs that once.
+- **Keys of Java without effect** are accepted, so that Java's own file works unchanged. One warning at startup lists them.
 
-Each setting of a node or of the cluster has an environment variable: `RAFT_NAMESRV_` and the words of its key in capitals, so
-`stateBytesMax` has `RAFT_NAMESRV_STATE_BYTES_MAX`, and a dot becomes `_`. It counts like a line of the file and beats that line. An empty variable counts as
-none, and a warning at the start names misspelt ones. Where a table names the variable of a flag, that one beats both.
+Every setting has an environment variable: `RAFT_NAMESRV_` and the key in upper snake case, with `_` for a dot. For example,
+`stateBytesMax` has `RAFT_NAMESRV_STATE_BYTES_MAX`. It acts like a line of the file and overrides that line. Empty variables are
+ignored, and misspelled ones cause a warning at startup. Where a table lists a flag's own variable, that one overrides both.
 ";
 
 /// A row of a table; `|` would end a cell.
@@ -96,7 +95,7 @@ fn without_effect(page: &mut String) {
     let replicated = properties.iter().filter(|(key, _)| Settings::kind(key) == SettingKind::WithoutEffect);
     let replicated: Vec<String> = replicated.map(|(key, text)| format!("`{key}={text}`")).collect();
     let _ = write!(page, "{}.\n\n", replicated.join(", "));
-    let _ = write!(page, "These may stand in the file; code 319 shows them as the file has them:\n\n");
+    let _ = write!(page, "These are accepted in the file; code 319 shows them as the file has them:\n\n");
     let of_a_node = JAVA_PATHS.iter().chain(&java_keys::UNUSED_KEYS);
     let of_a_node: Vec<String> = of_a_node.map(|key| code(key)).collect();
     let _ = writeln!(page, "{}.", of_a_node.join(", "));

@@ -51,7 +51,8 @@ async fn look_while_connected(mut client: Client, shared: &Shared) {
                 counters.slowest_lookup_us.fetch_max(us, Relaxed);
                 counters.lookups.fetch_add(1, Relaxed);
             }
-            LookupResult::Unknown if shared.brokers_die => {}
+            // The brokers unregister when the play stops, which can overtake a lookup in flight.
+            LookupResult::Unknown if shared.brokers_die || *shared.stop.borrow() => {}
             LookupResult::Unknown | LookupResult::Failed if has_answered => {
                 counters.lookups.fetch_add(1, Relaxed);
                 counters.failed_lookups.fetch_add(1, Relaxed);
@@ -74,5 +75,60 @@ async fn look_up(client: &mut Client, shared: &Shared) -> LookupResult {
         Ok(_) => LookupResult::Failed,
         Err(_) if start.elapsed() >= shared.timeout => LookupResult::Failed,
         Err(_) => LookupResult::Gone,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::{self, Decoder, RemotingCommand, Serialization};
+    use bytes::BytesMut;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpListener, TcpStream};
+    use tokio::sync::watch;
+
+    async fn receive(stream: &mut TcpStream) -> RemotingCommand {
+        let (mut decoder, mut buffer) = (Decoder::new(wire::FRAME_MAX_BYTES), BytesMut::new());
+        loop {
+            assert!(stream.read_buf(&mut buffer).await.unwrap() > 0);
+            if let Some(request) = decoder.next(&mut buffer).unwrap() {
+                return request;
+            }
+        }
+    }
+
+    async fn respond(stream: &mut TcpStream, request: &RemotingCommand, code: i32) {
+        let mut response = RemotingCommand::request(code, request.opaque);
+        response.flag = wire::FLAG_RESPONSE;
+        let mut frame = BytesMut::new();
+        wire::encode(&response.head(), &[], Serialization::Json, &mut frame);
+        stream.write_all(&frame).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn unknown_topic_is_a_failure_only_before_the_stop() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (stop_sender, stop) = watch::channel(false);
+        let shared = Arc::new(Shared {
+            topics: 1,
+            period: Duration::ZERO,
+            broker_timeout_ms: None,
+            counters: Default::default(),
+            stop,
+            timeout: Duration::from_secs(60),
+            brokers_die: false,
+        });
+        let address = listener.local_addr().unwrap().to_string();
+        let client = tokio::spawn(keep_looking(address, Arc::clone(&shared)));
+        let (mut stream, _) = listener.accept().await.unwrap();
+        for code in [result::SUCCESS, result::TOPIC_NOT_EXIST] {
+            let request = receive(&mut stream).await;
+            respond(&mut stream, &request, code).await;
+        }
+        let in_flight = receive(&mut stream).await;
+        stop_sender.send_replace(true);
+        respond(&mut stream, &in_flight, result::TOPIC_NOT_EXIST).await;
+        client.await.unwrap();
+        assert_eq!(shared.counters.failed_lookups.load(Relaxed), 1);
     }
 }

@@ -49,8 +49,8 @@ async fn probes_follow_readiness() {
     let mut stopped = futures_util::future::join_all(nodes.drain(2..).map(Node::stop)).await;
     nodes[0].becomes(Ready::Stale).await;
     assert_eq!(probes(&nodes[0]).await, (200, 200));
-    nodes[1].becomes(Ready::No).await;
-    assert_eq!(probes(&nodes[1]).await, (200, 503), "beyond its staleness limit");
+    // Readiness can return between two observations, so wait on the probe itself.
+    nodes::until("it is beyond its staleness limit", async || probes(&nodes[1]).await == (200, 503)).await;
 
     nodes.push(stopped.remove(0).start().await);
     for node in &nodes {

@@ -26,9 +26,3 @@ pub(crate) fn about(answer: &str) -> Option<&'static str> {
     let all = [("no leader", NO_LEADER), ("needs a valid token", TOKEN), ("username cannot be null", SIGN)];
     all.into_iter().find_map(|(part, advice)| answer.contains(part).then_some(advice))
 }
-
-/// For a message that refers to a page of the manual, which may not be installed.
-pub(crate) fn about_docs(message: &str) -> Option<&'static str> {
-    let names_a_page = ["docs/runbooks/", "docs/settings.md"].iter().any(|path| message.contains(path));
-    names_a_page.then_some("`raft-namesrv docs PATH` prints that page")
-}

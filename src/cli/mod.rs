@@ -261,9 +261,8 @@ async fn run(command: Command) -> Result<(), Failure> {
 
 fn end(failure: &Failure) -> ExitCode {
     if failure.exit_code != 0 {
-        let advice = failure.advice.or_else(|| advice::about_docs(&failure.message));
-        output::failure_as_json(&failure.message, advice, failure.exit_code);
-        let advice = advice.map_or_else(String::new, |advice| format!("\n  {advice}"));
+        output::failure_as_json(&failure.message, failure.advice, failure.exit_code);
+        let advice = failure.advice.map_or_else(String::new, |advice| format!("\n  {advice}"));
         let text = format!("raft-namesrv: {}{advice}\n", failure.message);
         let text = match failure.log_format {
             LogFormat::Text => printable(&text, Keep::LineBreaks).into_owned(),

@@ -198,7 +198,11 @@ fn read_settings(file: &Path) -> Result<Pairs, String> {
         match settings.properties().remove(&*key) {
             Some(taken) if taken.eq_ignore_ascii_case(&value) => wanted.insert(key.to_string(), taken),
             Some(_) => return Err(format!("'{value}' is not a value of {key}")),
-            None => return Err(format!("{key} is not a replicated setting (docs/settings.md lists them)")),
+            None => {
+                return Err(format!(
+                    "{key} is not a replicated setting (`raft-namesrv docs settings` lists them)"
+                ));
+            }
         };
     }
     if wanted.is_empty() { Err("it names no setting".to_owned()) } else { Ok(wanted) }

@@ -178,7 +178,7 @@ fn check_complete(
         return Err(RunError::Refused(format!(
             "the snapshots in {} and the log do not meet: the newest snapshot stands at {}, the log begins after {} and ends \
              at {}, this node has had everything up to {}, and what is between them is lost here; nothing was changed; \
-             see {RUNBOOK}",
+             see {RUNBOOK} or `raft-namesrv docs damaged-snapshot`",
             directory.display(),
             show(newest),
             show(log.purged),

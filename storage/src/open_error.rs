@@ -4,11 +4,13 @@ use std::io;
 use std::path::PathBuf;
 
 /// What to do when a file of the log is damaged.
-pub(crate) const RUNBOOK_DAMAGED_LOG: &str = "docs/runbooks/damaged-log.md";
+pub(crate) const RUNBOOK_DAMAGED_LOG: &str =
+    "docs/runbooks/damaged-log.md or `raft-namesrv docs damaged-log`";
 /// What to do when a later version wrote it.
 pub(crate) const START_THE_VERSION: &str = "start the version that wrote it, or a later one";
 /// What to do when a data directory is not what it should be.
-pub(crate) const RUNBOOK_DIRECTORY: &str = "docs/runbooks/data-directory.md";
+pub(crate) const RUNBOOK_DIRECTORY: &str =
+    "docs/runbooks/data-directory.md or `raft-namesrv docs data-directory`";
 
 /// Why a data directory is not opened. Nothing in it was changed.
 #[derive(Debug, thiserror::Error)]

@@ -58,6 +58,8 @@ async fn forwarded_write_survives_arrival_of_membership() {
         cluster.start(id).await;
     }
     let leader = cluster.leader().await;
+    // Later writes wait for the cluster's initial commands, so these must be committed before the disks hang.
+    cluster.node(leader).propose(put("initialized", "v"), in_secs(5)).await.unwrap();
     let (follower, log) = (cluster.node(3), &cluster.disks[leader as usize - 1].log);
     assert!(follower.status().members.is_empty());
 

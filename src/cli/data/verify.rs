@@ -50,7 +50,7 @@ pub(super) fn describe(found: &Inspection, report: &mut Report) {
     }
     if marker.outdated.is_some() {
         report.note(
-            "Its cluster refuses this directory as an outdated copy (docs/runbooks/data-directory.md).",
+            "Its cluster refuses this directory as an outdated copy (see `raft-namesrv docs data-directory`).",
         );
     }
 }

@@ -8,6 +8,8 @@ pub mod edits;
 #[cfg(any(test, feature = "test-kit"))]
 pub mod memory_log;
 #[cfg(any(test, feature = "test-kit"))]
+pub mod seeded_runtime;
+#[cfg(any(test, feature = "test-kit"))]
 pub mod seeds;
 
 #[cfg(any(test, fuzzing))]

@@ -12,7 +12,7 @@ pub const RUNBOOK: &str = "docs/runbooks/damaged-snapshot.md";
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// What is on disk is not what was written. Nothing was changed or deleted.
-    #[error("the snapshot in {} is damaged: {reason}; nothing was changed; see {RUNBOOK}", directory.display())]
+    #[error("the snapshot in {} is damaged: {reason}; nothing was changed; see {RUNBOOK} or `raft-namesrv docs damaged-snapshot`", directory.display())]
     Damaged {
         /// Directory of the one snapshot.
         directory: PathBuf,

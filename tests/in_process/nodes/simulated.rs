@@ -13,15 +13,13 @@ use raft_namesrv::min_broker_id::{self, NoticeCounters};
 use raft_namesrv::server::{Port, Server};
 use raft_namesrv::service::Service;
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use storage::checks::memory_log::MemoryLog;
-use storage::runtime::{Runtime, SystemRuntime};
+use storage::checks::seeded_runtime::SeededRuntime;
 use storage::snapshots::MemorySnapshots;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -61,7 +59,7 @@ pub(crate) async fn cluster_with(nodes: u16, change: impl Fn(&mut NodeConfig)) -
             log: Arc::default(),
             snapshots: MemorySnapshots::new(),
             directory: Arc::default(),
-            runtime: Arc::new(Seeded { seed: id, drawn: AtomicU64::new(0) }),
+            runtime: Arc::new(SeededRuntime::new(id.into())),
             unplugged: CancellationToken::new(),
         };
         started.push(host.start(config, client_port()).await);
@@ -85,7 +83,7 @@ pub(super) struct Host {
     log: Arc<MemoryLog>,
     snapshots: MemorySnapshots,
     directory: Arc<MemoryDirectory>,
-    runtime: Arc<Seeded>,
+    runtime: Arc<SeededRuntime>,
     /// Ends the peer connections of the current start.
     pub(super) unplugged: CancellationToken,
 }
@@ -223,23 +221,5 @@ impl Directory for MemoryDirectory {
     fn save_cluster_id(&self, cluster_id: u128) -> io::Result<()> {
         assert_eq!(*self.cluster_id.get_or_init(|| cluster_id), cluster_id);
         Ok(())
-    }
-}
-
-/// Repeatable random numbers, so that a test sees the same election timeouts in every run.
-struct Seeded {
-    seed: u16,
-    drawn: AtomicU64,
-}
-
-impl Runtime for Seeded {
-    fn unix_ms(&self) -> u64 {
-        SystemRuntime.unix_ms()
-    }
-
-    fn random_u64(&self) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        (self.seed, self.drawn.fetch_add(1, Ordering::Relaxed)).hash(&mut hasher);
-        hasher.finish()
     }
 }

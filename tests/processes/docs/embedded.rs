@@ -47,5 +47,5 @@ fn startup_error_says_how_to_read_its_runbook() {
     let data = dir.path().to_str().unwrap();
     let (_, stderr) = failure_of(&["serve", "--listen", "127.0.0.1:0", "--data", data]);
     assert!(stderr.contains("docs/runbooks/data-directory.md"), "{stderr}");
-    assert!(stderr.contains("`raft-namesrv docs PATH`"), "{stderr}");
+    assert!(stderr.contains("`raft-namesrv docs data-directory`"), "{stderr}");
 }

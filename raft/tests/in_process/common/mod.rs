@@ -14,18 +14,17 @@ use raft::{
 };
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use storage::checks::memory_log::MemoryLog;
+use storage::checks::seeded_runtime::SeededRuntime;
 use storage::command::{Origin, PutKv};
 use storage::disk::SpaceLevel;
 use storage::log::Log;
 use storage::log_place::TruncatedTail;
-use storage::runtime::{Runtime, SystemRuntime};
 use storage::snapshots::{MemorySnapshots, Snapshots};
 use storage::{Change, Command};
 use tokio::task::JoinHandle;
@@ -107,25 +106,6 @@ struct Echo;
 impl PeerMessages for Echo {
     fn handle(&self, from: NodeId, message: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
         Box::pin(async move { Bytes::from(format!("{from}:{}", String::from_utf8_lossy(&message))) })
-    }
-}
-
-/// Repeatable random numbers, so that a test sees the same election timeouts in every run.
-struct Seeded {
-    /// The data directory and its start count.
-    seed: (u128, u64),
-    drawn: AtomicU64,
-}
-
-impl Runtime for Seeded {
-    fn unix_ms(&self) -> u64 {
-        SystemRuntime.unix_ms()
-    }
-
-    fn random_u64(&self) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        (self.seed, self.drawn.fetch_add(1, Ordering::Relaxed)).hash(&mut hasher);
-        hasher.finish()
     }
 }
 
@@ -258,7 +238,7 @@ impl Cluster {
         let parts = Parts {
             log: disk.log.clone() as Arc<dyn Log>,
             snapshots: Arc::new(disk.snapshots.clone()) as Arc<dyn Snapshots>,
-            runtime: Arc::new(Seeded { seed: (disk.directory_id, starts), drawn: AtomicU64::new(0) }),
+            runtime: Arc::new(SeededRuntime::new((disk.directory_id as u64) << 32 | starts)),
             network: self.partitions.network(id, &address, unplugged.clone()),
             directory_id: disk.directory_id,
             directory: disk.directory.clone(),

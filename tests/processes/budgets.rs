@@ -88,10 +88,12 @@ fn small_replies_that_clients_do_not_read_have_one_budget() {
         look_up(&mut other);
         metric::<usize>(&node, "rocketmq_namesrv_budget_refusals_total{kind=\"small_replies\"}") > 0
     });
-    let first = clients[0].next().unwrap();
-    assert_eq!(first.field("value"), Some(value.as_str()), "the first one is answered");
     let grown = (node.peak_resident_kib() - before) / 1024;
     assert!(grown < 45, "{grown} MiB for {CLIENTS} clients that read none of 18 MB each");
+    // These reads run concurrently, so replies and refusals come in any order.
+    let gets_the_value =
+        |client: &mut Client| (0..300).any(|_| client.next().unwrap().field("value") == Some(value.as_str()));
+    assert!(clients.iter_mut().any(gets_the_value), "a read within the budget is answered");
     drop(clients);
     until("all is given back", || budget(&node, "small_replies") == 0);
 }

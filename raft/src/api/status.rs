@@ -68,7 +68,8 @@ pub struct Status {
     pub log_bytes: u64,
     /// Hash of the state in the newest snapshot, with the last entry in it.
     pub state_hash: Option<(LogId, u128)>,
-    /// Nodes whose state hash differed from this node's at the same entry: an alarm.
+    /// Nodes whose state hash differed from this node's at the same entry: an alarm. It includes this node once it is
+    /// known to be the one that diverged; it must not serve then.
     pub diverged: Vec<NodeId>,
     /// Operator alerts: why the node waits or refuses, in sentences with the command to run; empty when all is well.
     pub alerts: String,

@@ -11,6 +11,8 @@ const APPEND_ENTRIES_MAX: u64 = 1024;
 const BACKOFF: &str = "50ms 100ms 200ms ...500ms";
 /// openraft's limit for a snapshot. The limit that counts is the network's, on progress.
 const SNAPSHOT_MAX_MS: u64 = 3_600_000;
+/// A follower is current for this long after a message of its leader.
+const SILENCE_MIN_MS: u64 = 1_000;
 
 /// Checks the options, and gives openraft's configuration.
 pub(crate) fn check(options: &Options) -> Result<Arc<Config>, OpenError> {
@@ -36,7 +38,8 @@ pub(crate) fn check(options: &Options) -> Result<Arc<Config>, OpenError> {
         // A node that was cut off must not move the term when it returns.
         enable_pre_vote: Some(true),
         // A leader that gets no replies must not keep quiet the followers that get its heartbeats.
-        quorum_loss_probe_interval: Some(2 * timing.election_max_ms),
+        // Its silence must last long enough to break their contact, or they would count as current.
+        quorum_loss_probe_interval: Some((2 * timing.election_max_ms).max(SILENCE_MIN_MS)),
         // A restarted leader has no lease, and has not applied its log yet.
         enable_leader_restore: Some(false),
         allow_log_reversion: Some(false),

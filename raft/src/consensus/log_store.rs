@@ -3,7 +3,7 @@
 use super::conversions::{entry, raft_entry};
 use super::types::{RaftEntry, RaftLogId, RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
 use crate::api::Metrics;
-use crate::local::{SlowLog, blocking};
+use crate::local::{SlowLog, VoteLatency, blocking};
 use futures_util::Stream;
 use futures_util::stream;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -25,13 +25,14 @@ pub(crate) struct LogStore {
     log: Arc<dyn Log>,
     appended_bytes: Arc<AtomicU64>,
     metrics: Arc<Metrics>,
+    vote_sync: Arc<VoteLatency>,
 }
 
 impl LogStore {
     /// Adapts a log.
-    pub(crate) fn new(log: Arc<dyn Log>, metrics: Arc<Metrics>) -> Self {
+    pub(crate) fn new(log: Arc<dyn Log>, metrics: Arc<Metrics>, vote_sync: Arc<VoteLatency>) -> Self {
         let appended_bytes = Arc::new(AtomicU64::new(log.state().bytes));
-        Self { log, appended_bytes, metrics }
+        Self { log, appended_bytes, metrics, vote_sync }
     }
 
     /// Payload bytes appended so far, with those of the log at the start.
@@ -135,9 +136,11 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, new: &RaftVote) -> io::Result<()> {
-        let (done, durable) = completion();
+        let ((done, durable), started) = (completion(), Instant::now());
         self.log.save_vote(vote(new), done);
-        durable.await.map_err(io::Error::other)?
+        let saved = durable.await.map_err(io::Error::other)?;
+        self.vote_sync.record(started);
+        saved
     }
 
     async fn save_committed(&mut self, committed: Option<RaftLogId>) -> io::Result<()> {

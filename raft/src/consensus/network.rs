@@ -4,7 +4,7 @@ use super::conversions;
 use super::pipeline::{Acknowledgement, pipelined};
 use super::snapshot::SnapshotData;
 use super::types::{RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
-use crate::local::{Contact, LocalNode, blocking};
+use crate::local::{Contact, LocalNode, VOTE_TIMEOUT, blocking};
 use crate::peer::channel::Answered;
 use crate::peer::connection::{CallError, Limit};
 use crate::peer::handshake::ChannelKind;
@@ -90,19 +90,16 @@ impl PeerClient {
     async fn control(
         &self,
         request: Request,
-        option: &RPCOption,
+        timeout: Duration,
         action: RPCTypes,
     ) -> Result<Answered, RpcError> {
-        let limit = Limit::Deadline(Instant::now() + option.hard_ttl());
+        let limit = Limit::Deadline(Instant::now() + timeout);
         let result = self.peer.call_process(ChannelKind::Control, &request, limit).await;
         result.map_err(|e| match e {
             CallError::NotSent(reason) => unreachable(reason),
-            CallError::NoReply(_) => RPCError::Timeout(Timeout {
-                action,
-                id: self.local.id(),
-                target: self.peer.id,
-                timeout: option.hard_ttl(),
-            }),
+            CallError::NoReply(_) => {
+                RPCError::Timeout(Timeout { action, id: self.local.id(), target: self.peer.id, timeout })
+            }
         })
     }
 
@@ -123,7 +120,7 @@ impl PeerClient {
         let (request, sent) = (Request::Append(append), Instant::now());
         let Answered { reply, process } = match self.append_channel {
             ChannelKind::Control => {
-                let answered = self.control(request, &option, RPCTypes::AppendEntries).await?;
+                let answered = self.control(request, option.hard_ttl(), RPCTypes::AppendEntries).await?;
                 let round_trip = sent.elapsed();
                 self.peer.round_trips.record(round_trip);
                 self.peer.pace.note_heartbeat(round_trip);
@@ -149,9 +146,9 @@ impl PeerClient {
     async fn ask_vote(
         &self,
         request: Request,
-        option: &RPCOption,
+        timeout: Duration,
     ) -> Result<(VoteResponse<Types>, Option<u64>), RpcError> {
-        let Answered { reply, process } = self.control(request, option, RPCTypes::Vote).await?;
+        let Answered { reply, process } = self.control(request, timeout, RPCTypes::Vote).await?;
         match reply {
             Reply::Vote { vote, granted, last } => {
                 Ok((VoteResponse::new(raft_vote(vote), last.map(raft_log_id), granted), process))
@@ -245,7 +242,10 @@ impl RaftNetworkV2<Types> for PeerClient {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RpcError> {
-        let (response, process) = self.ask_vote(Request::Vote(request.into()), &option).await?;
+        let (_voting, started) = (self.peer.voting.read().await, Instant::now());
+        let timeout = option.hard_ttl().max(VOTE_TIMEOUT);
+        let (response, process) = self.ask_vote(Request::Vote(request.into()), timeout).await?;
+        self.peer.vote_latency.record(started);
         self.local.starts.note_vote(self.peer.id, process, vote(&response.vote));
         Ok(response)
     }
@@ -255,8 +255,16 @@ impl RaftNetworkV2<Types> for PeerClient {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RpcError> {
+        // Each campaign starts with a pre-vote, so this is where one is held back. With slow disks the election timer
+        // expires during every sync, and a new term would discard the votes that are being written.
+        if self.local.vote_sync.is_election_running() || self.peer.voting.try_write().is_err() {
+            return Err(unreachable("an election is still running".into()));
+        }
+        if self.local.is_diverged() {
+            return Err(unreachable("this node has diverged".into()));
+        }
         // An error when the peer is not reached: openraft's default would count it as a grant.
-        Ok(self.ask_vote(Request::PreVote(request.into()), &option).await?.0)
+        Ok(self.ask_vote(Request::PreVote(request.into()), option.hard_ttl()).await?.0)
     }
 
     async fn full_snapshot(
@@ -282,7 +290,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RpcError> {
         let request = conversions::timeout_now(&request);
-        match self.control(request, &option, RPCTypes::TransferLeader).await?.reply {
+        match self.control(request, option.hard_ttl(), RPCTypes::TransferLeader).await?.reply {
             // openraft does not act on a refusal: the leader sees whether its successor stands for election.
             Reply::TimeoutNow(_) => Ok(Ok(())),
             other => Err(unexpected(other)),

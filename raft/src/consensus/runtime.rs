@@ -1,6 +1,6 @@
 //! openraft's runtime: tokio's tasks and timers, with random numbers of the node's [`Runtime`].
 
-use crate::local::blocking;
+use crate::local::{VOTE_TIMEOUT, blocking};
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::{TokioInstant, TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime, TokioWatch};
 use std::convert::Infallible;
@@ -60,7 +60,9 @@ impl AsyncRuntime for RaftRuntime {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout(duration, future)
+        // openraft limits its RPCs with this, a vote to the shortest election timeout, which a slow disk always misses.
+        // The network sets the deadline of each RPC itself, so this one is only a backstop.
+        TokioRuntime::timeout(duration.max(VOTE_TIMEOUT), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(

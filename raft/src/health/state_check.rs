@@ -1,36 +1,51 @@
-//! The leader compares the state of all members now and then: equal logs must give equal tables.
+//! Equal logs must produce equal tables. The leader compares state hashes after its election, whenever a member has
+//! restarted, and periodically. A node that disagrees with a majority of the voters is fenced.
 
 use crate::api::{Alert, NodeId};
 use crate::consensus::applied_state::AppliedStatePublisher;
+use crate::consensus::raft::{Raft, answering, matched};
 use crate::leader::leadership::Leadership;
 use crate::local::{LocalNode, blocking};
+use crate::membership::transfer::LeadershipTransfer;
 use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
 use crate::peer::peers::Peers;
 use futures_util::future::join_all;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use storage::LogId;
 use tokio::time::{Instant, sleep};
 
-/// Between two comparisons.
+/// Between two polls for members that are due.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// After this, a member is compared again although nothing has happened.
 const CHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// For a reply, with hashing.
 const REPLY_MAX: Duration = Duration::from_secs(20);
-/// To reach the index of the comparison.
+/// To reach the index of the comparison, or to transfer leadership.
 const REACH_MAX: Duration = Duration::from_secs(5);
 /// While entries keep coming, the index of the comparison is so far ahead of the leader's.
 const AHEAD_ENTRIES: u64 = 200;
 
 /// Compares the states of the members.
 pub(crate) struct StateCheck {
-    local: Arc<LocalNode>,
-    applied: Arc<AppliedStatePublisher>,
-    leadership: Arc<Leadership>,
-    peers: Arc<Peers>,
-    /// Nodes whose state differed from this node's.
-    diverged: Mutex<BTreeSet<NodeId>>,
+    pub(crate) local: Arc<LocalNode>,
+    pub(crate) raft: Raft,
+    pub(crate) applied: Arc<AppliedStatePublisher>,
+    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) transfer: Arc<LeadershipTransfer>,
+    /// Other nodes whose state differed from this node's.
+    pub(crate) diverged: Mutex<BTreeSet<NodeId>>,
+}
+
+/// The last comparison with a member.
+struct Compared {
+    term: u64,
+    process: Option<u64>,
+    at: Instant,
 }
 
 /// Alert key.
@@ -39,60 +54,105 @@ fn alert(id: NodeId) -> String {
 }
 
 impl StateCheck {
-    /// No node has diverged.
-    pub(crate) fn new(
-        local: Arc<LocalNode>,
-        applied: Arc<AppliedStatePublisher>,
-        leadership: Arc<Leadership>,
-        peers: Arc<Peers>,
-    ) -> Self {
-        Self { local, applied, leadership, peers, diverged: Mutex::default() }
-    }
-
     /// Runs until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
+        self.local.lifecycle.stop.run_until_cancelled(self.watch()).await;
+    }
+
+    async fn watch(&self) {
+        let mut compared = BTreeMap::new();
         loop {
-            tokio::select! {
-                biased;
-                () = sleep(CHECK_INTERVAL) => {}
-                () = self.local.lifecycle.stop.cancelled() => return,
-            }
-            if self.leadership.lease().is_some() {
-                self.compare().await;
+            let applied = self.applied.applied();
+            sleep(POLL_INTERVAL).await;
+            match self.leadership.lease() {
+                None => compared.clear(),
+                // It would send its tables to others as a snapshot. A failed transfer is tried again.
+                Some(_) if self.local.is_diverged() => {
+                    let _ = self.transfer.transfer(None, Instant::now() + REACH_MAX).await;
+                }
+                Some(term) => self.compare_if_due(term, &self.members_at(applied), &mut compared).await,
             }
         }
     }
 
-    /// Compares the states at one index: the one of now, or while entries keep coming, one a little ahead.
-    async fn compare(&self) {
-        let Some(applied) = self.applied.applied() else { return };
+    /// The other members that answer and have this entry, each with its process.
+    fn members_at(&self, entry: Option<LogId>) -> BTreeMap<NodeId, Option<u64>> {
+        let answering = answering(&self.raft, self.leadership.recent());
+        let is_ready = |(id, last): &(NodeId, Option<LogId>)| {
+            *id != self.local.id() && answering.contains(id) && last.is_some() && *last >= entry
+        };
+        let ready = matched(&self.raft).into_iter().filter(is_ready);
+        ready.map(|(id, _)| (id, self.peers.peer(id).process())).collect()
+    }
+
+    /// Compares all these members if one is due: it takes a majority to tell which node is wrong.
+    async fn compare_if_due(
+        &self,
+        term: u64,
+        members: &BTreeMap<NodeId, Option<u64>>,
+        compared: &mut BTreeMap<NodeId, Compared>,
+    ) {
+        compared.retain(|id, last| {
+            last.term == term
+                && members.get(id).is_none_or(|now| *now == last.process)
+                && last.at.elapsed() < CHECK_INTERVAL
+        });
+        // At the index of now, or, while entries keep coming, at one a little ahead.
         for ahead in [0, AHEAD_ENTRIES] {
-            let index = applied.index + ahead;
-            let others = self.local.other_nodes();
-            let replies = others.iter().map(|other| async move {
-                let limit = Limit::Deadline(Instant::now() + REPLY_MAX);
-                let request = Request::StateHash { index };
-                match self.peers.peer(other.id).call(ChannelKind::Call, &request, limit).await {
-                    Ok(Reply::StateHash(hash)) => (other.id, hash),
-                    _ => (other.id, None),
-                }
-            });
-            let (mine, theirs) = tokio::join!(self.hash_at(index), join_all(replies));
-            let Some(mine) = mine else { continue };
-            for (id, hash) in theirs {
-                let Some(hash) = hash else { continue };
-                if hash == mine {
-                    self.forget(id);
-                    continue;
-                }
-                self.record_divergence(id, index);
-                let limit = Limit::Deadline(Instant::now() + REPLY_MAX);
-                let request = Request::Diverged { index };
-                // This node's alarm does not depend on the other's.
-                let _ = self.peers.peer(id).call(ChannelKind::Call, &request, limit).await;
+            if members.keys().all(|id| compared.contains_key(id)) {
+                return;
             }
-            return;
+            let index = self.applied.applied().map_or(0, |id| id.index) + ahead;
+            let hashes = self.hashes_at(index, members.keys().copied()).await;
+            let Some(mine) = hashes.get(&self.local.id()) else { continue };
+            self.report(index, *mine, &hashes).await;
+            for (id, process) in members.iter().filter(|(id, _)| hashes.contains_key(id)) {
+                compared.insert(*id, Compared { term, process: *process, at: Instant::now() });
+            }
         }
+    }
+
+    /// The hashes of this node and the others, as far as they were at exactly that index.
+    async fn hashes_at(&self, index: u64, others: impl Iterator<Item = NodeId>) -> BTreeMap<NodeId, u128> {
+        let theirs = others.map(|id| async move {
+            match self.call(id, Request::StateHash { index }).await {
+                Some(Reply::StateHash(hash)) => Some((id, hash?)),
+                _ => None,
+            }
+        });
+        let (mine, theirs) = tokio::join!(self.hash_at(index), join_all(theirs));
+        theirs.into_iter().flatten().chain(mine.map(|hash| (self.local.id(), hash))).collect()
+    }
+
+    /// Raises the alarm about nodes that differ from this one, and fences those that differ from a majority.
+    async fn report(&self, index: u64, mine: u128, hashes: &BTreeMap<NodeId, u128>) {
+        let members = self.local.members.snapshot();
+        let is_agreed = |hash: &&u128| members.effective.is_majority(|id| hashes.get(&id) == Some(hash));
+        let agreed = hashes.values().find(is_agreed);
+        if agreed.is_some_and(|agreed| *agreed != mine) {
+            self.outvoted(index);
+        }
+        for (id, hash) in hashes.iter().filter(|(id, _)| **id != self.local.id()) {
+            if *hash == mine {
+                self.forget(*id);
+            } else {
+                self.record_divergence(*id, index);
+                self.call(*id, Request::Diverged { index }).await;
+            }
+            if agreed.is_some_and(|agreed| agreed != hash) {
+                self.call(*id, Request::Outvoted { index }).await;
+            }
+        }
+    }
+
+    async fn call(&self, id: NodeId, request: Request) -> Option<Reply> {
+        let limit = Limit::Deadline(Instant::now() + REPLY_MAX);
+        self.peers.peer(id).call(ChannelKind::Call, &request, limit).await.ok()
+    }
+
+    /// A majority of the voters has other tables than this node.
+    pub(crate) fn outvoted(&self, index: u64) {
+        self.local.mark_diverged(&format!("its tables differ from the majority's at revision {index}"));
     }
 
     /// An alarm: the tables of another node differ from this node's.

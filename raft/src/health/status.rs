@@ -11,6 +11,7 @@ use crate::leader::recovery::Recovery;
 use crate::local::LocalNode;
 use crate::peer::peers::Peers;
 use std::sync::Arc;
+use std::time::Duration;
 use storage::LogId;
 use storage::snapshots::Snapshots;
 use tokio::time::Instant;
@@ -20,6 +21,9 @@ const ALERT_ELECTIONS: u32 = 8;
 
 /// An operator learns that the tables near their limit from so many percent on.
 const ALERT_STATE_PERCENT: usize = 80;
+
+/// Alert key.
+const SLOW_DISKS: &str = "slow disks";
 
 /// Reports on this node.
 pub(crate) struct StatusReporter {
@@ -66,7 +70,12 @@ impl StatusReporter {
             snapshot: snapshot.as_ref().map(|meta| meta.last),
             log_bytes: log.bytes,
             state_hash: snapshot.map(|meta| (meta.last, meta.state_hash)),
-            diverged: self.state_check.diverged(),
+            diverged: self
+                .state_check
+                .diverged()
+                .into_iter()
+                .chain(self.local.is_diverged().then_some(me))
+                .collect(),
             alerts: self.alerts().into_iter().map(|alert| alert.text).collect::<Vec<_>>().join("; "),
             members,
         }
@@ -97,7 +106,31 @@ impl StatusReporter {
         } else {
             alerts.extend(self.member_watch.alert(&members).map(|text| Alert::new(Alert::UNREACHED, text)));
         }
+        // One slow vote is no incident. It is reported when the leader or a voter is missing, as it delays failover.
+        if alerts.iter().any(|alert| [Alert::NO_LEADER, Alert::UNREACHED].contains(&&*alert.key)) {
+            alerts.extend(self.slow_disks(&members).map(|text| Alert::new(SLOW_DISKS, text)));
+        }
         alerts
+    }
+
+    /// The alert about nodes whose last vote took longer than an election timeout.
+    fn slow_disks(&self, members: &[MemberStatus]) -> Option<String> {
+        let limit = Duration::from_millis(self.local.options.timing.election_min_ms);
+        let slow = members.iter().filter_map(|status| {
+            let id = status.member.id;
+            let latency = if id == self.local.id() {
+                self.local.vote_sync.above(limit)
+            } else {
+                self.peers.peer(id).vote_latency.above(limit)
+            };
+            Some(format!("node {id} ({} ms)", latency?.as_millis()))
+        });
+        let slow = slow.collect::<Vec<_>>().join(", ");
+        (!slow.is_empty()).then(|| {
+            format!(
+                "slow disks delay elections and writes: syncing a vote was slow at {slow}; check these disks"
+            )
+        })
     }
 
     fn members(&self) -> Vec<MemberStatus> {

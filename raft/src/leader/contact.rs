@@ -27,6 +27,8 @@ pub(super) struct Contact {
 #[derive(Default)]
 struct Unbroken {
     last: Option<Instant>,
+    /// When the contact was last proven: at a leader that is earlier than `last`.
+    proven: Option<Instant>,
     /// Counts the contacts.
     number: u64,
     /// This node has caught up in the contact of this number.
@@ -44,14 +46,17 @@ impl Contact {
         }
     }
 
-    /// Notes that a leader was heard, or that this node leads.
-    pub(super) fn touch(&self) {
+    /// Notes that a leader was heard, or that this node leads. A leader is only as current as the last acknowledgement
+    /// of its quorum, which came `proof_age` ago.
+    pub(super) fn touch(&self, proof_age: Duration) {
         let (mut contact, now) = (self.lock(), Instant::now());
-        if contact.last.is_none_or(|last| now >= last + BROKEN_AFTER) {
+        let proven = now.checked_sub(proof_age).unwrap_or(now);
+        if contact.proven.is_none_or(|before| proven >= before + BROKEN_AFTER) {
             contact.number += 1;
             self.renewed.notify_one();
         }
         contact.last = Some(now);
+        contact.proven = contact.proven.max(Some(proven));
         self.publish(&contact);
     }
 
@@ -84,7 +89,7 @@ impl Contact {
     }
 
     fn publish(&self, contact: &Unbroken) {
-        let last = contact.last.filter(|_| contact.caught_up_in == contact.number);
+        let last = contact.proven.filter(|_| contact.caught_up_in == contact.number);
         let until = last.map(|last| (last + BROKEN_AFTER).saturating_duration_since(self.begun));
         let ms = until.map_or(0, |until| u64::try_from(until.as_millis()).unwrap_or(u64::MAX));
         self.current_until_ms.store(ms, Ordering::Release);
@@ -104,23 +109,35 @@ mod tests {
     async fn after_each_break_of_the_contact_the_node_must_catch_up() {
         let contact = Contact::new();
         assert!(!contact.is_current(), "nothing was heard");
-        contact.touch();
+        contact.touch(Duration::ZERO);
         assert!(!contact.is_current(), "what is known is from before the start");
         contact.caught_up(contact.number());
         assert!(contact.is_current());
         for _ in 0..30 {
             advance(Duration::from_millis(900)).await;
             assert!(contact.is_current());
-            contact.touch();
+            contact.touch(Duration::ZERO);
         }
         let before = contact.number();
         advance(BROKEN_AFTER).await;
         assert!(!contact.is_current(), "the leader is gone");
-        contact.touch();
+        contact.touch(Duration::ZERO);
         assert!(!contact.is_current() && !contact.has_caught_up(), "what it said meanwhile was not heard");
         contact.caught_up(before);
         assert!(!contact.is_current(), "asked for before the break");
         contact.caught_up(contact.number());
         assert!(contact.is_current());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_lease_does_not_keep_a_cut_off_leader_current() {
+        let contact = Contact::new();
+        contact.touch(Duration::ZERO);
+        contact.caught_up(contact.number());
+        for halves in 1..=2 {
+            advance(BROKEN_AFTER / 2).await;
+            contact.touch(halves * BROKEN_AFTER / 2);
+        }
+        assert!(!contact.is_current());
     }
 }

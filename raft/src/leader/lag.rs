@@ -69,6 +69,13 @@ impl LagWatch {
         self.leader_commit.fetch_max(commit, Ordering::Relaxed);
     }
 
+    /// The highest index that this node knows to be committed.
+    pub(crate) fn known_commit(&self) -> u64 {
+        // openraft passes it to the log before it applies it, and before its metrics show it.
+        let committed = self.local.log.state().committed.max(self.applied.applied());
+        committed.map_or(0, |id| id.index).max(self.leader_commit.load(Ordering::Relaxed))
+    }
+
     /// Whether this node appends and applies what the leader sends. Takes no lock.
     pub(crate) fn keeps_up(&self) -> bool {
         self.keeps_up.load(Ordering::Relaxed)

@@ -34,6 +34,13 @@ pub(crate) struct Leadership {
     leaderless: watch::Sender<bool>,
 }
 
+/// The quorum of a leader.
+struct Quorum {
+    term: u64,
+    /// Time since its last acknowledgement; `None` when the leader is the only voter.
+    acked_ago: Option<Duration>,
+}
+
 impl Leadership {
     /// No leader is known yet.
     pub(crate) fn new(local: Arc<LocalNode>, raft: Raft) -> Self {
@@ -156,19 +163,32 @@ impl Leadership {
     }
 
     /// The term, if this node leads it with a valid lease right now.
+    ///
+    /// A lease is a hint for liveness, never a proof: followers forget it when they restart, and may have other timeouts.
+    /// Whatever acknowledges a write needs a read index instead.
     pub(crate) fn lease(&self) -> Option<u64> {
+        self.quorum().map(|quorum| quorum.term)
+    }
+
+    /// Whether this node leads as the only voter, so that no other node can have been elected.
+    pub(crate) fn leads_alone(&self) -> bool {
+        self.quorum().is_some_and(|quorum| quorum.acked_ago.is_none())
+    }
+
+    /// The quorum behind this node's lease.
+    fn quorum(&self) -> Option<Quorum> {
+        use openraft::Instant as _;
         let term = self.term_to_propose_in()?;
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         if metrics.state != ServerState::Leader || metrics.current_term != term {
             return None;
         }
-        let alone = || metrics.membership_config.voter_ids().eq([self.local.id()]);
-        let acked = metrics.last_quorum_acked.is_some_and(|at| {
-            use openraft::Instant as _;
-            at.elapsed() < self.election_timeout_max()
-        });
-        (acked || alone()).then_some(term)
+        if metrics.membership_config.voter_ids().eq([self.local.id()]) {
+            return Some(Quorum { term, acked_ago: None });
+        }
+        let ago = metrics.last_quorum_acked?.elapsed();
+        (ago < self.election_timeout_max()).then_some(Quorum { term, acked_ago: Some(ago) })
     }
 
     /// The term, if this node leads and does not transfer its leadership.
@@ -190,7 +210,7 @@ impl Leadership {
 
     /// Notes an accepted message of a leader.
     pub(crate) fn record_contact(&self, term: u64) {
-        self.contact.touch();
+        self.contact.touch(Duration::ZERO);
         self.contact_term.send_if_modified(|last| std::mem::replace(last, term) != term);
     }
 
@@ -208,8 +228,8 @@ impl Leadership {
     /// Time since the last contact with a leader; zero on a leader with a valid lease. On a leader that loses its
     /// majority the time counts from the last call of this function.
     pub(crate) fn since_contact(&self) -> Option<Duration> {
-        if self.lease().is_some() {
-            self.contact.touch();
+        if let Some(quorum) = self.quorum() {
+            self.contact.touch(quorum.acked_ago.unwrap_or_default());
             return Some(Duration::ZERO);
         }
         self.contact.last().map(|at| at.elapsed())

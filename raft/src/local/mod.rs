@@ -11,6 +11,7 @@ mod niceness;
 mod node;
 mod slow_log;
 mod starts;
+mod vote_latency;
 mod warn_limit;
 
 pub(crate) use alerts::Alerts;
@@ -23,4 +24,5 @@ pub use niceness::{niceness, set_niceness};
 pub(crate) use node::LocalNode;
 pub use slow_log::SlowLog;
 pub(crate) use starts::{Start, StartRefusal, Starts, StatedStart};
+pub(crate) use vote_latency::{VOTE_TIMEOUT, VoteLatency};
 pub use warn_limit::{WarnLimit, WarnLimits};

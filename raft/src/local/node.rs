@@ -1,8 +1,9 @@
 //! This node's identity, and what it stands on.
 
-use super::{Alerts, DiskState, Lifecycle, MemberView, Start, Starts};
-use crate::api::{Directory, Member, Metrics, NodeId, Options, check_peer_address};
+use super::{Alerts, DiskState, Lifecycle, MemberView, Start, Starts, VoteLatency};
+use crate::api::{Alert, Directory, Member, Metrics, NodeId, Options, check_peer_address};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use storage::log::Log;
 use storage::runtime::Runtime;
 
@@ -19,6 +20,9 @@ pub(crate) struct LocalNode {
     pub(crate) disk: DiskState,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) starts: Starts,
+    /// How long this node took to sync its last vote.
+    pub(crate) vote_sync: Arc<VoteLatency>,
+    diverged: AtomicBool,
 }
 
 impl LocalNode {
@@ -44,7 +48,25 @@ impl LocalNode {
             metrics: Arc::default(),
             lifecycle,
             starts,
+            vote_sync: Arc::default(),
+            diverged: AtomicBool::new(false),
         }
+    }
+
+    /// Fences this node until it restarts: its tables are not the cluster's. It stops serving and never campaigns.
+    pub(crate) fn mark_diverged(&self, evidence: &str) {
+        self.diverged.store(true, Ordering::Relaxed);
+        let id = self.id();
+        let text = format!(
+            "node {id} has diverged from the cluster and stopped serving: {evidence}. Keep a copy of its data directory, \
+             which may hold writes that the others lack, and replace the node (`raft-namesrv docs replace-a-node`)"
+        );
+        self.alerts.set(&format!("{} {id}", Alert::STATE_OF), text);
+    }
+
+    /// See [`LocalNode::mark_diverged`].
+    pub(crate) fn is_diverged(&self) -> bool {
+        self.diverged.load(Ordering::Relaxed)
     }
 
     /// This node's id.

@@ -16,6 +16,7 @@ use crate::peer::peers::Peers;
 use crate::proposals::leader_client::LeaderClient;
 use crate::proposals::outcome::ProposalOutcome;
 use crate::proposals::proposer::Proposer;
+use crate::proposals::read_barrier::{ReadBarrier, not_confirmed};
 use openraft::ChangeMembers;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
@@ -81,6 +82,7 @@ pub(crate) struct MemberChanges {
     pub(crate) addresses: Arc<AddressProof>,
     pub(crate) applied: Arc<AppliedStatePublisher>,
     pub(crate) proposer: Arc<Proposer>,
+    pub(crate) read_barrier: Arc<ReadBarrier>,
     /// One change after the other: a change that is repeated finds the first one done, not half done.
     pub(crate) turn: tokio::sync::Mutex<()>,
 }
@@ -229,6 +231,12 @@ impl MemberChanges {
             }
             WireMemberChange::Replace { old, id, address } => self.replace(old, id, address, deadline).await,
         };
+        // A change that was in effect already wrote no entry, so nothing has shown yet that this node still leads.
+        if outcome == ProposalOutcome::Done(())
+            && self.read_barrier.confirm_leadership(deadline).await.is_none()
+        {
+            return not_confirmed();
+        }
         match &outcome {
             ProposalOutcome::Done(()) => tracing::info!("members changed, asked at node {asked_at}: {what}"),
             ProposalOutcome::NotLeader(_) => {}

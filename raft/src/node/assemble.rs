@@ -118,11 +118,11 @@ pub(super) async fn assemble(options: Options, parts: Parts) -> Result<(Node, Ta
         .map_err(|e| OpenError::Failed(format!("the disk watchdog cannot start: {e}")))?;
 
     let leader = Arc::new(LeaderClient::new(base.local.clone(), base.leadership.clone(), base.peers.clone()));
-    let (proposer, batcher) = base.proposals(&leader);
     let read_barrier = base.read_barrier(&leader);
+    let (proposer, batcher) = base.proposals(&leader, &read_barrier);
     let transfer = base.transfer(&leader);
-    let changes = base.changes(&leader, &proposer);
-    let state_check = base.state_check();
+    let changes = base.changes(&leader, &proposer, &read_barrier);
+    let state_check = base.state_check(&transfer);
     let bootstrap = base.bootstrap(fingerprint);
     let member_watch = base.member_watch();
     let calls = CallRpc {
@@ -207,7 +207,7 @@ impl Base {
         truncated_tail::report(&local);
         start_rules::report(&local);
         let applied = Arc::new(AppliedStatePublisher::default());
-        let log = LogStore::new(log, local.metrics.clone());
+        let log = LogStore::new(log, local.metrics.clone(), local.vote_sync.clone());
         let peers = Arc::new(Peers::new(Dialer::new(Connector::new(local.clone(), network))));
         let addresses = Arc::new(AddressProof::new(local.clone(), peers.clone()));
         let network = Network {
@@ -254,10 +254,21 @@ impl Base {
         })
     }
 
-    fn proposals(&self, leader: &Arc<LeaderClient>) -> (Arc<Proposer>, Batcher) {
+    fn proposals(
+        &self,
+        leader: &Arc<LeaderClient>,
+        read_barrier: &Arc<ReadBarrier>,
+    ) -> (Arc<Proposer>, Batcher) {
         let Self { local, raft, applied, leadership, lag, .. } = self;
         let (queue, queued) = mpsc::channel(QUEUE_MAX);
-        let proposer = Proposer::new(local.clone(), applied.clone(), lag.clone(), leader.clone(), queue);
+        let proposer = Proposer::new(
+            local.clone(),
+            applied.clone(),
+            lag.clone(),
+            leader.clone(),
+            read_barrier.clone(),
+            queue,
+        );
         let batcher = Batcher::new(
             local.clone(),
             raft.clone(),
@@ -271,8 +282,14 @@ impl Base {
     }
 
     fn read_barrier(&self, leader: &Arc<LeaderClient>) -> Arc<ReadBarrier> {
-        let Self { local, raft, lag, .. } = self;
-        Arc::new(ReadBarrier::new(local.clone(), raft.clone(), lag.clone(), leader.clone()))
+        let Self { local, raft, leadership, lag, .. } = self;
+        Arc::new(ReadBarrier::new(
+            local.clone(),
+            raft.clone(),
+            leadership.clone(),
+            lag.clone(),
+            leader.clone(),
+        ))
     }
 
     fn catch_up(&self, read_barrier: &Arc<ReadBarrier>) -> CatchUp {
@@ -291,7 +308,12 @@ impl Base {
         ))
     }
 
-    fn changes(&self, leader: &Arc<LeaderClient>, proposer: &Arc<Proposer>) -> Arc<MemberChanges> {
+    fn changes(
+        &self,
+        leader: &Arc<LeaderClient>,
+        proposer: &Arc<Proposer>,
+        read_barrier: &Arc<ReadBarrier>,
+    ) -> Arc<MemberChanges> {
         Arc::new(MemberChanges {
             local: self.local.clone(),
             raft: self.raft.clone(),
@@ -301,6 +323,7 @@ impl Base {
             addresses: self.addresses.clone(),
             applied: self.applied.clone(),
             proposer: proposer.clone(),
+            read_barrier: read_barrier.clone(),
             turn: tokio::sync::Mutex::default(),
         })
     }
@@ -327,9 +350,16 @@ impl Base {
         }
     }
 
-    fn state_check(&self) -> Arc<StateCheck> {
-        let Self { local, applied, leadership, peers, .. } = self;
-        Arc::new(StateCheck::new(local.clone(), applied.clone(), leadership.clone(), peers.clone()))
+    fn state_check(&self, transfer: &Arc<LeadershipTransfer>) -> Arc<StateCheck> {
+        Arc::new(StateCheck {
+            local: self.local.clone(),
+            raft: self.raft.clone(),
+            applied: self.applied.clone(),
+            leadership: self.leadership.clone(),
+            peers: self.peers.clone(),
+            transfer: transfer.clone(),
+            diverged: std::sync::Mutex::default(),
+        })
     }
 
     fn bootstrap(&self, fingerprint: u128) -> Arc<Bootstrap> {
@@ -399,6 +429,7 @@ impl Base {
         let raft = Arc::new(RaftRpc {
             local: local.clone(),
             raft: raft.clone(),
+            applied: applied.clone(),
             leadership: leadership.clone(),
             lag: lag.clone(),
             installer: installer.clone(),

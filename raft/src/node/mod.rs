@@ -140,6 +140,18 @@ impl Node {
         self.owners.read_barrier.wait(deadline).await
     }
 
+    /// At the leader: asks a quorum to confirm that it still leads, and returns the commit index. Everything that was
+    /// acknowledged before the call is at or below it. `None`: not confirmed by the deadline.
+    pub async fn confirm_leadership(&self, deadline: Instant) -> Option<u64> {
+        self.owners.read_barrier.confirm_leadership(deadline).await
+    }
+
+    /// The highest index that this node knows to be committed. It may not be applied yet.
+    #[must_use]
+    pub fn known_commit(&self) -> u64 {
+        self.owners.lag.known_commit()
+    }
+
     /// Waits until this node has applied an index.
     ///
     /// # Errors
@@ -187,7 +199,8 @@ impl Node {
     }
 
     /// Whether this node leads right now: it has applied an entry of its own term and a quorum has acknowledged
-    /// it within the last lease. Gives the term.
+    /// it within the last lease. Returns the term. This is a hint: only [`Node::confirm_leadership`] proves that no other
+    /// node was elected.
     #[must_use]
     pub fn is_leader_with_lease(&self) -> Option<u64> {
         self.owners.leadership.lease()
@@ -198,7 +211,7 @@ impl Node {
     /// the leader, or takes no entries. Takes no lock.
     #[must_use]
     pub fn is_current(&self) -> bool {
-        self.owners.leadership.is_current() && self.owners.lag.keeps_up()
+        self.owners.leadership.is_current() && self.owners.lag.keeps_up() && !self.owners.local.is_diverged()
     }
 
     /// The report of this node.

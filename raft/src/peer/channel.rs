@@ -59,6 +59,11 @@ impl PeerChannel {
         self.open().map(|connection| connection.info.clone())
     }
 
+    /// The peer's process on the open connection.
+    pub(crate) fn process(&self) -> Option<u64> {
+        self.open()?.process
+    }
+
     fn open(&self) -> Option<Arc<Connection>> {
         let current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let (attempt, _) = current.as_ref()?;

@@ -47,6 +47,9 @@ pub(crate) enum Request {
     Dial(Dial),
     /// As [`Request::Propose`], with the change as it goes into the entry. From the fourth cluster version on.
     ProposeEncoded { origin: Origin, change: Bytes, time_left_ms: u64 },
+    /// A majority of the voters has another state hash at an index than the receiver. An older build answers
+    /// [`Reply::Unavailable`], and keeps serving.
+    Outvoted { index: u64 },
 }
 
 /// A reply.
@@ -98,6 +101,13 @@ pub(crate) struct Append {
 }
 
 impl Append {
+    /// Whether the leader's log lacks an entry that this node has applied: it has an entry of a later term at or before
+    /// that index. Only a voter that has lost acknowledged entries can cause this.
+    pub(crate) fn contradicts(&self, applied: LogId) -> bool {
+        let mut ids = self.entries.iter().map(|entry| entry.id).chain(self.previous).chain(self.committed);
+        ids.any(|id| id.term > applied.term && id.index <= applied.index)
+    }
+
     /// The first entry that needs a later cluster version than `known`, and that version.
     pub(crate) fn first_beyond(&self, known: ClusterVersion) -> Option<(LogId, ClusterVersion)> {
         self.entries.iter().find_map(|entry| match &entry.payload {

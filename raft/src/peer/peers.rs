@@ -8,6 +8,7 @@ use super::message::{Reply, Request};
 use super::node_info::NodeInfo;
 use super::pace::Pace;
 use crate::api::{Histogram, NodeId};
+use crate::local::VoteLatency;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use storage::ClusterVersion;
@@ -20,6 +21,10 @@ pub(crate) struct Peer {
     pub(crate) round_trips: Arc<Histogram>,
     /// Whether it is near, and whether its disk is slow.
     pub(crate) pace: Pace,
+    /// How long it took to answer this node's last vote request.
+    pub(crate) vote_latency: VoteLatency,
+    /// Held shared by each vote request that it has not answered yet.
+    pub(crate) voting: tokio::sync::RwLock<()>,
     directory: Arc<Mutex<Option<u128>>>,
     channels: BTreeMap<u8, PeerChannel>,
 }
@@ -63,6 +68,11 @@ impl Peer {
     fn known_version(&self) -> Option<ClusterVersion> {
         let control = self.channels.get(&key(ChannelKind::Control))?;
         control.info().map(|info| info.known_version())
+    }
+
+    /// The random id of the process that answers this node's heartbeats, if it states one.
+    pub(crate) fn process(&self) -> Option<u64> {
+        self.channels.get(&key(ChannelKind::Control))?.process()
     }
 
     /// Sets the data directory that this peer must have. A change makes every channel reconnect, since only
@@ -114,6 +124,8 @@ impl Peers {
             id,
             round_trips: Arc::default(),
             pace: Pace::default(),
+            vote_latency: VoteLatency::default(),
+            voting: tokio::sync::RwLock::default(),
             directory,
             channels: BTreeMap::from(channels),
         }

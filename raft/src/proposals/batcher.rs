@@ -2,7 +2,9 @@
 //!
 //! - Each command keeps its own outcome, although many share an entry.
 //! - A change that is in flight already is not proposed again: its caller waits with the first.
-//! - A change that would change nothing is answered from the leader's table, if its lease is valid.
+//! - A change that would change nothing is answered from the leader's table.
+//! - Both shortcuts need a read index from after the command arrived: without one, a newer write may be committed that
+//!   neither the table nor the changes in flight show. The proposer fetches it, and queues the command again.
 //! - A change that registers a broker which a removal in flight removes is proposed in any case, behind the removal: the
 //!   table of now does not show the removal, and its caller would take a broker for registered that the removal takes
 //!   out. `storage` knows which changes those are.
@@ -68,7 +70,7 @@ impl Batcher {
         Self {
             queue: Queue::new(queue, local.options.batch_commands_max),
             permits: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
-            drafter: Arc::new(Drafter::new(&local, leadership.clone(), applied.clone(), in_flight.clone())),
+            drafter: Arc::new(Drafter::new(&local, applied.clone(), in_flight.clone())),
             in_flight,
             local,
             raft,

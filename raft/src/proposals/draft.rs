@@ -1,17 +1,16 @@
 //! What of a batch goes into an entry.
 
 use super::encoded::EncodedCommand;
-use super::in_flight::{InFlight, not_leader, notify};
+use super::in_flight::{InFlight, notify, request_read_index};
 use super::outcome::ProposalOutcome;
 use super::queue::QueuedCommand;
 use crate::api::Proposed;
 use crate::consensus::applied_state::AppliedStatePublisher;
-use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
 use bytes::Bytes;
 use std::sync::Arc;
 use storage::route_info::Prepared;
-use storage::{Command, Position, RouteInfo};
+use storage::{Command, Position};
 use tokio::time::Instant;
 
 /// An entry in the making.
@@ -24,20 +23,14 @@ pub(super) struct Draft {
 
 /// Compares commands with the tables and with what is in flight.
 pub(super) struct Drafter {
-    leadership: Arc<Leadership>,
     applied: Arc<AppliedStatePublisher>,
     in_flight: InFlight,
     state_bytes_max: usize,
 }
 
 impl Drafter {
-    pub(super) fn new(
-        local: &LocalNode,
-        leadership: Arc<Leadership>,
-        applied: Arc<AppliedStatePublisher>,
-        in_flight: InFlight,
-    ) -> Self {
-        Self { leadership, applied, in_flight, state_bytes_max: local.options.state_bytes_max }
+    pub(super) fn new(local: &LocalNode, applied: Arc<AppliedStatePublisher>, in_flight: InFlight) -> Self {
+        Self { applied, in_flight, state_bytes_max: local.options.state_bytes_max }
     }
 
     /// Sorts out what need not, or must not, go into the entry. None if nothing is left.
@@ -52,7 +45,7 @@ impl Drafter {
         let mut in_flight = self.in_flight.lock();
         // Behind the lock: what is not in flight any more is in this table.
         let table = self.applied.table();
-        for QueuedCommand { encoded, hash, term: only_in, deadline, waiter } in batch {
+        for QueuedCommand { encoded, hash, term: only_in, deadline, read_index, waiter } in batch {
             let EncodedCommand { command, change } = encoded;
             if deadline <= now {
                 notify(waiter, ProposalOutcome::Refused("its time was over before it was proposed".into()));
@@ -70,14 +63,19 @@ impl Drafter {
             let (prepared, waiter) = if in_flight.remove_what_it_registers(&command.change) {
                 (Prepared::Propose(command), waiter)
             } else {
-                let Some(waiter) = in_flight.join(hash, waiter) else { continue };
+                let Some(waiter) = in_flight.join(hash, read_index, waiter) else { continue };
                 (table.prepare(command), waiter)
             };
             let encoded = match prepared {
                 Prepared::Propose(command) => Ok(EncodedCommand { command, change }),
                 Prepared::Completed(command) => EncodedCommand::new(command),
+                Prepared::Done(_) if read_index.is_none() => {
+                    request_read_index(waiter);
+                    continue;
+                }
                 Prepared::Done(outcome) => {
-                    notify(waiter, self.unchanged(outcome, &table, term));
+                    let position = Position { index: table.revision().map_or(0, |id| id.index), number: 0 };
+                    notify(waiter, ProposalOutcome::Done(Proposed { position, outcome }));
                     continue;
                 }
             };
@@ -95,20 +93,5 @@ impl Drafter {
             }
         }
         (!draft.commands.is_empty()).then_some(draft)
-    }
-
-    /// The outcome of a command that changes nothing in the table.
-    fn unchanged(
-        &self,
-        outcome: storage::Outcome,
-        table: &RouteInfo,
-        term: u64,
-    ) -> ProposalOutcome<Proposed> {
-        // Without a lease another leader may have changed the tables meanwhile.
-        if self.leadership.lease() != Some(term) {
-            return not_leader();
-        }
-        let index = table.revision().map_or(0, |id| id.index);
-        ProposalOutcome::Done(Proposed { position: Position { index, number: 0 }, outcome })
     }
 }

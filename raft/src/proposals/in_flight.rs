@@ -1,7 +1,7 @@
 //! Commands that are proposed and not applied, and the waiters of their outcomes.
 
 use super::outcome::ProposalOutcome;
-use super::queue::Waiter;
+use super::queue::{Drafted, Waiter};
 use crate::api::{Metrics, Proposed};
 use crate::consensus::own_entries::OwnEntry;
 use crate::consensus::types::{EntryOutcomes, Types};
@@ -36,7 +36,15 @@ impl InFlight {
         let mut changes = self.lock();
         for (hash, outcome) in outcomes {
             let Some(Proposal { waiter, joined, .. }) = changes.remove(hash) else { continue };
-            joined.into_iter().for_each(|waiter| notify(waiter, outcome.clone()));
+            for (read_index, waiter) in joined {
+                match &outcome {
+                    // It was committed before this waiter's command arrived, and may be overwritten by now.
+                    ProposalOutcome::Done(done) if done.position.index <= read_index => {
+                        request_read_index(waiter)
+                    }
+                    _ => notify(waiter, outcome.clone()),
+                }
+            }
             notify(waiter, outcome);
         }
     }
@@ -45,7 +53,13 @@ impl InFlight {
 /// Gives a waiter its outcome.
 pub(crate) fn notify(waiter: Waiter, outcome: ProposalOutcome<Proposed>) {
     // The caller may have given up.
-    let _ = waiter.send(outcome);
+    let _ = waiter.send(Drafted::Outcome(outcome));
+}
+
+/// Returns a command to its proposer, which must queue it again with a read index.
+pub(crate) fn request_read_index(waiter: Waiter) {
+    // The caller may have given up.
+    let _ = waiter.send(Drafted::NeedsReadIndex);
 }
 
 /// The changes in flight.
@@ -62,8 +76,8 @@ pub(crate) struct Changes {
 /// A change in flight.
 struct Proposal {
     waiter: Waiter,
-    /// The waiters of equal changes.
-    joined: Vec<Waiter>,
+    /// The waiters of equal changes, each with its read index.
+    joined: Vec<(u64, Waiter)>,
     /// Of a put: its KV namespace, and what it adds to that.
     kv_growth: Option<(Name, usize)>,
 }
@@ -81,14 +95,13 @@ impl Changes {
     }
 
     /// Lets a waiter wait with those of an equal change in flight. Gives it back if there is none.
-    pub(crate) fn join(&mut self, hash: u128, waiter: Waiter) -> Option<Waiter> {
-        match self.proposals.get_mut(&hash) {
-            Some(proposal) => {
-                proposal.joined.push(waiter);
-                None
-            }
-            None => Some(waiter),
+    pub(crate) fn join(&mut self, hash: u128, read_index: Option<u64>, waiter: Waiter) -> Option<Waiter> {
+        match (self.proposals.get_mut(&hash), read_index) {
+            (None, _) => return Some(waiter),
+            (Some(proposal), Some(read_index)) => proposal.joined.push((read_index, waiter)),
+            (Some(_), None) => request_read_index(waiter),
         }
+        None
     }
 
     /// Adds a change. Gives the hash to find it by, which is another one when an equal change is in flight already.
@@ -228,11 +241,27 @@ mod tests {
         assert!(in_flight.lock().proposals.contains_key(&2), "the second was finished before the first");
         drop(responders.pop());
         for outcome in outcomes {
-            assert!(matches!(outcome.await.unwrap(), ProposalOutcome::Unknown(_)));
+            assert!(matches!(outcome.await.unwrap(), Drafted::Outcome(ProposalOutcome::Unknown(_))));
         }
         drop(sender);
         task.await.unwrap();
         assert!(in_flight.lock().proposals.is_empty());
         assert_eq!(permits.available_permits(), 2);
+    }
+
+    #[test]
+    fn a_command_shares_only_an_entry_that_was_committed_after_it_arrived() {
+        let in_flight = InFlight::default();
+        in_flight.lock().add(1, &Change::RaiseClusterVersion(Default::default()), oneshot::channel().0);
+        let joined = [None, Some(10), Some(9)].map(|read_index| {
+            let (waiter, drafted) = oneshot::channel();
+            assert!(in_flight.lock().join(1, read_index, waiter).is_none());
+            drafted
+        });
+        let position = Position { index: 10, number: 0 };
+        let done = Proposed { position, outcome: storage::Outcome::Done { changed: true } };
+        in_flight.finish([(1, ProposalOutcome::Done(done))].into_iter());
+        let shared = joined.map(|mut drafted| matches!(drafted.try_recv().unwrap(), Drafted::Outcome(_)));
+        assert_eq!(shared, [false, false, true]);
     }
 }

@@ -4,7 +4,8 @@ use super::admission::Admission;
 use super::encoded::EncodedCommand;
 use super::leader_client::LeaderClient;
 use super::outcome::ProposalOutcome;
-use super::queue::{QUEUE_MAX, QueuedCommand};
+use super::queue::{Drafted, QUEUE_MAX, QueuedCommand};
+use super::read_barrier::{ReadBarrier, not_confirmed};
 use crate::api::{ProposeError, Proposed};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::leader::lag::LagWatch;
@@ -27,6 +28,7 @@ pub(crate) struct Proposer {
     applied: Arc<AppliedStatePublisher>,
     lag: Arc<LagWatch>,
     leader: Arc<LeaderClient>,
+    read_barrier: Arc<ReadBarrier>,
     /// To the batcher.
     queue: mpsc::Sender<QueuedCommand>,
     admission: Admission,
@@ -41,10 +43,11 @@ impl Proposer {
         applied: Arc<AppliedStatePublisher>,
         lag: Arc<LagWatch>,
         leader: Arc<LeaderClient>,
+        read_barrier: Arc<ReadBarrier>,
         queue: mpsc::Sender<QueuedCommand>,
     ) -> Self {
         let hash_seed = local.runtime.random_u64();
-        Self { local, applied, lag, leader, queue, admission: Admission::default(), hash_seed }
+        Self { local, applied, lag, leader, read_barrier, queue, admission: Admission::default(), hash_seed }
     }
 
     /// Carries a command out through the leader, and waits until this node has applied it.
@@ -132,23 +135,48 @@ impl Proposer {
 
     async fn enqueue(
         &self,
-        encoded: EncodedCommand,
+        mut encoded: EncodedCommand,
         term: Option<u64>,
         deadline: Instant,
     ) -> ProposalOutcome<Proposed> {
-        let (waiter, outcome) = oneshot::channel();
         let hash = match encoded.hash(self.hash_seed).await {
             Ok(hash) => hash,
             Err(reason) => return ProposalOutcome::Refused(reason),
         };
-        if let Err(reason) = self.send(QueuedCommand { encoded, hash, term, deadline, waiter }).await {
-            return ProposalOutcome::Refused(reason.into());
+        let mut read_index = None;
+        loop {
+            // The batcher consumes the command. Its bytes are shared, and cheaper to keep than a copy.
+            let (origin, change) = (encoded.command.origin.clone(), encoded.change.clone());
+            let (waiter, drafted) = oneshot::channel();
+            let queued = QueuedCommand { encoded, hash, term, deadline, read_index, waiter };
+            if let Err(reason) = self.send(queued).await {
+                return ProposalOutcome::Refused(reason.into());
+            }
+            match timeout_at(deadline, drafted).await {
+                Ok(Ok(Drafted::Outcome(outcome))) => return outcome,
+                Ok(Ok(Drafted::NeedsReadIndex)) => {}
+                Ok(Err(_)) => {
+                    return ProposalOutcome::Unknown("the node stopped while it was under way".into());
+                }
+                Err(_) => return ProposalOutcome::Unknown("not committed in time".into()),
+            }
+            // Boxed, so that commands which do not get here stay small.
+            match Box::pin(self.apply_read_index(deadline)).await {
+                Ok(index) => read_index = Some(index),
+                Err(failed) => return failed,
+            }
+            encoded = match EncodedCommand::decode(origin, change).await {
+                Ok(encoded) => encoded,
+                Err(reason) => return ProposalOutcome::Refused(reason),
+            };
         }
-        match timeout_at(deadline, outcome).await {
-            Ok(Ok(outcome)) => outcome,
-            Ok(Err(_)) => ProposalOutcome::Unknown("the node stopped while it was under way".into()),
-            Err(_) => ProposalOutcome::Unknown("not committed in time".into()),
-        }
+    }
+
+    /// Waits until this node's table has all that was committed before the call, and returns that index.
+    async fn apply_read_index(&self, deadline: Instant) -> Result<u64, ProposalOutcome<Proposed>> {
+        let index = self.read_barrier.confirm_leadership(deadline).await.ok_or_else(not_confirmed)?;
+        let applied = self.lag.wait_applied(index, deadline).await;
+        applied.map(|()| index).map_err(|e| ProposalOutcome::Refused(e.to_string()))
     }
 
     /// Waits for a place in the queue. The error is the reason to refuse the command.

@@ -20,12 +20,21 @@ pub(crate) struct QueuedCommand {
     pub(crate) term: Option<u64>,
     /// The batcher drops it when this has passed.
     pub(crate) deadline: Instant,
+    /// A read index from after the command arrived, which this node has applied.
+    pub(crate) read_index: Option<u64>,
     /// Gets the outcome.
     pub(crate) waiter: Waiter,
 }
 
 /// Gets the outcome of a command.
-pub(crate) type Waiter = oneshot::Sender<ProposalOutcome<Proposed>>;
+pub(crate) type Waiter = oneshot::Sender<Drafted>;
+
+/// What became of a queued command.
+pub(crate) enum Drafted {
+    Outcome(ProposalOutcome<Proposed>),
+    /// It seems to need no entry of its own, which only a new read index can prove.
+    NeedsReadIndex,
+}
 
 /// The queue in front of the log.
 pub(crate) struct Queue {
@@ -84,7 +93,14 @@ mod tests {
             let mut encoded = EncodedCommand { command, change: Bytes::new() };
             encoded.change = vec![0; bytes - encoded.bytes()].into();
             let (waiter, _) = oneshot::channel();
-            let queued = QueuedCommand { encoded, hash: 0, term: None, deadline: Instant::now(), waiter };
+            let queued = QueuedCommand {
+                encoded,
+                hash: 0,
+                term: None,
+                deadline: Instant::now(),
+                read_index: None,
+                waiter,
+            };
             assert!(sender.try_send(queued).is_ok());
         }
         Queue::new(waiting, commands_max)

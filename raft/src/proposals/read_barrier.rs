@@ -5,19 +5,38 @@ use super::outcome::ProposalOutcome;
 use crate::api::ReadError;
 use crate::consensus::raft::Raft;
 use crate::leader::lag::LagWatch;
+use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
 use crate::peer::message::{Reply, Request};
-use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{LinearizerOption, ReadPolicy};
 use std::sync::Arc;
-use tokio::time::{Instant, timeout_at};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// Gives a read index, at the leader or through it.
+/// Under load, rounds start no more often than this, so that more callers share each.
+const ROUND_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Returns a read index, at the leader or through it.
 pub(crate) struct ReadBarrier {
     local: Arc<LocalNode>,
     raft: Raft,
+    leadership: Arc<Leadership>,
     lag: Arc<LagWatch>,
     leader: Arc<LeaderClient>,
+    rounds_started: AtomicU64,
+    /// The last successful round. Locked while the next one runs.
+    last_round: Mutex<Option<Round>>,
+}
+
+/// One confirmation of this node's leadership by a quorum.
+struct Round {
+    number: u64,
+    started: Instant,
+    index: u64,
+    /// More than one caller used it.
+    is_shared: bool,
 }
 
 impl ReadBarrier {
@@ -25,10 +44,12 @@ impl ReadBarrier {
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
+        leadership: Arc<Leadership>,
         lag: Arc<LagWatch>,
         leader: Arc<LeaderClient>,
     ) -> Self {
-        Self { local, raft, lag, leader }
+        let (rounds_started, last_round) = (AtomicU64::new(0), Mutex::new(None));
+        Self { local, raft, leadership, lag, leader, rounds_started, last_round }
     }
 
     /// Asks the leader for an index, and waits until this node has applied it.
@@ -58,17 +79,43 @@ impl ReadBarrier {
     }
 
     /// On the leader: how far the log is committed, once a quorum has confirmed that this node still leads.
-    pub(crate) async fn read_index(&self, deadline: Instant) -> ProposalOutcome<u64> {
-        let left = deadline.saturating_duration_since(Instant::now());
-        let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(left);
-        let not_confirmed = match timeout_at(deadline, self.raft.get_read_log_id(option)).await {
-            Ok(Ok((read, _))) => return ProposalOutcome::Done(read.index()),
-            Ok(Err(RaftError::APIError(
-                LinearizableReadError::ForwardToLeader(_) | LinearizableReadError::QuorumNotEnough(_),
-            )))
-            | Err(_) => "no quorum confirmed that this node leads".to_owned(),
-            Ok(Err(RaftError::Fatal(e))) => e.to_string(),
-        };
-        ProposalOutcome::NotLeader(not_confirmed)
+    pub(crate) async fn confirm_leadership(&self, deadline: Instant) -> Option<u64> {
+        if self.leadership.leads_alone() {
+            return Some(self.lag.known_commit());
+        }
+        // Boxed: openraft's future is deeply nested, and would become part of every caller's.
+        timeout_at(deadline, Box::pin(self.next_round(deadline))).await.ok()?
     }
+
+    /// The same, as the outcome of a request to the leader.
+    pub(crate) async fn read_index(&self, deadline: Instant) -> ProposalOutcome<u64> {
+        self.confirm_leadership(deadline).await.map_or_else(not_confirmed, ProposalOutcome::Done)
+    }
+
+    /// Joins or runs a round that starts after this call. An earlier round would prove nothing about now.
+    async fn next_round(&self, deadline: Instant) -> Option<u64> {
+        let started_before = self.rounds_started.load(Ordering::SeqCst);
+        let mut last = self.last_round.lock().await;
+        match &mut *last {
+            Some(round) if round.number > started_before => {
+                round.is_shared = true;
+                return Some(round.index);
+            }
+            Some(round) if round.is_shared && round.started.elapsed() < ROUND_INTERVAL => {
+                sleep_until(round.started + ROUND_INTERVAL).await;
+            }
+            _ => {}
+        }
+        let (number, started) = (self.rounds_started.fetch_add(1, Ordering::SeqCst) + 1, Instant::now());
+        let left = deadline.saturating_duration_since(started);
+        let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(left);
+        let index = self.raft.get_read_log_id(option).await.ok()?.0.index();
+        *last = Some(Round { number, started, index, is_shared: false });
+        Some(index)
+    }
+}
+
+/// The outcome of a request to a node whose leadership no quorum confirms.
+pub(crate) fn not_confirmed<T>() -> ProposalOutcome<T> {
+    ProposalOutcome::NotLeader("no quorum confirmed that this node leads".to_owned())
 }

@@ -69,6 +69,10 @@ impl CallRpc {
                 self.state_check.record_divergence(from.node_id, index);
                 Reply::Noted
             }
+            Request::Outvoted { index } => {
+                self.state_check.outvoted(index);
+                Reply::Noted
+            }
             _ => wrong_channel(),
         }
     }

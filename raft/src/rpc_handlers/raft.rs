@@ -2,6 +2,7 @@
 
 use super::{CLUSTER_VERSION, unavailable, wrong_channel};
 use crate::api::Alert;
+use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::conversions;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::{Types, raft_log_id, raft_vote};
@@ -21,6 +22,7 @@ use storage::{ClusterVersion, LogId, Vote};
 pub(crate) struct RaftRpc {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) raft: Raft,
+    pub(crate) applied: Arc<AppliedStatePublisher>,
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) lag: Arc<LagWatch>,
     pub(crate) installer: Arc<SnapshotInstaller>,
@@ -33,6 +35,7 @@ impl RaftRpc {
             Request::Append(append) => self.append(append).await,
             Request::Vote(request) => self.vote(request, false).await,
             Request::PreVote(request) => self.vote(request, true).await,
+            Request::TimeoutNow { .. } if self.local.is_diverged() => Reply::TimeoutNow(false),
             Request::TimeoutNow { from, to, last } => {
                 let request = TransferLeaderRequest::new(raft_vote(from), to, last.map(raft_log_id));
                 match self.raft.handle_transfer_leader(request).await {
@@ -57,6 +60,12 @@ impl RaftRpc {
     }
 
     async fn append(&self, append: Append) -> Reply {
+        // openraft assumes that committed entries match. The refusal also preserves the writes that only this log has.
+        if let Some(applied) = self.applied.applied().filter(|applied| append.contradicts(*applied)) {
+            let evidence = format!("it has applied revision {}, which the leader's log lacks", applied.index);
+            self.local.mark_diverged(&evidence);
+            return Reply::Unavailable(format!("the node has diverged: {evidence}"));
+        }
         if let Some(committed) = append.committed {
             self.lag.received(committed.index);
         }

@@ -73,7 +73,7 @@ async fn a_registration_behind_a_removal_is_not_lost() {
     }
     assert!(together && known());
 
-    // The same registration on both sides of a removal: the second does not share the first one's outcome.
+    // The same registration on both sides of another broker's removal: the second needs no command of its own.
     let mut shared = false;
     for _ in 0..TRIES {
         node.propose(remove("a:1"), in_secs(5)).await.unwrap();
@@ -82,7 +82,7 @@ async fn a_registration_behind_a_removal_is_not_lost() {
             node.propose(remove("a:2"), in_secs(5)),
             node.propose(register("a:1"), in_secs(5))
         );
-        shared = first.unwrap() == second.unwrap();
+        shared = first.unwrap().position == second.unwrap().position;
         if shared {
             break;
         }

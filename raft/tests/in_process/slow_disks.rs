@@ -1,10 +1,12 @@
-//! Disks whose syncs take seconds, at two of three nodes: writes go on at their pace, and the leader stays.
+//! Disks whose syncs take seconds, at two of three nodes: writes go on at their pace, the leader stays, and a lost
+//! one is replaced.
 
 use crate::common::{Cluster, eventually, in_secs, put, slow_clock_for_watchdog};
 use raft::{NodeId, Timing};
 use std::sync::Arc;
 use std::time::Duration;
 use storage::checks::memory_log::MemoryLog;
+use storage::log::Log;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
@@ -119,4 +121,53 @@ async fn disks_that_recover_a_sync_after_each_other_cause_no_election() {
     }
     assert_all_follow(&cluster, leader, term);
     cluster.stop().await;
+}
+
+/// From now on, until the task is aborted, a write is durable `sync` after it was made, with all that queued behind it.
+fn delay_syncs(log: &Arc<MemoryLog>, sync: Duration) -> JoinHandle<()> {
+    let log = Arc::clone(log);
+    log.hang(true);
+    tokio::spawn(async move {
+        loop {
+            if log.oldest_wait().is_some() {
+                sleep(sync).await;
+                log.hang(false);
+                log.hang(true);
+            }
+            sleep(Duration::from_millis(5)).await;
+        }
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn voters_with_slow_disks_elect_a_leader_and_the_alert_names_them() {
+    for syncs_ms in [[300, 300], [700, 700], [1_200, 1_200], [0, 1_200], [1_200, 300]] {
+        let mut cluster = Cluster::started(3, |options| options.timing = Timing::default()).await;
+        let old = cluster.leader().await;
+        cluster.node(old).propose(put("k", "before"), in_secs(5)).await.unwrap();
+        cluster.all_have(&["k".into()], old).await;
+        let survivors: Vec<(NodeId, u64)> = (1..=3).filter(|id| *id != old).zip(syncs_ms).collect();
+        let delay = |(id, ms): &(NodeId, u64)| {
+            delay_syncs(&cluster.disks[*id as usize - 1].log, Duration::from_millis(*ms))
+        };
+        let delays: Vec<_> = survivors.iter().map(delay).collect();
+
+        cluster.kill(old);
+        // On the paused clock.
+        let limit = in_secs(10);
+        let node = cluster.node(cluster.leader().await);
+        while let Err(error) = node.propose(put("k", "after"), limit).await {
+            assert!(Instant::now() < limit, "{syncs_ms:?}: {error}");
+            sleep(Duration::from_millis(10)).await;
+        }
+        for (id, _) in survivors.iter().filter(|(_, ms)| *ms > 0) {
+            let is_named = |alert: &raft::Alert| {
+                alert.key == "slow disks" && alert.text.contains(&format!("node {id} ("))
+            };
+            eventually("the alert names the disk", || node.alerts().iter().any(is_named)).await;
+        }
+        delays.iter().for_each(JoinHandle::abort);
+        cluster.disks.iter().for_each(|disk| disk.log.hang(false));
+        cluster.stop().await;
+    }
 }

@@ -147,7 +147,10 @@ impl Log for FileLog {
     }
 
     fn save_committed(&self, committed: Option<LogId>) {
-        self.shared.lock().log_index.ends.committed = committed;
+        let mut state = self.shared.lock();
+        (state.log_index.ends.committed, state.has_new_commit) = (committed, true);
+        drop(state);
+        self.shared.waiting.notify_one();
     }
 
     fn truncate_after(&self, last: Option<LogId>, done: Done) {
@@ -207,12 +210,26 @@ impl Shared {
         while let Ok(mut writer) = self.writer.try_lock() {
             let batch = self.lock().take();
             if batch.is_empty() {
+                self.write_commit(&mut writer, &batch);
                 break;
             }
             count += batch.len();
             self.run(&mut writer, batch);
         }
         count
+    }
+
+    /// Records the commit index of an idle log. A node that restarts without a majority serves only what its log shows
+    /// to be committed.
+    fn write_commit(&self, writer: &mut Writer, idle: &Batch) {
+        if idle.failure.is_some() || self.lock().closing {
+            return;
+        }
+        let noted = writer.note_committed(idle.committed);
+        self.lock().open_files(writer.take_opened());
+        if let Err(e) = noted {
+            self.fail(&e);
+        }
     }
 
     /// One batch: writes, syncs, acknowledges in order, tidies up.
@@ -294,9 +311,11 @@ fn spawn(shared: &Arc<Shared>) -> io::Result<JoinHandle<()>> {
         shared.lock().writer_thread = Some(std::thread::current().id());
         loop {
             let state = shared.lock();
-            let idle = |state: &mut SharedLogState| state.queue.is_empty() && !state.closing;
+            let idle = |state: &mut SharedLogState| {
+                state.queue.is_empty() && !state.closing && !state.has_new_commit
+            };
             let state = shared.waiting.wait_while(state, idle).unwrap_or_else(PoisonError::into_inner);
-            let ended = state.queue.is_empty();
+            let ended = state.closing && state.queue.is_empty();
             drop(state);
             if ended {
                 break;

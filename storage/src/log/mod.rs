@@ -92,7 +92,7 @@ pub trait Log: Send + Sync + 'static {
     /// Saves the vote.
     fn save_vote(&self, vote: Vote, done: Done);
 
-    /// Notes how far the log is committed; rides along with the next sync, no sync of its own.
+    /// Notes how far the log is committed; written promptly, but without a sync of its own.
     fn save_committed(&self, committed: Option<LogId>);
 
     /// Removes all entries after `last` (all entries with `None`).

@@ -25,6 +25,8 @@ pub(crate) struct SharedLogState {
     /// Number of the last call that wrote.
     pub(crate) sequence: u64,
     pub(crate) closing: bool,
+    /// The commit index has moved since the writer took its last batch.
+    pub(crate) has_new_commit: bool,
     /// Why nothing can be written any more.
     pub(crate) failed: Option<(io::ErrorKind, String)>,
     pub(crate) writer_thread: Option<ThreadId>,
@@ -70,6 +72,7 @@ impl SharedLogState {
             taken: VecDeque::new(),
             sequence: 0,
             closing: false,
+            has_new_commit: false,
             failed: None,
             writer_thread: None,
         }
@@ -99,6 +102,7 @@ impl SharedLogState {
     /// All that is waiting, for the writer.
     pub(crate) fn take(&mut self) -> Batch {
         let requests: Vec<Request> = self.queue.drain(..).collect();
+        self.has_new_commit = false;
         self.taken = requests.iter().map(|request| request.since).collect();
         Batch { requests, committed: self.log_index.ends.committed, failure: self.failure() }
     }

@@ -121,10 +121,7 @@ impl Writer {
                 Operation::Refused(_) | Operation::Close => {}
             }
         }
-        if committed != self.state.committed {
-            self.put(&Record::Committed(committed))?;
-        }
-        self.flush()?;
+        self.note_committed(committed)?;
         if self.synced != self.here() {
             self.sync()?;
         }
@@ -146,6 +143,18 @@ impl Writer {
             self.segments.make_ahead(self.synced)?;
         }
         Ok(dropped)
+    }
+
+    /// Writes the commit index without a sync: it survives a killed process at once, and a power cut once the kernel has
+    /// written it back. No promise depends on it.
+    ///
+    /// # Errors
+    /// The disk fails; then nothing may be written any more.
+    pub(crate) fn note_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
+        if committed != self.state.committed {
+            self.put(&Record::Committed(committed))?;
+        }
+        self.flush()
     }
 
     /// Notes, without a sync, that everything before is synced: recovery then knows what must be there.

@@ -122,8 +122,10 @@ impl StoreBuilder<Types, FromAnywhere, StateMachine, TempDir> for OnDisk {
 }
 
 fn adapted(log: Arc<dyn Log>, snapshots: Arc<dyn Snapshots>) -> (FromAnywhere, StateMachine) {
-    let log =
-        FromAnywhere { store: LogStore::new(log, Arc::default()), first: Arc::new(AtomicU64::new(u64::MAX)) };
+    let log = FromAnywhere {
+        store: LogStore::new(log, Arc::default(), Arc::default()),
+        first: Arc::new(AtomicU64::new(u64::MAX)),
+    };
     (
         log,
         StateMachine::new(
@@ -149,7 +151,7 @@ async fn openraft_is_content_with_the_real_log_and_snapshots() {
 #[tokio::test]
 async fn a_log_that_gives_too_little_is_an_error_not_the_end() {
     let log = Arc::new(MemoryLog::default());
-    let mut store = LogStore::new(Arc::clone(&log) as Arc<dyn Log>, Arc::default());
+    let mut store = LogStore::new(Arc::clone(&log) as Arc<dyn Log>, Arc::default(), Arc::default());
     let entries = (0..3).map(|index| RaftEntry {
         log_id: raft_log_id(storage::LogId { term: 1, index }),
         payload: EntryPayload::Blank,

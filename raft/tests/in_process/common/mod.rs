@@ -271,6 +271,14 @@ impl Cluster {
         }
     }
 
+    /// Kills all nodes, and waits until none uses its disk any more.
+    pub async fn kill_all(&mut self) {
+        self.running().into_iter().for_each(|id| self.kill(id));
+        for dying in std::mem::take(&mut self.dying).into_values() {
+            dying.await.unwrap();
+        }
+    }
+
     /// Ids of the running nodes.
     pub fn running(&self) -> Vec<NodeId> {
         (1..).zip(&self.nodes).filter(|(_, n)| n.is_some()).map(|(id, _)| id).collect()

@@ -1,0 +1,45 @@
+//! A leader whose lease is still valid although the others have elected a new one.
+
+use crate::common::{Cluster, eventually, in_secs, put};
+use raft::{MemberChange, Timing};
+
+/// Node 1 has put `k=old` and is cut off, with most of its lease left. The others have put `k=new` since.
+async fn deposed() -> Cluster {
+    let cluster = Cluster::started(3, |options| {
+        if options.node_id == 1 {
+            options.timing = Timing { election_min_ms: 15_000, election_max_ms: 30_000, ..options.timing };
+        }
+    })
+    .await;
+    cluster.node(1).propose(put("k", "old"), in_secs(5)).await.unwrap();
+    cluster.node(1).transfer(Some(1), in_secs(5)).await.unwrap();
+    eventually("node 1 leads", || cluster.node(1).is_leader_with_lease().is_some()).await;
+    cluster.partitions.isolate(1);
+    let leader = cluster.leader_among(&[2, 3]).await;
+    cluster.node(leader).propose(put("k", "new"), in_secs(5)).await.unwrap();
+    assert!(cluster.node(1).is_leader_with_lease().is_some());
+    cluster
+}
+
+#[tokio::test(start_paused = true)]
+async fn it_acknowledges_no_write_that_changes_nothing_in_its_table() {
+    let cluster = deposed().await;
+    let written = cluster.node(1).propose(put("k", "old"), in_secs(2)).await;
+    assert!(written.is_err(), "{written:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn it_acknowledges_no_change_of_members_that_seems_done() {
+    let cluster = deposed().await;
+    let changed = cluster.node(1).change_members(MemberChange::Promote(2), in_secs(2)).await;
+    assert!(changed.is_err(), "{changed:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn it_is_current_for_a_second_and_not_for_its_lease() {
+    let cluster = deposed().await;
+    let node = cluster.node(1);
+    // Asking for the status is what renews a leader's contact with itself.
+    eventually("it is not current", || node.status().leadership.leading && !node.is_current()).await;
+    assert!(node.is_leader_with_lease().is_some());
+}

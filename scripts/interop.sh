@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The real RocketMQ around three nodes: brokers (master and slave), Java and Go clients and mqadmin, all unmodified; a
 # slave acts for a master that is killed; the leader is killed while messages flow, and hangs; two of three nodes die;
-# all nodes are restarted.
+# all nodes are restarted; a broker of 4.9.7 comes and goes.
 #   scripts/interop.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
 #                      [--acting-master | --address-server | --secure]
 # --release     which RocketMQ is started
@@ -42,6 +42,7 @@ done
 . "$repository/scripts/lib/interop-checks.sh"
 . "$repository/scripts/lib/interop-rolling-restart.sh"
 . "$repository/scripts/lib/interop-acting-master.sh"
+. "$repository/scripts/lib/interop-broker-4.sh"
 . "$repository/scripts/lib/interop-address-server.sh"
 . "$repository/scripts/lib/interop-secure.sh"
 
@@ -70,6 +71,7 @@ if [ "$parts" = all ]; then
     check_nodes_without_a_leader
     check_rolling_restart
     check_one_view
+    check_broker_4
   fi
 fi
 check_acting_master

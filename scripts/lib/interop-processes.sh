@@ -21,11 +21,16 @@ java_options=(
   --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED
 )
 
+# fetch_jars RELEASE: writes their class path to $work/classpath-RELEASE.
+fetch_jars() {
+  mvn -q -B -f "$interop/pom.xml" "-Drocketmq.version=$1" \
+    dependency:build-classpath "-Dmdep.outputFile=$work/classpath-$1" >"$work/maven.out" 2>&1 \
+    || die "Maven cannot fetch RocketMQ $1: $(tail -n 3 "$work/maven.out")"
+}
+
 build_java() {
-  mvn -q -B -f "$interop/pom.xml" "-Drocketmq.version=$release" \
-    dependency:build-classpath "-Dmdep.outputFile=$work/classpath" >"$work/maven.out" 2>&1 \
-    || die "Maven cannot fetch RocketMQ $release: $(tail -n 3 "$work/maven.out")"
-  classpath="$work/classes:$(cat "$work/classpath")"
+  fetch_jars "$release"
+  classpath="$work/classes:$(cat "$work/classpath-$release")"
   javac -nowarn -cp "$classpath" -d "$work/classes" "$interop"/java/interop/*.java
 }
 

@@ -12,6 +12,7 @@ mod backup;
 mod browse;
 mod cluster;
 pub(crate) mod drain;
+mod freshness;
 pub mod history;
 mod lists;
 pub(crate) mod member_status;
@@ -40,9 +41,11 @@ pub(crate) async fn serve(listener: TcpListener, running: RunningNode, config: N
     };
     let authorizer = authorize::Authorizer::new(&config, Arc::clone(&running.service.audit));
     let tls = running.credentials.http.clone();
+    let mark_stale = axum::middleware::map_response_with_state(running.node.clone(), freshness::mark_stale);
     let router = routes::router(running.clone(), metrics)
         .merge(watch::router(running.node.clone(), config.http_connections_max))
         .merge(browse::router(running, config.settings))
+        .layer(mark_stale)
         .merge(page::router())
         .layer(axum::middleware::from_fn_with_state(authorizer, authorize::check));
     tokio::join!(disk.follow(config.data), server::run(listener, tls, router, places));

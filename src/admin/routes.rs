@@ -1,6 +1,7 @@
 //! The paths of the HTTP port and their handlers.
 
 use super::api::{self, MemberChangeRequest, MemberView, Readiness, StatusView};
+use super::freshness::Freshness;
 use super::history::HistoryView;
 use super::metrics::{self, NodeMetrics};
 use super::{address_server, cluster, drain, users};
@@ -111,9 +112,10 @@ async fn config(State(running): State<RunningNode>) -> Response {
 /// For the leader's answer to the question for idle times.
 const IDLE_TIMES_WITHIN: Duration = Duration::from_secs(1);
 
-async fn brokers(State(running): State<RunningNode>) -> Response {
+async fn brokers(State(running): State<RunningNode>, Query(freshness): Query<Freshness>) -> Response {
     let idle = running.liveness.idle_times(Instant::now() + IDLE_TIMES_WITHIN).await;
-    Json(api::brokers(&running.node.table(), |broker| idle.get(broker).copied())).into_response()
+    let table = freshness.table(&running).await;
+    table.map(|table| Json(api::brokers(&table, |broker| idle.get(broker).copied()))).into_response()
 }
 
 /// Records that `/api/v1/history` returns unless the request names another number.
@@ -164,8 +166,8 @@ fn kv_view(table: &RouteInfo) -> BTreeMap<&str, BTreeMap<&str, &str>> {
     view
 }
 
-async fn kv(State(running): State<RunningNode>) -> Response {
-    Json(kv_view(&running.node.table())).into_response()
+async fn kv(State(running): State<RunningNode>, Query(freshness): Query<Freshness>) -> Response {
+    freshness.table(&running).await.map(|table| Json(kv_view(&table)).into_response()).into_response()
 }
 
 async fn members(

@@ -58,7 +58,7 @@ pub(super) async fn run(
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok((stream, peer)) => match places.take() {
+            Ok((stream, peer)) => match places.take().await {
                 Some(place) => {
                     drop(connections.spawn(serve(stream, peer, tls.clone(), router.clone(), place)))
                 }
@@ -173,7 +173,7 @@ mod tests {
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         client.write_all(bytes.as_bytes()).await.unwrap();
         let (stream, peer) = listener.accept().await.unwrap();
-        let slot = Places::new(1).take().unwrap();
+        let slot = Places::new(1).take().await.unwrap();
         (client, tokio::spawn(serve(stream, peer, None, Router::new(), slot)))
     }
 

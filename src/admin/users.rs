@@ -2,16 +2,18 @@
 
 use super::api::{UserChangeRequest, UserView};
 use super::authorize::Operator;
+use super::freshness::Freshness;
 use crate::credentials::files;
 use crate::node::RunningNode;
-use axum::extract::State;
+use axum::extract::{Query, State};
 use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use std::time::Duration;
 use storage::command::SetUser;
 use storage::limits::USER_KEY_BYTES_MAX;
 use storage::user::User;
-use storage::{Change, Command, Outcome};
+use storage::{Change, Command, Outcome, RouteInfo};
 use tokio::time::Instant;
 
 /// For the proposal.
@@ -19,8 +21,11 @@ const CHANGE_MAX: Duration = Duration::from_millis(2500);
 /// Brokers and clients often have their secret already, and ACL 1.0 takes any of more than six characters.
 const SECRET_BYTES_MIN: usize = 7;
 
-pub(super) async fn list(State(running): State<RunningNode>) -> Json<Vec<UserView>> {
-    let table = running.node.table();
+pub(super) async fn list(State(running): State<RunningNode>, Query(freshness): Query<Freshness>) -> Response {
+    freshness.table(&running).await.map(|table| views(&table)).into_response()
+}
+
+fn views(table: &RouteInfo) -> Json<Vec<UserView>> {
     let views = table.users().map(|(key, user)| UserView {
         access_key: key.to_string(),
         role: user.role,
@@ -36,7 +41,7 @@ pub(super) async fn change(
 ) -> Result<Json<Vec<UserView>>, (StatusCode, String)> {
     let set = parse(request).map_err(|why| (StatusCode::BAD_REQUEST, why + "\n"))?;
     carry_out(&running, operator, set).await.map_err(|why| (StatusCode::CONFLICT, why + "\n"))?;
-    Ok(list(State(running)).await)
+    Ok(views(&running.node.table()))
 }
 
 async fn carry_out(running: &RunningNode, operator: Operator, set: SetUser) -> Result<(), String> {

@@ -2,7 +2,6 @@
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::{BrokerView, seconds};
-use hyper::Method;
 
 /// Flags of `brokers`.
 #[derive(Debug, clap::Args)]
@@ -19,13 +18,7 @@ pub(crate) struct Args {
 /// # Errors
 /// No node answers.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    let timeout = args.target.timeout();
-    let mut brokers: Vec<BrokerView> = args
-        .target
-        .first(async |address| {
-            http::api(address, Method::GET, "/api/v1/brokers", String::new(), timeout).await
-        })
-        .await?;
+    let mut brokers: Vec<BrokerView> = http::table(&args.target, "/api/v1/brokers").await?;
     brokers.retain(|b| args.cluster.as_ref().is_none_or(|cluster| *cluster == b.cluster));
     if args.target.format() == Format::Json {
         return Ok(output::json(&brokers)?);

@@ -3,6 +3,7 @@
 use super::target::HTTP_SCHEME;
 use super::{Failure, advice, identity};
 use crate::credentials::tls;
+use crate::protocol::{ReadMode, properties};
 use crate::wire::codes::{request, result};
 use crate::wire::{Decoder, RemotingCommand, Serialization, encode};
 use bytes::{Buf, BytesMut};
@@ -185,15 +186,31 @@ impl Client {
         Failure::refused(format!("{}: {why}", self.address))
     }
 
-    /// The settings that code 319 shows, key and value.
+    /// The settings that code 319 shows, key and value, in the order of the answer.
     ///
     /// # Errors
     /// As [`Client::must`].
     pub(crate) async fn settings(&mut self) -> Result<Vec<(String, String)>, Failure> {
-        let command = self.request(request::GET_NAMESRV_CONFIG);
-        let answer = self.must(&command).await?;
-        let text = String::from_utf8_lossy(&answer.body);
-        let pairs = text.lines().filter_map(|line| line.split_once('='));
-        Ok(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+        self.settings_in(ReadMode::Local).await
     }
+
+    /// The same; with [`ReadMode::Linearizable`] they include every acknowledged change.
+    ///
+    /// # Errors
+    /// As [`Client::must`].
+    pub(crate) async fn settings_in(&mut self, mode: ReadMode) -> Result<Vec<(String, String)>, Failure> {
+        let mut command = self.request(request::GET_NAMESRV_CONFIG);
+        if mode == ReadMode::Linearizable {
+            command = command.with("__READ_MODE", "linearizable");
+        }
+        let answer = self.must(&command).await?;
+        Ok(String::from_utf8_lossy(&answer.body).lines().filter_map(setting).collect())
+    }
+}
+
+/// One line of the answer to code 319. Java escapes nothing, so its Windows paths may be no valid escapes.
+fn setting(line: &str) -> Option<(String, String)> {
+    let (key, raw) = line.split_once('=')?;
+    let parsed = properties::parse(line.as_bytes()).ok().and_then(|mut pairs| pairs.pop());
+    Some((key.to_owned(), parsed.map_or_else(|| raw.to_owned(), |(_, value)| value.to_string())))
 }

@@ -20,7 +20,7 @@ const OF_EACH_NODE: [(&str, &str); 5] = [
     ("log.txt", "/api/v1/log"),
     ("settings.json", "/api/v1/config"),
     ("metrics.txt", "/metrics"),
-    ("brokers.json", "/api/v1/brokers"),
+    ("brokers.json", "/api/v1/brokers?stale=true"),
 ];
 /// For each answer: the nodes may be unwell.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::target::{HTTP_SCHEME, Target};
-use super::{Failure, advice, identity};
+use super::{Failure, advice, identity, output};
 use crate::admin::api::StatusView;
 use crate::admin::authorize::needs_token;
 use crate::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
@@ -106,6 +106,14 @@ pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, 
     let begun = tokio::time::Instant::now();
     let shown = async { Client::connect(address, timeout).await?.settings().await };
     match shown.await {
+        // Older builds do not escape values, and any client may set one. Forged lines break the order of the keys.
+        Ok(shown)
+            if shown.iter().any(|(key, _)| key == HTTP_PORT_KEY) && !shown.is_sorted_by(|a, b| a.0 < b.0) =>
+        {
+            Err(Failure::refused(format!(
+                "the settings of {address} contain forged lines, so its HTTP address is unknown: name it with --http"
+            )))
+        }
         Ok(shown) => by_settings(address, host, usual, &shown.into_iter().collect(), timeout).await,
         // A node that is not ready refuses connections; its HTTP port answers nevertheless.
         Err(failure) => match status_at(usual, timeout.saturating_sub(begun.elapsed())).await {
@@ -204,6 +212,22 @@ pub(crate) async fn api<T: DeserializeOwned>(
 ) -> Result<T, Failure> {
     let http = http_address(address, timeout).await?;
     api_at(&http, method, path, body, timeout).await
+}
+
+/// Reads a table from the first node that serves it, and warns if that node has no leader.
+///
+/// # Errors
+/// As [`api`], at every address.
+pub(crate) async fn table<T: DeserializeOwned>(target: &Target, path: &str) -> Result<T, Failure> {
+    let read = async |address: &str| {
+        let Located { http, status } = locate(address, target.timeout()).await?;
+        let table = api_at(&http, Method::GET, path, String::new(), target.timeout()).await?;
+        if status.stale {
+            output::warning(&format!("node {} has no leader, so this may be out of date", status.node_id));
+        }
+        Ok(table)
+    };
+    target.first(read).await
 }
 
 /// Sends a request to the JSON API at the HTTP address `http`.

@@ -4,7 +4,6 @@ use super::client::Client;
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::wire::codes::{request, result};
 use clap::Subcommand;
-use hyper::Method;
 use indicatif::ProgressBar;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -67,6 +66,9 @@ enum Action {
     Export {
         /// The file, or - for stdout
         file: PathBuf,
+        /// Export what a node has without asking the leader, for when the majority is lost
+        #[arg(long)]
+        stale: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -100,7 +102,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         }
         Action::List { namespace, target } => list(namespace.as_deref(), target).await,
         Action::Import { file, target } => import(file, target).await,
-        Action::Export { file, target } => export(file, target).await,
+        Action::Export { file, stale, target } => export(file, *stale, target).await,
     }
 }
 
@@ -172,13 +174,6 @@ async fn value(
     }
 }
 
-async fn namespaces(target: &Target) -> Result<Namespaces, Failure> {
-    let timeout = target.timeout();
-    target
-        .first(async |address| http::api(address, Method::GET, "/api/v1/kv", String::new(), timeout).await)
-        .await
-}
-
 /// Entries of one namespace, also from a Java nameserver.
 #[derive(Debug, Deserialize)]
 struct KvTable {
@@ -198,7 +193,7 @@ async fn namespace_entries(address: &str, namespace: &str, target: &Target) -> R
 async fn list(namespace: Option<&str>, target: &Target) -> Result<(), Failure> {
     let all = match namespace {
         Some(name) => target.first(async |address| namespace_entries(address, name, target).await).await?,
-        None => namespaces(target).await?,
+        None => http::table(target, "/api/v1/kv").await?,
     };
     if target.format() == Format::Json {
         return Ok(output::json(&all)?);
@@ -241,8 +236,9 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn export(file: &Path, target: &Target) -> Result<(), Failure> {
-    let config = KvConfigFile { config_table: namespaces(target).await? };
+async fn export(file: &Path, stale: bool, target: &Target) -> Result<(), Failure> {
+    let path = if stale { "/api/v1/kv" } else { "/api/v1/kv?linearizable=true" };
+    let config = KvConfigFile { config_table: http::table(target, path).await? };
     if file.as_os_str() == "-" {
         return Ok(output::json(&config)?);
     }

@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
-use crate::protocol::properties;
+use crate::protocol::{ReadMode, properties};
 use crate::wire::codes::request;
 use clap::Subcommand;
 use serde_json::json;
@@ -42,6 +42,9 @@ enum Action {
     Export {
         /// The file, or - for stdout
         file: PathBuf,
+        /// Export what a node has without asking the leader, for when the majority is lost
+        #[arg(long)]
+        stale: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -65,7 +68,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         None => get(None, &args.target).await,
         Some(Action::Get { key, target }) => get(key.as_deref(), target).await,
         Some(Action::Set { key, value, target }) => set(key, value, target).await,
-        Some(Action::Export { file, target }) => export(file, target).await,
+        Some(Action::Export { file, stale, target }) => export(file, *stale, target).await,
         Some(Action::Import { file, target }) => import(file, target).await,
     }
 }
@@ -150,8 +153,11 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
     }
 }
 
-async fn export(file: &Path, target: &Target) -> Result<(), Failure> {
-    let mut all = target.first(async |address| settings(address, None, target).await).await?;
+async fn export(file: &Path, stale: bool, target: &Target) -> Result<(), Failure> {
+    let mode = if stale { ReadMode::Local } else { ReadMode::Linearizable };
+    let read =
+        async |address: &str| Client::connect(address, target.timeout()).await?.settings_in(mode).await;
+    let mut all: Pairs = target.first(read).await?.into_iter().collect();
     all.retain(|key, _| Settings::kind(key) != SettingKind::Unknown);
     let (text, to_stdout) = (properties_text(&all), file.as_os_str() == "-");
     if !to_stdout {
@@ -170,11 +176,13 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     let wanted = read_settings(file)
         .map_err(|why| Failure::refused(format!("nothing was imported from {}: {why}", file.display())))?;
     let update = async |address: &str| {
-        // A node refuses the whole request for one key of its black list, even with the value that it has.
+        // A node refuses the whole request for one key of its black list or one control character, even if it has that value.
         let (now, mut sent) = (settings(address, None, target).await?, wanted.clone());
         let listed = now.get("configBlackList").map_or("", String::as_str);
         sent.retain(|key, value| {
-            now.get(key) != Some(value) || !listed.split(';').any(|listed| listed == key)
+            let is_refused =
+                listed.split(';').any(|listed| listed == key) || value.contains(char::is_control);
+            now.get(key) != Some(value) || !is_refused
         });
         let mut client = Client::connect(address, target.timeout()).await?;
         let command = client.request(request::UPDATE_NAMESRV_CONFIG);

@@ -68,9 +68,12 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         .into_iter()
         .map(|node| (node.id, json!(node.status.and_then(|status| status.acl_mode))))
         .collect();
-    let (method, body) =
-        change.map_or((Method::GET, String::new()), |change| (Method::POST, json!(change).to_string()));
-    let users: Vec<UserView> = http::api_at(&at, method, "/api/v1/users", body, timeout).await?;
+    let users: Vec<UserView> = match change {
+        Some(change) => {
+            http::api_at(&at, Method::POST, "/api/v1/users", json!(change).to_string(), timeout).await?
+        }
+        None => http::table(&target, "/api/v1/users").await?,
+    };
     if target.format() == Format::Json {
         return Ok(output::json(&json!({ "users": users, "aclModes": modes }))?);
     }

@@ -46,6 +46,8 @@ pub const HTTP_PORT_KEY: &str = "httpListenPort";
 pub const HTTP_ADDRESS_KEY: &str = "advertiseHttpAddress";
 /// The key under which code 319 shows the id of the node.
 pub const NODE_ID_KEY: &str = "nodeId";
+/// The key that makes a node a pod of a StatefulSet.
+pub(crate) const POD_NAME_KEY: &str = "podName";
 /// The key under which code 319 shows the peer port.
 const PEER_PORT_KEY: &str = "peerListenPort";
 /// Brokers register every 30 s, and an operator may first have to give them the new addresses.

@@ -98,7 +98,7 @@ const GENERAL: &[Setting] = &[
     .with_flag("--members", "RAFT_NAMESRV_MEMBERS"),
     Setting::text(
         Group::Node,
-        "podName",
+        super::POD_NAME_KEY,
         |c| Slot::Text(&mut c.pod_name),
         "NAME-ORDINAL",
         "in a StatefulSet: the node's id is the ordinal + 1; a pod that lost its data joins with a new id and replaces the old one",

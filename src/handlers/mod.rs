@@ -18,9 +18,11 @@ pub use codes::{CODES, is_from_broker};
 pub use plan::Plan;
 pub use read_context::ReadContext;
 pub use replies::ReplyShape;
+pub(crate) use reply_bytes::route_bytes;
 pub use reply_bytes::{reads_whole_table, reply_bytes_max};
 pub use settings::{JAVA_PATHS, NodeSettings};
 
+use crate::protocol::body::SYNC_MEMBERS_PREFIX;
 use crate::protocol::{Reply, Request, remarks};
 use crate::wire::codes::result;
 use storage::RouteInfo;
@@ -76,9 +78,25 @@ pub fn read(request: &Request<'_>, context: ReadContext<'_>) -> Reply {
 /// Whether the reply to a read says that what was asked for does not exist.
 #[must_use]
 pub fn denies(request: &Request<'_>, reply: &Reply, table: &RouteInfo) -> bool {
+    match (request, member_query(request)) {
+        // The only member may be the broker that asks, which would conclude that it is alone.
+        (_, Some(broker)) => {
+            table.group(broker).is_none_or(|group| group.brokers.len() < 2) || is_miss(reply)
+        }
+        (Request::ListClusterTopics(Some(cluster)), _) => table.clusters().all(|(name, _)| name != cluster),
+        _ => is_miss(reply),
+    }
+}
+
+fn is_miss(reply: &Reply) -> bool {
+    matches!(reply.code, result::TOPIC_NOT_EXIST | result::QUERY_NOT_FOUND)
+}
+
+/// The broker name, if this is one of the two requests by which a broker looks for the other members of its group.
+pub(crate) fn member_query<'a>(request: &Request<'a>) -> Option<&'a str> {
     match request {
-        // An empty group: a broker that asks would believe that it is alone.
-        Request::GetMemberGroup(ask) => ask.broker.is_none_or(|broker| table.group(broker).is_none()),
-        _ => matches!(reply.code, result::TOPIC_NOT_EXIST | result::QUERY_NOT_FOUND),
+        Request::GetMemberGroup(ask) => Some(ask.broker.unwrap_or_default()),
+        Request::GetRoute(ask) => ask.topic?.strip_prefix(SYNC_MEMBERS_PREFIX),
+        _ => None,
     }
 }

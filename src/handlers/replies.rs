@@ -1,6 +1,6 @@
 //! Replies to the outcome of a command and to errors of consensus: the one place that knows both sides.
 
-use crate::protocol::{Reply, remarks};
+use crate::protocol::{Reply, Request, remarks};
 use crate::wire::codes::result;
 use raft::{ProposeError, ReadError};
 use storage::Outcome;
@@ -64,4 +64,13 @@ pub fn not_in_this_table() -> Reply {
 #[must_use]
 pub fn not_ready() -> Reply {
     Reply::error(remarks::NOT_READY)
+}
+
+/// The reply to a request that this node cannot serve now. That is `error`, except for QUERY_DATA_VERSION: a broker reads
+/// any error there as "unchanged", and would not register.
+pub(crate) fn unavailable(request: &Request<'_>, error: Reply) -> Reply {
+    match request {
+        Request::QueryDataVersion(_) => Reply::success().with("changed", "true"),
+        _ => error,
+    }
 }

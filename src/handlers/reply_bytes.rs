@@ -1,11 +1,15 @@
 //! How large the reply to a read may be, before it is made.
 
-use crate::protocol::Request;
+use crate::protocol::body::ORDER_TOPIC_NAMESPACE;
+use crate::protocol::{GetRoute, Request};
 use storage::RouteInfo;
 use storage::limits::json_bytes_max;
+use storage::route_info::BrokerKey;
 
 /// What an id takes beside an address, or the names of fields beside a broker name.
 const FIELDS_BYTES: usize = 128;
+/// What a pair of queue ids takes in a static topic's mapping.
+const QUEUE_ID_BYTES: usize = 28;
 
 /// Whether a read goes over the whole table: on a large table it would delay the look-ups of its thread.
 #[must_use]
@@ -29,8 +33,33 @@ pub fn reply_bytes_max(request: &Request<'_>, table: &RouteInfo) -> usize {
         }
         Request::ListSystemTopics | Request::GetClusterInfo => brokers_bytes_max(table),
         Request::ListKv(Some(namespace)) => FIELDS_BYTES + table.kv_namespace_bytes(namespace),
+        Request::GetRoute(ask) => route_bytes(ask, table, json_bytes_max),
         _ => 0,
     }
+}
+
+/// The size of a route, bytes, if each text in it takes `text_bytes`.
+pub(crate) fn route_bytes(ask: &GetRoute<'_>, table: &RouteInfo, text_bytes: fn(&str) -> usize) -> usize {
+    let Some((name, topic)) = ask.topic.and_then(|name| Some((name, table.topic(name)?))) else { return 0 };
+    let mut bytes = FIELDS_BYTES + table.kv(ORDER_TOPIC_NAMESPACE, name).map_or(0, |conf| text_bytes(conf));
+    for (broker, _) in topic.queues.iter() {
+        bytes += 2 * (FIELDS_BYTES + text_bytes(broker));
+        let Some(group) = table.group(broker) else { continue };
+        bytes += text_bytes(&group.cluster) + group.zone.as_deref().map_or(0, text_bytes);
+        for (_, address) in group.brokers.iter() {
+            let key = BrokerKey { cluster: group.cluster.clone(), address: address.clone() };
+            let servers = table.filter_servers(&key).into_iter().flat_map(|servers| servers.iter());
+            bytes += FIELDS_BYTES
+                + 2 * text_bytes(address)
+                + servers.map(|server| text_bytes(server)).sum::<usize>();
+        }
+    }
+    for (broker, info) in table.static_topic(name).into_iter().flatten() {
+        let texts = [Some(broker), info.broker.as_ref(), info.scope.as_ref(), info.topic.as_ref()];
+        bytes += 2 * FIELDS_BYTES + texts.into_iter().flatten().map(|text| text_bytes(text)).sum::<usize>();
+        bytes += QUEUE_ID_BYTES * info.current_ids.as_ref().map_or(0, |ids| ids.len());
+    }
+    bytes
 }
 
 /// All clusters and broker names, and the addresses of the brokers.
@@ -70,6 +99,7 @@ mod tests {
             master.topics =
                 ["", "0"].map(|n| TopicConfig { topic: format!("{n}{name}").into(), queues }).into();
             master.zone = Some(name.into());
+            master.filter_servers = Some(vec![name.into(); 100]);
             apply(Change::RegisterBroker(Box::new(master)));
             apply(Change::PutKv(PutKv { namespace: "n".into(), key: name.into(), value: Some(name.into()) }));
         }
@@ -84,6 +114,12 @@ mod tests {
             assert!(reads_whole_table(&request) && reply.body.len() > body::topic_list([], None).len());
             let max = reply_bytes_max(&request, &table);
             assert!(reply.body.len() <= max, "{request:?}: {} of {max}", reply.body.len());
+        }
+        for (topic, _) in table.topics() {
+            let ask =
+                GetRoute { topic: Some(topic), style: crate::protocol::JsonStyle::Standard, zone: None };
+            let bytes = body::route(&table, &ask).unwrap().len();
+            assert!(bytes <= reply_bytes_max(&Request::GetRoute(ask), &table), "{topic}");
         }
     }
 }

@@ -83,6 +83,10 @@ pub fn update(properties: Vec<(Name, Name)>, node: &NodeSettings) -> Plan<'stati
     }
     let (of_node, properties): (Vec<_>, Vec<_>) =
         properties.into_iter().partition(|(key, _)| node.shown.contains_key(key));
+    if let Some((key, _)) = properties.iter().find(|(_, value)| value.contains(char::is_control)) {
+        let remark = format!("the value of {} contains a control character; nothing was changed", shown(key));
+        return Plan::Reply(Reply::error(remark));
+    }
     static IGNORED: WarnLimit = WarnLimit::new();
     if !of_node.is_empty()
         && let Some(held_back) = IGNORED.allow()

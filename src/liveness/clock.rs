@@ -51,6 +51,8 @@ pub(super) struct InServiceClock {
     /// Running time of the last proof that a majority of the voters is reached.
     majority_contact: Option<Duration>,
     trust_disconnects_after: Duration,
+    /// Running time until which requests that waited through a long pause may still be read.
+    backlog_until: Duration,
     /// How often the process did not run.
     pub(super) pauses: u64,
     /// Before its first reading nothing asked the clock regularly.
@@ -65,6 +67,7 @@ impl InServiceClock {
             leader_contact: None,
             majority_contact: None,
             trust_disconnects_after: Duration::ZERO,
+            backlog_until: Duration::ZERO,
             pauses: 0,
             read: false,
         }
@@ -81,6 +84,7 @@ impl InServiceClock {
         self.pauses += u64::from(gap > LATENESS_MAX);
         if std::mem::replace(&mut self.read, true) && gap >= LONG_PAUSE {
             self.distrust_disconnects_for(LATE_AFTER_PAUSE);
+            self.backlog_until = self.now.running + LATE_AFTER_PAUSE;
         }
         self.now
     }
@@ -97,6 +101,11 @@ impl InServiceClock {
             self.distrust_disconnects_for(LATE_AFTER_CUT);
         }
         self.majority_contact = Some(self.now.running);
+    }
+
+    /// Whether what this node reads now may have waited in its socket through a long pause.
+    pub(super) fn is_reading_backlog(&self) -> bool {
+        self.now.running < self.backlog_until
     }
 
     /// Whether the last proof of contact with a leader is younger than this.

@@ -1,7 +1,7 @@
 //! The handle of liveness and its one task. They lock the tracker, read the clock, follow consensus, send and propose.
 
 use super::clock::LATENESS_MAX;
-use super::messages::{Message, Reply, decode, encode};
+use super::messages::{LeaderAnswer, Message, Reply, ReportAnswer, TableStatus, decode, encode};
 use super::removals::ProposalEnd;
 use super::tracker::{LeaderTable, Tracker};
 use super::{
@@ -32,6 +32,8 @@ const _: () = assert!(TICK_EVERY.as_millis() * 2 <= LATENESS_MAX.as_millis(), "a
 const MEMBERS_EVERY: Duration = Duration::from_secs(1);
 /// For a message and its answer.
 const MESSAGE_WITHIN: Duration = Duration::from_secs(1);
+/// For the quorum round that the answer to a report waits for.
+const QUORUM_WITHIN: Duration = Duration::from_millis(400);
 const PROPOSE_WITHIN: Duration = Duration::from_millis(2_500);
 /// After an unknown outcome: from then on nothing more of the proposal can enter the log.
 const DOUBT_FOR: Duration = Duration::from_secs(1);
@@ -108,13 +110,40 @@ impl Liveness {
     /// Asks the leader for the registration status of a broker: an unchanged REGISTER is answered only when it is
     /// registered. Goes out at once; asks again until there is an answer or the deadline has come.
     pub async fn confirm(&self, broker: &BrokerKey, deadline: Instant) -> RegistrationStatus {
-        match self.driver.with_table(|tracker, table| tracker.confirm(broker, table)) {
+        let status = match self.driver.with_table(|tracker, table| tracker.confirm(broker, table)) {
             Ok(status) => status,
             Err(answer) => match tokio::time::timeout_at(deadline, answer).await {
                 Ok(Ok(status)) => status,
                 Ok(Err(_)) | Err(_) => RegistrationStatus::NotNow,
             },
+        };
+        match status {
+            // Another leader has asked its quorum before it answered; this node's own answer rests on its lease.
+            RegistrationStatus::Registered { term, incarnation, applied }
+                if self.driver.with(|tracker| tracker.led_term == Some(term)) =>
+            {
+                match self.driver.read_index(deadline).await {
+                    Some(index) => {
+                        RegistrationStatus::Registered { term, incarnation, applied: applied.max(index) }
+                    }
+                    None => RegistrationStatus::NotNow,
+                }
+            }
+            status => status,
         }
+    }
+
+    /// Whether the broker must register here: the leader lacks it, or none of its connections to this node has carried a
+    /// registration, so that their end would not remove it.
+    pub(crate) fn needs_registration(&self, broker: &BrokerKey) -> bool {
+        self.driver.with_table(|tracker, table| {
+            tracker.is_not_registered(broker, table) || !tracker.has_strong_session(broker)
+        })
+    }
+
+    /// The revision before a long pause, while requests that waited through it may still be read.
+    pub(crate) fn revision_before_pause(&self) -> Option<u64> {
+        self.driver.with(|tracker| tracker.revision_before_pause())
     }
 
     /// Whether the leader said last that a broker with a session here is not registered. Asks nothing.
@@ -250,6 +279,27 @@ impl Driver {
         }
     }
 
+    /// The commit index, once a quorum has confirmed that this node leads.
+    async fn read_index(&self, deadline: Instant) -> Option<u64> {
+        self.node.load_full()?.confirm_leadership(deadline).await
+    }
+
+    /// Answers a message of another node.
+    async fn receive(&self, from: NodeId, message: Message) -> Reply {
+        let confirms = matches!(&message, Message::Report(report) if !report.confirm.is_empty());
+        let mut reply = self.with_table(|tracker, table| tracker.receive(from, message, table));
+        // A confirmation acknowledges a registration, so the lease is not enough for it.
+        if confirms && let Reply::Report(ReportAnswer { leader: Some(answer), .. }) = &mut reply {
+            let LeaderAnswer { applied, statuses, .. } = answer;
+            match self.read_index(Instant::now() + QUORUM_WITHIN).await {
+                Some(index) => *applied = index.max(*applied),
+                // The requests are repeated with the next report.
+                None => statuses.retain(|(_, status)| !matches!(status, TableStatus::Registered(_))),
+            }
+        }
+        reply
+    }
+
     async fn send(&self, node: &Node, to: NodeId, message: Message) {
         let reply = call(node, to, LIVENESS, &message, Instant::now() + MESSAGE_WITHIN).await;
         self.with(|tracker| tracker.sent(to, &message, reply));
@@ -286,14 +336,16 @@ async fn call(node: &Node, to: NodeId, channel: u8, message: &Message, deadline:
 
 impl PeerMessages for Driver {
     fn handle(&self, from: NodeId, message: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
-        let reply = match decode(&message) {
-            Ok(message) => self.with_table(|tracker, table| tracker.receive(from, message, table)),
-            Err(error) => {
-                tracing::debug!(from, %error, "liveness message refused");
-                Reply::Refused
-            }
-        };
-        // The other node takes empty bytes for no answer.
-        Box::pin(std::future::ready(encode(&reply).unwrap_or_default()))
+        Box::pin(async move {
+            let reply = match decode(&message) {
+                Ok(message) => self.receive(from, message).await,
+                Err(error) => {
+                    tracing::debug!(from, %error, "liveness message refused");
+                    Reply::Refused
+                }
+            };
+            // The other node treats empty bytes as no answer.
+            encode(&reply).unwrap_or_default()
+        })
     }
 }

@@ -56,7 +56,7 @@ pub enum RegistrationStatus {
         term: u64,
         /// The broker's incarnation at the leader.
         incarnation: Position,
-        /// The leader's applied index: answer once this node has applied that.
+        /// A read index from after the request: answer once this node has applied that.
         applied: u64,
     },
     /// Not in the table, and no removal is proposed any more: what is proposed now comes after it.

@@ -227,6 +227,11 @@ impl Sessions {
         answer.settled.iter().for_each(|key| self.disconnects.remove(key));
     }
 
+    /// The strongest session of a broker.
+    pub(super) fn strength(&self, key: &BrokerKey) -> Option<Strength> {
+        self.brokers.get(key)?.strength()
+    }
+
     /// The connections over which a broker speaks.
     pub(super) fn connections_of(&self, key: &BrokerKey) -> impl Iterator<Item = SessionId> {
         self.brokers.get(key).into_iter().flat_map(|broker| broker.over.keys().copied())

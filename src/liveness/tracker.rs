@@ -45,6 +45,10 @@ pub(super) struct Tracker {
     term: u64,
     /// Index up to which liveness follows the table.
     followed: u64,
+    /// The same, but frozen from a long pause until its backlog is read.
+    followed_before_pause: u64,
+    /// The last term that this node led.
+    pub(super) led_term: Option<u64>,
     counters: Counters,
     /// Something happened that a decision may wait for.
     must_decide: bool,
@@ -63,6 +67,8 @@ impl Tracker {
             leader: None,
             term: 0,
             followed: 0,
+            followed_before_pause: 0,
+            led_term: None,
             counters: Counters::default(),
             must_decide: false,
         }
@@ -106,6 +112,7 @@ impl Tracker {
         self.keep_leading(Some(term));
         if self.leader.is_none() && self.peers.are_known() {
             let now = self.clock.now;
+            self.led_term = Some(term);
             let leader = self.leader.insert(Leader::new(now, self.node_id, term, self.keyed, table));
             leader.nodes.set_members(now, &self.peers);
             leader.replace(now, self.node_id, &self.sessions.full_report(now), true);
@@ -161,6 +168,16 @@ impl Tracker {
             Some(status) => !matches!(status, TableStatus::Registered(_)),
             None => self.sessions.not_registered.contains(broker),
         }
+    }
+
+    /// Whether the broker has registered on a connection to this node that is still open.
+    pub(super) fn has_strong_session(&self, broker: &BrokerKey) -> bool {
+        self.sessions.strength(broker) == Some(Strength::Strong)
+    }
+
+    /// The revision before a long pause, while requests that waited through it may still be read.
+    pub(super) fn revision_before_pause(&self) -> Option<u64> {
+        self.clock.is_reading_backlog().then_some(self.followed_before_pause)
     }
 
     /// The messages that are due. Each must come back through [`sent`](Self::sent).
@@ -288,6 +305,9 @@ impl Tracker {
     /// Everything up to this index was followed. Only disconnects and removals under way may wait for that.
     fn followed(&mut self, index: u64, table: &RouteInfo) {
         self.followed = self.followed.max(index);
+        if !self.clock.is_reading_backlog() {
+            self.followed_before_pause = self.followed;
+        }
         if let Some(leader) = &mut self.leader {
             self.must_decide |= !leader.disconnects.pending.is_empty() || !leader.removals.brokers.is_empty();
             leader.removals.applied(index);

@@ -34,11 +34,21 @@ pub fn parse(text: &[u8]) -> Result<Vec<(Name, Name)>, BadProperties> {
     Ok(entries.into_iter().collect())
 }
 
-/// Writes `key=value` lines in the given order. Nothing is escaped: that is how Java answers code 319.
+/// Writes `key=value` lines in the given order. Unlike Java's answer to code 319, values are escaped where they would not
+/// read back as they are: a line break would forge further lines.
 pub fn write<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Bytes {
     let mut text = String::new();
     for (key, value) in entries {
-        text.extend([key, "=", value, "\n"]);
+        text.extend([key, "="]);
+        for (at, character) in value.char_indices() {
+            match character {
+                '\\' => text.push_str("\\\\"),
+                ' ' if at == 0 => text.push_str("\\ "),
+                control if control.is_control() => text.push_str(&format!("\\u{:04x}", u32::from(control))),
+                _ => text.push(character),
+            }
+        }
+        text.push('\n');
     }
     Bytes::from(text)
 }

@@ -10,6 +10,7 @@ mod connection;
 mod counters;
 mod drain;
 mod limits;
+mod member_query;
 mod message;
 mod options;
 mod port;

@@ -3,7 +3,8 @@
 use super::admission::RequestPermit;
 use super::audited_change::AuditedChange;
 use super::counters::Counters;
-use super::message::{Response, ToConnection};
+use super::member_query;
+use super::message::{CloseReason, Response, ToConnection};
 use crate::budget::{Budgets, Charge, has_own_charge};
 use crate::protocol::Reply;
 use crate::service::{Progress, Work};
@@ -16,6 +17,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use storage::command::Name;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -23,12 +25,27 @@ use tracing::Span;
 
 /// A response of no more bytes is not charged: the requests in flight are counted.
 const FREE_RESPONSE_BYTES: usize = 1 << 10;
+/// A peer that has waited this long may time out: brokers wait 3 s for most requests.
+const LONG_WAIT: Duration = Duration::from_millis(2_500);
+/// A close can cross a slow response on the network, and arrive this much later.
+const CROSSING: Duration = Duration::from_millis(500);
+
+/// How long the peer had been waiting for a response when its connection ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PeerWait {
+    Short,
+    Long,
+}
 
 /// What the worker needs of a request beside its work.
 pub(super) struct RequestContext {
     /// The request's opaque; `None` for a oneway request, which gets no response.
     pub(super) opaque: Option<i32>,
     pub(super) permit: RequestPermit,
+    /// See [`member_query`].
+    pub(super) is_member_query: bool,
+    /// When the first bytes of its frame came.
+    pub(super) sent: Instant,
     /// The request's code and when it was read, for metrics.
     pub(super) code: i32,
     pub(super) received: Instant,
@@ -40,6 +57,10 @@ pub(super) struct RequestContext {
 }
 
 impl RequestContext {
+    fn has_waited_long(&self) -> bool {
+        self.opaque.is_some() && self.sent.elapsed() >= LONG_WAIT
+    }
+
     fn log_end(&mut self, reply: &Reply) {
         static REQUESTS: SlowLog = SlowLog::new("request");
         if let Some(change) = self.audited.take() {
@@ -87,9 +108,19 @@ struct Channels {
     connection: mpsc::UnboundedSender<ToConnection>,
     budgets: Arc<Budgets>,
     counters: Arc<Counters>,
+    /// When the last response was sent for which the peer had waited long.
+    slow_response: Option<Instant>,
 }
 
 impl Channels {
+    fn peer_wait(&self) -> PeerWait {
+        let mut pending =
+            self.ordered.iter().chain(&self.concurrent).filter_map(|request| request.context.as_ref());
+        let is_long = pending.any(RequestContext::has_waited_long)
+            || self.slow_response.is_some_and(|at| at.elapsed() < CROSSING);
+        if is_long { PeerWait::Long } else { PeerWait::Short }
+    }
+
     /// Schedules the next step of a request, or sends its response.
     fn schedule(&mut self, mut context: Option<RequestContext>, progress: Progress) {
         match progress {
@@ -101,6 +132,13 @@ impl Channels {
             Progress::Done(reply) => {
                 if let Some(context) = &mut context {
                     context.log_end(&reply);
+                    if context.has_waited_long() {
+                        self.slow_response = Some(Instant::now());
+                    }
+                    if context.is_member_query && member_query::must_not_be_sent(&reply) {
+                        let _ = self.connection.send(ToConnection::Close(CloseReason::NotReady));
+                        return;
+                    }
                 }
                 let Some(RequestContext { opaque: Some(opaque), permit, code, received, .. }) = context
                 else {
@@ -158,11 +196,13 @@ pub(super) async fn run(
     connection: mpsc::UnboundedSender<ToConnection>,
     budgets: Arc<Budgets>,
     counters: Arc<Counters>,
-) {
+) -> PeerWait {
     let (ordered, concurrent) = (VecDeque::new(), FuturesUnordered::new());
-    let mut channels = Channels { ordered, concurrent, connection, budgets, counters };
-    let mut open = true;
+    let mut channels = Channels { ordered, concurrent, connection, budgets, counters, slow_response: None };
+    // Set when the connection ends.
+    let mut peer_wait = None;
     loop {
+        let open = peer_wait.is_none();
         if !open {
             channels.concurrent.clear();
         }
@@ -176,12 +216,12 @@ pub(super) async fn run(
             Some((context, progress)) = channels.concurrent.next() => channels.schedule(context, progress),
             task = tasks.recv(), if open => match task {
                 Some(Task { context, progress }) => channels.schedule(Some(context), progress),
-                None => open = false,
+                None => peer_wait = Some(channels.peer_wait()),
             },
             () = tokio::time::sleep_until(overdue.unwrap_or_else(Instant::now)), if overdue.is_some() => {
                 channels.refuse_overdue(Instant::now());
             }
-            else => return,
+            else => return peer_wait.unwrap_or(PeerWait::Short),
         }
     }
 }

@@ -2,17 +2,22 @@
 //!
 //! - [`Service::begin`] takes a request, and finishes it at once if the tables of this node suffice.
 //! - `reader` does the rest of a read, `proposer` proposes a write, `registration` has the stages of REGISTER_BROKER.
+//! - `sender` is what is known of a write's origin; `late` decides whether a broker's request is too old to be applied.
+//! - `repairs` remembers the topic changes that this node could not apply.
 //! - `readiness` decides whether this node may answer look-ups.
 
 mod adoption;
 mod broker_key;
+mod late;
 mod options;
 mod progress;
 mod proposer;
 mod reader;
 mod readiness;
 mod registration;
+mod repairs;
 mod revision;
+mod sender;
 mod session;
 
 pub use adoption::Adoption;
@@ -20,6 +25,7 @@ pub use options::ServiceOptions;
 pub(crate) use progress::{Progress, Work};
 pub use readiness::{PortState, ReadinessOptions, Ready};
 pub use registration::RegistrationCounters;
+pub(crate) use sender::Source;
 pub(crate) use session::Session;
 
 use crate::access::AuditLog;
@@ -37,14 +43,23 @@ use raft::Node;
 use reader::{DelayedRead, Reader};
 use readiness::Readiness;
 use registration::{Arrival, Registrar};
-use revision::with_revision;
+use revision::{revision_of, with_revision};
+use sender::Sender;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 use storage::RouteInfo;
-use storage::command::{Change, Name};
+use storage::command::Change;
 use storage::route_info::BrokerKey;
 use storage::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::time::Instant;
+
+/// Protocol versions of RocketMQ 4. Its brokers wait 6 s for a registration, and then close the connection.
+const ROCKETMQ_4: std::ops::Range<i32> = 1..412;
+const ROCKETMQ_4_REGISTRATION_DEADLINE: Duration = Duration::from_secs(5);
+/// How long a miss waits for entries that are committed but not applied here.
+const MISS_DEADLINE: Duration = Duration::from_millis(500);
 
 /// Carries requests out on one node.
 pub struct Service {
@@ -97,6 +112,8 @@ impl Service {
             routes: RouteCache::new(options.route_cache_bytes),
             budgets: Arc::clone(&budgets),
             started: Instant::now(),
+            repairs: Arc::clone(&registrar.repairs),
+            has_large_replies: AtomicBool::new(false),
         };
         Self {
             node,
@@ -158,6 +175,16 @@ impl Service {
         self.node.table()
     }
 
+    /// The last applied index.
+    pub(crate) fn revision(&self) -> u64 {
+        revision_of(&self.node.table())
+    }
+
+    /// Time since this node started.
+    pub(crate) fn uptime(&self) -> Duration {
+        self.reader.started.elapsed()
+    }
+
     /// Reports to liveness that a connection has ended.
     pub(crate) fn closed(&self, session: SessionId, by: ClosedBy) {
         self.liveness.close(session, by);
@@ -176,63 +203,70 @@ impl Service {
         self.liveness.heartbeat(session, broker, Strength::Weak)
     }
 
-    /// Begins a request, and finishes it if the tables of this node suffice. `user`: whose signature it has.
-    /// `begun_at`: see [`Arrival::begun_at`].
-    pub(crate) fn begin(
-        &self,
-        session: &Arc<Session>,
-        user: Option<&Name>,
-        command: RemotingCommand,
-        begun_at: Option<u64>,
-        table: &RouteInfo,
-    ) -> Progress {
+    /// Begins a request, and finishes it if the tables of this node suffice.
+    pub(crate) fn begin(&self, source: Source<'_>, command: RemotingCommand, table: &RouteInfo) -> Progress {
         let request = match Request::parse(&command) {
             Ok(request) => request,
             Err(reply) => return Progress::Done(reply),
         };
-        if let Err(SessionsFull) = self.note_sender(session, &request, table) {
-            return Progress::Done(Reply::busy());
+        if let Err(SessionsFull) = self.note_sender(source.session, &request, table) {
+            return Progress::Done(replies::unavailable(&request, Reply::busy()));
         }
         let options = ReadOptions::of(&command);
+        let sender = || Sender::new(source, table, self.liveness.revision_before_pause());
         match handlers::plan(request, &self.reader.settings) {
             Plan::Reply(reply) => Progress::Done(reply),
             Plan::Read(request) => {
-                let mode = options.mode.unwrap_or(self.options.read_mode);
-                let large = Reader::is_large(&request, table);
+                // A broker's heartbeat must not fail for want of a leader.
+                let is_heartbeat = matches!(request, Request::QueryDataVersion(_));
+                let mut mode = options.mode.unwrap_or(if is_heartbeat {
+                    ReadMode::Local
+                } else {
+                    self.options.read_mode
+                });
+                let (large, mut timeout) =
+                    (self.reader.is_large(&request, table), self.options.request_deadline);
                 if mode == ReadMode::Local && !large {
-                    return Progress::Done(self.reader.read(&request, options, table, false));
+                    match self.reader.read_now(&request, options, table) {
+                        Ok(reply) => return Progress::Done(reply),
+                        Err(committed) => (mode, timeout) = (ReadMode::MinRevision(committed), MISS_DEADLINE),
+                    }
                 }
                 drop(request);
-                let deadline = Instant::now() + self.options.request_deadline;
-                let session = Arc::clone(session);
+                let (session, deadline) = (Arc::clone(source.session), Instant::now() + timeout);
                 let read = DelayedRead { session, command, mode, options, deadline, large };
                 Progress::Concurrent(Box::pin(Arc::clone(&self.reader).read_later(read)))
             }
             Plan::Propose(..) | Plan::Register(_) if self.readiness.is_stopping() => {
                 Progress::Done(Reply::error("the node is stopping"))
             }
-            Plan::Propose(change, shape) => self.write(session.origin(user), change, shape, options),
-            Plan::Register(header) => self.register(session, user, header, command, options, begun_at),
+            Plan::Propose(change, shape) => self.write(sender(), change, shape, options),
+            Plan::Register(header) => self.register(sender(), header, command, options),
         }
     }
 
-    /// Answers a look-up without read options. `None`: it needs more than the tables of this node, see [`Service::begin`].
+    /// Answers a lookup without read options. `None`: it needs more than the tables of this node, see [`Service::begin`].
     pub(crate) fn look_up(&self, ask: GetRoute<'_>, table: &RouteInfo) -> Option<Reply> {
-        let is_plain = self.options.read_mode == ReadMode::Local && !self.adoption().is_waiting();
-        is_plain.then(|| self.reader.read(&Request::GetRoute(ask), ReadOptions::default(), table, false))
+        let request = Request::GetRoute(ask);
+        let is_plain = self.options.read_mode == ReadMode::Local
+            && !self.adoption().is_waiting()
+            && !self.reader.is_large(&request, table)
+            && handlers::member_query(&request).is_none();
+        is_plain.then(|| self.reader.read_now(&request, ReadOptions::default(), table).ok())?
     }
 
-    fn write(&self, origin: Name, change: Change, shape: ReplyShape, options: ReadOptions) -> Progress {
+    fn write(&self, sender: Sender, change: Change, shape: ReplyShape, options: ReadOptions) -> Progress {
         let deadline = Instant::now() + self.options.request_deadline;
         let proposer = Arc::clone(&self.proposer);
         let write = async move {
-            let reply = match proposer.propose(origin, change, deadline).await {
+            let reply = match proposer.propose(&sender, change, deadline).await {
                 Ok(done) => {
                     let reply = replies::of_outcome(&done.outcome, shape);
                     with_revision(reply, options, Some(done.position.index))
                 }
                 Err(error) => replies::of_propose_error(&error),
             };
+            proposer.record_answer(&sender);
             Progress::Done(reply)
         };
         Progress::OrderedUntil(deadline, Box::pin(write))
@@ -240,22 +274,17 @@ impl Service {
 
     fn register(
         &self,
-        session: &Arc<Session>,
-        user: Option<&Name>,
+        sender: Sender,
         header: RegistrationHeader,
         command: RemotingCommand,
         options: ReadOptions,
-        begun_at: Option<u64>,
     ) -> Progress {
-        let arrival = Arrival {
-            session: Arc::clone(session),
-            user: user.cloned(),
-            header,
-            body: command.body,
-            options,
-            deadline: Instant::now() + self.options.registration_deadline,
-            begun_at,
-        };
+        let mut timeout = self.options.registration_deadline;
+        if ROCKETMQ_4.contains(&header.version) {
+            timeout = timeout.min(ROCKETMQ_4_REGISTRATION_DEADLINE);
+        }
+        let arrival =
+            Arrival { sender, header, body: command.body, options, deadline: Instant::now() + timeout };
         registration::begin(&self.registrar, arrival)
     }
 

@@ -25,7 +25,7 @@ pub struct ServiceOptions {
     pub registration: RegistrationLimits,
     /// Deadline of a write, and of a read that has to wait.
     pub request_deadline: Duration,
-    /// Deadline of a registration: brokers wait 24 s.
+    /// Deadline of a registration: brokers of RocketMQ 5 wait 24 s. Older ones get a shorter deadline.
     pub registration_deadline: Duration,
 }
 

@@ -1,10 +1,13 @@
 //! The one place where a request becomes a command and goes to Raft.
 
-use raft::{Node, NodeId, ProposeError, Proposed};
+use super::late;
+use super::revision::revision_of;
+use super::sender::Sender;
+use raft::{Node, NodeId, ProposeError, Proposed, WarnLimit};
 use std::sync::Arc;
-use storage::Command;
-use storage::command::{Change, Name, Origin};
+use storage::command::{Change, Origin, RemoveBrokers};
 use storage::runtime::Runtime;
+use storage::{Command, Outcome, Position, RouteInfo};
 use tokio::time::Instant;
 
 /// Proposes changes in the name of this node.
@@ -20,14 +23,77 @@ impl Proposer {
         Self { node, node_id, runtime }
     }
 
-    /// Proposes a change, and waits until this node has applied it.
+    /// Proposes a change, and waits until this node has applied it. Refuses it if its sender has lost its permission, or
+    /// if it is a late request of a broker. Registrations are checked for that by their caller.
     pub(super) async fn propose(
         &self,
-        peer: Name,
-        change: Change,
+        sender: &Sender,
+        mut change: Change,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        let origin = Origin { node: self.node_id, peer, unix_ms: self.runtime.unix_ms() };
+        if sender.is_enforced() || matches!(change, Change::RemoveBrokers(_) | Change::RegisterTopic(_)) {
+            let fresh = self.node.read_barrier(deadline).await;
+            fresh.map_err(|error| ProposeError::Refused(error.to_string()))?;
+            if let Some(done) = check(sender, &mut change, &self.node.table())? {
+                return Ok(done);
+            }
+        }
+        let origin = Origin { node: self.node_id, peer: sender.origin(), unix_ms: self.runtime.unix_ms() };
         self.node.propose(Command { origin, change }, deadline).await
     }
+
+    /// Records that a write of this sender is answered now.
+    pub(super) fn record_answer(&self, sender: &Sender) {
+        sender.session.record_answer(revision_of(&self.node.table()));
+    }
+}
+
+/// Checks a change against a table that has all acknowledged writes. Returns its outcome if nothing is left to propose.
+fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Option<Proposed>, ProposeError> {
+    if !sender.is_permitted(table) {
+        return Err(ProposeError::Refused(
+            "the users changed after the request was authorized; send it again".into(),
+        ));
+    }
+    match change {
+        Change::RegisterTopic(topic) if late::is_late_topic(sender, table, topic) => Err(refuse_late(sender)),
+        Change::RemoveBrokers(removals) => {
+            name_incarnations(sender, removals, table)?;
+            let position = Position { index: revision_of(table), number: 0 };
+            Ok(removals
+                .brokers
+                .is_empty()
+                .then_some(Proposed { position, outcome: Outcome::Removed { count: 0 } }))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Binds each removal to the registration that is in the table now, so that it cannot remove a successor however long the
+/// proposal takes. Drops those of unknown brokers.
+fn name_incarnations(
+    sender: &Sender,
+    removals: &mut RemoveBrokers,
+    table: &RouteInfo,
+) -> Result<(), ProposeError> {
+    for removal in &mut removals.brokers {
+        let Some(key) = table.broker_key(&removal.broker, &removal.address) else { continue };
+        let Some(live) = table.live(&key) else { continue };
+        if late::is_late_unregister(sender, &key, live) {
+            return Err(refuse_late(sender));
+        }
+        removal.incarnation = Some(live.incarnation);
+        sender.session.forget_claim(&key);
+    }
+    removals.brokers.retain(|removal| removal.incarnation.is_some());
+    Ok(())
+}
+
+/// Logs a late request, and returns the error for it.
+pub(super) fn refuse_late(sender: &Sender) -> ProposeError {
+    static LATE: WarnLimit = WarnLimit::new();
+    if let Some(held_back) = LATE.allow() {
+        tracing::info!(peer = %sender.session.peer, held_back, "refused a broker's request that arrived late");
+    }
+    ProposeError::Refused("a newer request may have overtaken this one; send it again".into())
 }

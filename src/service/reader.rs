@@ -3,7 +3,8 @@
 use super::adoption::Adoption;
 use super::progress::Progress;
 use super::readiness::{Readiness, Ready};
-use super::revision::with_revision;
+use super::repairs::Repairs;
+use super::revision::{revision_of, with_revision};
 use super::session::Session;
 use crate::budget::{self, Budgets, has_own_charge};
 use crate::handlers::{self, NodeSettings, ReadContext, replies};
@@ -13,6 +14,7 @@ use crate::route_cache::RouteCache;
 use crate::wire::RemotingCommand;
 use raft::Node;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::route_info::BrokerKey;
@@ -20,6 +22,8 @@ use tokio::time::{Instant, timeout_at};
 
 /// Topics from which on a read of the whole table leaves the connections' threads.
 const LARGE_TABLE_TOPICS: usize = 4_000;
+/// A reply of more bytes takes too long to encode on a connection's thread.
+const LARGE_REPLY_BYTES: usize = 256 << 10;
 
 /// Carries reads out.
 pub(super) struct Reader {
@@ -31,6 +35,9 @@ pub(super) struct Reader {
     pub(super) routes: RouteCache,
     pub(super) budgets: Arc<Budgets>,
     pub(super) started: Instant,
+    pub(super) repairs: Arc<Repairs>,
+    /// A large reply was made. Until then, lookups are spared the estimate of their size.
+    pub(super) has_large_replies: AtomicBool,
 }
 
 /// A read that cannot be answered at once.
@@ -45,23 +52,41 @@ pub(super) struct DelayedRead {
 }
 
 impl Reader {
-    /// Whether the request goes over a large table.
-    pub(super) fn is_large(request: &Request<'_>, table: &RouteInfo) -> bool {
-        handlers::reads_whole_table(request) && table.topics().len() > LARGE_TABLE_TOPICS
+    /// Whether the request goes over a large table, or may have a large reply.
+    pub(super) fn is_large(&self, request: &Request<'_>, table: &RouteInfo) -> bool {
+        let has_large_replies = self.has_large_replies.load(Ordering::Relaxed);
+        match request {
+            Request::GetRoute(ask) => {
+                has_large_replies && handlers::route_bytes(ask, table, str::len) > LARGE_REPLY_BYTES
+            }
+            _ => {
+                handlers::reads_whole_table(request)
+                    && (has_large_replies || table.topics().len() > LARGE_TABLE_TOPICS)
+            }
+        }
     }
 
-    /// Answers from these tables. `is_newest`: they have what was acknowledged before the request came. A large reply that
-    /// finds no room in the budget becomes SYSTEM_BUSY.
-    pub(super) fn read(
+    /// Answers from these tables at once.
+    ///
+    /// # Errors
+    /// The answer would be a miss, but entries up to the returned index are committed, and may contain what is missing.
+    pub(super) fn read_now(
         &self,
         request: &Request<'_>,
         options: ReadOptions,
         table: &RouteInfo,
-        is_newest: bool,
-    ) -> Reply {
-        charged(self.answer(request, options, table, is_newest), &self.budgets)
+    ) -> Result<Reply, u64> {
+        let reply = self.answer(request, options, table, false);
+        if handlers::denies(request, &reply, table) && self.node.is_current() {
+            let committed = self.node.known_commit();
+            if committed > revision_of(table) {
+                return Err(committed);
+            }
+        }
+        Ok(charged(reply, &self.budgets))
     }
 
+    /// Answers from these tables. `is_newest`: they have what was acknowledged before the request came.
     fn answer(
         &self,
         request: &Request<'_>,
@@ -70,7 +95,7 @@ impl Reader {
         is_newest: bool,
     ) -> Reply {
         if self.readiness.get() == Ready::No || self.adoption.refuses(request) {
-            return replies::not_ready();
+            return replies::unavailable(request, replies::not_ready());
         }
         let waits_for_service = table.settings().need_wait_for_service;
         let context = ReadContext {
@@ -78,20 +103,24 @@ impl Reader {
             routes: &self.routes,
             node: &self.settings,
             uptime: if waits_for_service { self.started.elapsed() } else { Duration::MAX },
-            broker_not_registered: self.is_not_registered(request),
+            broker_not_registered: self.needs_registration(request, table),
         };
         let reply = handlers::read(request, context);
+        if reply.body.len() > LARGE_REPLY_BYTES {
+            self.has_large_replies.store(true, Ordering::Relaxed);
+        }
         // Clients forget the route of a topic that does not exist; what this node lacks may well exist.
         let may_lack = handlers::denies(request, &reply, table) && !is_newest && !self.node.is_current();
         let reply = if may_lack { replies::not_in_this_table() } else { reply };
         with_revision(reply, options, table.revision().map(|id| id.index))
     }
 
-    /// Whether the leader's last status of the broker that asks is "not registered".
-    fn is_not_registered(&self, request: &Request<'_>) -> bool {
+    /// Whether the broker that asks for its version must register even if the version matches. With
+    /// `forceRegister=false` it registers only when it is told to.
+    fn needs_registration(&self, request: &Request<'_>, table: &RouteInfo) -> bool {
         let Request::QueryDataVersion(ask) = request else { return false };
         let broker = BrokerKey { cluster: ask.cluster.into(), address: ask.address.into() };
-        self.liveness.is_not_registered(&broker)
+        self.liveness.needs_registration(&broker) || self.repairs.is_pending(table, &broker)
     }
 
     /// Waits until this node may answer in the requested mode, and answers.
@@ -111,7 +140,12 @@ impl Reader {
         let request = Request::parse(&read.command);
         Progress::Done(request.map_or_else(
             |refused| refused,
-            |request| self.read(&request, read.options, &self.node.table(), read.is_newest()),
+            |request| {
+                charged(
+                    self.answer(&request, read.options, &self.node.table(), read.is_newest()),
+                    &self.budgets,
+                )
+            },
         ))
     }
 

@@ -44,7 +44,7 @@ pub struct ReadinessOptions {
 
 impl Default for ReadinessOptions {
     fn default() -> Self {
-        Self { recovery_wait: Some(Duration::from_secs(30)), staleness_max: None }
+        Self { recovery_wait: Some(Duration::from_secs(3)), staleness_max: None }
     }
 }
 
@@ -104,9 +104,15 @@ impl Readiness {
     /// Checks the status of the node again and again, until the task is dropped.
     pub(super) async fn follow(&self, node: &Node, options: &ReadinessOptions) {
         let mut leadership = node.leadership();
-        let mut recovering_since = Instant::now();
+        let (mut recovering_since, mut current_at) = (Instant::now(), Instant::now());
         loop {
-            let status = node.status();
+            let mut status = node.status();
+            // A leader without a quorum keeps sending heartbeats now and then. They do not make this node's table fresher.
+            if node.is_current() || status.lag.disk_full {
+                current_at = Instant::now();
+            }
+            status.since_leader_contact =
+                status.since_leader_contact.map(|since| since.max(current_at.elapsed()));
             if status.phase != Phase::Recovering || status.leadership.leader.is_some() {
                 recovering_since = Instant::now();
             }
@@ -138,6 +144,7 @@ fn port_state(ready: Ready, has_leader: bool) -> PortState {
 fn decide(status: &Status, without_leader: Duration, options: &ReadinessOptions) -> Ready {
     let has_leader = status.leadership.leader.is_some();
     match status.phase {
+        _ if status.diverged.contains(&status.node_id) => Ready::No,
         Phase::Waiting | Phase::Removed | Phase::Stopping => Ready::No,
         Phase::Recovered => {
             let lag = &status.lag;

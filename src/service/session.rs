@@ -1,11 +1,16 @@
 //! The connection that a request came over, as far as the service needs it.
 
 use crate::liveness::SessionId;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::command::Name;
+use storage::route_info::BrokerKey;
 use tokio::sync::Semaphore;
+
+/// Brokers whose claims a connection remembers: as many as may use one connection.
+const CLAIMS_MAX: usize = 1_024;
 
 /// A connection.
 #[derive(Debug)]
@@ -16,21 +21,33 @@ pub(crate) struct Session {
     unregister_count: AtomicU64,
     /// One permit: a large reply is made when the one before it was sent.
     pub(super) large_reply: Arc<Semaphore>,
+    /// The revision when its last write was answered, or else when it opened.
+    answered_at: AtomicU64,
+    closed_by_peer: AtomicBool,
+    claims: Mutex<BTreeMap<BrokerKey, Claim>>,
+}
+
+/// The last registration of a broker that was accepted on a connection.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Claim {
+    pub(super) id: i64,
+    pub(super) state_version: i64,
+    /// A revision at which the table matched it.
+    pub(super) revision: u64,
 }
 
 impl Session {
-    pub(crate) fn new(id: SessionId, peer: SocketAddr) -> Self {
+    /// `opened_at`: the revision when the connection was accepted.
+    pub(crate) fn new(id: SessionId, peer: SocketAddr, opened_at: u64) -> Self {
         Self {
             id,
             peer: peer.to_string().into(),
             unregister_count: AtomicU64::new(0),
             large_reply: Arc::new(Semaphore::new(1)),
+            answered_at: AtomicU64::new(opened_at),
+            closed_by_peer: AtomicBool::new(false),
+            claims: Mutex::default(),
         }
-    }
-
-    /// The sender of a request, as the history names it.
-    pub(super) fn origin(&self, user: Option<&Name>) -> Name {
-        user.map_or_else(|| Name::clone(&self.peer), |user| format!("{user}@{}", self.peer).into())
     }
 
     /// UNREGISTER requests that have come over the connection: a registration that came before one must not undo it.
@@ -40,5 +57,43 @@ impl Session {
 
     pub(super) fn count_unregister(&self) {
         self.unregister_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The revision when its last write was answered, or else when it opened.
+    pub(super) fn answered_at(&self) -> u64 {
+        self.answered_at.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn record_answer(&self, revision: u64) {
+        self.answered_at.fetch_max(revision, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_closed_by_peer(&self) -> bool {
+        self.closed_by_peer.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn record_close_by_peer(&self) {
+        self.closed_by_peer.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn claim(&self, broker: &BrokerKey) -> Option<Claim> {
+        self.claims().get(broker).copied()
+    }
+
+    pub(super) fn record_claim(&self, broker: &BrokerKey, claim: Claim) {
+        let mut claims = self.claims();
+        if let Some(last) = claims.get_mut(broker) {
+            *last = claim;
+        } else if claims.len() < CLAIMS_MAX {
+            claims.insert(broker.clone(), claim);
+        }
+    }
+
+    pub(super) fn forget_claim(&self, broker: &BrokerKey) {
+        self.claims().remove(broker);
+    }
+
+    fn claims(&self) -> MutexGuard<'_, BTreeMap<BrokerKey, Claim>> {
+        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -322,12 +322,13 @@ async fn a_frame_that_trickles_in_loses_its_place_and_whole_frames_keep_theirs()
 async fn requests_of_a_peer_that_reads_late_wait_and_are_all_answered() {
     let node = Node::alone_with(|config| config.server.limits.write_buffer_bytes = 64 << 10).await;
     let mut other = Client::connect(node.address()).await;
-    other.done(&Broker::new(&"b".repeat(200), 3_000).register()).await;
+    // A list of up to 256 KiB is made by the connection's task, in the order of the requests.
+    other.done(&Broker::new(&"b".repeat(200), 1_200).register()).await;
     let list = request(code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, &[]);
     let list_bytes = other.done(&list).await.body.len() as u64;
     // Few enough for one read: no later one brings the server back to those that wait.
     let requests: Vec<_> =
-        (0..40).map(|n| if n < 30 { list.clone() } else { request(code::GET_NAMESRV_CONFIG, &[]) }).collect();
+        (0..60).map(|n| if n < 50 { list.clone() } else { request(code::GET_NAMESRV_CONFIG, &[]) }).collect();
     let mut late = Client::connect(node.address()).await;
     late.send_bytes(&requests.iter().flat_map(bytes_of).collect::<Vec<u8>>()).await;
     let budgets = node.running.service.budgets();

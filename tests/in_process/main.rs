@@ -4,8 +4,11 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod body_digests;
+mod broker_reactions;
 mod client;
 mod connections;
+mod lagging_node;
+mod late_requests;
 mod limits;
 mod liveness;
 mod nodes;

@@ -206,6 +206,12 @@ impl Node {
         in_time.unwrap_or_else(|_| panic!("not in time: that it listens is {wanted}")).unwrap();
     }
 
+    /// From now on its disk completes no write (`true`), or all of them (`false`). Only for simulated nodes.
+    pub(crate) fn hang_disk(&self, hang: bool) {
+        let Host::Simulated(host) = &self.host else { panic!("a real disk cannot hang") };
+        host.log.hang(hang);
+    }
+
     /// The last entry that it applied.
     pub(crate) fn revision(&self) -> u64 {
         self.running.node.table().revision().map_or(0, |id| id.index)

@@ -49,7 +49,6 @@ async fn probes_follow_readiness() {
     let mut stopped = futures_util::future::join_all(nodes.drain(2..).map(Node::stop)).await;
     nodes[0].becomes(Ready::Stale).await;
     assert_eq!(probes(&nodes[0]).await, (200, 200));
-    // Readiness can return between two observations, so wait on the probe itself.
     nodes::until("it is beyond its staleness limit", async || probes(&nodes[1]).await == (200, 503)).await;
 
     nodes.push(stopped.remove(0).start().await);
@@ -273,10 +272,11 @@ async fn a_node_without_its_quorum_is_not_ready_beyond_max_staleness() {
         request(code::GET_BROKER_CLUSTER_INFO, &[]),
         request(code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, &[]),
         request(code::GET_NAMESRV_CONFIG, &[]),
-        Broker::new("b", 3).query_data_version(),
     ] {
         denies(&mut of_broker, &look_up).await;
     }
+    let version = of_broker.done(&Broker::new("b", 3).query_data_version()).await;
+    assert_eq!(version.field("changed"), Some("true"), "a broker would read an error as unchanged");
     assert!(client.is_closed().await && of_broker.is_closed().await);
     assert!(lost.elapsed() < Duration::from_secs(3), "{:?}", lost.elapsed());
     left.listens(false).await;
@@ -336,7 +336,6 @@ async fn denies_nothing(client: &mut Client) {
         request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "new_t0")]),
         request(code::GET_KV_CONFIG, &key),
         request(code::GET_KVLIST_BY_NAMESPACE, &key[..1]),
-        request(code::GET_BROKER_MEMBER_GROUP, &[("clusterName", "c"), ("brokerName", "new")]),
     ] {
         nodes::until("it denies nothing", async || client.ask(&look_up).await.code == 1).await;
         let remark = client.ask(&look_up).await.remark.unwrap();

@@ -187,14 +187,13 @@ async fn three_copies_of_a_registration_are_one_change() {
 }
 
 /// Two registrations of a broker are under way through different nodes. When the older one finds that the newer one was
-/// carried out, it is superseded.
+/// carried out, it is refused.
 #[tokio::test(start_paused = true)]
 async fn a_registration_that_waited_never_undoes_a_later_one() {
     const ROUNDS: i64 = 20;
     let nodes = simulated::cluster(3).await;
     let mut early = Client::connect(nodes[0].address()).await;
     let mut late = Client::connect(nodes[1].address()).await;
-    let superseded = &nodes[0].running.service.registrations.conflicts;
     let state = |counter: i64| Broker {
         counter,
         topics: vec![("b_t0".to_owned(), i32::try_from(counter).unwrap()), ("b_t1".to_owned(), 4)],
@@ -204,21 +203,17 @@ async fn a_registration_that_waited_never_undoes_a_later_one() {
     let mut seen = 0;
     for round in 1..=ROUNDS {
         let (older, newer) = (state(round * 2).register(), state(round * 2 + 1).register());
-        let before = superseded.get();
         // Some of these delays let it arrive after the newer one was proposed, and before that is applied.
         let delayed = async {
             tokio::time::sleep(Duration::from_millis(round.unsigned_abs() % 10)).await;
-            early.done(&older).await
+            early.ask(&older).await
         };
-        tokio::join!(late.done(&newer), delayed);
+        let (_, answer) = tokio::join!(late.done(&newer), delayed);
         nodes::same_revision(&nodes).await;
-        if superseded.get() == before {
-            continue;
-        }
         let route = late.route("b_t0").await.unwrap();
         let queues = route["queueDatas"][0]["readQueueNums"].as_i64();
         assert_eq!(queues, Some(round * 2 + 1), "round {round}: the older one took the newer one back");
-        seen += 1;
+        seen += answer.code;
     }
     assert!(seen > 0, "in {ROUNDS} rounds the older one never came second");
     for node in nodes {
@@ -324,7 +319,8 @@ async fn a_registration_that_is_parsed_for_long_never_undoes_a_later_one() {
     nodes::until("the node parses the older one", has_begun).await;
     let topics = vec![("b_t0".to_owned(), 7), ("b_t1".to_owned(), 4)];
     late.done(&Broker { counter: 9, topics, ..Broker::new("b", 0) }.register()).await;
-    assert_eq!(early.next().await.unwrap().code, 0);
+    let is_acknowledged = early.next().await.unwrap().code == 0;
+    assert_eq!(late.route("b_t29999").await.is_ok(), is_acknowledged);
     assert_eq!(late.route("b_t0").await.unwrap()["queueDatas"][0]["readQueueNums"], json!(7));
     node.stop().await;
 }
@@ -354,7 +350,7 @@ async fn a_registration_whose_frame_takes_long_never_undoes_a_later_one() {
     nodes::until("the whole frame is charged", async || bodies.bytes() >= frame.len() as u64).await;
     late.done(&Broker { counter: 9, ..Broker::new("b", 2) }.register()).await;
     early.send_bytes(&frame[100_000..]).await;
-    assert_eq!(early.next().await.unwrap().code, 0);
+    assert_eq!(early.next().await.unwrap().code, 1);
     assert!(late.route("b_t2").await.is_err(), "the older one was carried out");
     nodes::until("the charge is given back", async || bodies.bytes() == 0).await;
 }

@@ -2,7 +2,7 @@
 
 use crate::client::{Client, registration};
 use crate::process::{
-    Node, Play, all_ready, failure_of, json_of, run, status, stdout_of, until, until_there_are,
+    Node, Play, all_ready, failure_of, get, json_of, run, status, stdout_of, until, until_there_are,
 };
 use crate::runbook_commands::Hosts;
 use std::fs;
@@ -99,6 +99,9 @@ fn a_backup_of_any_node_under_load_is_restored_as_a_new_cluster_of_three() {
     assert_ne!(new["clusterId"], old["clusterId"]);
     assert!(new["revision"].as_u64().unwrap() > old["revision"].as_u64().unwrap() + 1_000_000, "{new}");
     assert_filled(&first);
+    // The watcher has seen a write that the backup lacks.
+    let resumed = get(&first.http(), &format!("/api/v1/watch?from={}", old["revision"]));
+    assert!(resumed.contains(" 409 "), "{resumed}");
     add_the_others(&hosts, first);
 }
 

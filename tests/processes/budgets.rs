@@ -65,6 +65,53 @@ fn topic_lists_that_a_client_does_not_read_take_the_memory_of_one() {
     until("the memory too", || node.resident_kib() < before + 50 * 1024);
 }
 
+#[test]
+fn large_routes_that_a_client_does_not_read_are_made_one_at_a_time() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with(dir.path(), "writeStallMillis=600000\n");
+    let mut other = client_with_a_route(&node);
+    let servers = serde_json::to_string(&names(1_000, 1_000).collect::<Vec<_>>()).unwrap();
+    for number in 0..8 {
+        let plain =
+            registration(&format!("b{number}"), "0", &format!("10.0.1.{number}:1"), &["wide", "other"]);
+        let mut body: serde_json::Value = serde_json::from_slice(&plain.body).unwrap();
+        body["filterServerList"] = serde_json::from_str(&servers).unwrap();
+        let large = plain.with("bodyCrc32", "0").with_body(body.to_string().into_bytes());
+        until("it is registered", || other.ask(&large).unwrap().code == 0);
+    }
+    let wide = request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "wide")]);
+    let size = other.done(&wide).body.len();
+    assert!(size > 8_000_000, "{size}");
+
+    let mut client = Client::connect(node.address).unwrap();
+    (0..5).for_each(|_| client.send(&wide).unwrap());
+    // They wait beside the connection's thread, which answers other clients meanwhile.
+    until("the others wait for the first", || {
+        look_up(&mut other);
+        metric::<usize>(&node, "rocketmq_namesrv_requests_in_flight") >= 3
+    });
+    assert!((0..5).any(|_| client.next().unwrap().body.len() == size));
+}
+
+#[test]
+fn a_burst_of_http_requests_is_answered_in_full() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node_with(dir.path(), "");
+    // All requests are complete and waiting before the node accepts the first connection.
+    node.pause(true);
+    let send = |_| {
+        let mut stream = TcpStream::connect(node.http()).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n").unwrap();
+        stream
+    };
+    let streams: Vec<_> = (0..100).map(send).collect();
+    node.pause(false);
+    let is_answered =
+        |stream: &&TcpStream| std::io::read_to_string(*stream).is_ok_and(|text| text.contains(" 200 "));
+    assert_eq!(streams.iter().filter(is_answered).count(), 100);
+}
+
 /// Reads that may have to wait are carried out beside the connection's task, which must not take what its peer does not read.
 #[test]
 fn small_replies_that_clients_do_not_read_have_one_budget() {

@@ -51,7 +51,10 @@ fn two_addresses_under_one_name_and_id_are_logged_counted_and_the_same_everywher
         for (name, addresses) in pairs {
             let (holds, other) = (addresses[round % 2], addresses[(round + 1) % 2]);
             for client in clients.iter_mut().skip(round % 2) {
-                client.done(&registration(name, "0", holds, &["t0", "t1"]));
+                // The first attempt may count as late, since the other address has registered meanwhile.
+                let register = registration(name, "0", holds, &["t0", "t1"]);
+                client.ask(&register).unwrap();
+                client.done(&register);
             }
             let info = cluster_info(&nodes);
             assert!(info.contains(holds) && !info.contains(other), "round {round}: {info}");

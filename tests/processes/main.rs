@@ -49,6 +49,7 @@ mod runbook_commands;
 mod security;
 mod serving;
 mod settings;
+mod stale_nodes;
 mod starting;
 mod tcp_proxy;
 mod ten_thousand_clients;

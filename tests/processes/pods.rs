@@ -1,6 +1,7 @@
 //! Nodes as the pods of a StatefulSet: set up by environment variables, with the same ports on loopback addresses of their
 //! own. `scripts/kubernetes-test.sh` has real pods.
 
+use crate::operator::until_exits;
 use crate::process::{Node, all_ready, free_address, get, program, run, stdout_of, until};
 use std::path::Path;
 
@@ -76,6 +77,25 @@ fn a_pod_takes_a_new_id_for_each_lost_volume_and_keeps_it_with_the_volume() {
             until_it_serves_among(node, [2, 3, id]);
         }
     }
+}
+
+#[test]
+fn a_pod_is_ready_only_as_a_voter() {
+    let pods = Pods::new();
+    // No pod of the set, so the second pod does not find its HTTP port and cannot promote itself.
+    let first = Node::start(&pods.volumes.path().join("a"), &[]);
+    let address = format!("{}.2:14100", pods.network);
+    let mut pod = serve(&pods.volumes.path().join("b"));
+    pod.env("RAFT_NAMESRV_POD_NAME", "ns-1").env("RAFT_NAMESRV_LISTEN", format!("{}.2:14000", pods.network));
+    pod.env("RAFT_NAMESRV_MEMBERS", format!("1={},2={address}", first.peers()));
+    let pod = Node::start_as(pod);
+    until_exits(0, &format!("members add 2={address} -n {}", first.at()));
+    pod.boot_line();
+    let probe = get(&pod.http(), "/readyz");
+    assert!(probe.contains(" 503 ") && probe.contains("learner"), "{probe}");
+
+    until_exits(0, &format!("members promote 2 -n {}", first.at()));
+    until("it is ready", || get(&pod.http(), "/readyz").contains(" 200 "));
 }
 
 #[test]

@@ -7,6 +7,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use storage::LogId;
+use storage::directory::{Directory, Opened};
+use storage::files::SystemFiles;
+use storage::log::{Log, LogOptions};
+use storage::runtime::SystemRuntime;
 
 /// The checksum of each file below a directory.
 fn files(dir: impl AsRef<Path>) -> BTreeMap<PathBuf, u32> {
@@ -62,12 +68,23 @@ fn a_survivor_keeps_everything_and_its_old_peers_cannot_join() {
     add_the_others(&hosts, first);
 }
 
+/// Makes the log that of a follower which has not learned of its last entry's commit.
+fn forget_last_commit(data: &Path) {
+    let opened =
+        Directory::open(data, 1, Arc::new(SystemFiles), Arc::new(SystemRuntime), LogOptions::default());
+    let Opened { log, .. } = &opened.unwrap();
+    let last = log.state().last.unwrap();
+    log.save_committed(Some(LogId { index: last.index - 1, ..last }));
+    log.close();
+}
+
 #[test]
 fn recover_keeps_an_acknowledged_write_that_the_log_does_not_call_committed() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let _broker = fill(&node);
     let ended = node.kill();
+    forget_last_commit(dir.path());
     let done = json_of(&["recover", "--yes", "--json", "--data", dir.path().to_str().unwrap()]);
     assert!(done["committedRevision"].as_u64() < done["revision"].as_u64(), "{done}");
     assert_filled(&ended.start());

@@ -1,6 +1,8 @@
 //! The settings file, and the settings that a cluster has then.
 
+use crate::client::{Client, request};
 use crate::process::{Node, cluster_with, leader, stdout_of};
+use raft_namesrv::wire::codes::request as code;
 
 /// Whether a line of `settings` says this.
 fn holds(node: &Node, wanted: &str) -> bool {
@@ -58,4 +60,27 @@ fn an_address_before_the_action_is_refused_and_not_ignored() {
     let (code, text) =
         crate::process::failure_of(&["settings", "--addr", "127.0.0.1:1", "set", "enableTopicList", "false"]);
     assert_eq!(code, 2, "{text}");
+}
+
+#[test]
+fn a_value_cannot_forge_lines_of_code_319() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("namesrv.properties");
+    // Code 318 refuses such a value, but an older build may have stored it.
+    std::fs::write(&file, "productEnvName=a\\nadvertiseHttpAddress=forged:1\n").unwrap();
+    let node = Node::start(&dir.path().join("data"), &["-c", file.to_str().unwrap()]);
+    let mut client = Client::connect(node.address).unwrap();
+    let shown = |client: &mut Client| client.done(&request(code::GET_NAMESRV_CONFIG, &[])).body;
+    let before = shown(&mut client);
+    let text = String::from_utf8_lossy(&before);
+    assert!(text.contains("productEnvName=a\\u000aadvertiseHttpAddress=forged:1\n"), "{text}");
+    stdout_of(&["brokers", "-n", &node.at()]);
+
+    for control in ["\\n", "\\r", "\\u0085"] {
+        let body = format!("orderMessageEnable=true\nproductEnvName=b{control}nodeId=9\n");
+        let answer =
+            client.ask(&request(code::UPDATE_NAMESRV_CONFIG, &[]).with_body(body.into_bytes())).unwrap();
+        assert_eq!(answer.code, 1, "{control}");
+    }
+    assert_eq!(shown(&mut client), before);
 }

@@ -4,7 +4,7 @@ mod speak;
 
 use crate::dice::Dice;
 use crate::host::{Clock, Host, Moment};
-use crate::identity::Identity;
+use crate::identity::{Identity, Version};
 use crate::invariants::dead_leave::{Death, How};
 use crate::network::{Network, Place};
 use crate::node::NODES;
@@ -76,8 +76,7 @@ struct Shared {
     leaving: AtomicBool,
     /// It says nothing any more, and its connections stay.
     hung: AtomicBool,
-    /// Of its topics.
-    version: AtomicU64,
+    version: Mutex<Version>,
     /// Connections that it shall replace, and whether the new one opens before the old one ends.
     bounce: Mutex<BTreeMap<NodeId, bool>>,
     connections: AtomicU64,
@@ -150,7 +149,7 @@ impl Broker {
             place: self.place,
             leaving: AtomicBool::new(false),
             hung: AtomicBool::new(false),
-            version: AtomicU64::new(self.processes * 1_000),
+            version: Mutex::new(Version { counter: self.processes * 1_000, state: 0 }),
             bounce: Mutex::default(),
             connections: AtomicU64::new(0),
             clock: host.clock,
@@ -257,8 +256,19 @@ impl Broker {
     /// Its topics change.
     pub(crate) fn changes(&self) {
         if let Some(process) = &self.process {
-            process.shared.version.fetch_add(1, Ordering::Relaxed);
+            process.shared.version.lock().unwrap().counter += 1;
         }
+    }
+
+    /// A slave takes another id, with a higher state version.
+    pub(crate) fn changes_role(&self) {
+        let Some(Process { shared, .. }) = self.process.as_ref().filter(|_| !self.brokers[0].is_master())
+        else {
+            return;
+        };
+        self.changes();
+        shared.version.lock().unwrap().state += 1;
+        shared.record.lock().living.changed_role(&self.brokers[0].key);
     }
 
     /// It replaces its connection to a node. `overlaps`: the new one speaks before the old one ends.

@@ -1,4 +1,4 @@
-//! Clients that write numbers and read them back, and look topics up.
+//! Clients that write numbers and read them back, toggle a switch, and look topics up.
 
 use crate::dice::Dice;
 use crate::host::{Clock, Host};
@@ -24,6 +24,8 @@ const FIRST_PLACE: Place = 100;
 pub(crate) struct Client {
     pub(crate) place: Place,
     key: String,
+    /// Number of its switch. After a write with an unknown outcome, which may land at any time, it uses the next one.
+    switch: u64,
     dice: Dice,
     clock: Clock,
     network: Arc<Network>,
@@ -35,6 +37,7 @@ pub(crate) fn start(number: u64, host: &Host, seed: u64, network: &Arc<Network>,
     let client = Client {
         place: FIRST_PLACE + number,
         key: format!("k{number}"),
+        switch: 0,
         dice: Dice::of(seed, "client", number),
         clock: host.clock,
         network: Arc::clone(network),
@@ -62,6 +65,9 @@ impl Client {
             if self.dice.chance(60) {
                 self.write(node, &mut client).await?;
             }
+            if self.dice.chance(40) {
+                self.toggle(&mut client).await?;
+            }
             self.read(node, &mut client).await?;
             self.look_up(node, &mut client).await?;
             sleep(self.dice.ms(50, 500)).await;
@@ -79,6 +85,27 @@ impl Client {
             let mut seen = self.record.lock();
             seen.acknowledged.wrote(&self.key, node, number);
             seen.note("wrote", number);
+        }
+        Ok(())
+    }
+
+    /// Sets its switch, half of the time to the value that it has, and reads it back through the leader.
+    async fn toggle(&mut self, client: &mut RemotingClient) -> io::Result<()> {
+        let (key, value) =
+            (format!("{}-switch{}", self.key, self.switch), self.dice.pick(&["on", "off"]).unwrap());
+        self.switch += 1;
+        let put =
+            client.request(code::PUT_KV_CONFIG, &[("namespace", NAMESPACE), ("key", &key), ("value", value)]);
+        if timeout(PATIENCE, client.ask(&put)).await.map_err(io::Error::other)??.code != 0 {
+            return Ok(());
+        }
+        self.switch -= 1;
+        let get = client.request(code::GET_KV_CONFIG, &[("namespace", NAMESPACE), ("key", &key)]);
+        let answer =
+            timeout(PATIENCE, client.ask(&through_leader(get, true))).await.map_err(io::Error::other)??;
+        if matches!(answer.code, 0 | QUERY_NOT_FOUND) && answer.field("value") != Some(value) {
+            self.record
+                .violation(format!("{key}={value} was acknowledged, but it is {:?}", answer.field("value")));
         }
         Ok(())
     }

@@ -138,6 +138,7 @@ impl Log for SimLog {
 
     fn save_committed(&self, committed: Option<LogId>) {
         self.inner.save_committed(committed);
+        self.asked.notify_one();
     }
 
     fn truncate_after(&self, last: Option<LogId>, done: Done) {

@@ -1,5 +1,6 @@
 //! What goes wrong in a run, and when it is over again.
 
+use crate::brokers::Broker;
 use crate::dice::Dice;
 use crate::host::Moment;
 use crate::network::Place;
@@ -29,12 +30,24 @@ enum Undo {
     /// It leads, if it can.
     Leads(NodeId),
     Broker(usize),
+    /// It changes while its requests are delayed.
+    Changes(usize, Change),
     Bounce(usize, NodeId, bool),
     Weather(u64),
     SlowDisks(Duration),
     Pause(NodeId, Duration),
     Unplug(NodeId),
     PlugIn(NodeId),
+}
+
+/// What makes a broker's delayed requests old.
+#[derive(Debug, Clone, Copy)]
+enum Change {
+    Topic,
+    Role,
+    Leaves,
+    Dies,
+    DiesAndMoves,
 }
 
 pub(crate) struct Faults {
@@ -209,6 +222,23 @@ impl Faults {
         self.dice.ms(3_000, 4_500)
     }
 
+    /// A broker's requests to one node are delayed, while newer ones, perhaps of its successor, reach the others.
+    fn delay_and_overtake(&mut self, world: &mut World, broker: usize, node: NodeId) {
+        let takes = self.dice.ms(4_000, 9_000);
+        if self.nodes && self.dice.chance(50) {
+            world.node(node).paused_until = world.now + takes;
+        } else {
+            self.cut(world, world.brokers[broker].place, node, takes, true);
+        }
+        world.brokers[broker].changes();
+        let changes =
+            [Change::Topic, Change::Topic, Change::Role, Change::Leaves, Change::Dies, Change::DiesAndMoves];
+        let (change, after) = (self.dice.pick(&changes).unwrap(), self.dice.ms(300, 1_500));
+        self.later(world, after, Undo::Changes(broker, change));
+        self.later(world, after + Duration::from_millis(1_200), Undo::Broker(broker));
+        self.lasts_until = world.now + takes + GOES_ON_FOR;
+    }
+
     /// From `a` to `b`, and back.
     fn cut(&mut self, world: &World, a: Place, b: Place, takes: Duration, both: bool) {
         world.network.cut(a, b);
@@ -221,7 +251,7 @@ impl Faults {
     fn of_brokers(&mut self, world: &mut World) {
         let broker = usize::try_from(self.dice.within(0, world.brokers.len() as u64)).unwrap();
         let node = self.dice.pick(&NODES).unwrap();
-        let kind = self.dice.within(0, 18);
+        let kind = self.dice.within(0, 22);
         let takes = self.dice.ms(300, 13_000);
         world.say(|| format!("fault {kind} of broker {broker}, node {node}, for {takes:?}"));
         let (now, place) = (world.now, world.brokers[broker].place);
@@ -274,6 +304,8 @@ impl Faults {
                 world.brokers[broker].hangs(now);
                 self.later(world, takes, Undo::Broker(broker));
             }
+            18 => world.brokers[broker].changes_role(),
+            19..=21 if lives && self.lasts_until.is_zero() => self.delay_and_overtake(world, broker, node),
             // It replaces all of its connections, one after the other.
             15..=16 => {
                 let overlaps = self.dice.chance(50);
@@ -291,6 +323,21 @@ fn others(node: NodeId) -> impl Iterator<Item = NodeId> {
     NODES.into_iter().filter(move |other| *other != node)
 }
 
+impl Change {
+    fn now(self, broker: &mut Broker, now: Moment) {
+        match self {
+            Self::Topic => broker.changes(),
+            Self::Role => broker.changes_role(),
+            Self::Leaves => broker.leaves(now),
+            Self::Dies => broker.die(now, true),
+            Self::DiesAndMoves => {
+                broker.die(now, true);
+                broker.moves();
+            }
+        }
+    }
+}
+
 impl Undo {
     fn now(self, world: &mut World) {
         world.say(|| format!("{self:?}"));
@@ -305,6 +352,7 @@ impl Undo {
             }
             Self::Leads(node) => world.nodes.iter().for_each(|other| other.transfers_leadership_to(node)),
             Self::Bounce(broker, node, overlaps) => world.brokers[broker].bounces(node, overlaps),
+            Self::Changes(broker, change) => change.now(&mut world.brokers[broker], now),
             Self::SlowDisks(lasts) => world.disks_are_slow_for(lasts),
             Self::Weather(permille) => world.network.lock().weather.lost_permille = permille,
             Self::Pause(node, takes) => world.node(node).paused_until = now + takes,

@@ -22,48 +22,89 @@ pub(crate) fn topic(name: &str, number: u64) -> String {
     format!("{name}_t{number}")
 }
 
+/// Topics of each broker name.
+pub(crate) const TOPICS: u64 = 3;
+
+/// What changes in the life of a broker's process.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Version {
+    /// Each step changes one topic, in turn. Later processes have higher counters.
+    pub(crate) counter: u64,
+    /// A slave takes another id with each step, as under a controller.
+    pub(crate) state: u64,
+}
+
+impl Version {
+    /// The topic that changed last.
+    pub(crate) fn changed_topic(self) -> u64 {
+        self.counter % TOPICS
+    }
+
+    /// A topic's number of queues: the counter of its last change.
+    fn queues(self, topic: u64) -> u64 {
+        self.counter - (self.counter + TOPICS - topic) % TOPICS
+    }
+
+    fn json(self) -> Value {
+        json!({"counter": self.counter, "stateVersion": self.state, "timestamp": 1_700_000_000_000 + self.counter})
+    }
+}
+
+/// Which topics a registration lists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    Full,
+    /// Only the one that changed last.
+    Increment,
+}
+
 impl Identity {
     pub(crate) fn is_master(&self) -> bool {
         self.id == "0"
     }
 
-    fn fields(&self) -> [(&str, &str); 4] {
+    fn fields(&self, version: Version) -> [(&str, &str); 4] {
+        let id = if self.is_master() || version.state.is_multiple_of(2) { self.id } else { "2" };
         [
             ("brokerName", &self.name),
             ("brokerAddr", &self.key.address),
             ("clusterName", &self.key.cluster),
-            ("brokerId", self.id),
+            ("brokerId", id),
         ]
     }
 
     pub(crate) fn heartbeat(&self, client: &mut RemotingClient) -> RemotingCommand {
-        client.request(code::BROKER_HEARTBEAT, &self.fields())
+        client.request(code::BROKER_HEARTBEAT, &self.fields(Version::default()))
     }
 
     pub(crate) fn unregister(&self, client: &mut RemotingClient) -> RemotingCommand {
-        client.request(code::UNREGISTER_BROKER, &self.fields())
+        client.request(code::UNREGISTER_BROKER, &self.fields(Version::default()))
     }
 
     /// Asks whether its version is known.
-    pub(crate) fn query(&self, client: &mut RemotingClient, version: u64) -> RemotingCommand {
+    pub(crate) fn query(&self, client: &mut RemotingClient, version: Version) -> RemotingCommand {
         client
-            .request(code::QUERY_DATA_VERSION, &self.fields())
-            .with_body(data_version(version).to_string().into_bytes())
+            .request(code::QUERY_DATA_VERSION, &self.fields(version))
+            .with_body(version.json().to_string().into_bytes())
     }
 
-    pub(crate) fn register(&self, client: &mut RemotingClient, version: u64) -> RemotingCommand {
-        let body = self.body(version);
+    pub(crate) fn register(
+        &self,
+        client: &mut RemotingClient,
+        version: Version,
+        extent: Extent,
+    ) -> RemotingCommand {
+        let body = self.body(version, extent);
         let crc = (crc32fast::hash(&body) & 0x7FFF_FFFF).to_string();
-        let command = client.request(code::REGISTER_BROKER, &self.fields());
+        let command = client.request(code::REGISTER_BROKER, &self.fields(version));
         let command = command.with("compressed", "false").with("bodyCrc32", &crc);
         let command = command.with("enableActingMaster", if self.acting { "true" } else { "false" });
         command.with("heartbeatTimeoutMillis", &self.timeout_ms.to_string()).with_body(body)
     }
 
-    /// A few topics; how many queues one of them has tells the version.
-    fn body(&self, version: u64) -> Vec<u8> {
+    fn body(&self, version: Version, extent: Extent) -> Vec<u8> {
         let topic = |number: u64| {
-            let queues = if number == 0 { version % 16 + 1 } else { 4 };
+            let queues = version.queues(number);
             let name = topic(&self.name, number);
             let config = json!({
                 "attributes": {}, "order": false, "perm": 6, "readQueueNums": queues,
@@ -72,18 +113,16 @@ impl Identity {
             });
             (name, config)
         };
-        let topics: serde_json::Map<String, Value> = (0..3).map(topic).collect();
+        let listed =
+            (0..TOPICS).filter(|number| extent == Extent::Full || *number == version.changed_topic());
+        let topics: serde_json::Map<String, Value> = listed.map(topic).collect();
         let wrapper = json!({
-            "dataVersion": data_version(version),
+            "dataVersion": version.json(),
             "topicConfigTable": topics, "topicQueueMappingDetailMap": {}, "topicQueueMappingInfoMap": {},
         });
         let body = json!({"filterServerList": [], "topicConfigSerializeWrapper": wrapper}).to_string();
         // Some are so large that followers leave them to the leader.
-        let blanks = if version % 4 == 2 { 32 << 10 } else { 0 };
+        let blanks = if version.counter % 4 == 2 { 32 << 10 } else { 0 };
         (body + &" ".repeat(blanks)).into_bytes()
     }
-}
-
-fn data_version(version: u64) -> Value {
-    json!({"counter": version, "stateVersion": 0, "timestamp": 1_700_000_000_000_u64})
 }

@@ -3,6 +3,7 @@
 use crate::dice::{Dice, SeededRuntime};
 use crate::disk::{Disk, OpenDisk};
 use crate::host::{Clock, Host, Moment};
+use crate::invariants::progress::NAMESPACE;
 use crate::invariants::routes::Readiness;
 use crate::network::{Network, PEERS_PATIENCE, Place, SimPeers, client_address, peer_address};
 use crate::record::Record;
@@ -15,16 +16,17 @@ use raft_namesrv::service::{ReadinessOptions, Ready, Service, ServiceOptions};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use storage::command::{Change, Command, Origin, UpdateSettings};
+use storage::command::{Change, Command, Origin, PutKv, UpdateSettings};
 use storage::marker::Outdated;
 use storage::runtime::Runtime;
 use storage::snapshots::Snapshots;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 pub(crate) const NODES: [NodeId; 3] = [1, 2, 3];
 /// How long a leader tries to hand over.
 const TRANSFER_WITHIN: Duration = Duration::from_secs(2);
+const PUT_WITHIN: Duration = Duration::from_secs(2);
 /// How long the guard keeps brokers whose timeout has passed: as long as a run has time for.
 pub(crate) const GUARD_HOLD: Duration = Duration::from_secs(4);
 
@@ -127,6 +129,19 @@ impl SimNode {
             // Another leader, or none: then it stays as it is.
             let _ = running.node.transfer(Some(to), Instant::now() + TRANSFER_WITHIN).await;
         });
+    }
+
+    /// Puts a KV entry through this node. The receiver learns whether that was acknowledged.
+    pub(crate) fn puts(&self, key: &str, value: &str) -> oneshot::Receiver<bool> {
+        let (acknowledged, outcome) = oneshot::channel();
+        let put = PutKv { namespace: NAMESPACE.into(), key: key.into(), value: Some(value.into()) };
+        let command = Command { origin: Origin::default(), change: Change::PutKv(put) };
+        if let (Some(process), Some(node)) = (&self.process, self.node()) {
+            process.host.spawn(async move {
+                let _ = acknowledged.send(node.propose(command, Instant::now() + PUT_WITHIN).await.is_ok());
+            });
+        }
+        outcome
     }
 
     /// It is asked to stop, in the order in which the program does it. What is left after a while must be killed.

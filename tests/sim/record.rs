@@ -8,6 +8,7 @@ use crate::invariants::acknowledged::Acknowledged;
 use crate::invariants::dead_leave::DeadLeave;
 use crate::invariants::former_leader::FormerLeader;
 use crate::invariants::living_stay::LivingStay;
+use crate::invariants::newest_wins::NewestWins;
 use crate::invariants::notices::Notices;
 use crate::invariants::one_history::OneHistory;
 use crate::invariants::registered_is_known::RegisteredIsKnown;
@@ -24,12 +25,19 @@ use storage::route_info::BrokerKey;
 use storage::{Command, LogId, RouteInfo, Vote};
 use tokio::sync::broadcast::error::RecvError;
 
-/// A broker that left the tables by a leader's decision, when a node was first seen to have applied that.
+/// A broker that left the tables, when a node was first seen to have applied that.
 #[derive(Debug, Clone)]
 pub(crate) struct Removed {
     pub(crate) at: Moment,
     pub(crate) key: BrokerKey,
-    pub(crate) cause: Cause,
+    pub(crate) cause: RemovedBy,
+}
+
+impl Removed {
+    /// Whether a leader decided it, and no request asked for it.
+    pub(crate) fn is_decided(&self) -> bool {
+        matches!(self.cause, RemovedBy::Removal(Cause::Expired { .. } | Cause::Disconnected))
+    }
 }
 
 pub(crate) struct Record(Mutex<Seen>);
@@ -44,6 +52,7 @@ pub(crate) struct Seen {
     pub(crate) living: LivingStay,
     pub(crate) dead: DeadLeave,
     pub(crate) known: RegisteredIsKnown,
+    pub(crate) newest: NewestWins,
     pub(crate) acknowledged: Acknowledged,
     pub(crate) notices: Notices,
     pub(crate) routes: Routes,
@@ -169,8 +178,11 @@ impl Seen {
         self.judged = entry.id.index;
         self.notices.applied(now, entry);
         for removed in removed {
-            self.removals += 1;
-            if matches!(removed.cause, Cause::Expired { .. }) {
+            self.removals += u64::from(removed.is_decided());
+            if removed.cause != RemovedBy::Moved {
+                self.newest.removed(&removed.key);
+            }
+            if matches!(removed.cause, RemovedBy::Removal(Cause::Expired { .. })) {
                 self.known.expired(now, &removed.key);
             }
             self.say(now, || format!("{} removed at node {node}: {:?}", removed.key.address, removed.cause));
@@ -187,6 +199,10 @@ impl Seen {
     fn table(&mut self, now: Moment, node: NodeId, table: &RouteInfo) {
         let verdict = self.history.table(node, table);
         self.violated(verdict);
+        if table.revision().is_some_and(|id| id.index <= self.judged) {
+            let verdict = self.newest.table(table);
+            self.violated(verdict);
+        }
         let lives: BTreeSet<_> = table.live_brokers().map(|(key, _)| key.clone()).collect();
         let left = self.known.table(now, table.revision().map_or(0, |id| id.index), &lives);
         left.iter().for_each(|key| self.routes.left(key));
@@ -256,9 +272,7 @@ impl Seen {
 
 fn removals(at: Moment, entry: &AppliedEntry) -> impl Iterator<Item = Removed> {
     entry.events.iter().filter_map(move |event| match event {
-        Event::BrokerRemoved { cluster, address, cause: RemovedBy::Removal(cause), .. }
-            if *cause != Cause::Asked =>
-        {
+        Event::BrokerRemoved { cluster, address, cause, .. } => {
             let key = BrokerKey { cluster: cluster.clone(), address: address.clone() };
             Some(Removed { at, key, cause: *cause })
         }

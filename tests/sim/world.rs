@@ -88,6 +88,8 @@ pub(crate) struct Outcome {
     /// Changes of lowest ids that needed a notice once faults were over.
     pub(crate) due_notices: u64,
     pub(crate) routes: u64,
+    /// Acknowledged increments that were checked.
+    pub(crate) increments: u64,
 }
 
 impl World {

@@ -1,9 +1,14 @@
 //! Whether this node answers look-ups, and why not.
 
+use crate::config::POD_NAME_KEY;
 use crate::node::RunningNode;
 use crate::server::Listening;
 use crate::service::Ready;
 use raft::{Lag, Phase, Status};
+use std::time::Duration;
+
+/// How long a restarted pod waits for a leader before it counts as ready without one.
+const POD_RECOVERY_WAIT: Duration = Duration::from_secs(30);
 
 /// Whether this node answers look-ups.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,14 +35,28 @@ impl Readiness {
                 "waits for the old nameservers' brokers".to_owned()
             }
             (Ready::Yes | Ready::Stale, Listening::No) => "opens its RocketMQ port".to_owned(),
-            (Ready::Yes | Ready::Stale, Listening::Yes) => String::new(),
+            (Ready::Yes | Ready::Stale, Listening::Yes) => pod_not_ready_because(running).unwrap_or_default(),
         };
         Self { ready: reason.is_empty(), reason, stale: now == Ready::Stale }
     }
 }
 
+/// Kubernetes evicts or updates the next pod when this one is ready, so a pod must be part of the quorum by then.
+fn pod_not_ready_because(running: &RunningNode) -> Option<String> {
+    running.shown_settings.get(POD_NAME_KEY).filter(|name| !name.is_empty())?;
+    let status = running.node.status();
+    if !status.members.iter().any(|known| known.member.id == status.node_id && known.voter) {
+        return Some("is a learner: a pod is ready only as a voter".to_owned());
+    }
+    let is_recovering = status.phase == Phase::Recovering && running.service.uptime() < POD_RECOVERY_WAIT;
+    is_recovering.then(|| recovers_because(&status))
+}
+
 fn not_ready_because(status: &Status) -> String {
     match status.phase {
+        _ if status.diverged.contains(&status.node_id) => {
+            "has diverged: its tables differ from the cluster's, so it must be replaced".to_owned()
+        }
         Phase::Waiting => "waiting for the cluster to bootstrap, or for this node to be added".to_owned(),
         Phase::Recovering => recovers_because(status),
         Phase::Recovered => lags_because(&status.lag),
@@ -84,7 +103,6 @@ fn lags_because(lag: &Lag) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[test]
     fn a_node_that_does_not_keep_up_says_by_how_much() {

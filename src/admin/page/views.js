@@ -179,7 +179,7 @@ function idleTime({ idleMs, timeoutMs }) {
 }
 
 async function brokers({ api, query }) {
-  const found = matching(await api('brokers'), query.search, (b) => `${b.cluster} ${b.broker} ${b.address}`);
+  const found = matching(await api('brokers', { stale: true }), query.search, (b) => `${b.cluster} ${b.broker} ${b.address}`);
   const { compare } = new Intl.Collator('en', { numeric: true });
   found.sort((a, b) => compare(a.cluster, b.cluster) || compare(a.broker, b.broker) || a.id - b.id);
   const offset = Number(query.offset) || 0;

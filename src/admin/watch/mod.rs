@@ -19,6 +19,7 @@ use serde::Deserialize;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::RouteInfo;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -30,6 +31,8 @@ const BARRIER_WITHIN: Duration = Duration::from_secs(2);
 const LOOK_PAUSE: Duration = Duration::from_millis(25);
 /// A client that takes nothing for so long loses its watch.
 const STALL_MAX: Duration = Duration::from_secs(30);
+/// No cluster has this many entries in a row that leave no record in the history.
+const RESTORE_GAP_MIN: u64 = 10_000_000;
 
 #[derive(Clone)]
 struct Watches {
@@ -96,7 +99,10 @@ async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), R
     let now = table.revision().map_or(0, |id| id.index);
     let cluster_id = format!("{:032x}", status.cluster_id.unwrap_or_default());
     let revision = query.from.unwrap_or(now);
-    if revision > now || query.cluster_id.is_some_and(|id| id != cluster_id) {
+    if revision > now
+        || is_from_before_restore(&table, revision)
+        || query.cluster_id.is_some_and(|id| id != cluster_id)
+    {
         let why = format!(
             "{START_OVER}: revision {revision} is not of this cluster, which has \
              the id {cluster_id} and is at revision {now}\n"
@@ -106,6 +112,13 @@ async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), R
     let cursor = Cursor::new(revision, query.topic);
     cursor.check(&table).map_err(|why| (StatusCode::GONE, why + "\n"))?;
     Ok((cursor, WatchEvent::Start { revision, node: status.node_id, cluster_id }))
+}
+
+/// `restore` and `recover` skip many revisions. A client that resumes in that gap may have seen changes that were lost.
+fn is_from_before_restore(table: &RouteInfo, revision: u64) -> bool {
+    let next = table.audit_after(revision).next().map(|record| record.at.index);
+    let next = next.or(table.revision().map(|id| id.index)).unwrap_or_default();
+    revision >= table.history_complete_after() && next.saturating_sub(revision) > RESTORE_GAP_MIN
 }
 
 /// A node that is cut off must not let its client believe that nothing changes.

@@ -9,6 +9,7 @@ mod writer;
 pub use brokers::{cluster_info, member_group};
 pub use listed_brokers::brokers_of_cluster_info;
 pub use lists::{data_version, kv_table, topic_list};
+pub(crate) use route::SYNC_MEMBERS_PREFIX;
 pub use route::{route, route_follows_from_queues};
 
 /// KV namespace of the order configuration: routes show it, and brokers get it with the response to a registration.

@@ -11,7 +11,7 @@ use storage::command::{Name, PERM_WRITE, QueueConfig, StaticTopicInfo};
 use storage::route_info::{BrokerData, BrokerKey};
 
 /// Topics by which brokers find the members of their own name: their routes show registered ids, no acting master.
-const SYNC_MEMBERS_PREFIX: &str = "rmq_sys_SYNC_BROKER_MEMBER_";
+pub(crate) const SYNC_MEMBERS_PREFIX: &str = "rmq_sys_SYNC_BROKER_MEMBER_";
 /// The master's broker id.
 const MASTER_ID: i64 = 0;
 

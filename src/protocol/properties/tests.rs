@@ -52,6 +52,11 @@ fn a_broken_unicode_escape_is_the_only_error() {
 }
 
 #[test]
-fn lines_are_written_as_they_are() {
-    assert_eq!(write([("a", "1"), ("b", "x=y \\")]), "a=1\nb=x=y \\\n");
+fn written_values_read_back_and_stay_on_their_lines() {
+    assert_eq!(write([("a", "1"), ("b", "x=y ä")]), "a=1\nb=x=y ä\n");
+    for value in ["ends with \\", "x\nforged=1", "x\rforged=1", " indented", "\0\t\u{85}", "C:\\users"] {
+        let text = write([("a", value), ("b", "2")]);
+        assert_eq!(String::from_utf8_lossy(&text).lines().count(), 2, "{value:?}");
+        assert_eq!(parse(&text).unwrap(), [("a".into(), value.into()), ("b".into(), "2".into())]);
+    }
 }

@@ -15,8 +15,8 @@ use super::repeated_heartbeat::RepeatedHeartbeat;
 use super::repeated_lookup::RepeatedLookup;
 use super::shared::Shared;
 use super::socket::ClientStream;
-use super::worker::Task;
-use crate::liveness::SessionId;
+use super::worker::{PeerWait, Task};
+use crate::liveness::{ClosedBy, SessionId};
 use crate::service::Session;
 use crate::wire::Decoder;
 use buffered_stream::BufferedStream;
@@ -55,6 +55,8 @@ struct Connection<S> {
     decoder: Decoder,
     /// Made with the first request, since a PROXY header before it may name another peer.
     session: Option<Arc<Session>>,
+    /// The revision when it was accepted.
+    opened_at: u64,
     /// Whether a request came that only brokers send.
     of_broker: bool,
     heartbeat: RepeatedHeartbeat,
@@ -69,7 +71,7 @@ struct Connection<S> {
     to_self: mpsc::UnboundedSender<ToConnection>,
     /// Responses of the worker that wait until the peer reads.
     responses: VecDeque<Response>,
-    worker: Option<(mpsc::UnboundedSender<Task>, JoinHandle<()>)>,
+    worker: Option<(mpsc::UnboundedSender<Task>, JoinHandle<PeerWait>)>,
     timer: Pin<Box<Sleep>>,
 }
 
@@ -90,6 +92,7 @@ pub(super) fn serve<S: ClientStream>(
             decoder: Decoder::new(shared.options.limits.frame_bytes),
             timer: Box::pin(tokio::time::sleep(FREE_BUFFER_AFTER.min(shared.options.limits.idle))),
             session: None,
+            opened_at: shared.service.revision(),
             worker: None,
             of_broker: false,
             heartbeat: RepeatedHeartbeat::default(),
@@ -262,15 +265,21 @@ impl<S: ClientStream> Connection<S> {
 
     /// Closes the socket at once, and reports the end to liveness when all ordered requests have their outcome.
     async fn end(self, reason: EndReason) {
-        let Self { shared, stream, peer, id, worker, of_broker, permit, messages, .. } = self;
+        let Self { shared, stream, peer, id, session, worker, of_broker, permit, messages, .. } = self;
+        if let (EndReason::Peer, Some(session)) = (&reason, session) {
+            session.record_close_by_peer();
+        }
         shared.registry.remove(id);
         // Counted before the socket closes, so that a peer that sees the close finds it counted.
-        let by = reason.record(&shared, peer);
+        let mut by = reason.record(&shared, peer);
         stream.close();
         drop(messages);
         if let Some((tasks, running)) = worker {
             drop(tasks);
-            let _ = running.await;
+            // A broker closes a connection on which a request timed out. That is our fault, and no sign of its death.
+            if running.await.is_ok_and(|wait| wait == PeerWait::Long) {
+                by = ClosedBy::ThisNode;
+            }
         }
         if of_broker {
             shared.service.closed(id, by);

@@ -1,15 +1,16 @@
 //! The requests of a connection: decodes them, answers look-ups at once, and hands the rest to the worker.
 
 use super::Connection;
-use crate::access::{AuditedRequest, Checked, Verdict, writes};
+use crate::access::{AclMode, AuditedRequest, Checked, Verdict, writes};
 use crate::handlers::is_from_broker;
 use crate::protocol::Reply;
 use crate::server::audited_change::AuditedChange;
+use crate::server::member_query;
 use crate::server::message::{CloseReason, ToConnection};
 use crate::server::response_times::ResponseRun;
 use crate::server::socket::ClientStream;
 use crate::server::worker::{self, RequestContext, Task};
-use crate::service::{Progress, Session};
+use crate::service::{Progress, Session, Source};
 use crate::wire::codes::{request, result};
 use crate::wire::{RemotingCommand, Repeat, WireError};
 use bytes::Buf;
@@ -190,7 +191,10 @@ impl<S: ClientStream> Connection<S> {
         let (code, opaque) = (command.code, opaque_of(&command));
         let audited = AuditedChange::of(&self.shared.service.audit, &command, &session.peer, user);
         let span = logs_requests().then(|| enter_span(&session, &command));
-        let reply = match self.shared.service.begin(&session, user, command, self.frame_revision, table) {
+        let is_member_query = member_query::is_member_query(&command);
+        let enforces_users = self.shared.options.access.mode == AclMode::Enforce;
+        let source = Source { session: &session, user, enforces_users, frame_revision: self.frame_revision };
+        let reply = match self.shared.service.begin(source, command, table) {
             Progress::Done(reply) => reply,
             progress => match self.shared.admission.request(&self.permit, bytes) {
                 Some(permit) => {
@@ -198,6 +202,8 @@ impl<S: ClientStream> Connection<S> {
                         opaque,
                         permit,
                         code,
+                        is_member_query,
+                        sent: self.frame_begun.unwrap_or(run.received),
                         received: run.received,
                         begun: None,
                         peer: session.peer.clone(),
@@ -215,6 +221,10 @@ impl<S: ClientStream> Connection<S> {
         if let Some(change) = audited {
             change.end(&reply);
         }
+        if is_member_query && member_query::must_not_be_sent(&reply) {
+            let _ = self.to_self.send(ToConnection::Close(CloseReason::NotReady));
+            return;
+        }
         self.answer(code, opaque, &reply, run);
     }
 
@@ -227,7 +237,9 @@ impl<S: ClientStream> Connection<S> {
     }
 
     fn session(&mut self) -> Arc<Session> {
-        Arc::clone(self.session.get_or_insert_with(|| Arc::new(Session::new(self.id, self.peer))))
+        Arc::clone(
+            self.session.get_or_insert_with(|| Arc::new(Session::new(self.id, self.peer, self.opened_at))),
+        )
     }
 
     /// Appends a response to the outbound buffer, unless the request was oneway.

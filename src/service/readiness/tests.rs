@@ -49,7 +49,8 @@ fn only_a_recovered_member_answers_at_once() {
 fn a_voter_without_a_leader_waits_and_then_serves_its_committed_state() {
     let options = ReadinessOptions::default();
     let recovering = status(Phase::Recovering, None, true);
-    assert_eq!(decide(&recovering, Duration::from_secs(29), &options), Ready::No);
+    assert_eq!(decide(&recovering, Duration::from_secs(2), &options), Ready::No);
+    assert_eq!(decide(&recovering, Duration::from_secs(4), &options), Ready::Stale);
     assert_eq!(decide(&recovering, LONG, &options), Ready::Stale);
     let learner = status(Phase::Recovering, None, false);
     assert_eq!(

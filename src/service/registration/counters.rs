@@ -13,13 +13,13 @@ pub struct RegistrationCounters {
     pub unchanged: Counter,
     /// Proposed as a difference.
     pub differences: Counter,
-    /// Proposed whole.
+    /// Always zero: every proposal is a difference.
     pub wholes: Counter,
     /// Differences that met another group version and were computed again.
     pub conflicts: Counter,
     /// Lost against a higher stateVersion.
     pub outdated: Counter,
-    /// Refused: bad checksum, unreadable, or a first registration with a single topic.
+    /// Refused: bad checksum, unreadable, late, or a first registration with a single topic.
     pub refused: Counter,
     /// Taken though no client can connect to the broker's address.
     pub implausible_addresses: Counter,

@@ -38,17 +38,8 @@ enum Answer {
     InProgress,
     /// The body changes nothing at this group version.
     Unchanged(Position),
-    /// The same, by an entry that the leader applied after the question came.
+    /// The same; only older builds send it.
     Applied(Position),
-}
-
-/// The leader knows a body.
-pub(super) struct Recognised {
-    /// The body changes nothing at this group version.
-    pub(super) version: Position,
-    /// It was applied while the question waited. That is as good as the outcome of a proposal: no removal that was decided
-    /// before names the new incarnation.
-    pub(super) is_new: bool,
 }
 
 /// Answers the questions of other nodes.
@@ -81,16 +72,11 @@ impl PeerMessages for DigestQuestions {
 /// Holds a question while its body is on its way into the table.
 async fn hold(node: &Node, cache: &DigestCache, Question { digest, broker }: Question) -> Answer {
     let (mut applied, asked) = (node.applied(), Instant::now());
-    // Only with a lease is the table as new as anything that was acknowledged before the question.
-    let revision = node.is_leader_with_lease().and_then(|_| node.table().revision());
     loop {
         // In this order: a digest gets into the cache before its registration ends.
         let (in_progress, table) = (cache.is_in_progress(digest), node.table());
         if let Some(version) = cache.unchanged_by(&table, &broker, digest) {
-            let is_new = revision
-                .zip(table.live(&broker))
-                .is_some_and(|(before, live)| live.incarnation.index > before.index);
-            return if is_new { Answer::Applied(version) } else { Answer::Unchanged(version) };
+            return Answer::Unchanged(version);
         }
         drop(table);
         match (in_progress, asked.elapsed()) {
@@ -101,21 +87,20 @@ async fn hold(node: &Node, cache: &DigestCache, Question { digest, broker }: Que
     }
 }
 
-/// What another node that leads knows of a body by the deadline.
+/// A group version at which a body changes nothing, if another node that leads knows one by the deadline.
 pub(super) async fn ask(
     node: &Node,
     broker: &BrokerKey,
     digest: u128,
     deadline: Instant,
-) -> Option<Recognised> {
+) -> Option<Position> {
     let (question, began) = (Question { digest, broker: broker.clone() }, Instant::now());
     while Instant::now() < deadline {
         let (leader, question) = (node.other_leader()?, format::encode("digest question", &question).ok()?);
         let answer =
             node.message(leader, peer_channels::DIGESTS, question.into(), Instant::now() + ANSWER_WITHIN);
         match format::decode("digest answer", &answer.await.ok()?).ok()? {
-            Answer::Unchanged(version) => return Some(Recognised { version, is_new: false }),
-            Answer::Applied(version) => return Some(Recognised { version, is_new: true }),
+            Answer::Unchanged(version) | Answer::Applied(version) => return Some(version),
             Answer::Unknown => return None,
             // The leader is busy: the longer it takes, the less often it is asked.
             Answer::InProgress => sleep(began.elapsed() / 4).await,

@@ -2,18 +2,20 @@
 //!
 //! ```text
 //! digest known, here or at the leader? ────────────────yes──▶ confirm by the leader ──▶ reply
-//!                     │ no                                      ▲      │ not registered there
+//!                     │ no                                      ▲      │ the table has changed
 //!                     ▼                                         │      ▼
-//!   parse what is new, compare with the table ──unchanged───────┘   propose whole ──▶ reply
+//!   parse what is new, compare with the table ──unchanged───────┘   compare again
 //!                     │ differs                                        ▲
-//!                     └──▶ propose the difference ──conflict twice─────┘
+//!                     ▼                                                │ conflict
+//!                   late? ──no──▶ propose the difference ──────────────┴──▶ reply
 //! ```
 //!
 //! A broker registers in full with every node every 10 to 30 s, so the first line is the one that counts: it parses
 //! no body and writes nothing. To ensure correctness:
 //! - No registration succeeds while its broker is not in the table of this node (but for one that lost against a higher
 //!   stateVersion).
-//! - A registration that waited never takes back a later registration of its broker that was carried out meanwhile.
+//! - A late registration changes nothing, and succeeds only if the table has all that it says. Every proposal names the
+//!   group version that this was checked at, so a delayed proposal changes nothing either.
 //! - Waiting for the leader's confirmation is concurrent with the connection's other requests; proposals keep their
 //!   order.
 //!

@@ -9,49 +9,44 @@ use crate::handlers::replies;
 use crate::liveness::{RegistrationStatus, Strength};
 use crate::protocol::registration::RegistrationHeader;
 use crate::protocol::{ReadOptions, Reply};
+use crate::service::late::is_late_registration;
 use crate::service::progress::Progress;
-use crate::service::session::Session;
+use crate::service::proposer::refuse_late;
+use crate::service::repairs;
+use crate::service::revision::revision_of;
+use crate::service::sender::Sender;
 use bytes::Bytes;
 use std::sync::Arc;
-use storage::command::{Change, Name, Registration};
-use storage::route_info::{BrokerLiveInfo, RegistrationCheck};
-use storage::{ClusterVersion, Outcome, Position};
+use storage::command::{Basis, Change, DataVersion, Registration};
+use storage::route_info::RegistrationCheck;
+use storage::{ClusterVersion, Outcome, Position, RouteInfo};
 use tokio::time::Instant;
-
-/// How often a registration is compared with the table before it is proposed whole.
-const COMPARISONS_MAX: u32 = 2;
 
 /// A registration as it arrives.
 pub(in crate::service) struct Arrival {
-    pub(in crate::service) session: Arc<Session>,
-    pub(in crate::service) user: Option<Name>,
+    pub(in crate::service) sender: Sender,
     pub(in crate::service) header: RegistrationHeader,
     pub(in crate::service) body: Bytes,
     pub(in crate::service) options: ReadOptions,
     pub(in crate::service) deadline: Instant,
-    /// The revision when the first bytes of its frame came, if the frame took more than one read.
-    pub(in crate::service) begun_at: Option<u64>,
 }
 
 /// Begins a registration.
 pub(in crate::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) -> Progress {
-    let Arrival { session, user, header, body, options, deadline, begun_at } = arrival;
+    let Arrival { sender, header, body, options, deadline } = arrival;
     let pending = PendingRegistration {
         registrar: Arc::clone(registrar),
-        unregister_count: session.unregister_count(),
-        session,
-        user,
-        found: registrar.table().live(&header.key).cloned(),
+        unregister_count: sender.session.unregister_count(),
+        sender,
         received: ReceivedRegistration::new(header, body),
         options,
         deadline,
-        conflicts: 0,
-        begun_at,
+        is_superseded: false,
     };
     // A large body may wait, and get SYSTEM_BUSY in the end. Most brokers send no other heartbeat, and must not expire since
     // this node is overloaded.
-    if pending.found.is_some()
-        && pending.received.is_large()
+    if pending.received.is_large()
+        && registrar.table().live(pending.received.key()).is_some()
         && let Err(busy) = pending.heartbeat(Strength::Weak)
     {
         return pending.refuse(busy);
@@ -62,20 +57,24 @@ pub(in crate::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) ->
 /// A registration without a reply yet.
 struct PendingRegistration {
     registrar: Arc<Registrar>,
-    session: Arc<Session>,
-    /// The user whose signature it has.
-    user: Option<Name>,
+    sender: Sender,
     received: ReceivedRegistration,
     options: ReadOptions,
     deadline: Instant,
     /// UNREGISTER requests that had come over the connection before it.
     unregister_count: u64,
-    /// Times that the group version changed while the leader confirmed it.
-    conflicts: u32,
-    /// What the table had of its broker when this registration arrived.
-    found: Option<BrokerLiveInfo>,
-    /// See [`Arrival::begun_at`].
-    begun_at: Option<u64>,
+    /// It is late, but the table has all that it says.
+    is_superseded: bool,
+}
+
+/// How the comparison of a registration with the table ends.
+enum Verdict {
+    /// It changes nothing at this group version, if the leader confirms that.
+    Unchanged(Position),
+    /// The leader has shown that the table matches it at this revision.
+    Accepted(u64),
+    /// The table refuses it.
+    Refused(Outcome),
 }
 
 impl PendingRegistration {
@@ -84,149 +83,187 @@ impl PendingRegistration {
         if let Err(reply) = self.received.check_key() {
             return self.refuse(reply);
         }
-        if let Some(version) = self.received.known_at(&self.registrar) {
-            self.registrar.counters.known_digest.add_one();
-            return self.unchanged(version);
-        }
-        if let Some(known) = self.received.ask_leader(&self.registrar, self.deadline).await {
-            self.registrar.counters.known_by_leader.add_one();
-            // Only a broker that was found has had a session here meanwhile, which holds it against a disconnect elsewhere.
-            return if known.is_new && self.found.is_some() {
-                self.already_applied()
-            } else {
-                self.unchanged(known.version)
-            };
+        if !self.needs_repair() {
+            if let Some(version) = self.received.known_at(&self.registrar) {
+                self.registrar.counters.known_digest.add_one();
+                return self.unchanged(version);
+            }
+            if let Some(version) = self.received.ask_leader(&self.registrar, self.deadline).await {
+                self.registrar.counters.known_by_leader.add_one();
+                return self.unchanged(version);
+            }
         }
         if let Err(reply) = self.received.check_crc() {
             return self.refuse(reply);
         }
         let _in_progress = self.received.begin(&self.registrar);
-        self.compare_and_propose().await
+        self.parse_and_apply().await
     }
 
-    /// Parses the registration and compares it with the table; proposes the difference.
-    async fn compare_and_propose(mut self) -> Progress {
+    /// Whether the table may lack a change of this broker. Then a body that is known to change nothing may bring it.
+    fn needs_repair(&self) -> bool {
+        self.registrar.repairs.is_pending(&self.registrar.table(), self.received.key())
+    }
+
+    /// Parses the registration, and brings the table in line with it.
+    async fn parse_and_apply(mut self) -> Progress {
         if let Err(reply) = self.received.charge(&self.registrar, self.deadline).await {
             return self.refuse(reply);
         }
-        // Another node may have registered it while it waited for room.
-        if let Some(version) = self.received.known_at(&self.registrar) {
+        let parsed = if self.needs_repair() {
+            self.received.parse_whole(&self.registrar).await
+        } else if let Some(version) = self.received.known_at(&self.registrar) {
+            // Another node registered it while it waited for the budget.
             self.received.give_back();
             self.registrar.counters.known_digest.add_one();
             return self.unchanged(version);
-        }
-        let mut parsed = match self.received.parse(&self.registrar).await {
+        } else {
+            self.received.parse(&self.registrar).await
+        };
+        let mut parsed = match parsed {
             Ok(parsed) => Arc::new(parsed),
             Err(reply) => return self.refuse(reply),
         };
         self.received.give_back_skipped(&parsed);
+        match self.compare_and_propose(&mut parsed).await {
+            Ok(Verdict::Unchanged(version)) => {
+                self.received.give_back();
+                self.registrar.counters.unchanged.add_one();
+                self.unchanged(version)
+            }
+            Ok(Verdict::Accepted(revision)) => {
+                // The proposal opened its session, so this cannot fail.
+                let _ = self.heartbeat(Strength::Strong);
+                self.accept(revision)
+            }
+            Ok(Verdict::Refused(outcome)) => self.refused_by_table(&outcome, &parsed),
+            Err(reply) => self.finish(reply),
+        }
+    }
+
+    /// Proposes the difference to the table, again after each conflict, until the deadline.
+    async fn compare_and_propose(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
+        // The group version that the leader is known to have had since this registration arrived.
         let mut at_leader = None;
-        for _ in 0..COMPARISONS_MAX {
-            let comparison = match self.received.compare(&self.registrar, &mut parsed, self.deadline).await {
-                Ok(comparison) => comparison,
-                Err(reply) => return Progress::Done(reply),
-            };
-            // After the comparison: a later one that is applied from here on makes the difference a conflict.
-            if self.is_superseded(&parsed) {
-                return self.already_applied();
+        loop {
+            let comparison = self.received.compare(&self.registrar, parsed, self.deadline).await?;
+            let version = comparison.version;
+            if let Some(invalidation) = self.repair(parsed, version) {
+                if matches!(
+                    self.propose(Change::RegisterBroker(invalidation)).await?,
+                    (Outcome::Done { .. }, _)
+                ) {
+                    self.registrar.repairs.forget(self.received.key());
+                }
+                continue;
             }
             let difference = match comparison.check {
-                // Another copy of it was faster. The leader has just answered with this very state: that confirms it.
-                RegistrationCheck::Unchanged if at_leader == Some(comparison.version) => {
+                // Another copy of it was faster.
+                RegistrationCheck::Unchanged if at_leader == Some(version) => {
                     self.registrar.counters.unchanged.add_one();
-                    self.session_is_strong();
-                    return self.accept(Some(comparison.version.index));
+                    return Ok(Verdict::Accepted(version.index));
                 }
-                RegistrationCheck::Unchanged => {
-                    drop(parsed);
-                    self.received.give_back();
-                    self.registrar.counters.unchanged.add_one();
-                    return self.unchanged(comparison.version);
+                RegistrationCheck::Unchanged => return Ok(Verdict::Unchanged(version)),
+                RegistrationCheck::Refused(outcome) if at_leader.is_some() => {
+                    return Ok(Verdict::Refused(outcome));
                 }
-                RegistrationCheck::Refused(outcome) => return self.refused_by_table(&outcome, &parsed),
-                RegistrationCheck::Differs(difference) => *difference,
+                RegistrationCheck::Refused(_) => {
+                    self.catch_up().await?;
+                    at_leader = Some(self.registrar.table().group_version(self.received.broker()));
+                    continue;
+                }
+                RegistrationCheck::Differs(difference) => difference,
             };
-            if self.registrar.table().settings().delete_topic_with_broker_registration {
-                self.registrar.flapping.check(self.received.key(), &difference);
+            // After the comparison: whatever is applied from here on makes the difference a conflict.
+            let table = self.registrar.table();
+            if is_late_registration(&self.sender, &table, &difference) {
+                return self.drop_late(&table, &difference).map(|()| Verdict::Unchanged(version));
             }
-            self.registrar.counters.differences.add_one();
-            match self.propose(difference).await {
-                Ok((Outcome::Conflict { group_version }, _)) => {
+            drop(table);
+            match self.propose_difference(difference).await? {
+                (Outcome::Conflict { group_version }, _) => {
                     self.registrar.counters.conflicts.add_one();
                     at_leader = Some(group_version);
-                    let index = group_version.index;
-                    if let Err(error) = self.registrar.node.wait_applied(index, self.deadline).await {
-                        self.registrar.counters.no_leader.add_one();
-                        return Progress::Done(replies::of_read_error(&error));
+                }
+                (Outcome::Done { changed }, position) => {
+                    if changed {
+                        self.received.remember(&self.registrar, position, parsed).await;
                     }
+                    return Ok(Verdict::Accepted(position.index));
                 }
-                Ok((Outcome::Done { changed: true }, position)) => {
-                    return self.difference_applied(position, &parsed).await;
-                }
-                Ok((outcome, position)) => return self.applied(&outcome, position, parsed).await,
-                Err(reply) => return Progress::Done(reply),
+                (outcome, _) => return Ok(Verdict::Refused(outcome)),
             }
         }
-        if parsed.is_whole() {
-            self.propose_whole(parsed).await
+    }
+
+    /// If this registration shows that an earlier change was lost: a command that only invalidates the table's
+    /// DataVersion. The registration then differs from it, and all its topics are compared.
+    fn repair(&self, parsed: &ParsedRegistration, group_version: Position) -> Option<Box<Registration>> {
+        let (table, key, sent) = (self.registrar.table(), self.received.key(), parsed.registration());
+        let live = table.live(key)?;
+        let is_needed = parsed.is_whole()
+            && (&live.broker, live.id, live.data_version) == (&sent.broker, sent.id, sent.data_version)
+            && self.registrar.repairs.is_pending(&table, key)
+            && !is_late_registration(&self.sender, &table, sent)
+            && self.registrar.repairs.is_needed_by(key, sent);
+        let timestamp = sent.data_version.timestamp.wrapping_sub(1);
+        is_needed.then(|| {
+            Box::new(Registration {
+                data_version: DataVersion { timestamp, ..sent.data_version },
+                topics: Vec::new(),
+                static_infos: Vec::new(),
+                basis: Basis::Difference { group_version, topic_count: 0, absent: Vec::new() },
+                ..sent.clone()
+            })
+        })
+    }
+
+    /// Succeeds if the table has all that a late registration says.
+    fn drop_late(&mut self, table: &RouteInfo, difference: &Registration) -> Result<(), Reply> {
+        let key = self.received.key();
+        let has_role = table
+            .live(key)
+            .is_some_and(|live| (&live.broker, live.id) == (&difference.broker, difference.id));
+        if has_role && difference.topics.is_empty() && difference.static_infos.is_empty() {
+            self.is_superseded = true;
+            return Ok(());
+        }
+        self.registrar.repairs.remember(table, key, repairs::suspects(table, difference));
+        self.registrar.counters.refused.add_one();
+        Err(replies::of_propose_error(&refuse_late(&self.sender)))
+    }
+
+    async fn propose_difference(&self, difference: Box<Registration>) -> Result<(Outcome, Position), Reply> {
+        let (table, key) = (self.registrar.table(), self.received.key());
+        if table.settings().delete_topic_with_broker_registration {
+            self.registrar.flapping.check(key, &difference);
+        }
+        self.registrar.counters.differences.add_one();
+        let suspects = repairs::suspects(&table, &difference);
+        let change = if table.cluster_version() >= ClusterVersion::FOURTH {
+            Change::RegisterBrokerWithDigest(difference, self.received.digest())
         } else {
-            self.parse_and_propose_whole().await
+            Change::RegisterBroker(difference)
+        };
+        drop(table);
+        let proposed = self.propose(change).await;
+        match proposed {
+            Ok((Outcome::Done { changed: true }, _)) => self.audit_change(),
+            Ok(_) => {}
+            Err(_) => self.registrar.repairs.remember(&self.registrar.table(), key, suspects),
         }
+        proposed
     }
 
-    /// Whether a later registration of the broker was applied since this one arrived. A broker that is behind from the
-    /// first moment on has lost its data and starts over; it is accepted, as in Java.
-    fn is_superseded(&self, parsed: &ParsedRegistration) -> bool {
-        let at_first = self
-            .found
-            .as_ref()
-            .filter(|live| self.begun_at.is_none_or(|begun| live.incarnation.index <= begun));
-        let starts_over = self.conflicts == 0 && at_first.is_some_and(|live| is_later(live, parsed));
-        !starts_over
-            && self.registrar.table().live(self.received.key()).is_some_and(|live| is_later(live, parsed))
-    }
-
-    /// While this registration waited, the same or a later one of its broker came through another node and was applied.
-    /// To carry this one out would take a later one back.
-    fn already_applied(self) -> Progress {
-        if let Err(busy) = self.heartbeat(Strength::Strong) {
-            return self.refuse(busy);
-        }
-        let revision = self.registrar.table().revision().map(|id| id.index);
-        self.accept(revision)
-    }
-
-    /// Whether an UNREGISTER came after it over its connection and was carried out while it waited for the leader: a
-    /// proposal now would bring back a broker that has stopped.
-    fn has_unregistered(&self) -> bool {
-        self.session.unregister_count() != self.unregister_count
-    }
-
-    /// The leader does not have the broker, though the table of this node has: the leader decides.
-    async fn parse_and_propose_whole(mut self) -> Progress {
-        if self.has_unregistered() {
-            return Progress::Done(Reply::error(
-                "the broker unregistered while its registration was under way",
-            ));
-        }
-        if let Err(reply) = self.received.charge(&self.registrar, self.deadline).await {
-            return self.refuse(reply);
-        }
-        match self.received.parse_whole(&self.registrar).await {
-            Ok(whole) => self.propose_whole(Arc::new(whole)).await,
-            Err(reply) => self.refuse(reply),
-        }
-    }
-
-    async fn propose_whole(self, whole: Arc<ParsedRegistration>) -> Progress {
-        if self.is_superseded(&whole) {
-            return self.already_applied();
-        }
-        self.registrar.counters.wholes.add_one();
-        match self.propose(whole.registration().clone()).await {
-            Ok((outcome, position)) => self.applied(&outcome, position, whole).await,
-            Err(reply) => Progress::Done(reply),
-        }
+    /// Returns once this node has applied the outcome, and so has the group version of a conflict.
+    async fn propose(&self, change: Change) -> Result<(Outcome, Position), Reply> {
+        // The broker is alive, whatever becomes of the proposal.
+        self.heartbeat(Strength::Weak)?;
+        let proposed = self.registrar.proposer.propose(&self.sender, change, self.deadline).await;
+        proposed.map(|done| (done.outcome, done.position)).map_err(|error| {
+            self.registrar.counters.no_leader.add_one();
+            replies::of_propose_error(&error)
+        })
     }
 
     /// It changes nothing: it is a heartbeat, if the leader confirms that the broker is registered.
@@ -237,106 +274,65 @@ impl PendingRegistration {
         Progress::Concurrent(Box::pin(self.confirm(version)))
     }
 
-    async fn confirm(mut self, version: Position) -> Progress {
+    async fn confirm(self, version: Position) -> Progress {
         let status = tokio::select! {
             biased;
             status = self.registrar.liveness.confirm(self.received.key(), self.deadline) => status,
             () = self.registrar.node.leaderless() => RegistrationStatus::NotNow,
         };
-        let applied = match status {
-            RegistrationStatus::Registered { applied, .. } => applied,
-            RegistrationStatus::NotRegistered => {
-                return Progress::Ordered(Box::pin(self.parse_and_propose_whole()));
-            }
+        let caught_up = match status {
+            RegistrationStatus::Registered { applied, .. } => self.wait_applied(applied).await,
+            RegistrationStatus::NotRegistered => self.catch_up().await,
             RegistrationStatus::NotNow => {
                 self.registrar.counters.no_leader.add_one();
-                return Progress::Done(Reply::error("no leader confirmed the registration in time"));
+                Err(Reply::error("no leader confirmed the registration in time"))
             }
         };
-        if let Err(error) = self.registrar.node.wait_applied(applied, self.deadline).await {
-            self.registrar.counters.no_leader.add_one();
-            return Progress::Done(replies::of_read_error(&error));
+        if let Err(reply) = caught_up {
+            return self.finish(reply);
         }
         // The registration may undo a change that was applied meanwhile: the deletion of a topic, for example.
         let table = self.registrar.table();
-        let same_version = table.group_version(self.received.broker()) == version;
-        if table.live(self.received.key()).is_some() && (same_version || self.has_unregistered()) {
-            return self.accept(table.revision().map(|id| id.index));
+        let is_confirmed = matches!(status, RegistrationStatus::Registered { .. })
+            && table.live(self.received.key()).is_some()
+            && table.group_version(self.received.broker()) == version;
+        if is_confirmed {
+            return self.accept(revision_of(&table));
         }
-        self.conflicts += 1;
-        Progress::Ordered(if self.conflicts < COMPARISONS_MAX && !self.has_unregistered() {
-            Box::pin(self.compare_and_propose())
-        } else {
-            Box::pin(self.parse_and_propose_whole())
-        })
+        Progress::Ordered(Box::pin(self.start_over()))
     }
 
-    /// The difference was applied at the group version that it was computed against: at this position the table has
-    /// everything as the broker sent it.
-    async fn difference_applied(self, position: Position, parsed: &Arc<ParsedRegistration>) -> Progress {
-        self.session_is_strong();
-        self.received.remember(&self.registrar, position, parsed).await;
-        self.accept(Some(position.index))
-    }
-
-    /// The log had another outcome.
-    async fn applied(
-        mut self,
-        outcome: &Outcome,
-        position: Position,
-        mut parsed: Arc<ParsedRegistration>,
-    ) -> Progress {
-        if !matches!(outcome, Outcome::Done { .. }) {
-            return self.refused_by_table(outcome, &parsed);
+    /// The table changed while the leader was asked.
+    async fn start_over(mut self) -> Progress {
+        // An UNREGISTER that followed it may be applied by now. A proposal would bring back a broker that has stopped.
+        if self.sender.session.unregister_count() != self.unregister_count {
+            return self.finish(Reply::error("the broker unregistered while its registration was under way"));
         }
-        self.session_is_strong();
-        // The comparison remembers the digest, if nothing else has changed the broker name by now.
-        let _ = self.received.compare(&self.registrar, &mut parsed, self.deadline).await;
-        self.accept(Some(position.index))
+        self.is_superseded = false;
+        self.parse_and_apply().await
     }
 
-    /// Reports a heartbeat of its broker to liveness.
-    ///
-    /// # Errors
-    /// SYSTEM_BUSY: no further session fits.
+    /// Waits until the table has all acknowledged writes.
+    async fn catch_up(&self) -> Result<(), Reply> {
+        self.registrar
+            .node
+            .read_barrier(self.deadline)
+            .await
+            .map(drop)
+            .map_err(|error| self.read_failed(&error))
+    }
+
+    async fn wait_applied(&self, index: u64) -> Result<(), Reply> {
+        self.registrar.node.wait_applied(index, self.deadline).await.map_err(|error| self.read_failed(&error))
+    }
+
+    fn read_failed(&self, error: &raft::ReadError) -> Reply {
+        self.registrar.counters.no_leader.add_one();
+        replies::of_read_error(error)
+    }
+
     fn heartbeat(&self, strength: Strength) -> Result<(), Reply> {
-        let liveness = &self.registrar.liveness;
-        liveness.heartbeat(self.session.id, self.received.key(), strength).map_err(|_| Reply::busy())
+        let noted = self.registrar.liveness.heartbeat(self.sender.session.id, self.received.key(), strength);
+        noted.map_err(|_| Reply::busy())
     }
-
-    /// The registration was applied. Its session has been there since it was proposed, so it has its place.
-    fn session_is_strong(&self) {
-        let _ = self.heartbeat(Strength::Strong);
-    }
-
-    async fn propose(&self, registration: Registration) -> Result<(Outcome, Position), Reply> {
-        // The broker is alive, whatever becomes of the proposal.
-        self.heartbeat(Strength::Weak)?;
-        let change = if self.registrar.table().cluster_version() < ClusterVersion::FOURTH {
-            Change::RegisterBroker(Box::new(registration))
-        } else {
-            Change::RegisterBrokerWithDigest(Box::new(registration), self.received.digest())
-        };
-        let proposed = self
-            .registrar
-            .proposer
-            .propose(self.session.origin(self.user.as_ref()), change, self.deadline)
-            .await;
-        if proposed.as_ref().is_ok_and(|done| done.outcome == Outcome::Done { changed: true }) {
-            self.audit_change();
-        }
-        proposed.map(|done| (done.outcome, done.position)).map_err(|error| {
-            self.registrar.counters.no_leader.add_one();
-            replies::of_propose_error(&error)
-        })
-    }
-}
-
-/// Whether a broker in the table has a later DataVersion than a registration of it.
-fn is_later(live: &BrokerLiveInfo, parsed: &ParsedRegistration) -> bool {
-    let (held, sent) = (live.data_version, parsed.registration().data_version);
-    live.broker == parsed.registration().broker
-        && held.state_version == sent.state_version
-        && held.timestamp >= sent.timestamp
-        && held.counter > sent.counter
 }

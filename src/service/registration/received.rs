@@ -2,7 +2,7 @@
 
 use super::digest_cache::InProgress;
 use super::known_topics::KnownTopics;
-use super::leader_digests::{self, Recognised};
+use super::leader_digests;
 use super::parsed::{Comparison, ParsedRegistration};
 use super::registrar::Registrar;
 use crate::budget::Charge;
@@ -75,19 +75,19 @@ impl ReceivedRegistration {
         registrar.digests.unchanged_by(&registrar.table(), self.key(), self.digest())
     }
 
-    /// Asks the leader, where that may save parsing a large body. Gives its answer if it knows that the body changes
-    /// nothing at the group version of now.
-    pub(super) async fn ask_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Recognised> {
+    /// Asks the leader, where that may save parsing a large body. Returns the group version of now if the leader knows
+    /// that the body changes nothing at it.
+    pub(super) async fn ask_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Position> {
         if !self.is_large() {
             return None;
         }
         // The other half of the time is left for parsing and proposing it here.
         let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
-        let known = leader_digests::ask(&registrar.node, self.key(), self.digest(), deadline).await?;
-        registrar.node.wait_applied(known.version.index, deadline).await.ok()?;
+        let version = leader_digests::ask(&registrar.node, self.key(), self.digest(), deadline).await?;
+        registrar.node.wait_applied(version.index, deadline).await.ok()?;
         let table = registrar.table();
-        registrar.digests.insert(&table, self.key(), self.digest(), known.version, None);
-        (table.group_version(self.broker()) == known.version).then_some(known)
+        registrar.digests.insert(&table, self.key(), self.digest(), version, None);
+        (table.group_version(self.broker()) == version).then_some(version)
     }
 
     /// Lets other nodes know that this one works on the body, until the result is dropped.

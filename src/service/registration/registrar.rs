@@ -11,6 +11,7 @@ use crate::budget::Budgets;
 use crate::liveness::Liveness;
 use crate::protocol::registration::RegistrationLimits;
 use crate::service::proposer::Proposer;
+use crate::service::repairs::Repairs;
 use raft::Node;
 use std::sync::Arc;
 use storage::RouteInfo;
@@ -26,6 +27,7 @@ pub(in crate::service) struct Registrar {
     pub(super) parsing: Semaphore,
     pub(super) budgets: Arc<Budgets>,
     pub(super) digests: Arc<DigestCache>,
+    pub(in crate::service) repairs: Arc<Repairs>,
     pub(super) counters: Arc<RegistrationCounters>,
     pub(super) audit: Arc<AuditLog>,
     pub(super) conflicts: ConflictLog,
@@ -54,6 +56,7 @@ impl Registrar {
             parsing: Semaphore::new(threads.max(2)),
             budgets,
             digests,
+            repairs: Arc::default(),
             counters,
             audit,
             conflicts: ConflictLog::default(),

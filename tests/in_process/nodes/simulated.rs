@@ -80,7 +80,7 @@ fn peer_address(id: u16) -> SocketAddr {
 pub(super) struct Host {
     ports: Arc<Ports>,
     peer_address: SocketAddr,
-    log: Arc<MemoryLog>,
+    pub(super) log: Arc<MemoryLog>,
     snapshots: MemorySnapshots,
     directory: Arc<MemoryDirectory>,
     runtime: Arc<SeededRuntime>,

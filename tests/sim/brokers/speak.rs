@@ -5,6 +5,7 @@
 use super::{BEAT, PATIENCE, Shared};
 use crate::dice::Dice;
 use crate::host::Moment;
+use crate::identity::{Extent, Version};
 use crate::network::client_address;
 use crate::remoting_client::RemotingClient;
 use raft::NodeId;
@@ -38,10 +39,12 @@ struct Speaking<'a> {
     weak_for: u64,
     /// Its heartbeats ask for the data version.
     queries: bool,
+    /// It registers a change as an increment. If the topics changed twice since, the first increment is lost.
+    increments: bool,
     beats: u64,
     waiting: BTreeMap<i32, Waiting>,
     /// The version that each broker of the process registered last.
-    registered_versions: Vec<u64>,
+    registered_versions: Vec<Option<Version>>,
 }
 
 /// A request without an answer.
@@ -53,15 +56,18 @@ struct Waiting {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Words {
-    Registration,
+    Registration(Version, Extent),
     Query,
     Heartbeat,
 }
 
 impl Waiting {
+    fn is_registration(&self) -> bool {
+        matches!(self.what, Words::Registration(..))
+    }
+
     fn is_late(&self, now: Moment) -> bool {
-        let registration = self.what == Words::Registration;
-        now > self.at + if registration { REGISTRATION_PATIENCE } else { PATIENCE }
+        now > self.at + if self.is_registration() { REGISTRATION_PATIENCE } else { PATIENCE }
     }
 }
 
@@ -108,9 +114,10 @@ impl<'a> Speaking<'a> {
             old_ends_after: dice.within(1, 4),
             weak_for: if dice.chance(50) { dice.within(1, 4) } else { 0 },
             queries: dice.chance(50),
+            increments: dice.chance(70),
             beats: 0,
             waiting: BTreeMap::new(),
-            registered_versions: vec![0; shared.brokers.len()],
+            registered_versions: vec![None; shared.brokers.len()],
         }
     }
 
@@ -177,16 +184,18 @@ impl<'a> Speaking<'a> {
 
     /// What it says of a broker now.
     fn words(&mut self, broker: usize) -> (Words, RemotingCommand) {
-        let version = self.shared.version.load(Ordering::Relaxed);
+        let version = *self.shared.version.lock().unwrap();
         let (identity, client) = (&self.shared.brokers[broker], &mut self.connection.client);
         let registering =
-            self.waiting.values().any(|asked| asked.broker == broker && asked.what == Words::Registration);
+            self.waiting.values().any(|asked| asked.broker == broker && asked.is_registration());
         let due = |beats: u64| {
-            beats.is_multiple_of(BEATS_PER_REGISTRATION) || version != self.registered_versions[broker]
+            beats.is_multiple_of(BEATS_PER_REGISTRATION) || Some(version) != self.registered_versions[broker]
         };
         if !registering && self.beats.checked_sub(self.weak_for).is_some_and(due) {
-            self.registered_versions[broker] = version;
-            return (Words::Registration, identity.register(client, version));
+            let before = self.registered_versions[broker].replace(version);
+            let is_change = before.is_some_and(|before| before != version && before.state == version.state);
+            let extent = if self.increments && is_change { Extent::Increment } else { Extent::Full };
+            return (Words::Registration(version, extent), identity.register(client, version, extent));
         }
         if self.queries {
             return (Words::Query, identity.query(client, version));
@@ -202,14 +211,18 @@ impl<'a> Speaking<'a> {
         let mut seen = self.shared.record.lock();
         seen.living.answered(key, (node, self.connection.number));
         match asked.what {
-            Words::Registration => {
+            Words::Registration(version, extent) => {
+                if extent == Extent::Increment {
+                    let verdict = seen.newest.increment_acknowledged(broker, version);
+                    seen.violated(verdict);
+                }
                 seen.answered(asked.at, now, node, key);
                 seen.registered(now, node, broker);
                 seen.living.registered(asked.at, key, (node, self.connection.number));
             }
             // Then it registers with its next words.
             Words::Query if answer.field("changed") == Some("true") => {
-                self.registered_versions[asked.broker] = 0
+                self.registered_versions[asked.broker] = None
             }
             Words::Query | Words::Heartbeat => {}
         }

@@ -34,7 +34,7 @@ impl FormerLeader {
     }
 
     pub(crate) fn applied(&self, id: LogId, removed: &[Removed]) -> Result<(), String> {
-        for gone in removed {
+        for gone in removed.iter().filter(|gone| gone.is_decided()) {
             let commands = self.entries.get(&id).into_iter().flatten();
             let decided = commands.filter_map(|command| match &command.change {
                 Change::RemoveBrokers(removal)

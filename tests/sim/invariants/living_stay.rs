@@ -13,6 +13,9 @@
 //! connection of the broker's former process counts too, which a node may find late: the only node that has a connection of
 //! the new one may be lost in the same second. No end counts that follows from what befell the node: the broker must have
 //! spoken over that connection since the node last was without a majority, or stood still for long.
+//!
+//! No request removes a live broker: only an ended process unregisters or has a successor. A broker leaves its id only
+//! as often as it has changed its role.
 
 use crate::host::Moment;
 use crate::network::{Ended, Place};
@@ -22,6 +25,7 @@ use raft::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::command::Cause;
+use storage::outcome::RemovedBy;
 use storage::route_info::BrokerKey;
 
 /// It must be covered for so long to be heard for sure: brokers speak every second, and packets may be late.
@@ -42,6 +46,8 @@ pub(crate) struct Life {
     pub(crate) place: Place,
     pub(crate) timeout: Duration,
     pub(crate) registered: bool,
+    /// Changes of its id that the table has not shown.
+    role_changes: u64,
     /// When it asked for the last registration that was answered with success.
     succeeded: Moment,
     /// Connections that are open as far as it knows and over which it was answered, and whether it has registered there.
@@ -64,6 +70,7 @@ impl LivingStay {
             place,
             timeout,
             registered: false,
+            role_changes: 0,
             succeeded: now,
             sessions: BTreeMap::new(),
             covered_since: None,
@@ -100,6 +107,10 @@ impl LivingStay {
         }
     }
 
+    pub(crate) fn changed_role(&mut self, key: &BrokerKey) {
+        self.lives.entry(key.clone()).and_modify(|life| life.role_changes += 1);
+    }
+
     pub(crate) fn died(&mut self, key: &BrokerKey) -> Option<Life> {
         self.lives.remove(key)
     }
@@ -123,13 +134,19 @@ impl LivingStay {
     /// `by`: the node that decided it.
     /// `ended`: the ends that nodes found of a machine's connections.
     pub(crate) fn removed(
-        &self,
+        &mut self,
         removed: &Removed,
         by: NodeId,
         reachability: &Reachability,
         ended: impl Fn(Place) -> Vec<Ended>,
     ) -> Result<(), String> {
-        let Some(life) = self.lives.get(&removed.key).filter(|life| life.registered) else { return Ok(()) };
+        let Some(life) = self.lives.get_mut(&removed.key).filter(|life| life.registered) else {
+            return Ok(());
+        };
+        if removed.cause == RemovedBy::Moved && life.role_changes > 0 {
+            life.role_changes -= 1;
+            return Ok(());
+        }
         let stretch = life.uncovered_since.map(|from| (from, removed.at)).or(life.last_uncovered);
         let places = self.places.get(&removed.key).into_iter().flatten();
         let ended: Vec<_> = places.flat_map(|place| ended(*place)).collect();
@@ -138,10 +155,13 @@ impl LivingStay {
         let excused = stretch.is_some_and(|(from, to)| {
             let lately = removed.at <= to + DECIDED_EARLIER;
             let cause = match removed.cause {
-                Cause::Expired { .. } => {
+                RemovedBy::Removal(Cause::Expired { .. }) => {
                     reachability.countable_idle(by, from.max(life.succeeded), to) + FINENESS >= life.timeout
                 }
-                Cause::Disconnected | Cause::Asked => last.is_some_and(|at| at + REPORTED_WITHIN >= from),
+                RemovedBy::Removal(Cause::Disconnected) => {
+                    last.is_some_and(|at| at + REPORTED_WITHIN >= from)
+                }
+                RemovedBy::Removal(Cause::Asked) | RemovedBy::Moved | RemovedBy::Replaced => false,
             };
             lately && cause
         });

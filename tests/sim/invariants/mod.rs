@@ -5,6 +5,7 @@ pub(crate) mod dead_leave;
 pub(crate) mod former_leader;
 pub(crate) mod guard_keeps;
 pub(crate) mod living_stay;
+pub(crate) mod newest_wins;
 pub(crate) mod notices;
 pub(crate) mod one_history;
 pub(crate) mod one_process;

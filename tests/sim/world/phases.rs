@@ -12,6 +12,7 @@ use crate::node::NODES;
 use raft::NodeId;
 use std::time::Duration;
 use storage::route_info::BrokerKey;
+use tokio::sync::oneshot::error::TryRecvError;
 
 /// Until a new cluster must be there.
 const BOOTSTRAP_MAX: Duration = Duration::from_secs(15);
@@ -55,6 +56,9 @@ impl World {
         if dice.chance(25) {
             self.an_older_copy_is_put_back(&mut dice, patience)?;
         }
+        if dice.chance(30) {
+            self.a_leader_is_deposed_within_its_lease(patience)?;
+        }
         if self.hangs {
             self.leaders_are_killed(patience)?;
         }
@@ -92,6 +96,7 @@ impl World {
             notices: seen.notices.count(),
             due_notices: seen.notices.due(),
             routes: seen.routes.judged,
+            increments: seen.newest.increments,
         })
     }
 
@@ -197,6 +202,37 @@ impl World {
         self.older_copy = None;
         self.refusals_count_from = self.now + ALERTS_LAST;
         self.until("after the newest directory was put back", patience)
+    }
+
+    /// Followers that restart forget the lease of their leader, and can elect another while it still runs. A write that
+    /// changes nothing in the old leader's table must not be acknowledged then.
+    fn a_leader_is_deposed_within_its_lease(&mut self, patience: Duration) -> Result<(), String> {
+        const KEY: &str = "lease";
+        let old = self.record.lock().reachability.leader().unwrap_or(NODES[0]);
+        self.put(old, KEY, "old")?;
+        self.cut_off(old);
+        let (now, others) = (self.now, NODES.into_iter().filter(|node| *node != old));
+        for node in others.clone() {
+            self.node(node).kill();
+            self.node(node).start(now);
+        }
+        self.step()?;
+        if self.put(others.max().unwrap(), KEY, "new")? && self.put(old, KEY, "old")? {
+            return Err(format!("node {old} acknowledged a write without a quorum"));
+        }
+        self.network.heal();
+        self.until("after a leader was deposed within its lease", patience)
+    }
+
+    /// Returns whether the write was acknowledged.
+    fn put(&mut self, node: NodeId, key: &str, value: &str) -> Result<bool, String> {
+        let mut outcome = self.node(node).puts(key, value);
+        loop {
+            match outcome.try_recv() {
+                Err(TryRecvError::Empty) => self.step()?,
+                outcome => return Ok(outcome == Ok(true)),
+            }
+        }
     }
 
     /// After a moment in which it is down, so that what it answered last is known to come from the process before.

@@ -9,20 +9,27 @@ use crate::service::progress::Progress;
 use crate::service::reader::charged;
 use crate::service::registration::parsed::ParsedRegistration;
 use crate::service::revision::with_revision;
+use crate::service::session::Claim;
 use crate::wire::codes::{request, result};
 use storage::Outcome;
 use storage::command::Name;
 use storage::outcome::ConflictKind;
 
 impl PendingRegistration {
-    pub(super) fn accept(self, revision: Option<u64>) -> Progress {
+    /// The table has the registration at this revision.
+    pub(super) fn accept(self, revision: u64) -> Progress {
         if self.registrar.addresses.check(self.received.broker(), &self.received.key().address) {
             self.registrar.counters.implausible_addresses.add_one();
         }
         self.registrar.conflicts.accepted(self.received.key());
-        let reply = broker::registered(&self.registrar.table(), self.received.key());
-        let reply = charged(reply, &self.registrar.budgets);
-        Progress::Done(with_revision(reply, self.options, revision))
+        let (table, key) = (self.registrar.table(), self.received.key());
+        if let Some(live) = table.live(key).filter(|_| !self.is_superseded) {
+            let claim = Claim { id: live.id, state_version: live.data_version.state_version, revision };
+            self.sender.session.record_claim(key, claim);
+        }
+        let reply = charged(broker::registered(&table, key), &self.registrar.budgets);
+        let reply = with_revision(reply, self.options, Some(revision));
+        self.finish(reply)
     }
 
     pub(super) fn refused_by_table(self, outcome: &Outcome, parsed: &ParsedRegistration) -> Progress {
@@ -30,7 +37,8 @@ impl PendingRegistration {
             self.registrar.counters.outdated.add_one();
             self.log_holder(parsed.registration().id);
             let reply = broker::registration_lost(&self.registrar.table());
-            return Progress::Done(charged(reply, &self.registrar.budgets));
+            let reply = charged(reply, &self.registrar.budgets);
+            return self.finish(reply);
         }
         self.refuse(replies::of_outcome(outcome, ReplyShape::Registration))
     }
@@ -48,14 +56,21 @@ impl PendingRegistration {
 
     pub(super) fn refuse(self, reply: Reply) -> Progress {
         self.registrar.counters.refused.add_one();
+        self.finish(reply)
+    }
+
+    /// Every registration ends here.
+    pub(super) fn finish(self, reply: Reply) -> Progress {
+        self.registrar.proposer.record_answer(&self.sender);
         Progress::Done(reply)
     }
 
     /// Only this place knows that a success was a change and no heartbeat. The server records failures.
     pub(super) fn audit_change(&self) {
-        let (user, code) = (self.user.as_deref().unwrap_or_default(), request::REGISTER_BROKER.to_string());
+        let (user, code) =
+            (self.sender.user.as_deref().unwrap_or_default(), request::REGISTER_BROKER.to_string());
         let request =
-            AuditedRequest::new(user, Name::clone(&self.session.peer), &code, self.received.broker());
+            AuditedRequest::new(user, Name::clone(&self.sender.session.peer), &code, self.received.broker());
         self.registrar.audit.record(request, Verdict::Allowed, result::SUCCESS, "");
     }
 }

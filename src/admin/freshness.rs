@@ -1,0 +1,53 @@
+//! What the JSON API does when this node's tables may be stale.
+
+use super::api::Readiness;
+use crate::node::RunningNode;
+use crate::service::Ready;
+use axum::extract::State;
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::Response;
+use serde::Deserialize;
+use std::sync::Arc;
+use std::time::Duration;
+use storage::RouteInfo;
+use tokio::time::Instant;
+
+/// For the leader's confirmation.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How fresh a whole table must be. By default, as fresh as the lookups of a node that serves.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Freshness {
+    /// Whatever this node has, even if it is not ready.
+    stale: bool,
+    /// With every acknowledged write.
+    linearizable: bool,
+}
+
+impl Freshness {
+    /// The tables, or the response that refuses them. Those of a node that is not ready may be empty.
+    pub(super) async fn table(&self, running: &RunningNode) -> Result<Arc<RouteInfo>, (StatusCode, String)> {
+        let unavailable = |why| (StatusCode::SERVICE_UNAVAILABLE, why);
+        let ready = *running.service.ready().borrow();
+        if !self.stale && matches!(ready, Ready::No | Ready::Behind) {
+            return Err(unavailable(format!("this node is not ready: {}\n", Readiness::of(running).reason)));
+        }
+        if self.linearizable {
+            running.node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(|error| {
+                unavailable(format!(
+                    "this node may lack acknowledged changes (`--stale` accepts that): {error}\n"
+                ))
+            })?;
+        }
+        Ok(running.node.table())
+    }
+}
+
+/// Marks every response of a node that may lack acknowledged writes.
+pub(super) async fn mark_stale(State(node): State<raft::Node>, mut response: Response) -> Response {
+    if !node.is_current() {
+        response.headers_mut().insert("x-stale", HeaderValue::from_static("true"));
+    }
+    response
+}

@@ -1,0 +1,101 @@
+//! Decides whether a broker's request is *late*: whether it may be older than something in the table that it would
+//! overwrite. A broker sends each request to all nodes, and any copy can be delayed for any length of time.
+//!
+//! A request is late if its connection is closed, or if it would overwrite something that was written after the earliest
+//! revision at which it can have been sent, unless its versions prove it newer. In doubt a request counts as late: its
+//! other copies and the broker's next registration make up for that, whereas a wrong write reaches all nodes.
+//!
+//! `docs/design/registration.md` has the reasoning.
+
+use super::sender::{Age, Sender};
+use storage::RouteInfo;
+use storage::command::{Cause, DataVersion, Name, RegisterTopic, Registration};
+use storage::outcome::{Event, RemovedBy};
+use storage::route_info::{BrokerKey, BrokerLiveInfo};
+
+/// Whether a registration is late.
+pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Registration) -> bool {
+    let key = BrokerKey { cluster: sent.cluster.clone(), address: sent.address.clone() };
+    let own = table.live(&key).or_else(|| registered_at(table, &sent.broker, &sent.address));
+    let holder = table.group(&sent.broker).and_then(|group| group.address(sent.id));
+    let holder = holder.filter(|address| **address != sent.address);
+    let holder = holder.and_then(|address| registered_at(table, &sent.broker, address));
+    sender.session.is_closed_by_peer()
+        || own
+            .map_or_else(|| was_removed(sender.age, table, &key), |own| is_overtaken(sender, &key, sent, own))
+        || holder.is_some_and(|holder| is_succeeded(sender, &key, sent, holder))
+}
+
+/// Whether an UNREGISTER is late for the registration that it would remove.
+pub(super) fn is_late_unregister(sender: &Sender, key: &BrokerKey, live: &BrokerLiveInfo) -> bool {
+    let since = match sender.session.claim(key) {
+        Some(claim) => sender.age.sent_after.max(claim.revision),
+        // A tool's connection, which may have been idle for long.
+        None => sender.age.arrived_after,
+    };
+    sender.session.is_closed_by_peer() || live.incarnation.index > since
+}
+
+/// Whether a REGISTER_TOPIC_IN_NAMESRV is late. It has no version, so only the history can tell.
+pub(super) fn is_late_topic(sender: &Sender, table: &RouteInfo, sent: &RegisterTopic) -> bool {
+    let overwrites = |broker: &Name| {
+        sent.queues
+            .iter()
+            .any(|(name, queues)| name == broker && table.queue(&sent.topic, name) != Some(*queues))
+    };
+    let origin = sender.origin();
+    let mut by_others =
+        table.audit_after(sender.age.sent_after).filter(|record| record.origin.peer != origin);
+    sender.session.is_closed_by_peer()
+        || by_others.any(|record| match &record.event {
+            Event::TopicNew { topic, broker, .. } | Event::TopicChanged { topic, broker, .. } => {
+                *topic == sent.topic && overwrites(broker)
+            }
+            _ => false,
+        })
+}
+
+fn registered_at<'t>(table: &'t RouteInfo, broker: &str, address: &Name) -> Option<&'t BrokerLiveInfo> {
+    table.live(&table.broker_key(broker, address)?)
+}
+
+/// Whether the table's registration of the same address may be the newer one.
+fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &BrokerLiveInfo) -> bool {
+    let claim = sender.session.claim(key);
+    // A process never lowers its state version. Only a new one can, with an empty store, and it has a new connection.
+    let highest = claim.map(|claim| claim.state_version.min(own.data_version.state_version));
+    if highest.is_some_and(|highest| sent.data_version.state_version < highest) {
+        return true;
+    }
+    let since = sender.age.sent_after.max(claim.map_or(0, |claim| claim.revision));
+    own.incarnation.index > since
+        && !(own.broker == sent.broker && is_newer(sent.data_version, own.data_version))
+}
+
+/// Whether the broker that has the id at another address may have claimed it later.
+fn is_succeeded(sender: &Sender, key: &BrokerKey, sent: &Registration, holder: &BrokerLiveInfo) -> bool {
+    // A promotion is news and must not wait for the next registration. A repetition can wait.
+    let repeats = sender.session.claim(key).is_some_and(|claim| claim.id == sent.id);
+    let since = if repeats { sender.age.sent_after } else { sender.age.arrived_after };
+    holder.incarnation.index > since && sent.data_version.state_version <= holder.data_version.state_version
+}
+
+/// Whether the broker left the table while its registration waited here.
+fn was_removed(age: Age, table: &RouteInfo, key: &BrokerKey) -> bool {
+    table.audit_after(age.arrived_after).any(|record| match &record.event {
+        Event::BrokerRemoved { address, cause, .. } if *address == key.address => {
+            // Otherwise the registration is fresh, and proves an expiry or a disconnect wrong.
+            age.waited_through_pause || *cause == RemovedBy::Removal(Cause::Asked)
+        }
+        _ => false,
+    })
+}
+
+/// A process raises the parts of its version together. Versions whose parts disagree are of different processes, and have
+/// no order.
+fn is_newer(sent: DataVersion, held: DataVersion) -> bool {
+    sent != held
+        && sent.state_version >= held.state_version
+        && sent.timestamp >= held.timestamp
+        && sent.counter >= held.counter
+}

@@ -1,0 +1,102 @@
+//! Who sent a write, and when. Both are checked again just before it is proposed: this node's table may have been stale
+//! when the request arrived, and the request itself may be old.
+
+use super::revision::revision_of;
+use super::session::Session;
+use std::sync::Arc;
+use storage::RouteInfo;
+use storage::command::Name;
+use storage::user::User;
+
+/// What a connection knows about a request that it has read.
+#[derive(Clone, Copy)]
+pub(crate) struct Source<'a> {
+    pub(crate) session: &'a Arc<Session>,
+    /// The user whose signature it has.
+    pub(crate) user: Option<&'a Name>,
+    /// Whether this node refuses writes without a valid signature, once there are users.
+    pub(crate) enforces_users: bool,
+    /// The revision when the first bytes of its frame came, if the frame took more than one read.
+    pub(crate) frame_revision: Option<u64>,
+}
+
+/// The sender of a write.
+pub(super) struct Sender {
+    pub(super) session: Arc<Session>,
+    pub(super) user: Option<Name>,
+    permission: Permission,
+    pub(super) age: Age,
+}
+
+/// Why a write was allowed.
+enum Permission {
+    NotEnforced,
+    /// The table had no users.
+    NoUsers,
+    /// It was signed by a user with this role and these secrets.
+    Signed(User),
+}
+
+/// How old a request can be, in revisions.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Age {
+    /// It was not sent before this revision: a broker waits for the answer to one write before it sends the next.
+    pub(super) sent_after: u64,
+    /// It did not reach this host before this revision. That leaves out delays in the network.
+    pub(super) arrived_after: u64,
+    /// It may have waited through a long pause of this node.
+    pub(super) waited_through_pause: bool,
+}
+
+impl Age {
+    /// `answered_at`: the revision of the connection's last answer. `read_at`: the revision when this node started to
+    /// read the request. `before_pause`: the revision before a pause that it may have waited through.
+    fn new(answered_at: u64, read_at: u64, before_pause: Option<u64>) -> Self {
+        let arrived_after = before_pause.map_or(read_at, |before| before.min(read_at));
+        Self {
+            sent_after: answered_at.min(arrived_after),
+            arrived_after,
+            waited_through_pause: before_pause.is_some(),
+        }
+    }
+}
+
+impl Sender {
+    /// `table`: the one that the request was authorized against. `before_pause`: see [`Age::new`].
+    pub(super) fn new(source: Source<'_>, table: &RouteInfo, before_pause: Option<u64>) -> Self {
+        let permission = match source.user.and_then(|name| table.user(name)) {
+            _ if !source.enforces_users => Permission::NotEnforced,
+            Some((_, user)) => Permission::Signed(user.clone()),
+            None => Permission::NoUsers,
+        };
+        let read_at = source.frame_revision.unwrap_or_else(|| revision_of(table));
+        Self {
+            session: Arc::clone(source.session),
+            user: source.user.cloned(),
+            permission,
+            age: Age::new(source.session.answered_at(), read_at, before_pause),
+        }
+    }
+
+    /// The sender as the history names it.
+    pub(super) fn origin(&self) -> Name {
+        let peer = &self.session.peer;
+        self.user.as_ref().map_or_else(|| peer.clone(), |user| format!("{user}@{peer}").into())
+    }
+
+    /// Whether its permission depends on the table.
+    pub(super) fn is_enforced(&self) -> bool {
+        !matches!(self.permission, Permission::NotEnforced)
+    }
+
+    /// Whether what allowed the write still holds in this table.
+    pub(super) fn is_permitted(&self, table: &RouteInfo) -> bool {
+        match &self.permission {
+            Permission::NotEnforced => true,
+            Permission::NoUsers => table.user_count() == 0,
+            Permission::Signed(signer) => {
+                self.user.as_ref().and_then(|name| table.user(name)).is_some_and(|(_, user)| user == signer)
+            }
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! A follower whose disk hangs knows of writes that it has not applied. It must not act as if they had not happened.
+
+use crate::client::{Client, request};
+use crate::nodes::{self, Node, PATIENCE, simulated};
+use raft_namesrv::access::{AclMode, signature};
+use raft_namesrv::wire::codes::request as code;
+use storage::command::{Change, Command, Origin, PutKv, SetUser};
+use storage::user::{Role, Secret, User};
+use tokio::time::Instant;
+
+/// Commits a change, and returns its revision.
+async fn commit(leader: &Node, change: Change) -> u64 {
+    let command = Command { origin: Origin::default(), change };
+    leader.running.node.propose(command, Instant::now() + PATIENCE).await.unwrap().position.index
+}
+
+fn set_user(name: &str, secret: Option<&Secret>) -> Change {
+    let user = secret.map(|secret| User { role: Role::Admin, secrets: vec![secret.clone()] });
+    Change::SetUser(SetUser { access_key: name.into(), user, force: false })
+}
+
+async fn leader_and_follower(nodes: &[Node]) -> (&Node, &Node) {
+    let leader = nodes::leader(nodes).await;
+    (&nodes[leader], &nodes[(leader + 1) % nodes.len()])
+}
+
+#[tokio::test(start_paused = true)]
+async fn it_reports_no_miss_while_committed_entries_are_not_applied() {
+    let nodes = simulated::cluster(3).await;
+    let (leader, follower) = leader_and_follower(&nodes).await;
+    let mut client = Client::connect(follower.address()).await;
+    let read = request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "last")]);
+    assert_eq!(client.ask(&read).await.code, 22);
+
+    follower.hang_disk(true);
+    let mut revision = 0;
+    for key in ["first", "last"] {
+        let put = PutKv { namespace: "n".into(), key: key.into(), value: Some("v".into()) };
+        revision = commit(leader, Change::PutKv(put)).await;
+    }
+    nodes::until("it knows of the commit", async || follower.running.node.known_commit() >= revision).await;
+    assert!(follower.revision() < revision && follower.running.node.is_current());
+    assert_eq!(client.ask(&read).await.code, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn it_forwards_no_write_of_a_deleted_user() {
+    let nodes = simulated::cluster_with(3, |config| config.server.access.mode = AclMode::Enforce).await;
+    let (leader, follower) = leader_and_follower(&nodes).await;
+    let secret = Secret::new("a long secret");
+    let put = |key| {
+        let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", key), ("value", "v")]);
+        signature::sign(put, "former", &secret)
+    };
+    commit(leader, set_user("former", Some(&secret))).await;
+    nodes::same_revision(&nodes).await;
+    let mut client = Client::connect(follower.address()).await;
+    client.done(&put("before")).await;
+
+    follower.hang_disk(true);
+    commit(leader, set_user("other", Some(&secret))).await;
+    commit(leader, set_user("former", None)).await;
+    assert!(follower.running.node.table().user("former").is_some());
+    assert_eq!(client.ask(&put("after")).await.code, 1);
+    follower.hang_disk(false);
+    nodes::same_revision(&nodes).await;
+    assert!(leader.running.node.table().kv("n", "after").is_none());
+}

@@ -1,0 +1,176 @@
+//! A broker's request that is delayed must not override what came after it. A node cannot see when a request was sent, so
+//! a request on an old connection stands for one that was delayed there.
+
+use crate::client::{Broker, Client, request};
+use crate::nodes::{self, Node, simulated};
+use raft_namesrv::wire::RemotingCommand;
+use raft_namesrv::wire::codes::request as code;
+use serde_json::json;
+
+/// A connection on which the broker has registered. All nodes have applied that.
+async fn registered(nodes: &[Node], at: usize, broker: &Broker) -> Client {
+    let mut connection = Client::connect(nodes[at].address()).await;
+    connection.done(&broker.register()).await;
+    nodes::same_revision(nodes).await;
+    connection
+}
+
+/// The ids and addresses of the broker name `b`, once all nodes agree.
+async fn members(nodes: &[Node]) -> Vec<(i64, String)> {
+    nodes::same_revision(nodes).await;
+    let table = nodes[0].running.node.table();
+    let members = table.group("b").into_iter().flat_map(|group| group.brokers.iter());
+    members.map(|(id, address)| (*id, address.to_string())).collect()
+}
+
+/// The read queues and the permission of `b_t0` and `b_t1`, once all nodes agree.
+async fn topics(nodes: &[Node]) -> [(i32, i32); 2] {
+    nodes::same_revision(nodes).await;
+    let table = nodes[0].running.node.table();
+    ["b_t0", "b_t1"].map(|topic| table.queue(topic, "b").map(|queues| (queues.read, queues.perm)).unwrap())
+}
+
+fn at(address: &str, id: i64) -> Broker {
+    Broker { address: address.into(), id, ..Broker::new("b", 2) }
+}
+
+/// The broker after a change of one topic, and the increment that registers it.
+fn changed(broker: &Broker, topic: usize, queues: i32) -> (Broker, RemotingCommand) {
+    let mut after = Broker { counter: broker.counter + 1, ..broker.clone() };
+    after.topics[topic].1 = queues;
+    let increment = Broker { topics: vec![after.topics[topic].clone()], ..after.clone() }.register();
+    (after, increment)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_registration_does_not_replace_the_successor() {
+    let nodes = simulated::cluster(3).await;
+    let mut old = registered(&nodes, 0, &at("old:1", 0)).await;
+    let _new = registered(&nodes, 1, &at("new:1", 0)).await;
+    assert_eq!(old.ask(&at("old:1", 0).register()).await.code, 1);
+    assert_eq!(members(&nodes).await, [(0, "new:1".into())]);
+
+    // Whoever read that refusal is alive.
+    old.done(&at("old:1", 0).register()).await;
+    assert_eq!(members(&nodes).await, [(0, "old:1".into())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_promoted_slave_takes_over_at_once() {
+    let nodes = simulated::cluster(3).await;
+    let mut slave = registered(&nodes, 0, &at("slave:1", 1)).await;
+    let _master = registered(&nodes, 1, &at("master:1", 0)).await;
+    slave.done(&at("slave:1", 0).register()).await;
+    assert_eq!(members(&nodes).await, [(0, "slave:1".into())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_unregister_does_not_remove_a_successor_at_the_same_address() {
+    let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
+    let (mut late, mut prompt) = (registered(&nodes, 0, &broker).await, registered(&nodes, 1, &broker).await);
+    prompt.done(&broker.unregister()).await;
+    let _successor = registered(&nodes, 1, &broker).await;
+    assert_eq!(late.ask(&broker.unregister()).await.code, 1);
+    assert_eq!(members(&nodes).await, [(0, "a:1".into())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_registration_does_not_undo_a_change_of_role() {
+    // DLedger changes the id alone; a controller raises the state version too.
+    for state_version in [0, 1] {
+        let (nodes, master) = (simulated::cluster(3).await, at("a:1", 0));
+        let (mut late, mut prompt) =
+            (registered(&nodes, 0, &master).await, registered(&nodes, 1, &master).await);
+        prompt.done(&Broker { state_version, ..at("a:1", 1) }.register()).await;
+        nodes::same_revision(&nodes).await;
+        assert_eq!(late.ask(&master.register()).await.code, 1);
+        assert_eq!(members(&nodes).await, [(1, "a:1".into())]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_new_process_may_lower_the_state_version() {
+    let nodes = simulated::cluster(3).await;
+    let mut running = registered(&nodes, 0, &Broker { state_version: 5, ..at("a:1", 1) }).await;
+    assert_eq!(running.ask(&Broker { state_version: 4, ..at("a:1", 0) }.register()).await.code, 1);
+    assert_eq!(members(&nodes).await, [(1, "a:1".into())]);
+
+    let _with_empty_store = registered(&nodes, 1, &at("a:1", 2)).await;
+    assert_eq!(members(&nodes).await, [(2, "a:1".into())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_are_read_after_their_connection_closed_change_nothing() {
+    let nodes = simulated::cluster(3).await;
+    let _alive = registered(&nodes, 1, &at("alive:1", 0)).await;
+    for (number, late) in [at("dead:1", 0).register(), at("alive:1", 0).unregister()].iter().enumerate() {
+        let counters = nodes[0].running.server.counters();
+        let (key, closed) = (number.to_string(), counters.closed_by_peer.get());
+        // It waits behind a write that cannot commit.
+        nodes.iter().for_each(|node| node.hang_disk(true));
+        let mut dead = Client::connect(nodes[0].address()).await;
+        dead.send(&request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", &key), ("value", "v")])).await;
+        dead.send(late).await;
+        drop(dead);
+        nodes::until("the close is read", async || counters.closed_by_peer.get() > closed).await;
+        nodes.iter().for_each(|node| node.hang_disk(false));
+        nodes::until("the connection has ended", async || counters.connections_now.get() == 0).await;
+        assert_eq!(members(&nodes).await, [(0, "alive:1".into())]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_overtaken_increment_is_not_acknowledged_and_the_next_full_registration_repairs_it() {
+    let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
+    let (mut late, mut prompt) = (registered(&nodes, 0, &broker).await, registered(&nodes, 1, &broker).await);
+    let (broker, first) = changed(&broker, 0, 2);
+    let (broker, second) = changed(&broker, 1, 16);
+    prompt.done(&second).await;
+    nodes::same_revision(&nodes).await;
+    assert_eq!(late.ask(&first).await.code, 1);
+    late.done(&second).await;
+    assert_eq!(topics(&nodes).await, [(4, 6), (16, 6)]);
+
+    assert_eq!(late.done(&broker.query_data_version()).await.field("changed"), Some("true"));
+    late.done(&broker.register()).await;
+    assert_eq!(topics(&nodes).await, [(2, 6), (16, 6)]);
+    assert_eq!(late.done(&broker.query_data_version()).await.field("changed"), Some("false"));
+
+    // From here on an unchanged version changes no topic again.
+    prompt.done(&request(code::WIPE_WRITE_PERM_OF_BROKER, &[("brokerName", "b")])).await;
+    late.done(&broker.register()).await;
+    assert_eq!(topics(&nodes).await, [(2, 4), (16, 4)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_increment_that_failed_without_a_majority_is_repaired() {
+    let (mut nodes, broker) = (simulated::cluster(2).await, at("a:1", 0));
+    let mut connection = registered(&nodes, 0, &broker).await;
+    let (broker, first) = changed(&broker, 0, 2);
+    let (broker, second) = changed(&broker, 1, 16);
+    let stopped = nodes.pop().unwrap().stop().await;
+    nodes[0].running.node.leaderless().await;
+    assert_eq!(connection.ask(&first).await.code, 1);
+
+    nodes.push(stopped.start().await);
+    nodes[0].ready().await;
+    connection.done(&second).await;
+    connection.done(&broker.register()).await;
+    assert_eq!(topics(&nodes).await, [(2, 6), (16, 6)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_topic_registration_does_not_undo_a_newer_one() {
+    let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
+    let (mut late, mut prompt) = (registered(&nodes, 0, &broker).await, registered(&nodes, 1, &broker).await);
+    let with_queues = |queues: i32| {
+        let queues = json!({"brokerName": "b", "perm": 6, "readQueueNums": queues, "writeQueueNums": queues});
+        let body = json!({"queueDatas": [queues]}).to_string();
+        request(code::REGISTER_TOPIC_IN_NAMESRV, &[("topic", "b_t0")]).with_body(body.into_bytes())
+    };
+    prompt.done(&with_queues(2)).await;
+    prompt.done(&with_queues(8)).await;
+    assert_eq!(late.ask(&with_queues(2)).await.code, 1);
+    late.done(&with_queues(8)).await;
+    assert_eq!(topics(&nodes).await[0], (8, 6));
+}

@@ -1,0 +1,68 @@
+//! A node that is alone or behind: what it serves, and what commands make of it.
+
+use crate::backup::write;
+use crate::client::{Client, request};
+use crate::process::{Ended, Node, cluster, failure_of, get, run, stdout_of, until};
+use raft_namesrv::wire::codes::request as code;
+use std::fs;
+
+fn value_at(node: &Node) -> Option<String> {
+    let read = request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "k")]);
+    Some(Client::connect(node.address).ok()?.ask(&read).ok()?.field("value")?.to_owned())
+}
+
+/// Kills a cluster of three once all nodes serve its last write.
+fn killed_after_a_write(nodes: Vec<Node>) -> Vec<Ended> {
+    write(&nodes[0], &["kv", "put", "n", "k", "last"]);
+    until("all nodes serve it", || nodes.iter().all(|node| value_at(node).is_some()));
+    // The commit index is written by another thread; a second round trip would write another entry.
+    until("all nodes are idle", || {
+        nodes.iter().all(|node| run(&["status", "--hash", "-n", &node.at()]).status.success())
+    });
+    nodes.iter().for_each(|node| node.pause(true));
+    nodes.into_iter().map(Node::kill).collect()
+}
+
+#[test]
+fn a_lone_survivor_serves_its_last_write_and_exports_only_on_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = killed_after_a_write(cluster(dir.path())).remove(0).start_unready();
+    node.boot_line();
+    assert_eq!(value_at(&node).as_deref(), Some("last"));
+
+    let listed = run(&["kv", "list", "-n", &node.at()]);
+    assert!(String::from_utf8_lossy(&listed.stdout).contains("last"), "{listed:?}");
+    assert!(String::from_utf8_lossy(&listed.stderr).contains("may be out of date"), "{listed:?}");
+    assert!(get(&node.http(), "/api/v1/kv").contains("x-stale: true"));
+
+    let file = dir.path().join("export");
+    for (what, exported) in [("kv", "last"), ("settings", "orderMessageEnable")] {
+        fs::write(&file, "an earlier export").unwrap();
+        let export = [what, "export", file.to_str().unwrap(), "-n", &node.at()];
+        failure_of(&export);
+        assert_eq!(fs::read_to_string(&file).unwrap(), "an earlier export");
+        stdout_of(&[&export[..], &["--stale"]].concat());
+        assert!(fs::read_to_string(&file).unwrap().contains(exported), "{what}");
+    }
+}
+
+#[test]
+fn commands_skip_a_node_that_is_not_ready() {
+    let dir = tempfile::tempdir().unwrap();
+    let serving = Node::start(&dir.path().join("serving"), &[]);
+    write(&serving, &["kv", "put", "n", "k", "kept"]);
+    let members = format!("1={}", serving.peers());
+    let waiting =
+        Node::start_unready(&dir.path().join("waiting"), &["--node-id", "2", "--members", &members]);
+
+    for path in ["/api/v1/kv", "/api/v1/brokers"] {
+        assert!(get(&waiting.http(), path).contains(" 503 "), "{path}");
+        assert!(get(&waiting.http(), &format!("{path}?stale=true")).contains(" 200 "), "{path}");
+    }
+    for command in [&["kv", "list"][..], &["kv", "export", "-"], &["brokers"]] {
+        let (_, error) = failure_of(&[command, &["--http", &waiting.http()]].concat());
+        assert!(error.contains("not ready"), "{command:?}: {error}");
+    }
+    let both = format!("{},{}", waiting.http(), serving.http());
+    assert!(stdout_of(&["kv", "export", "-", "--http", &both]).contains("kept"));
+}

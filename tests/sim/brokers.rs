@@ -56,6 +56,8 @@ pub(crate) struct Broker {
     pub(crate) timeout: Duration,
     process: Option<Process>,
     processes: u64,
+    /// It outlives a process, like the epoch of a controller.
+    state_version: u64,
     /// Until then nodes may have sessions of a former process whose machine vanished: they hold the broker.
     vanished_until: Moment,
     /// What is left of a process that signs off.
@@ -118,6 +120,7 @@ impl Broker {
             timeout,
             process: None,
             processes: 0,
+            state_version: 0,
             vanished_until: Moment::ZERO,
             leaving: Vec::new(),
         }
@@ -149,7 +152,7 @@ impl Broker {
             place: self.place,
             leaving: AtomicBool::new(false),
             hung: AtomicBool::new(false),
-            version: Mutex::new(Version { counter: self.processes * 1_000, state: 0 }),
+            version: Mutex::new(Version { counter: self.processes * 1_000, state: self.state_version }),
             bounce: Mutex::default(),
             connections: AtomicU64::new(0),
             clock: host.clock,
@@ -261,13 +264,14 @@ impl Broker {
     }
 
     /// A slave takes another id, with a higher state version.
-    pub(crate) fn changes_role(&self) {
+    pub(crate) fn changes_role(&mut self) {
         let Some(Process { shared, .. }) = self.process.as_ref().filter(|_| !self.brokers[0].is_master())
         else {
             return;
         };
         self.changes();
-        shared.version.lock().unwrap().state += 1;
+        self.state_version += 1;
+        shared.version.lock().unwrap().state = self.state_version;
         shared.record.lock().living.changed_role(&self.brokers[0].key);
     }
 

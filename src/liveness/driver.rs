@@ -290,8 +290,14 @@ impl Driver {
         let mut reply = self.with_table(|tracker, table| tracker.receive(from, message, table));
         // A confirmation acknowledges a registration, so the lease is not enough for it.
         if confirms && let Reply::Report(ReportAnswer { leader: Some(answer), .. }) = &mut reply {
-            let LeaderAnswer { applied, statuses, .. } = answer;
-            match self.read_index(Instant::now() + QUORUM_WITHIN).await {
+            let LeaderAnswer { term, applied, statuses, .. } = answer;
+            // The reporter completes the quorum if it is still in this term, which it checks in `send`.
+            let shared = self.node.load().as_ref().and_then(|node| node.read_index_with(from));
+            let index = match shared {
+                Some((led, index)) if led == *term => Some(index),
+                _ => self.read_index(Instant::now() + QUORUM_WITHIN).await,
+            };
+            match index {
                 Some(index) => *applied = index.max(*applied),
                 // The requests are repeated with the next report.
                 None => statuses.retain(|(_, status)| !matches!(status, TableStatus::Registered(_))),
@@ -301,7 +307,11 @@ impl Driver {
     }
 
     async fn send(&self, node: &Node, to: NodeId, message: Message) {
-        let reply = call(node, to, LIVENESS, &message, Instant::now() + MESSAGE_WITHIN).await;
+        let mut reply = call(node, to, LIVENESS, &message, Instant::now() + MESSAGE_WITHIN).await;
+        // The leader has counted this node in its quorum.
+        if let Some(Reply::Report(answer)) = &mut reply {
+            answer.leader.take_if(|leader| leader.term < node.stored_term());
+        }
         self.with(|tracker| tracker.sent(to, &message, reply));
     }
 

@@ -34,6 +34,14 @@ pub(crate) fn answering(raft: &Raft, within: Duration) -> BTreeSet<NodeId> {
     answered(raft).into_iter().filter(|(_, since)| *since < within).map(|(id, _)| id).collect()
 }
 
+/// Whether these nodes are a majority of the voters, and of both sets of voters while they change.
+pub(crate) fn is_quorum(raft: &Raft, nodes: [NodeId; 2]) -> bool {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let mut sets = metrics.membership_config.membership().get_joint_config().iter();
+    sets.all(|voters| 2 * voters.iter().filter(|id| nodes.contains(id)).count() > voters.len())
+}
+
 /// The entry that holds the newest membership of the log; `None` when openraft has ended.
 pub(crate) async fn newest_membership(raft: &Raft) -> Option<LogId> {
     let newest = raft.with_raft_state(|state| {

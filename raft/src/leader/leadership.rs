@@ -37,8 +37,8 @@ pub(crate) struct Leadership {
 /// The quorum of a leader.
 struct Quorum {
     term: u64,
-    /// Time since its last acknowledgement; `None` when the leader is the only voter.
-    acked_ago: Option<Duration>,
+    /// Time since its last acknowledgement.
+    acked_ago: Duration,
 }
 
 impl Leadership {
@@ -170,11 +170,6 @@ impl Leadership {
         self.quorum().map(|quorum| quorum.term)
     }
 
-    /// Whether this node leads as the only voter, so that no other node can have been elected.
-    pub(crate) fn leads_alone(&self) -> bool {
-        self.quorum().is_some_and(|quorum| quorum.acked_ago.is_none())
-    }
-
     /// The quorum behind this node's lease.
     fn quorum(&self) -> Option<Quorum> {
         use openraft::Instant as _;
@@ -185,10 +180,10 @@ impl Leadership {
             return None;
         }
         if metrics.membership_config.voter_ids().eq([self.local.id()]) {
-            return Some(Quorum { term, acked_ago: None });
+            return Some(Quorum { term, acked_ago: Duration::ZERO });
         }
         let ago = metrics.last_quorum_acked?.elapsed();
-        (ago < self.election_timeout_max()).then_some(Quorum { term, acked_ago: Some(ago) })
+        (ago < self.election_timeout_max()).then_some(Quorum { term, acked_ago: ago })
     }
 
     /// The term, if this node leads and does not transfer its leadership.
@@ -229,7 +224,7 @@ impl Leadership {
     /// majority the time counts from the last call of this function.
     pub(crate) fn since_contact(&self) -> Option<Duration> {
         if let Some(quorum) = self.quorum() {
-            self.contact.touch(quorum.acked_ago.unwrap_or_default());
+            self.contact.touch(quorum.acked_ago);
             return Some(Duration::ZERO);
         }
         self.contact.last().map(|at| at.elapsed())

@@ -69,6 +69,11 @@ impl LocalNode {
         self.diverged.load(Ordering::Relaxed)
     }
 
+    /// The term of this node's last vote. It has voted in no later one.
+    pub(crate) fn stored_term(&self) -> u64 {
+        self.log.state().vote.map_or(0, |vote| vote.term)
+    }
+
     /// This node's id.
     pub(crate) fn id(&self) -> NodeId {
         self.options.node_id

@@ -41,6 +41,7 @@ use crate::proposals::leader_client::LeaderClient;
 use crate::proposals::proposer::Proposer;
 use crate::proposals::queue::QUEUE_MAX;
 use crate::proposals::read_barrier::ReadBarrier;
+use crate::proposals::witness::Witness;
 use crate::rpc_handlers::PeerRpc;
 use crate::rpc_handlers::calls::CallRpc;
 use crate::rpc_handlers::messages::MessageHandlers;
@@ -282,14 +283,14 @@ impl Base {
     }
 
     fn read_barrier(&self, leader: &Arc<LeaderClient>) -> Arc<ReadBarrier> {
-        let Self { local, raft, leadership, lag, .. } = self;
-        Arc::new(ReadBarrier::new(
-            local.clone(),
-            raft.clone(),
-            leadership.clone(),
-            lag.clone(),
-            leader.clone(),
-        ))
+        let Self { local, raft, leadership, lag, peers, .. } = self;
+        let witness = Witness {
+            local: local.clone(),
+            raft: raft.clone(),
+            leadership: leadership.clone(),
+            peers: peers.clone(),
+        };
+        Arc::new(ReadBarrier::new(local.clone(), raft.clone(), witness, lag.clone(), leader.clone()))
     }
 
     fn catch_up(&self, read_barrier: &Arc<ReadBarrier>) -> CatchUp {

@@ -146,6 +146,20 @@ impl Node {
         self.owners.read_barrier.confirm_leadership(deadline).await
     }
 
+    /// At the leader, if it and `voter` are a quorum: its term and its commit index, without any message. The index is a
+    /// read index for a request that `voter` received earlier, provided that the voter's [`Node::stored_term`] is no
+    /// higher than this term when it learns of it.
+    #[must_use]
+    pub fn read_index_with(&self, voter: NodeId) -> Option<(u64, u64)> {
+        self.owners.read_barrier.read_index_with(voter)
+    }
+
+    /// The term of this node's last vote. Unlike [`Node::leadership`], it never lags.
+    #[must_use]
+    pub fn stored_term(&self) -> u64 {
+        self.owners.local.stored_term()
+    }
+
     /// The highest index that this node knows to be committed. It may not be applied yet.
     #[must_use]
     pub fn known_commit(&self) -> u64 {

@@ -50,6 +50,8 @@ pub(crate) enum Request {
     /// A majority of the voters has another state hash at an index than the receiver. An older build answers
     /// [`Reply::Unavailable`], and keeps serving.
     Outvoted { index: u64 },
+    /// Asks for the term of the node's last vote. An older build answers [`Reply::Unavailable`].
+    Term,
 }
 
 /// A reply.
@@ -89,6 +91,8 @@ pub(crate) enum Reply {
     Unavailable(String),
     /// To [`Request::Dial`]: which addresses were tried and what answered, if none is the node.
     Dialed { failure: Option<String> },
+    /// To [`Request::Term`].
+    Term(u64),
 }
 
 /// Log entries to append.

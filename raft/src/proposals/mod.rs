@@ -11,6 +11,7 @@
 //! - [`entry`]: commands as the bytes of an entry, which must be readable before they are appended.
 //! - [`outcome`]: what comes of a request to the leader; [`wire`] turns it into a reply and back.
 //! - [`leader_client`]: asks the leader, wherever it is, until the deadline.
+//! - [`read_barrier`]: read indexes; [`witness`] is the cheap way to one.
 //! - [`catch_up`]: asks the leader how far a node that starts must catch up.
 
 mod admission;
@@ -27,3 +28,4 @@ pub(crate) mod proposer;
 pub(crate) mod queue;
 pub(crate) mod read_barrier;
 pub(crate) mod wire;
+pub(crate) mod witness;

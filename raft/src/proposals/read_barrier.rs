@@ -2,10 +2,10 @@
 
 use super::leader_client::LeaderClient;
 use super::outcome::ProposalOutcome;
-use crate::api::ReadError;
+use super::witness::Witness;
+use crate::api::{NodeId, ReadError};
 use crate::consensus::raft::Raft;
 use crate::leader::lag::LagWatch;
-use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
 use crate::peer::message::{Reply, Request};
 use openraft::{LinearizerOption, ReadPolicy};
@@ -16,13 +16,15 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// Under load, rounds start no more often than this, so that more callers share each.
-const ROUND_INTERVAL: Duration = Duration::from_millis(1);
+const ROUND_INTERVAL: Duration = Duration::from_micros(500);
+/// After a witness has failed, which may hang or be an older build, rounds ask all voters for this long.
+const WITNESS_PAUSE: Duration = Duration::from_secs(1);
 
 /// Returns a read index, at the leader or through it.
 pub(crate) struct ReadBarrier {
     local: Arc<LocalNode>,
     raft: Raft,
-    leadership: Arc<Leadership>,
+    witness: Witness,
     lag: Arc<LagWatch>,
     leader: Arc<LeaderClient>,
     rounds_started: AtomicU64,
@@ -37,6 +39,7 @@ struct Round {
     index: u64,
     /// More than one caller used it.
     is_shared: bool,
+    witness_paused_until: Option<Instant>,
 }
 
 impl ReadBarrier {
@@ -44,12 +47,12 @@ impl ReadBarrier {
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
-        leadership: Arc<Leadership>,
+        witness: Witness,
         lag: Arc<LagWatch>,
         leader: Arc<LeaderClient>,
     ) -> Self {
         let (rounds_started, last_round) = (AtomicU64::new(0), Mutex::new(None));
-        Self { local, raft, leadership, lag, leader, rounds_started, last_round }
+        Self { local, raft, witness, lag, leader, rounds_started, last_round }
     }
 
     /// Asks the leader for an index, and waits until this node has applied it.
@@ -80,14 +83,19 @@ impl ReadBarrier {
 
     /// On the leader: how far the log is committed, once a quorum has confirmed that this node still leads.
     pub(crate) async fn confirm_leadership(&self, deadline: Instant) -> Option<u64> {
-        if self.leadership.leads_alone() {
-            return Some(self.lag.known_commit());
+        if let Some((_, index)) = self.read_index_with(self.local.id()) {
+            return Some(index);
         }
         // Boxed: openraft's future is deeply nested, and would become part of every caller's.
         timeout_at(deadline, Box::pin(self.next_round(deadline))).await.ok()?
     }
 
-    /// The same, as the outcome of a request to the leader.
+    /// See [`Node::read_index_with`](crate::Node::read_index_with).
+    pub(crate) fn read_index_with(&self, voter: NodeId) -> Option<(u64, u64)> {
+        self.witness.term_with(voter).map(|term| (term, self.lag.known_commit()))
+    }
+
+    /// [`ReadBarrier::confirm_leadership`] as the outcome of a request to the leader.
     pub(crate) async fn read_index(&self, deadline: Instant) -> ProposalOutcome<u64> {
         self.confirm_leadership(deadline).await.map_or_else(not_confirmed, ProposalOutcome::Done)
     }
@@ -107,11 +115,21 @@ impl ReadBarrier {
             _ => {}
         }
         let (number, started) = (self.rounds_started.fetch_add(1, Ordering::SeqCst) + 1, Instant::now());
-        let left = deadline.saturating_duration_since(started);
-        let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(left);
-        let index = self.raft.get_read_log_id(option).await.ok()?.0.index();
-        *last = Some(Round { number, started, index, is_shared: false });
+        let paused_until =
+            last.as_ref().and_then(|round| round.witness_paused_until).filter(|at| *at > started);
+        let (index, witness_paused_until) = if paused_until.is_none() && self.witness.confirms().await {
+            (self.lag.known_commit(), None)
+        } else {
+            (self.ask_all_voters(deadline).await?, paused_until.or(Some(started + WITNESS_PAUSE)))
+        };
+        *last = Some(Round { number, started, index, is_shared: false, witness_paused_until });
         Some(index)
+    }
+
+    async fn ask_all_voters(&self, deadline: Instant) -> Option<u64> {
+        let left = deadline.saturating_duration_since(Instant::now());
+        let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(left);
+        Some(self.raft.get_read_log_id(option).await.ok()?.0.index())
     }
 }
 

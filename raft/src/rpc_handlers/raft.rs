@@ -43,6 +43,7 @@ impl RaftRpc {
                     Err(e) => unavailable(e),
                 }
             }
+            Request::Term => Reply::Term(self.local.stored_term()),
             _ => wrong_channel(),
         }
     }

@@ -43,3 +43,21 @@ async fn it_is_current_for_a_second_and_not_for_its_lease() {
     eventually("it is not current", || node.status().leadership.leading && !node.is_current()).await;
     assert!(node.is_leader_with_lease().is_some());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_it_counts_in_its_quorum_can_tell_that_it_is_deposed() {
+    let cluster = deposed().await;
+    let (term, _) = cluster.node(1).read_index_with(2).unwrap();
+    assert!(term < cluster.node(2).stored_term());
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_follower_does_not_confirm_a_leader_of_five() {
+    let cluster = Cluster::started(5, |_| {}).await;
+    let leader = cluster.leader().await;
+    let follower = cluster.follower_of(leader);
+    assert!(cluster.node(leader).confirm_leadership(in_secs(2)).await.is_some());
+    assert_eq!(cluster.node(leader).read_index_with(follower), None);
+    (1..=5).filter(|id| ![leader, follower].contains(id)).for_each(|id| cluster.partitions.isolate(id));
+    assert_eq!(cluster.node(leader).confirm_leadership(in_secs(2)).await, None);
+}

@@ -11,7 +11,7 @@ use super::sender::{Age, Sender};
 use storage::RouteInfo;
 use storage::command::{Cause, DataVersion, Name, RegisterTopic, Registration};
 use storage::outcome::{Event, RemovedBy};
-use storage::route_info::{BrokerKey, BrokerLiveInfo};
+use storage::route_info::{BrokerKey, BrokerLiveInfo, RegistrationCheck};
 
 /// Whether a registration is late.
 pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Registration) -> bool {
@@ -26,9 +26,19 @@ pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Re
         || holder.is_some_and(|holder| is_succeeded(sender, &key, sent, holder))
 }
 
+/// Whether the table has all that a late registration says, apart from its version. `difference`: its difference to the
+/// table.
+pub(super) fn is_superseded(table: &RouteInfo, key: &BrokerKey, difference: &Registration) -> bool {
+    let Some(live) = table.live(key) else { return false };
+    let rest = Registration { data_version: live.data_version, ..difference.clone() };
+    difference.topics.is_empty()
+        && difference.static_infos.is_empty()
+        && matches!(table.check_registration(&rest), RegistrationCheck::Unchanged)
+}
+
 /// Whether an UNREGISTER is late for the registration that it would remove.
 pub(super) fn is_late_unregister(sender: &Sender, key: &BrokerKey, live: &BrokerLiveInfo) -> bool {
-    let since = match sender.session.claim(key) {
+    let since = match sender.claim(key) {
         Some(claim) => sender.age.sent_after.max(claim.revision),
         // A tool's connection, which may have been idle for long.
         None => sender.age.arrived_after,
@@ -61,10 +71,13 @@ fn registered_at<'t>(table: &'t RouteInfo, broker: &str, address: &Name) -> Opti
 
 /// Whether the table's registration of the same address may be the newer one.
 fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &BrokerLiveInfo) -> bool {
-    let claim = sender.session.claim(key);
-    // A process never lowers its state version. Only a new one can, with an empty store, and it has a new connection.
+    let claim = sender.claim(key);
+    // Within a process, a lower state version with no newer timestamp is from before a change of role. A new process has a
+    // new connection, and may have an empty store.
     let highest = claim.map(|claim| claim.state_version.min(own.data_version.state_version));
-    if highest.is_some_and(|highest| sent.data_version.state_version < highest) {
+    if highest.is_some_and(|highest| sent.data_version.state_version < highest)
+        && sent.data_version.timestamp <= own.data_version.timestamp
+    {
         return true;
     }
     let since = sender.age.sent_after.max(claim.map_or(0, |claim| claim.revision));
@@ -75,7 +88,7 @@ fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &Bro
 /// Whether the broker that has the id at another address may have claimed it later.
 fn is_succeeded(sender: &Sender, key: &BrokerKey, sent: &Registration, holder: &BrokerLiveInfo) -> bool {
     // A promotion is news and must not wait for the next registration. A repetition can wait.
-    let repeats = sender.session.claim(key).is_some_and(|claim| claim.id == sent.id);
+    let repeats = sender.claim(key).is_some_and(|claim| claim.id == sent.id);
     let since = if repeats { sender.age.sent_after } else { sender.age.arrived_after };
     holder.incarnation.index > since && sent.data_version.state_version <= holder.data_version.state_version
 }

@@ -44,7 +44,9 @@ impl Proposer {
 
     /// Records that a write of this sender is answered now.
     pub(super) fn record_answer(&self, sender: &Sender) {
-        sender.session.record_answer(revision_of(&self.node.table()));
+        if !sender.is_oneway {
+            sender.session.record_answer(revision_of(&self.node.table()));
+        }
     }
 }
 

@@ -2,10 +2,11 @@
 //! when the request arrived, and the request itself may be old.
 
 use super::revision::revision_of;
-use super::session::Session;
+use super::session::{Claim, Session};
 use std::sync::Arc;
 use storage::RouteInfo;
 use storage::command::Name;
+use storage::route_info::BrokerKey;
 use storage::user::User;
 
 /// What a connection knows about a request that it has read.
@@ -18,6 +19,7 @@ pub(crate) struct Source<'a> {
     pub(crate) enforces_users: bool,
     /// The revision when the first bytes of its frame came, if the frame took more than one read.
     pub(crate) frame_revision: Option<u64>,
+    pub(crate) is_oneway: bool,
 }
 
 /// The sender of a write.
@@ -26,6 +28,10 @@ pub(super) struct Sender {
     pub(super) user: Option<Name>,
     permission: Permission,
     pub(super) age: Age,
+    /// Its number among the writes of its connection.
+    pub(super) number: u64,
+    /// The sender does not wait for an answer.
+    pub(super) is_oneway: bool,
 }
 
 /// Why a write was allowed.
@@ -75,7 +81,14 @@ impl Sender {
             user: source.user.cloned(),
             permission,
             age: Age::new(source.session.answered_at(), read_at, before_pause),
+            number: source.session.count_write(),
+            is_oneway: source.is_oneway,
         }
+    }
+
+    /// The broker's last accepted registration on this connection, unless that was sent after this write.
+    pub(super) fn claim(&self, broker: &BrokerKey) -> Option<Claim> {
+        self.session.claim(broker).filter(|claim| claim.number < self.number)
     }
 
     /// The sender as the history names it.

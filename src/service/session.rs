@@ -19,6 +19,7 @@ pub(crate) struct Session {
     /// Address of the peer.
     pub(crate) peer: Name,
     unregister_count: AtomicU64,
+    write_count: AtomicU64,
     /// One permit: a large reply is made when the one before it was sent.
     pub(super) large_reply: Arc<Semaphore>,
     /// The revision when its last write was answered, or else when it opened.
@@ -30,6 +31,8 @@ pub(crate) struct Session {
 /// The last registration of a broker that was accepted on a connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Claim {
+    /// See [`Session::count_write`].
+    pub(super) number: u64,
     pub(super) id: i64,
     pub(super) state_version: i64,
     /// A revision at which the table matched it.
@@ -43,6 +46,7 @@ impl Session {
             id,
             peer: peer.to_string().into(),
             unregister_count: AtomicU64::new(0),
+            write_count: AtomicU64::new(0),
             large_reply: Arc::new(Semaphore::new(1)),
             answered_at: AtomicU64::new(opened_at),
             closed_by_peer: AtomicBool::new(false),
@@ -57,6 +61,11 @@ impl Session {
 
     pub(super) fn count_unregister(&self) {
         self.unregister_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Numbers a write. Writes can complete in another order.
+    pub(super) fn count_write(&self) -> u64 {
+        self.write_count.fetch_add(1, Ordering::Relaxed)
     }
 
     /// The revision when its last write was answered, or else when it opened.
@@ -83,7 +92,9 @@ impl Session {
     pub(super) fn record_claim(&self, broker: &BrokerKey, claim: Claim) {
         let mut claims = self.claims();
         if let Some(last) = claims.get_mut(broker) {
-            *last = claim;
+            if last.number < claim.number {
+                *last = claim;
+            }
         } else if claims.len() < CLAIMS_MAX {
             claims.insert(broker.clone(), claim);
         }

@@ -89,14 +89,64 @@ async fn a_late_registration_does_not_undo_a_change_of_role() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_new_process_may_lower_the_state_version() {
+async fn a_lower_state_version_needs_a_newer_timestamp_or_a_new_process() {
     let nodes = simulated::cluster(3).await;
     let mut running = registered(&nodes, 0, &Broker { state_version: 5, ..at("a:1", 1) }).await;
     assert_eq!(running.ask(&Broker { state_version: 4, ..at("a:1", 0) }.register()).await.code, 1);
     assert_eq!(members(&nodes).await, [(1, "a:1".into())]);
 
+    // With `enableSplitRegistration`, each full registration has state version 0 and a new timestamp.
+    let split = at("a:1", 3);
+    let body = String::from_utf8(split.body()).unwrap().replace("1700000000000", "1700000000001");
+    running.done(&split.register_with(body.into_bytes())).await;
+    assert_eq!(members(&nodes).await, [(3, "a:1".into())]);
+
+    running.done(&Broker { state_version: 6, ..at("a:1", 1) }.register()).await;
+    nodes::same_revision(&nodes).await;
     let _with_empty_store = registered(&nodes, 1, &at("a:1", 2)).await;
     assert_eq!(members(&nodes).await, [(2, "a:1".into())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_oneway_request_does_not_make_the_next_one_look_fresh() {
+    let (nodes, master) = (simulated::cluster(3).await, at("a:1", 0));
+    let (mut late, mut prompt) = (registered(&nodes, 0, &master).await, registered(&nodes, 1, &master).await);
+    prompt.done(&at("a:1", 1).register()).await;
+    nodes::same_revision(&nodes).await;
+    late.send(&at("a:1", 2).register().oneway()).await;
+    nodes::until("it is refused", async || nodes[0].running.service.registrations.refused.get() == 1).await;
+    assert_eq!(late.ask(&master.register()).await.code, 1);
+    assert_eq!(members(&nodes).await, [(1, "a:1".into())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unchanged_registration_does_not_undo_the_next_one_of_its_connection() {
+    let nodes = simulated::cluster(3).await;
+    let follower = (nodes::leader(&nodes).await + 1) % 3;
+    let mut connection = registered(&nodes, follower, &at("a:1", 1)).await;
+    // The node has not applied this yet when it reads both, so the first one is compared again after the second.
+    nodes[follower].hang_disk(true);
+    let mut elsewhere = Client::connect(nodes[(follower + 1) % 3].address()).await;
+    elsewhere.done(&at("other:1", 2).register()).await;
+    for id in [1, 0] {
+        connection.send(&at("a:1", id).register()).await;
+    }
+    let counted = &nodes[follower].running.service.registrations;
+    nodes::until("the second is proposed", async || counted.differences.get() == 2).await;
+    nodes[follower].hang_disk(false);
+    for _ in 0..2 {
+        connection.next().await.unwrap();
+    }
+    assert_eq!(members(&nodes).await, [(0, "a:1".into()), (2, "other:1".into())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_registration_succeeds_only_if_the_table_has_all_that_it_says() {
+    let (nodes, old) = (simulated::cluster(3).await, at("a:1", 0));
+    let (mut same, mut other) = (registered(&nodes, 0, &old).await, registered(&nodes, 1, &old).await);
+    let _new = registered(&nodes, 2, &Broker { counter: 2, ..old.clone() }).await;
+    same.done(&old.register()).await;
+    assert_eq!(other.ask(&Broker { timeout_ms: Some(77_000), ..old }.register()).await.code, 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -12,8 +12,8 @@ use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
 use crate::peer::peers::Peers;
 use futures_util::future::join_all;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use storage::LogId;
 use tokio::time::{Instant, sleep};
@@ -37,8 +37,6 @@ pub(crate) struct StateCheck {
     pub(crate) leadership: Arc<Leadership>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) transfer: Arc<LeadershipTransfer>,
-    /// Other nodes whose state differed from this node's.
-    pub(crate) diverged: Mutex<BTreeSet<NodeId>>,
 }
 
 /// The last comparison with a member.
@@ -165,12 +163,12 @@ impl StateCheck {
                  and replace the node that disagrees with the majority"
             ),
         );
-        self.lock().insert(id);
+        self.local.differing().insert(id);
     }
 
     /// Ends the alarm about a node that agrees again, or is no member any more.
     pub(crate) fn forget(&self, id: NodeId) {
-        self.lock().remove(&id);
+        self.local.differing().remove(&id);
         self.local.alerts.clear(&alert(id));
     }
 
@@ -184,7 +182,7 @@ impl StateCheck {
 
     /// Nodes whose state differed from this node's.
     pub(crate) fn diverged(&self) -> Vec<NodeId> {
-        self.lock().iter().copied().collect()
+        self.local.differing().iter().copied().collect()
     }
 
     /// The hash of the state at exactly an index; `None` when this node was not at that index.
@@ -195,9 +193,5 @@ impl StateCheck {
         self.applied.wait_for(index, Instant::now() + REACH_MAX, stop).await.ok()?;
         let table = self.applied.take_captured(index)?;
         blocking(move || Ok(table.state_hash().total)).await.ok()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        self.diverged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,8 +2,9 @@
 
 use super::{Alerts, DiskState, Lifecycle, MemberView, Start, Starts, VoteLatency};
 use crate::api::{Alert, Directory, Member, Metrics, NodeId, Options, check_peer_address};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::log::Log;
 use storage::runtime::Runtime;
 
@@ -23,6 +24,7 @@ pub(crate) struct LocalNode {
     /// How long this node took to sync its last vote.
     pub(crate) vote_sync: Arc<VoteLatency>,
     diverged: AtomicBool,
+    differing: Mutex<BTreeSet<NodeId>>,
 }
 
 impl LocalNode {
@@ -50,6 +52,7 @@ impl LocalNode {
             starts,
             vote_sync: Arc::default(),
             diverged: AtomicBool::new(false),
+            differing: Mutex::default(),
         }
     }
 
@@ -67,6 +70,11 @@ impl LocalNode {
     /// See [`LocalNode::mark_diverged`].
     pub(crate) fn is_diverged(&self) -> bool {
         self.diverged.load(Ordering::Relaxed)
+    }
+
+    /// Other nodes whose tables differed from this node's.
+    pub(crate) fn differing(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        self.differing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The term of this node's last vote. It has voted in no later one.

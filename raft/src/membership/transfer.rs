@@ -101,7 +101,8 @@ impl LeadershipTransfer {
         }
     }
 
-    /// A reachable voter to transfer to: the wanted one, or the one with the longest log.
+    /// A reachable voter to transfer to: the wanted one, or the one with the longest log. One that has diverged would
+    /// refuse.
     fn successor(&self, wanted: Option<NodeId>) -> Option<NodeId> {
         let members = self.local.members.load();
         let mut candidates = matched(&self.raft);
@@ -109,6 +110,7 @@ impl LeadershipTransfer {
             *id != self.local.id()
                 && members.is_voter(*id)
                 && self.peers.is_reachable(*id)
+                && (self.local.is_diverged() || !self.local.differing().contains(id))
                 && wanted.is_none_or(|wanted| wanted == *id)
         });
         candidates.into_iter().max_by_key(|(_, last)| *last).map(|(id, _)| id)

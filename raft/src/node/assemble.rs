@@ -359,7 +359,6 @@ impl Base {
             leadership: self.leadership.clone(),
             peers: self.peers.clone(),
             transfer: transfer.clone(),
-            diverged: std::sync::Mutex::default(),
         })
     }
 

@@ -106,10 +106,11 @@ pub(crate) struct Append {
 
 impl Append {
     /// Whether the leader's log lacks an entry that this node has applied: it has an entry of a later term at or before
-    /// that index. Only a voter that has lost acknowledged entries can cause this.
-    pub(crate) fn contradicts(&self, applied: LogId) -> bool {
+    /// that index. Only a voter that has lost acknowledged entries can cause this. The log of a deposed leader, whose term
+    /// is below this node's, proves nothing.
+    pub(crate) fn contradicts(&self, applied: LogId, term: u64) -> bool {
         let mut ids = self.entries.iter().map(|entry| entry.id).chain(self.previous).chain(self.committed);
-        ids.any(|id| id.term > applied.term && id.index <= applied.index)
+        self.vote.term >= term && ids.any(|id| id.term > applied.term && id.index <= applied.index)
     }
 
     /// The first entry that needs a later cluster version than `known`, and that version.
@@ -238,6 +239,20 @@ pub(crate) use tests::samples;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Figure 8 of the Raft paper: the leader of term 4 has committed entries of term 2 that the one of term 3 lacks.
+    #[test]
+    fn only_a_current_leader_contradicts_what_is_applied() {
+        let append = |term| Append {
+            vote: Vote { term, node: 1, committed: true },
+            previous: Some(LogId { term, index: 5 }),
+            entries: Vec::new(),
+            committed: None,
+        };
+        assert!(!append(3).contradicts(LogId { term: 2, index: 7 }, 4));
+        assert!(append(4).contradicts(LogId { term: 2, index: 7 }, 4));
+        assert!(!append(4).contradicts(LogId { term: 2, index: 4 }, 4));
+    }
 
     #[test]
     fn bytes_of_an_append_stay_what_they_are() {

@@ -62,7 +62,8 @@ impl RaftRpc {
 
     async fn append(&self, append: Append) -> Reply {
         // openraft assumes that committed entries match. The refusal also preserves the writes that only this log has.
-        if let Some(applied) = self.applied.applied().filter(|applied| append.contradicts(*applied)) {
+        let contradicted = |applied: &LogId| append.contradicts(*applied, self.local.stored_term());
+        if let Some(applied) = self.applied.applied().filter(contradicted) {
             let evidence = format!("it has applied revision {}, which the leader's log lacks", applied.index);
             self.local.mark_diverged(&evidence);
             return Reply::Unavailable(format!("the node has diverged: {evidence}"));

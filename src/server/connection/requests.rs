@@ -193,7 +193,8 @@ impl<S: ClientStream> Connection<S> {
         let span = logs_requests().then(|| enter_span(&session, &command));
         let is_member_query = member_query::is_member_query(&command);
         let enforces_users = self.shared.options.access.mode == AclMode::Enforce;
-        let source = Source { session: &session, user, enforces_users, frame_revision: self.frame_revision };
+        let (frame_revision, is_oneway) = (self.frame_revision, command.is_oneway());
+        let source = Source { session: &session, user, enforces_users, frame_revision, is_oneway };
         let reply = match self.shared.service.begin(source, command, table) {
             Progress::Done(reply) => reply,
             progress => match self.shared.admission.request(&self.permit, bytes) {

@@ -9,7 +9,7 @@ use crate::handlers::replies;
 use crate::liveness::{RegistrationStatus, Strength};
 use crate::protocol::registration::RegistrationHeader;
 use crate::protocol::{ReadOptions, Reply};
-use crate::service::late::is_late_registration;
+use crate::service::late::{is_late_registration, is_superseded};
 use crate::service::progress::Progress;
 use crate::service::proposer::refuse_late;
 use crate::service::repairs;
@@ -221,10 +221,7 @@ impl PendingRegistration {
     /// Succeeds if the table has all that a late registration says.
     fn drop_late(&mut self, table: &RouteInfo, difference: &Registration) -> Result<(), Reply> {
         let key = self.received.key();
-        let has_role = table
-            .live(key)
-            .is_some_and(|live| (&live.broker, live.id) == (&difference.broker, difference.id));
-        if has_role && difference.topics.is_empty() && difference.static_infos.is_empty() {
+        if is_superseded(table, key, difference) {
             self.is_superseded = true;
             return Ok(());
         }

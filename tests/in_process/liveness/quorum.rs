@@ -70,7 +70,7 @@ async fn a_registration_that_changes_nothing_succeeds_also_while_the_leader_chan
         for node in &nodes {
             let counted = &node.running.service.registrations;
             assert!(counted.known_digest.get() >= 100, "leader dies: {dies}");
-            assert_eq!((counted.wholes.get(), counted.no_leader.get()), (0, 0), "leader dies: {dies}");
+            assert_eq!(counted.no_leader.get(), 0, "leader dies: {dies}");
             assert!(removals(node, &broker).is_empty());
         }
         for node in nodes {

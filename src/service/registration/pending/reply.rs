@@ -24,7 +24,8 @@ impl PendingRegistration {
         self.registrar.conflicts.accepted(self.received.key());
         let (table, key) = (self.registrar.table(), self.received.key());
         if let Some(live) = table.live(key).filter(|_| !self.is_superseded) {
-            let claim = Claim { id: live.id, state_version: live.data_version.state_version, revision };
+            let (number, state_version) = (self.sender.number, live.data_version.state_version);
+            let claim = Claim { number, id: live.id, state_version, revision };
             self.sender.session.record_claim(key, claim);
         }
         let reply = charged(broker::registered(&table, key), &self.registrar.budgets);

@@ -95,7 +95,7 @@ fn the_runbook_restarts_a_cluster_that_takes_writes() {
 }
 
 #[test]
-#[ignore = "needs FORMER_BIN, a build of an earlier cluster version: run scripts/upgrade-test.sh"]
+#[ignore = "needs FORMER_BIN, an earlier build: run scripts/upgrade-test.sh"]
 fn the_runbook_upgrades_a_cluster_that_takes_writes() {
     let former = std::env::var("FORMER_BIN").expect("set FORMER_BIN, or run scripts/upgrade-test.sh");
     follow_the_runbook(Some(&former));
@@ -114,6 +114,7 @@ fn follow_the_runbook(former: Option<&str>) {
         nodes.extend(empty.iter().map(|node| node.start_by(program_by(former))));
         all_ready(&nodes);
     }
+    let raises_version = status(&nodes[0])["knownVersion"].as_u64() < known;
     let writer = Writer::start(&nodes);
     for at in 0..3 {
         let [check, drain, wait, _] = commands(&nodes, at);
@@ -121,7 +122,7 @@ fn follow_the_runbook(former: Option<&str>) {
         if status(&nodes[at])["knownVersion"] != 1 {
             until_exits(0, &drain);
         }
-        assert!(former.is_none() || status(&nodes[0])["clusterVersion"].as_u64() < known);
+        assert!(!raises_version || status(&nodes[0])["clusterVersion"].as_u64() < known);
         let node = nodes.remove(at).stop().start_unready();
         nodes.insert(at, node);
         assert_eq!(until_exits(0, &wait).matches("  yes").count(), 3);
@@ -129,7 +130,7 @@ fn follow_the_runbook(former: Option<&str>) {
     until_listed(&nodes);
     until("it is raised", || nodes.iter().all(|node| status(node)["clusterVersion"].as_u64() == known));
     writer.assert_nothing_is_lost(&nodes);
-    if let Some(former) = former {
+    if let Some(former) = former.filter(|_| raises_version) {
         let ended = nodes.remove(0).stop();
         let refused = program_by(former)
             .arg("serve")

@@ -2,7 +2,7 @@
 //!
 //! Only the time counts in which a leader runs, has a majority and was elected a while ago. A heartbeat that any node reads
 //! and a registration that is applied renew a lease. A change of leader, and a node that the leader loses or finds
-//! restarted, leave it the grace at least.
+//! restarted, leave it the grace at least. A new leader gives the whole timeout to a broker that no running node knows.
 
 use crate::host::Moment;
 use crate::node::NODES;
@@ -24,6 +24,8 @@ pub(crate) struct LeaseModel {
     /// The other nodes as that leader last saw them: process, and whether it reaches it.
     seen: BTreeMap<NodeId, (usize, bool)>,
     leases: BTreeMap<BrokerKey, Lease>,
+    /// The last process of each node that answered a broker.
+    answered_by: BTreeMap<BrokerKey, BTreeMap<NodeId, usize>>,
 }
 
 struct Lease {
@@ -52,6 +54,13 @@ impl LeaseModel {
         }
     }
 
+    /// A node answered a broker.
+    pub(crate) fn answered(&mut self, key: &BrokerKey, node: NodeId, reachability: &Reachability) {
+        if let Some((process, _)) = reachability.sight(node) {
+            self.answered_by.entry(key.clone()).or_default().insert(node, process);
+        }
+    }
+
     /// A node applied a registration.
     pub(crate) fn registered(&mut self, key: &BrokerKey) {
         if let Some(lease) = self.leases.get_mut(key) {
@@ -72,6 +81,14 @@ impl LeaseModel {
             self.leader = Some((leader, elected));
             self.seen.clear();
             self.extend(Duration::ZERO);
+            let runs = |(node, process): (&NodeId, &usize)| {
+                reachability.sight(*node).is_some_and(|(now, _)| now == *process)
+            };
+            for (key, lease) in &mut self.leases {
+                if !self.answered_by.get(key).is_some_and(|nodes| nodes.iter().any(runs)) {
+                    lease.left = lease.timeout;
+                }
+            }
         }
         if !sight.runs || !sight.fair || (sight.speaks_with.len() + 1) * 2 <= NODES.len() {
             return;

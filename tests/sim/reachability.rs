@@ -16,7 +16,8 @@ const MAYBE_LOST_AFTER: Duration = Duration::from_millis(500);
 const MAYBE_LONG_PAUSE: Duration = Duration::from_millis(2_900);
 
 /// For so long after such a time a node may not take an end for a word of the broker: old words may come before it.
-const DOUBTED_AFTER_CUT: Duration = Duration::from_millis(11_500);
+/// After a cut: a second to reconnect to peers that have restarted, the node's 10 s, and the broker's next heartbeat.
+const DOUBTED_AFTER_CUT: Duration = Duration::from_secs(12);
 const DOUBTED_AFTER_PAUSE: Duration = Duration::from_secs(3);
 
 /// What was so at a look is so now within this.

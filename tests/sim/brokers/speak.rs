@@ -7,6 +7,7 @@ use crate::dice::Dice;
 use crate::host::Moment;
 use crate::identity::{Extent, Version};
 use crate::network::client_address;
+use crate::record::Seen;
 use crate::remoting_client::RemotingClient;
 use raft::NodeId;
 use raft_namesrv::wire::RemotingCommand;
@@ -210,6 +211,8 @@ impl<'a> Speaking<'a> {
         let key = &broker.key;
         let mut seen = self.shared.record.lock();
         seen.living.answered(key, (node, self.connection.number));
+        let Seen { dead, reachability, .. } = &mut *seen;
+        dead.leases.answered(key, node, reachability);
         match asked.what {
             Words::Registration(version, extent) => {
                 if extent == Extent::Increment {

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154  # variables of interop.sh
+# shellcheck shell=bash disable=SC2034,SC2154  # variables of interop.sh
 # Sourced by interop.sh: a broker of RocketMQ 4, whose only heartbeat is its registration.
 
 start_broker_4() {

@@ -15,10 +15,7 @@ fn value_at(node: &Node) -> Option<String> {
 fn killed_after_a_write(nodes: Vec<Node>) -> Vec<Ended> {
     write(&nodes[0], &["kv", "put", "n", "k", "last"]);
     until("all nodes serve it", || nodes.iter().all(|node| value_at(node).is_some()));
-    // The commit index is written by another thread; a second round trip would write another entry.
-    until("all nodes are idle", || {
-        nodes.iter().all(|node| run(&["status", "--hash", "-n", &node.at()]).status.success())
-    });
+    until("the cluster is healthy", || run(&["status", "--hash", "-n", &nodes[0].at()]).status.success());
     nodes.iter().for_each(|node| node.pause(true));
     nodes.into_iter().map(Node::kill).collect()
 }

@@ -40,6 +40,7 @@ pub(super) fn is_superseded(table: &RouteInfo, key: &BrokerKey, difference: &Reg
 pub(super) fn is_late_unregister(sender: &Sender, key: &BrokerKey, live: &BrokerLiveInfo) -> bool {
     let since = match sender.claim(key) {
         Some(claim) => sender.age.sent_after.max(claim.revision),
+        None if sender.session.has_heartbeats() => sender.age.sent_after,
         // A tool's connection, which may have been idle for long.
         None => sender.age.arrived_after,
     };
@@ -88,7 +89,8 @@ fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &Bro
 /// Whether the broker that has the id at another address may have claimed it later.
 fn is_succeeded(sender: &Sender, key: &BrokerKey, sent: &Registration, holder: &BrokerLiveInfo) -> bool {
     // A promotion is news and must not wait for the next registration. A repetition can wait.
-    let repeats = sender.claim(key).is_some_and(|claim| claim.id == sent.id);
+    let repeats =
+        sender.claim(key).map_or_else(|| sender.session.has_heartbeats(), |claim| claim.id == sent.id);
     let since = if repeats { sender.age.sent_after } else { sender.age.arrived_after };
     holder.incarnation.index > since && sent.data_version.state_version <= holder.data_version.state_version
 }

@@ -308,6 +308,7 @@ impl Service {
         if is_too_long(&broker) {
             return Ok(());
         }
+        session.record_heartbeat();
         match request {
             Request::BrokerHeartbeat(_) => self.heartbeat(session.id, &broker, table.live(&broker).is_some()),
             _ => self.liveness.heartbeat(session.id, &broker, Strength::Weak),

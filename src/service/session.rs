@@ -25,6 +25,7 @@ pub(crate) struct Session {
     /// The revision when its last write was answered, or else when it opened.
     answered_at: AtomicU64,
     closed_by_peer: AtomicBool,
+    has_heartbeats: AtomicBool,
     claims: Mutex<BTreeMap<BrokerKey, Claim>>,
 }
 
@@ -50,6 +51,7 @@ impl Session {
             large_reply: Arc::new(Semaphore::new(1)),
             answered_at: AtomicU64::new(opened_at),
             closed_by_peer: AtomicBool::new(false),
+            has_heartbeats: AtomicBool::new(false),
             claims: Mutex::default(),
         }
     }
@@ -75,6 +77,15 @@ impl Session {
 
     pub(super) fn record_answer(&self, revision: u64) {
         self.answered_at.fetch_max(revision, Ordering::Relaxed);
+    }
+
+    /// Whether it has carried a heartbeat, and so belongs to a running broker rather than a tool.
+    pub(super) fn has_heartbeats(&self) -> bool {
+        self.has_heartbeats.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn record_heartbeat(&self) {
+        self.has_heartbeats.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn is_closed_by_peer(&self) -> bool {

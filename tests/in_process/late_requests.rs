@@ -56,6 +56,18 @@ async fn a_late_registration_does_not_replace_the_successor() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn requests_are_late_on_a_connection_that_has_carried_only_heartbeats() {
+    for (successor, late) in [("new:1", at("old:1", 0).register()), ("old:1", at("old:1", 0).unregister())] {
+        let nodes = simulated::cluster(3).await;
+        let mut old = Client::connect(nodes[0].address()).await;
+        old.done(&at("old:1", 0).heartbeat()).await;
+        let _successor = registered(&nodes, 1, &at(successor, 0)).await;
+        assert_eq!(old.ask(&late).await.code, 1);
+        assert_eq!(members(&nodes).await, [(0, successor.into())]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_promoted_slave_takes_over_at_once() {
     let nodes = simulated::cluster(3).await;
     let mut slave = registered(&nodes, 0, &at("slave:1", 1)).await;

@@ -55,7 +55,8 @@ pub fn write(
         }
     }
     let snapshots = parts.snapshots.then(|| spawn_snapshots(snapshots, &opened.directory, history.clone()));
-    let floor = model.purged.map_or(0, |purged| purged.index);
+    // An earlier round may have left a commit index.
+    let floor = model.purged.max(opened.log.state().committed).map_or(0, |id| id.index);
     let mut writer = LogWriter {
         log: opened.log,
         history,

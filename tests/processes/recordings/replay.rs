@@ -111,6 +111,9 @@ impl Replay {
     async fn connection(&mut self, conn: &str) -> io::Result<&mut Connection> {
         let server = self.server(conn);
         if !self.connections.contains_key(conn) {
+            if self.servers.len() > 1 {
+                catch_up(server).await?;
+            }
             self.connections.insert(conn.to_owned(), Connection::open(server).await?);
         }
         Ok(self.connections.get_mut(conn).unwrap())
@@ -345,4 +348,14 @@ impl Listener {
     async fn next(&mut self, within: Duration) -> Option<Decoded> {
         timeout_at(Instant::now() + within, self.frames.recv()).await.ok().flatten()
     }
+}
+
+/// Waits until a node has applied every acknowledged write. A broker's request that reaches it earlier counts as late.
+async fn catch_up(server: SocketAddr) -> io::Result<()> {
+    let header = br#"{"code":101,"extFields":{"namespace":"n","key":"k","__READ_MODE":"linearizable"},"flag":0,"language":"JAVA","opaque":1,"version":479}"#;
+    let length = u32::try_from(header.len()).unwrap();
+    let mut connection = Connection::open(server).await?;
+    let frame = [&(length + 4).to_be_bytes()[..], &length.to_be_bytes(), header].concat();
+    connection.stream.write_all(&frame).await?;
+    connection.receive(PATIENCE).await.map(drop)
 }

@@ -24,6 +24,7 @@ mod tracker;
 mod tests;
 
 pub use driver::{Liveness, Parts};
+pub(crate) use sessions::BROKERS_PER_CONNECTION_MAX;
 
 use raft::NodeId;
 use std::time::Duration;

@@ -10,7 +10,7 @@ use storage::Position;
 use storage::route_info::BrokerKey;
 
 /// Brokers that may speak over one connection.
-const BROKERS_PER_CONNECTION_MAX: usize = 1_024;
+pub(crate) const BROKERS_PER_CONNECTION_MAX: usize = 1_024;
 /// Bytes of the names of all brokers with a session, and of those with a pending disconnect: what a full report carries.
 const NAMES_BYTES_MAX: usize = 8 << 20;
 /// Pending disconnects that are kept for full reports, and departed brokers likewise.

@@ -1,6 +1,6 @@
 //! The connection that a request came over, as far as the service needs it.
 
-use crate::liveness::SessionId;
+use crate::liveness::{BROKERS_PER_CONNECTION_MAX, SessionId};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -8,9 +8,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::command::Name;
 use storage::route_info::BrokerKey;
 use tokio::sync::Semaphore;
-
-/// Brokers whose claims a connection remembers: as many as may use one connection.
-const CLAIMS_MAX: usize = 1_024;
 
 /// A connection.
 #[derive(Debug)]
@@ -106,7 +103,7 @@ impl Session {
             if last.number < claim.number {
                 *last = claim;
             }
-        } else if claims.len() < CLAIMS_MAX {
+        } else if claims.len() < BROKERS_PER_CONNECTION_MAX {
             claims.insert(broker.clone(), claim);
         }
     }

@@ -242,17 +242,17 @@ async fn heartbeats_that_repeat_count_each_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_sent_before_a_close_is_carried_out() {
     let node = Node::alone().await;
-    let broker = Broker::new("b", 2);
     let mut other = Client::connect(node.address()).await;
     let mut client = Client::connect(node.address()).await;
-    client.done(&broker.register()).await;
-    client.send(&broker.unregister()).await;
-    let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "k"), ("value", "v")]);
-    client.send(&put).await;
+    let put = |key| request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", key), ("value", "v")]);
+    let entry = |code, key| request(code, &[("namespace", "n"), ("key", key)]);
+    client.done(&put("first")).await;
+    client.send(&entry(code::DELETE_KV_CONFIG, "first")).await;
+    client.send(&put("second")).await;
     drop(client);
-    let get = request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "k")]);
-    until("the put is carried out", async || other.ask(&get).await.code == 0).await;
-    assert_eq!(other.route("b_t0").await, Err(17));
+    until("the put is applied", async || other.ask(&entry(code::GET_KV_CONFIG, "second")).await.code == 0)
+        .await;
+    assert_eq!(other.ask(&entry(code::GET_KV_CONFIG, "first")).await.code, 22);
     node.stop().await;
 }
 

@@ -114,7 +114,9 @@ impl Routes {
     fn must_know(&self, now: Moment, ask: &Ask) -> bool {
         let Some(known) = self.known.get(&ask.master) else { return false };
         let had = self.at.get(&(ask.node, ask.master.clone())).is_some_and(|at| *at <= ask.at);
-        let before_it = self.started.get(&ask.node).is_some_and(|started| *known < *started);
+        // A lookup that was sent before the restart may have been answered by the previous process.
+        let before_it =
+            self.started.get(&ask.node).is_some_and(|started| *known < *started && *started <= ask.at);
         let caught_up = before_it && !self.may_be_old(now, ask.node);
         had && *known <= ask.at || caught_up || ask.linearizable && *known <= ask.at
     }

@@ -99,7 +99,7 @@ migration-test: ## from Java's nameservers to a cluster and back, while messages
 
 MANIFESTS ?= deploy/kubernetes/raft-namesrv.yaml
 manifests: ## write the plain Kubernetes manifests from the chart
-	rendered=$$(helm template raft-namesrv deploy/kubernetes/chart --set existingSecret=raft-namesrv) && \
+	rendered=$$(helm template raft-namesrv deploy/kubernetes/chart --kube-version 1.27 --set existingSecret=raft-namesrv) && \
 	  printf '%s\n' '# Written by `make manifests`. README.md says how to use it.' "$$rendered" | grep . >$(MANIFESTS)
 
 .PHONY: chaos dead-host power-cut

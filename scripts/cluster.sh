@@ -3,7 +3,7 @@
 #   scripts/cluster.sh start          start the nodes that do not run, wait until each is ready; status 3: a port is taken
 #   scripts/cluster.sh start N        only node N
 #   scripts/cluster.sh stop [N]       end them gracefully
-#   scripts/cluster.sh kill N         kill -9 node N
+#   scripts/cluster.sh kill N         kill -9 node N; fails if it is not running
 #   scripts/cluster.sh status         what each node says about itself
 #   scripts/cluster.sh leader         the number of the leader
 #   scripts/cluster.sh addresses      the nodes' addresses, joined with ';'
@@ -124,6 +124,7 @@ case "${1:-}" in
   stop)
     if [ $# -gt 1 ]; then
       node_number "$2"
+      pid_of "$2" >/dev/null || echo "node $2 is not running in $DIR" >&2
       stop_node "$2" TERM
     else
       each stop_node TERM
@@ -131,6 +132,7 @@ case "${1:-}" in
     ;;
   kill)
     node_number "${2:-}"
+    pid_of "$2" >/dev/null || die "node $2 is not running in $DIR; is DIR the same as at its start?"
     stop_node "$2" KILL
     ;;
   status)

@@ -162,6 +162,12 @@ check 'node 1 is stopped' compose stop node1
 check '  and node 3 shows that, with its published address' wait_until 20 status_shows 3 "$(address 1) .* no answer"
 check '  and commands find the HTTP port of node 2' namesrv members list --addr "$(address 2)"
 
+is_healthy() { [ "$(docker inspect --format '{{.State.Health.Status}}' "$1")" = healthy ]; }
+check 'a container gets another HTTP port' docker run --detach --name other-port --network none raft-namesrv \
+  serve --data /var/lib/raft-namesrv --http-listen 127.0.0.1:8080
+check '  and its health check follows' wait_until 60 is_healthy other-port
+docker rm --force --volumes other-port >/dev/null
+
 check 'compose takes everything down' compose down --volumes
 check '  and leaves nothing' nothing_left
 

@@ -84,6 +84,8 @@ check '  which refuses a misspelt value' prints 'replica.* not allowed' helm tem
 check 'the API server accepts the chart with all values set' all_values_are_valid
 check '  and the plain manifests' server_accepts "$manifests"
 check '  which are what make manifests writes' manifests_are_rendered
+check 'before 1.34, the readiness probe spaces an update' prints 'successThreshold: 16$' helm template "$chart" --kube-version 1.33
+check '  and from then on minReadySeconds' prints 'minReadySeconds: 30$' helm template "$chart" --kube-version 1.34
 
 check 'the chart installs' helm install raft-namesrv "$chart" --set image.tag=latest,spreadOver=,minReadySeconds=0 \
   --set settings.orderMessageEnable=true

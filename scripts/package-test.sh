@@ -77,6 +77,12 @@ on_host sh -c "kill -9 $(unit MainPID)"
 check 'systemd restarts a killed node' eventually 30 prints '^1$' unit NRestarts
 check '  which has the key' has_the_key
 
+has_restarted_times() { [ "$(unit NRestarts)" -ge "$1" ]; }
+on_host sh -c "chmod 000 /var/lib/raft-namesrv/marker; kill -9 $(unit MainPID)"
+check 'systemd keeps restarting a node that cannot read its data' eventually 60 has_restarted_times 8
+on_host chmod 600 /var/lib/raft-namesrv/marker
+check '  until it can' has_the_key
+
 before=$(unit MainPID)
 check 'the package is upgraded' on_host apt-get install --yes /packages/2.deb
 check '  while the node runs on' prints "^$before$" unit MainPID

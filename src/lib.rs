@@ -9,6 +9,7 @@
 //!
 //! - [`counter`]: a counter for metrics. [`budget`]: the bytes
 //!   that all client connections may hold together.
+//! - `text`: files and values as people save and type them.
 //! - `printable`: text of others as a log or a terminal may show it. `logging`: the log of a node.
 //! - `peer_channels`: which messages between nodes take which channel.
 //! - [`wire`]: bytes ⇄ [`wire::RemotingCommand`].
@@ -50,6 +51,7 @@ pub mod route_cache;
 mod run;
 pub mod server;
 pub mod service;
+mod text;
 pub mod wire;
 
 pub use node::{Listeners, NodeConfig, RunError, RunningNode};

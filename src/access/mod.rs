@@ -21,6 +21,19 @@ use storage::RouteInfo;
 use storage::command::Name;
 use storage::user::Role;
 
+/// The remark of RocketMQ's brokers for a request without a signature.
+pub(crate) const UNSIGNED: &str = "username cannot be null.";
+const WRONG_SIGNATURE: &str = "check signature failed.";
+
+/// A remark as operators should read it. RocketMQ's wording is kept for the wire only.
+pub(crate) fn explained(remark: &str) -> &str {
+    match remark {
+        UNSIGNED => "the request is not signed",
+        WRONG_SIGNATURE => "the signature does not match the user's secret",
+        other => other,
+    }
+}
+
 /// What becomes of a request that lacks a signature or a role, once there are users.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -107,14 +120,11 @@ impl AccessRules {
 
 /// The remarks are those of a broker of RocketMQ 5.3 and later.
 fn authenticate<'t>(command: &RemotingCommand, table: &'t RouteInfo) -> Result<(&'t Name, Role), String> {
-    let key = command
-        .field(signature::ACCESS_KEY)
-        .filter(|key| !key.is_empty())
-        .ok_or("username cannot be null.")?;
+    let key = command.field(signature::ACCESS_KEY).filter(|key| !key.is_empty()).ok_or(UNSIGNED)?;
     let (name, user) =
         table.user(key).ok_or_else(|| format!("User:{} is not found.", audit::shortened(key)))?;
     if !user.secrets.iter().any(|secret| signature::verify(command, secret)) {
-        return Err("check signature failed.".to_owned());
+        return Err(WRONG_SIGNATURE.to_owned());
     }
     Ok((name, user.role))
 }

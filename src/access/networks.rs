@@ -1,5 +1,6 @@
 //! A list of networks, as a setting has it.
 
+use crate::text;
 use ipnet::IpNet;
 use std::fmt;
 use std::net::IpAddr;
@@ -28,7 +29,10 @@ impl FromStr for Networks {
             let network = part.parse().or_else(|_| part.parse::<IpAddr>().map(IpNet::from));
             network.map_err(|_| format!("'{part}' is neither an IP address nor a network such as 10.0.0.0/8"))
         };
-        text.split_terminator([',', ';']).map(str::trim).map(parse).collect::<Result<_, _>>().map(Self)
+        // Empty items are errors: an empty list allows every address.
+        let text = text::ascii_punctuation(text);
+        let parts = text.split_terminator(text::LIST_SEPARATORS).map(text::trim);
+        parts.map(parse).collect::<Result<_, _>>().map(Self)
     }
 }
 

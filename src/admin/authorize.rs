@@ -22,7 +22,7 @@ const FOREIGN_HEADERS: [&str; 6] =
 
 /// Whether a request needs a token. `path` may have a query.
 pub(crate) fn needs_token(method: &Method, path: &str) -> bool {
-    !matches!(*method, Method::GET | Method::HEAD)
+    !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
         || PRIVATE_PATHS.iter().any(|private| path.starts_with(private))
 }
 

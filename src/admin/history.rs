@@ -264,12 +264,12 @@ fn describe(event: &Event) -> Option<(&'static str, String)> {
             ("topicGone", format!("{topic} gone{from}"))
         }
         Event::PermissionChanged { broker, writable, why, topics } => {
-            let what = if *writable { "may be written again" } else { "may no longer be written" };
+            let what = if *writable { "restored" } else { "wiped" };
             let why = match why {
-                PermissionCause::Asked => "requested",
-                PermissionCause::MasterGone => "its master is gone, a slave acts as the master",
+                PermissionCause::Asked => "",
+                PermissionCause::MasterGone => ": its master is gone, a slave acts as the master",
             };
-            ("permissionChanged", format!("{topics} topics of {broker} {what}: {why}"))
+            ("permissionChanged", format!("write permission of {broker} {what} ({topics} topics){why}"))
         }
         Event::Conflict { kind, broker, id, holder, claimant } => (
             "conflict",

@@ -11,8 +11,8 @@ use axum::Router;
 use axum::extract::{ConnectInfo, FromRef, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
-use raft::NodeId;
+use axum::routing::{get, options, post};
+use raft::{NodeId, ProposeError};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -41,8 +41,10 @@ impl FromRef<HttpPort> for RunningNode {
 
 pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router {
     Router::new()
-        .route("/livez", get(livez))
-        .route("/readyz", get(readyz))
+        // HAProxy checks with OPTIONS, by default on `/`.
+        .route("/", options(readyz))
+        .route("/livez", get(livez).options(livez))
+        .route("/readyz", get(readyz).options(readyz))
         .route("/metrics", get(metrics))
         .route("/api/v1/status", get(status))
         .route("/api/v1/cluster", get(cluster::show))
@@ -181,9 +183,7 @@ async fn members(
     match running.node.change_members(change, Instant::now() + MEMBERS_TIMEOUT).await {
         Ok(()) => Json(running.node.status().members.iter().map(MemberView::new).collect::<Vec<_>>())
             .into_response(),
-        Err(error) => {
-            (StatusCode::CONFLICT, format!("the members were not changed: {error}\n")).into_response()
-        }
+        Err(error) => conflict(&error, "the members were not changed", "the members may have been changed"),
     }
 }
 
@@ -206,7 +206,15 @@ async fn transfer(
     match running.node.transfer(request.to, Instant::now() + TRANSFER_TIMEOUT).await {
         Ok(leader) => Json(TransferResponse { leader }).into_response(),
         Err(error) => {
-            (StatusCode::CONFLICT, format!("leadership was not transferred: {error}\n")).into_response()
+            conflict(&error, "leadership was not transferred", "leadership may have been transferred")
         }
     }
+}
+
+fn conflict(error: &ProposeError, if_refused: &str, if_unknown: &str) -> Response {
+    let text = match error {
+        ProposeError::Refused(why) => format!("{if_refused}: {why}\n"),
+        ProposeError::Unknown(why) => format!("{if_unknown}: {why}\n"),
+    };
+    (StatusCode::CONFLICT, text).into_response()
 }

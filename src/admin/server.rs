@@ -2,11 +2,12 @@
 
 use super::places::{Place, Places};
 use crate::credentials::Current;
+use crate::server::dual_stack::canonical;
 use crate::wire::TLS_HANDSHAKE;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Body as _, Incoming};
@@ -59,9 +60,13 @@ pub(super) async fn run(
         };
         match accepted {
             Ok((stream, peer)) => match places.take().await {
-                Some(place) => {
-                    drop(connections.spawn(serve(stream, peer, tls.clone(), router.clone(), place)))
-                }
+                Some(place) => drop(connections.spawn(serve(
+                    stream,
+                    canonical(peer),
+                    tls.clone(),
+                    router.clone(),
+                    place,
+                ))),
                 None => {
                     if let Some(held_back) = refused.allow() {
                         tracing::warn!(%peer, held_back, "HTTP connection refused: all others have requests under way");
@@ -135,7 +140,8 @@ async fn answer(
     place: Arc<Place>,
 ) -> Result<Response, Infallible> {
     let (mut head, body) = request.into_parts();
-    if lacks_tls && !PLAIN_PATHS.iter().any(|path| head.uri.path().starts_with(path)) {
+    let is_health_check = head.method == Method::OPTIONS && head.uri.path() == "/";
+    if lacks_tls && !is_health_check && !PLAIN_PATHS.iter().any(|path| head.uri.path().starts_with(path)) {
         return Ok((StatusCode::FORBIDDEN, "this port needs TLS: use https://, or --https\n").into_response());
     }
     head.extensions.insert(ConnectInfo(peer));

@@ -3,7 +3,7 @@
 use super::api::{UserChangeRequest, UserView};
 use super::authorize::Operator;
 use super::freshness::Freshness;
-use crate::credentials::files;
+use crate::credentials::secrets::{SecretFile, USER_SECRET_BYTES_MIN};
 use crate::node::RunningNode;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -18,8 +18,6 @@ use tokio::time::Instant;
 
 /// For the proposal.
 const CHANGE_MAX: Duration = Duration::from_millis(2500);
-/// Brokers and clients often have their secret already, and ACL 1.0 takes any of more than six characters.
-const SECRET_BYTES_MIN: usize = 7;
 
 pub(super) async fn list(State(running): State<RunningNode>, Query(freshness): Query<Freshness>) -> Response {
     freshness.table(&running).await.map(|table| views(&table)).into_response()
@@ -64,7 +62,9 @@ fn parse(request: UserChangeRequest) -> Result<SetUser, String> {
     let (access_key, user, force) = match request {
         UserChangeRequest::Delete { access_key, force } => (access_key, None, force),
         UserChangeRequest::Put { access_key, role, secrets } => {
-            let secrets = files::secrets("the user", secrets.as_bytes(), SECRET_BYTES_MIN)?;
+            let file = SecretFile::parse("the user", secrets.as_bytes())?;
+            file.check("the user", USER_SECRET_BYTES_MIN)?;
+            let secrets = file.secrets;
             if secrets.iter().any(|secret| secret.expose().len() > USER_KEY_BYTES_MAX) {
                 return Err(format!("a secret key has at most {USER_KEY_BYTES_MAX} bytes"));
             }

@@ -2,8 +2,9 @@
 
 use super::target::HTTP_SCHEME;
 use super::{Failure, advice, identity};
+use crate::access::{explained, is_change};
 use crate::credentials::tls;
-use crate::protocol::{ReadMode, properties};
+use crate::protocol::{ADDRESSES_ONLY, ReadMode, properties, remarks};
 use crate::wire::codes::{request, result};
 use crate::wire::{Decoder, RemotingCommand, Serialization, encode};
 use bytes::{Buf, BytesMut};
@@ -24,6 +25,8 @@ pub(crate) struct Client {
     received: BytesMut,
     opaque: i32,
     timeout: Duration,
+    /// What the port is, if its first bytes were of another protocol.
+    other_port: Option<&'static str>,
 }
 
 impl Client {
@@ -65,6 +68,7 @@ impl Client {
             decoder: Decoder::for_client(),
             received: BytesMut::new(),
             opaque: 0,
+            other_port: None,
             timeout,
         }
     }
@@ -82,17 +86,18 @@ impl Client {
     pub(crate) async fn call(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, Failure> {
         let deadline = Instant::now() + self.timeout;
         let ms = self.timeout.as_millis();
-        let what = format!("request {} to {}", command.code, self.address);
-        match timeout_at(deadline, self.exchange(command)).await {
-            Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(reason)) => {
-                Err(Failure::refused(format!("{what}: {reason}")).with(Some(advice::IS_IT_RUNNING)))
-            }
-            Err(_) => {
-                let failure = Failure::refused(format!("{what}: no answer in {ms} ms"));
-                Err(failure.with(Some(advice::IS_IT_RUNNING)))
-            }
+        let why = match timeout_at(deadline, self.exchange(command)).await {
+            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Err(why)) => why,
+            Err(_) => format!("no answer in {ms} ms"),
+        };
+        if let Some(port) = self.other_port {
+            return Err(
+                Failure::refused(format!("{} is {port}", self.address)).with(Some(advice::WHICH_PORT))
+            );
         }
+        let outcome = if is_change(command.code) { advice::OUTCOME_UNKNOWN } else { "" };
+        Err(self.broke(why + outcome).with(Some(advice::IS_IT_RUNNING)))
     }
 
     /// As [`Client::call`]; an answer other than success is an error with its code and remark.
@@ -109,8 +114,11 @@ impl Client {
             return Ok(answer);
         }
         let remark = answer.remark.unwrap_or_default();
-        let failure = Failure::refused(format!("{}: code {}: {}", self.address, answer.code, remark.trim()));
-        Err(failure.with(advice::about(&remark)))
+        let why = match remark.trim() {
+            remarks::DISABLED => "topic listing is off (enableAllTopicList or enableTopicList is false)",
+            other => explained(other),
+        };
+        Err(self.broke(format!("code {}: {why}", answer.code)).with(advice::about(&remark)))
     }
 
     /// Sends a one-way request.
@@ -118,14 +126,17 @@ impl Client {
     /// # Errors
     /// The connection broke.
     pub(crate) async fn send(&mut self, command: &RemotingCommand) -> Result<(), Failure> {
+        self.write_command(command).await.map_err(|error| self.broke(error))
+    }
+
+    async fn write_command(&mut self, command: &RemotingCommand) -> std::io::Result<()> {
         let (command, mut out) = (identity::get().sign(command), BytesMut::new());
         encode(&command.head(), &command.body, Serialization::Json, &mut out);
-        let written = self.write(out).await;
-        written.map_err(|e| Failure::refused(format!("request {} to {}: {e}", command.code, self.address)))
+        self.write(out).await
     }
 
     async fn exchange(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, String> {
-        self.send(command).await.map_err(|failure| failure.message)?;
+        self.write_command(command).await.map_err(|error| error.to_string())?;
         loop {
             while let Some(answer) = self.decoder.next(&mut self.received).map_err(|e| e.to_string())? {
                 // Every other answer is late: its request has timed out.
@@ -149,7 +160,14 @@ impl Client {
                 Err("the connection was closed; does the node need --tls?".to_owned())
             }
             Ok(0) => Err("the connection was closed".to_owned()),
-            Ok(_) => Ok(()),
+            Ok(_) => {
+                self.other_port = match self.received.as_ref() {
+                    [b'H', b'T', b'T', b'P', ..] => Some("an HTTP port; use --http"),
+                    [_, _, _, _, _, b'R', b'N', b'S', b'P', ..] => Some("a peer port"),
+                    _ => None,
+                };
+                Ok(())
+            }
             Err(error) => Err(error.to_string()),
         }
     }
@@ -203,7 +221,20 @@ impl Client {
         if mode == ReadMode::Linearizable {
             command = command.with("__READ_MODE", "linearizable");
         }
-        let answer = self.must(&command).await?;
+        self.ask_settings(&command).await
+    }
+
+    /// The settings that say where the node's HTTP port is. Older builds return all.
+    ///
+    /// # Errors
+    /// As [`Client::must`].
+    pub(crate) async fn addresses(&mut self) -> Result<Vec<(String, String)>, Failure> {
+        let command = self.request(request::GET_NAMESRV_CONFIG).with(ADDRESSES_ONLY, "true");
+        self.ask_settings(&command).await
+    }
+
+    async fn ask_settings(&mut self, command: &RemotingCommand) -> Result<Vec<(String, String)>, Failure> {
+        let answer = self.must(command).await?;
         Ok(String::from_utf8_lossy(&answer.body).lines().filter_map(setting).collect())
     }
 }

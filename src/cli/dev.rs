@@ -1,8 +1,10 @@
 //! `dev`: a whole cluster on this machine, each node a process of its own.
 
-use super::{Failure, output};
+use super::Failure;
+use super::output::{self, shell_word};
 use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::logging::LOG_VARIABLE;
+use crate::node::{NodeConfig, fit_open_files, raise_open_files};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -104,7 +106,7 @@ async fn boot(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) -> Resu
     // A node must never block on a full pipe.
     booted.detach_all();
     for (id, http) in waiting {
-        let program = program.display();
+        let program = shell_word(&program.to_string_lossy());
         output::line(&format!("Node {id} is not ready yet: `{program} probe --http {http}` says why."))?;
     }
     Ok(())
@@ -119,8 +121,10 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
     let port = args.port + id - 1;
     let address = format!("127.0.0.1:{port}");
     let http_address = format!("127.0.0.1:{}", port + HTTP_PORT_DISTANCE);
-    let data = args.data.join(format!("node-{id}"));
-    let flags = [
+    // The restart command must work in any directory.
+    let data =
+        std::path::absolute(&args.data).unwrap_or_else(|_| args.data.clone()).join(format!("node-{id}"));
+    let mut flags = vec![
         "serve".to_owned(),
         format!("--node-id={id}"),
         format!("--data={}", data.display()),
@@ -128,7 +132,9 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
         format!("--members={members}"),
         "-DhttpTrustLoopback=true".to_owned(),
     ];
-    let command_line = format!("{} {}", program.display(), flags.join(" "));
+    flags.extend(fitting_connection_limit());
+    let words: Vec<_> = flags.iter().map(|flag| shell_word(flag)).collect();
+    let command_line = format!("{} {}", shell_word(&program.to_string_lossy()), words.join(" "));
     let mut command = Command::new(program);
     if std::env::var_os(LOG_VARIABLE).is_none() {
         // Three logs at once would hide what this command prints.
@@ -146,6 +152,14 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
     Ok(NodeProcess { id, address, http_address, command_line, child })
 }
 
+/// Lowers `connectionsMax` to what the open-file limit allows. Each node would warn about that, and here it does not matter.
+fn fitting_connection_limit() -> Option<String> {
+    let mut config = NodeConfig::new(1, PathBuf::new());
+    fit_open_files(&mut config, raise_open_files()).ok()??;
+    let is_unset = std::env::var_os("RAFT_NAMESRV_CONNECTIONS_MAX").is_none();
+    is_unset.then(|| format!("-DconnectionsMax={}", config.server.limits.connections))
+}
+
 /// The commands name this program by its path, so that they run wherever they are copied to.
 fn introduce(program: &Path, nodes: &[NodeProcess], data: &Path) -> Result<(), Failure> {
     let rows = nodes.iter().map(|node| {
@@ -154,17 +168,17 @@ fn introduce(program: &Path, nodes: &[NodeProcess], data: &Path) -> Result<(), F
     });
     output::table(["NODE", "PID", "ADDRESS", "HTTP"], rows.collect())?;
     let all = nodes.iter().map(|node| node.address.as_str()).collect::<Vec<_>>().join(";");
-    let program = program.display();
+    let program = shell_word(&program.to_string_lossy());
     output::text(&format!(
         "\nFor brokers and clients: NAMESRV_ADDR='{all}'\nData: {}\n\nTry, in another terminal:\n\n  \
          # each node: its role, its newest revision, whether it is ready\n  \
          {program} status -n '{all}'\n  \
-         # four pretend brokers with 100 topics; they leave when you end it\n  \
+         # four simulated brokers with 100 topics; they leave when you stop it\n  \
          {program} play -n '{all}' --brokers 4 --topics 100\n  \
          # where a topic lives, asked at each node and compared\n  \
          {program} route play-topic-0 -n '{all}'\n\n\
          Kill a node with `kill -9 PID` and look again. With {LOG_VARIABLE}=info the nodes print their logs.\n\
-         Ctrl-C ends all.",
+         Ctrl-C stops all nodes.",
         data.display()
     ))?;
     Ok(())

@@ -1,7 +1,8 @@
 //! `drain`: prepares one node for maintenance.
 
+use super::http::{self, SURVEY_TIMEOUT};
 use super::probe::parse_address;
-use super::{Failure, http, output};
+use super::{Failure, output};
 use crate::admin::api::StatusView;
 use hyper::Method;
 use std::time::Duration;
@@ -18,6 +19,9 @@ pub(crate) struct Args {
     /// Drain it even if no other member is ready
     #[arg(long)]
     force: bool,
+    /// Refuse if the cluster would lose its majority when this node stops; without this flag that is a warning
+    #[arg(long, conflicts_with_all = ["undo", "force"])]
+    require_quorum: bool,
     /// Print the status of the node as one JSON document
     #[arg(long)]
     json: bool,
@@ -34,14 +38,49 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let method = if args.undo { Method::DELETE } else { Method::POST };
     let body = serde_json::json!({ "force": args.force }).to_string();
     let timeout = Duration::from_millis(args.timeout_ms);
+    let risk = if args.undo { None } else { quorum_risk(&args.http, timeout.min(SURVEY_TIMEOUT)).await };
+    if let Some(risk) = risk.as_ref().filter(|_| args.require_quorum) {
+        return Err(Failure::refused(format!("not drained: {risk}")));
+    }
     let status: StatusView = http::api_at(&args.http, method, "/api/v1/drain", body, timeout).await?;
+    risk.iter().for_each(|risk| output::warning(&format!("warning: {risk}")));
     if args.json {
         return Ok(output::json(&status)?);
     }
     let now = match (status.drained, status.leading) {
-        (false, _) => "is not drained: it takes clients while it is ready",
+        (false, _) => "is not drained: it accepts clients while it is ready",
         (true, false) => "is drained: it has no clients and does not lead",
         (true, true) => "is drained: it has no clients, and leads until another voter is ready",
     };
     Ok(output::line(&format!("node {} {now}", status.node_id))?)
+}
+
+/// Why the cluster may have no majority once the node at `address` stops.
+async fn quorum_risk(address: &str, timeout: Duration) -> Option<String> {
+    let survey = async {
+        let id = http::status_at(address.to_owned(), timeout).await?.status.node_id;
+        Ok::<_, Failure>((id, http::cluster_at(address, false, timeout).await?.nodes))
+    };
+    let (id, nodes) = match survey.await {
+        Ok(survey) => survey,
+        Err(failure) => return Some(format!("cannot check the other voters: {}", failure.message)),
+    };
+    let voters: Vec<_> = nodes.iter().filter(|node| node.voter).collect();
+    let others = voters.iter().filter(|node| node.id != id);
+    let unavailable = others.clone().filter_map(|node| {
+        let state = match &node.status {
+            None => "unreachable",
+            // It is about to stop too.
+            Some(status) if status.drained => "drained",
+            Some(status) if status.leader.is_none() || status.behind => "not following the leader",
+            Some(_) => return None,
+        };
+        Some(format!("node {} is {state}", node.id))
+    });
+    let unavailable: Vec<_> = unavailable.collect();
+    let remaining = others.count() - unavailable.len();
+    let cause =
+        if unavailable.is_empty() { "there are too few voters".to_owned() } else { unavailable.join(", ") };
+    (remaining <= voters.len() / 2)
+        .then(|| format!("stopping node {id} would lose the majority and block all writes, because {cause}"))
 }

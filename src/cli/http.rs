@@ -3,7 +3,7 @@
 use super::client::Client;
 use super::target::{HTTP_SCHEME, Target};
 use super::{Failure, advice, identity, output};
-use crate::admin::api::StatusView;
+use crate::admin::api::{ClusterView, StatusView};
 use crate::admin::authorize::needs_token;
 use crate::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
 use crate::credentials::tls;
@@ -13,11 +13,15 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use raft::BoxedStream;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
 
+/// The longest that a command waits for the states of the members when they are not its result.
+pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Largest answer that is read.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
 
@@ -40,26 +44,44 @@ pub(crate) async fn send(
     body: String,
     timeout: Duration,
 ) -> Result<Answer, Failure> {
-    let what = format!("{method} http://{address}{path}");
-    let answer = within(timeout, exchange(address, method, path, body)).await;
-    answer.map_err(|why| Failure::refused(format!("{what}: {why}")))
+    let is_change = method != Method::GET;
+    let is_sent = AtomicBool::new(false);
+    let exchange = async {
+        let stream = connect(address).await?;
+        is_sent.store(true, Ordering::Relaxed);
+        let (response, _connection) = request(stream, address, method, path, body).await?;
+        collect(response).await
+    };
+    within(timeout, exchange).await.map_err(|why| {
+        let outcome = if is_change && is_sent.load(Ordering::Relaxed) { advice::OUTCOME_UNKNOWN } else { "" };
+        Failure::refused(format!("{address}: {why}{outcome}"))
+    })
+}
+
+impl Answer {
+    /// The failure for a status other than 200.
+    pub(crate) fn failure(&self, address: &str) -> Failure {
+        let why = Some(self.body.trim()).filter(|body| !body.is_empty());
+        let why = why.or(self.status.canonical_reason()).unwrap_or_default();
+        Failure::refused(format!("{address} answered {}: {why}", self.status.as_u16()))
+            .with(advice::about(why))
+    }
 }
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
-async fn exchange(address: &str, method: Method, path: &str, body: String) -> Result<Answer, Error> {
-    let (response, _connection) = request(address, method, path, body).await?;
-    collect(response).await
+async fn connect(address: &str) -> Result<BoxedStream, Error> {
+    Ok(tls::connect(address, identity::get().http_tls.clone()).await?)
 }
 
 /// The head of the answer. Its body can be read while the handle of the connection lives.
 async fn request(
+    stream: BoxedStream,
     address: &str,
     method: Method,
     path: &str,
     body: String,
 ) -> Result<(Response<Incoming>, AbortOnDropHandle<hyper::Result<()>>), Error> {
-    let stream = tls::connect(address, identity::get().http_tls.clone()).await?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let mut request = Request::builder();
     // Not with every request: some go to addresses that are only guessed.
@@ -73,7 +95,11 @@ async fn request(
         .header("content-type", "application/json")
         .body(Full::new(Bytes::from(body)))?;
     let connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    Ok((sender.send_request(request).await?, connection))
+    let response = sender.send_request(request).await.map_err(|error| -> Error {
+        let is_silent = error.is_incomplete_message() || error.is_canceled() || error.is_parse();
+        if is_silent { "no HTTP response; is this the node's HTTP port?".into() } else { error.into() }
+    })?;
+    Ok((response, connection))
 }
 
 async fn collect(response: Response<Incoming>) -> Result<Answer, Error> {
@@ -104,7 +130,7 @@ pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, 
         .ok_or_else(|| Failure::arguments(format!("'{address}' is not host:port")))?;
     let usual = format!("{host}:{}", port.saturating_add(HTTP_PORT_DISTANCE));
     let begun = tokio::time::Instant::now();
-    let shown = async { Client::connect(address, timeout).await?.settings().await };
+    let shown = async { Client::connect(address, timeout).await?.addresses().await };
     match shown.await {
         // Older builds do not escape values, and any client may set one. Forged lines break the order of the keys.
         Ok(shown)
@@ -158,14 +184,13 @@ async fn by_settings(
             if ids.is_none_or(|ids| ids == answered) {
                 Ok(found)
             } else {
-                Err("another node answers there".to_owned())
+                Err(format!("another node answers at {http}"))
             }
         })
     });
     let found = select_ok(attempts).await.map(|(found, _)| found);
     found.map_err(|why| {
-        let tried = Vec::from_iter(candidates).join(" or ");
-        Failure::refused(format!("the node at {address} does not answer HTTP at {tried}: {why}"))
+        Failure::refused(format!("cannot find the HTTP port of {address}: {why}"))
             .with(Some(advice::WHERE_IS_HTTP))
     })
 }
@@ -214,6 +239,15 @@ pub(crate) async fn api<T: DeserializeOwned>(
     api_at(&http, method, path, body, timeout).await
 }
 
+/// How the node at the HTTP address `http` sees all members. It waits for them for half of `timeout`.
+///
+/// # Errors
+/// As [`api`].
+pub(crate) async fn cluster_at(http: &str, hash: bool, timeout: Duration) -> Result<ClusterView, Failure> {
+    let path = format!("/api/v1/cluster?hash={hash}&timeoutMs={}", timeout.as_millis() / 2);
+    api_at(http, Method::GET, &path, String::new(), timeout).await
+}
+
 /// Reads a table from the first node that serves it, and warns if that node has no leader.
 ///
 /// # Errors
@@ -241,15 +275,13 @@ pub(crate) async fn api_at<T: DeserializeOwned>(
     body: String,
     timeout: Duration,
 ) -> Result<T, Failure> {
-    let what = format!("{method} http://{http}{path}");
     let answer = send(http, method, path, body, timeout).await;
     let answer = answer.map_err(|failure| failure.with(Some(advice::IS_IT_READY)))?;
     if answer.status != StatusCode::OK {
-        let failure = Failure::refused(format!("{what}: {} {}", answer.status, answer.body.trim()));
-        return Err(failure.with(advice::about(&answer.body)));
+        return Err(answer.failure(http));
     }
     serde_json::from_str(&answer.body)
-        .map_err(|e| Failure::refused(format!("{what}: unexpected answer: {e}")))
+        .map_err(|e| Failure::refused(format!("{http}: unexpected answer to {path}: {e}")))
 }
 
 /// Gives an answer of any length to `take`, part by part. `timeout` holds for each part.
@@ -263,12 +295,12 @@ pub(crate) async fn download(
     mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let http = http_address(address, timeout).await?;
-    let failed = |why: String| Failure::refused(format!("GET http://{http}{path}: {why}"));
-    let asked = within(timeout, request(&http, Method::GET, path, String::new())).await;
+    let failed = |why: String| Failure::refused(format!("{http}: {why}"));
+    let asked = async { request(connect(&http).await?, &http, Method::GET, path, String::new()).await };
+    let asked = within(timeout, asked).await;
     let (mut response, _connection) = asked.map_err(|why| failed(why).with(Some(advice::IS_IT_READY)))?;
     if response.status() != StatusCode::OK {
-        let Answer { status, body } = within(timeout, collect(response)).await.map_err(failed)?;
-        return Err(failed(format!("{status} {}", body.trim())).with(advice::about(&body)));
+        return Err(within(timeout, collect(response)).await.map_err(failed)?.failure(&http));
     }
     while let Some(frame) =
         within(timeout, async { Ok(response.frame().await.transpose()?) }).await.map_err(failed)?

@@ -1,9 +1,12 @@
 //! What this process proves itself with as a client, and whom it trusts. The flags hold for all commands.
 
+use super::output;
 use crate::access::signature;
 use crate::credentials::TlsFiles;
-use crate::credentials::files::Reader;
+use crate::credentials::files::{self, Reader};
+use crate::credentials::secrets::SecretFile;
 use crate::credentials::tls::{self, ServerCheck};
+use crate::text;
 use crate::wire::RemotingCommand;
 use rustls::ClientConfig;
 use std::borrow::Cow;
@@ -22,20 +25,20 @@ pub(super) struct Args {
     /// The user that signs requests to the RocketMQ port
     #[arg(long, global = true, env = "RAFT_NAMESRV_ACCESS_KEY", value_name = "NAME")]
     access_key: Option<String>,
-    /// File with that user's secret key
+    /// File with that user's secret key, or RocketMQ's tools.yml, which also names the user
     #[arg(long, global = true, env = "RAFT_NAMESRV_SECRET_KEY_FILE", value_name = "FILE")]
     secret_key_file: Option<String>,
     /// Connect to RocketMQ ports with TLS
-    #[arg(long, global = true, env = "RAFT_NAMESRV_TLS")]
+    #[arg(long, global = true, env = "RAFT_NAMESRV_TLS", value_parser = text::boolean)]
     tls: bool,
     /// Connect to HTTP ports with TLS
-    #[arg(long, global = true, env = "RAFT_NAMESRV_HTTPS")]
+    #[arg(long, global = true, env = "RAFT_NAMESRV_HTTPS", value_parser = text::boolean)]
     https: bool,
     /// PEM file with the authorities that sign the certificates of the nodes
     #[arg(long, global = true, env = "RAFT_NAMESRV_CACERT", value_name = "FILE")]
     cacert: Option<String>,
     /// Accept any certificate instead, such as the self-signed one of a node without files
-    #[arg(long, global = true, env = "RAFT_NAMESRV_INSECURE_SKIP_TLS_VERIFY")]
+    #[arg(long, global = true, env = "RAFT_NAMESRV_INSECURE_SKIP_TLS_VERIFY", value_parser = text::boolean)]
     insecure_skip_tls_verify: bool,
     /// PEM file with a client certificate
     #[arg(long, global = true, env = "RAFT_NAMESRV_CERT", value_name = "FILE")]
@@ -72,12 +75,13 @@ impl Identity {
 impl Args {
     /// Reads the files, before any command runs.
     pub(super) fn load(&self) -> Result<(), String> {
-        let user = match (&self.access_key, &self.secret_key_file) {
-            (Some(access_key), Some(path)) => Some((access_key.clone(), first_line(path)?)),
+        let file = self.secret_key_file.as_deref().map(first_secret).transpose()?;
+        let user = match (self.access_key.clone(), file) {
+            (Some(user), Some((secret, _))) | (None, Some((secret, Some(user)))) => Some((user, secret)),
             (None, None) => None,
             _ => return Err("give --access-key and --secret-key-file together".to_owned()),
         };
-        let token = self.token_file.as_deref().map(first_line).transpose()?;
+        let token = self.token_file.as_deref().map(first_secret).transpose()?.map(|(token, _)| token);
         let config = self.tls_config()?.map(Arc::new);
         let (rocketmq_tls, http_tls) = (config.clone().filter(|_| self.tls), config.filter(|_| self.https));
         IDENTITY.get_or_init(|| Identity { token, user, rocketmq_tls, http_tls });
@@ -95,12 +99,21 @@ impl Args {
         };
         let certificate = self.cert.clone().unwrap_or_default();
         let key = self.cert_key.clone().unwrap_or_else(|| certificate.clone());
-        tls::client(files.optional_identity(&TlsFiles { certificate, key, ..TlsFiles::default() })?, check)
-            .map(Some)
+        let identity = files.optional_identity(&TlsFiles { certificate, key, ..TlsFiles::default() });
+        files.warnings.iter().for_each(|warning| output::warning(warning));
+        tls::client(identity?, check).map(Some)
     }
 }
 
-fn first_line(path: &str) -> Result<Secret, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| format!("cannot read {path}: {error}"))?;
-    text.trim().lines().next().map(|line| Secret::new(line.trim())).ok_or_else(|| format!("{path} is empty"))
+/// Reads a file of secrets, and prints its warnings.
+pub(super) fn read_secrets(path: &str) -> Result<SecretFile, String> {
+    let file = SecretFile::parse(path, files::read(path)?.0.expose())?;
+    file.warnings.iter().for_each(|warning| output::warning(warning));
+    Ok(file)
+}
+
+/// The first secret of a file, and the user that the file names.
+fn first_secret(path: &str) -> Result<(Secret, Option<String>), String> {
+    let SecretFile { secrets, access_key, .. } = read_secrets(path)?;
+    Ok((secrets.into_iter().next().ok_or_else(|| format!("{path} is empty"))?, access_key))
 }

@@ -2,6 +2,7 @@
 
 use super::client::Client;
 use super::{Failure, http, output, output::Format, target::Target};
+use crate::text;
 use crate::wire::codes::{request, result};
 use clap::Subcommand;
 use indicatif::ProgressBar;
@@ -9,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+
+/// Largest file to import.
+const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// Flags of `kv`.
 #[derive(Debug, clap::Args)]
@@ -205,11 +209,18 @@ async fn list(namespace: Option<&str>, target: &Target) -> Result<(), Failure> {
     Ok(output::table(["NAMESPACE", "KEY", "VALUE"], rows.collect())?)
 }
 
+fn read_file(path: &Path) -> Result<KvConfigFile, String> {
+    let mut json = String::new();
+    // A JSON string cannot span lines, so trimming them changes no value.
+    for text::Line { number, content } in text::read(path, FILE_BYTES_MAX)? {
+        let invalid = |_| format!("{}:{number}: invalid UTF-8; save the file as UTF-8", path.display());
+        json.extend([text::trim(&content.map_err(invalid)?), "\n"]);
+    }
+    serde_json::from_str(&json).map_err(|error| format!("{} is not a kvConfig.json: {error}", path.display()))
+}
+
 async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
-    let text = std::fs::read_to_string(file)
-        .map_err(|e| Failure::refused(format!("cannot read {}: {e}", file.display())))?;
-    let config: KvConfigFile = serde_json::from_str(&text)
-        .map_err(|e| Failure::refused(format!("{} is no kvConfig.json: {e}", file.display())))?;
+    let config = read_file(file).map_err(Failure::refused)?;
     let entries = config.config_table.values().map(BTreeMap::len).sum::<usize>();
     // Any address will do to connect; after that a failure says how many entries were put.
     let mut client = target.first(async |address| connect(address, target).await).await?;
@@ -222,7 +233,7 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
                     "{}\n{done} of {entries} entries were put; it is safe to import again",
                     failure.message
                 );
-                Failure::refused(text)
+                Failure { message: text, ..failure }
             })?;
             done += 1;
             progress.inc(1);

@@ -1,6 +1,7 @@
 //! `members`: the members of the Raft group, and changes of one member at a time.
 
-use super::{Failure, http, output, output::Format, target::Target};
+use super::http::{self, SURVEY_TIMEOUT};
+use super::{Failure, output, output::Format, target::Target};
 use crate::admin::api::{MemberChangeRequest, MemberView};
 use crate::config::{parse_member, parse_node_id};
 use clap::Subcommand;
@@ -29,7 +30,7 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// Add a waiting node as a learner: it follows and serves look-ups, but does not vote
+    /// Add a waiting node as a learner: it follows and serves lookups, but does not vote
     Add {
         /// NEW_ID=HOST:PEERPORT, an id that was never used before
         #[arg(value_parser = parse_member)]
@@ -105,11 +106,15 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         _ => request(body, target).await,
     };
     progress.finish_and_clear();
-    print(&changed?, target)
+    let (address, members) = changed?;
+    print(&address, members, target).await
 }
 
 /// Repeats a promotion while the learner is behind. Waiting cures no other refusal.
-async fn request_until_caught_up(body: String, target: &Target) -> Result<Vec<MemberView>, Failure> {
+async fn request_until_caught_up(
+    body: String,
+    target: &Target,
+) -> Result<(String, Vec<MemberView>), Failure> {
     let deadline = Instant::now() + target.timeout_or(CHANGE_TIMEOUT);
     loop {
         match request(body.clone(), target).await {
@@ -123,26 +128,36 @@ async fn request_until_caught_up(body: String, target: &Target) -> Result<Vec<Me
     }
 }
 
-/// Sends a change to a node that answers: any node forwards it to the leader.
-async fn request(body: String, target: &Target) -> Result<Vec<MemberView>, Failure> {
+/// Sends a change to a node that answers: any node forwards it to the leader. Returns its HTTP address, and the members.
+async fn request(body: String, target: &Target) -> Result<(String, Vec<MemberView>), Failure> {
     let limit = target.timeout_or(CHANGE_TIMEOUT);
     let deadline = Instant::now() + limit;
     let address = http::any_member(target).await?.http;
     let changed = http::api_at(&address, Method::POST, "/api/v1/members", body, limit);
-    timeout_at(deadline, changed).await.unwrap_or_else(|_| {
+    let members = timeout_at(deadline, changed).await.unwrap_or_else(|_| {
         Err(Failure::refused(format!(
             "{address}: no answer in {} ms; the change may have happened, `raft-namesrv members list` shows it",
             limit.as_millis()
         )))
-    })
+    })?;
+    Ok((address, members))
 }
 
 async fn list(target: &Target) -> Result<(), Failure> {
-    let status = http::any_member(target).await?.status;
-    print(&status.members, target)
+    let member = http::any_member(target).await?;
+    print(&member.http, member.status.members, target).await
 }
 
-fn print(members: &[MemberView], target: &Target) -> Result<(), Failure> {
+async fn print(address: &str, mut members: Vec<MemberView>, target: &Target) -> Result<(), Failure> {
+    // A node reports only its open connections. It has none to a new member, nor does a follower need one to the others.
+    if members.iter().any(|member| !member.reachable)
+        && let Ok(cluster) = http::cluster_at(address, false, target.timeout().min(SURVEY_TIMEOUT)).await
+    {
+        for member in &mut members {
+            member.reachable |=
+                cluster.nodes.iter().any(|node| node.id == member.id && node.status.is_some());
+        }
+    }
     if target.format() == Format::Json {
         return Ok(output::json(&members)?);
     }

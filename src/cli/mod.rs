@@ -13,6 +13,7 @@ mod docs;
 mod drain;
 mod http;
 mod identity;
+mod invocation;
 mod kv;
 mod man;
 mod members;
@@ -35,7 +36,8 @@ mod why;
 use crate::logging::{self, LogFormat};
 use crate::node::RunError;
 use crate::printable::{Keep, printable};
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
+use invocation::Refusal;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
@@ -55,7 +57,7 @@ enum Command {
     Serve(Box<serve::Args>),
     /// Run a cluster on this machine, each node a process of its own
     Dev(dev::Args),
-    /// Pretend to be brokers: register, send heartbeats, change and leave
+    /// Simulate brokers: register, send heartbeats, change and leave
     Play(play::Args),
     /// Put load on any nameserver, and show rate and latencies
     Bench(bench::Args),
@@ -150,7 +152,7 @@ impl Failure {
 
     /// Whether an address gave no answer at all.
     pub(crate) fn is_unanswered(&self) -> bool {
-        matches!(self.advice, Some(advice::IS_IT_RUNNING | advice::IS_IT_READY | advice::WHERE_IS_HTTP))
+        self.advice.is_some_and(|advice| advice::UNANSWERED.contains(&advice))
     }
 
     /// The same with advice, unless it has some.
@@ -187,41 +189,27 @@ impl From<io::Error> for Failure {
 /// Parses the command line and runs it.
 #[must_use]
 pub fn main() -> ExitCode {
-    let matches = without_empty_variables(Cli::command()).try_get_matches();
-    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
-        Ok(cli) => cli,
-        Err(error) => {
+    let command = match invocation::parse(std::env::args_os().collect()) {
+        Ok(command) => command,
+        Err(Refusal::Usage(error)) => {
             if error.use_stderr() {
                 output::failure_as_json(error.to_string().trim(), None, 2);
             }
             error.exit()
         }
+        Err(Refusal::Identity(why)) => return end(&Failure::arguments(why)),
     };
-    // `token` may be about to fill the very file that the environment names.
-    if !matches!(cli.command, Command::Token(_))
-        && let Err(why) = cli.identity.load()
-    {
-        return end(&Failure::arguments(why));
-    }
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return end(&Failure::refused(format!("cannot start the runtime: {error}"))),
     };
-    let result = runtime.block_on(run(cli.command));
+    let result = runtime.block_on(run(command));
     // Blocking work that hangs (a resolver, a disk) must not keep the process alive.
     runtime.shutdown_background();
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => end(&failure),
     }
-}
-
-/// An environment variable that is empty counts as none: a compose file or a unit cannot leave one out.
-fn without_empty_variables(command: clap::Command) -> clap::Command {
-    let is_empty =
-        |arg: &clap::Arg| arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty());
-    let command = command.mut_args(|arg| if is_empty(&arg) { arg.env(None) } else { arg });
-    command.mut_subcommands(without_empty_variables)
 }
 
 async fn run(command: Command) -> Result<(), Failure> {

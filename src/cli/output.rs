@@ -82,6 +82,12 @@ pub(crate) fn warning(text: &str) {
     drop(writeln!(io::stderr(), "raft-namesrv: {}", printable(text, Keep::Nothing)));
 }
 
+/// Quotes a word of a printed command, unless a shell reads it as it is.
+pub(crate) fn shell_word(word: &str) -> String {
+    let is_plain = word.chars().all(|c| c.is_alphanumeric() || "-_=/.,:+@%".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
+}
+
 /// Writes a table without frames: header, then rows.
 ///
 /// # Errors

@@ -1,17 +1,25 @@
 //! `probe`: the health check of a container.
 
-use super::{Failure, http, output};
+use super::{Failure, http, invocation, output};
 use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE};
+use crate::text::ascii_punctuation;
 use hyper::{Method, StatusCode};
 use raft::check_address;
+use std::ffi::OsStr;
+use std::net::Ipv4Addr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Flags of `probe`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// HOST:PORT of the node's HTTP port
-    #[arg(long, env = "RAFT_NAMESRV_PROBE", value_name = "ADDRESS", default_value_t = default_address(), value_parser = parse_address)]
-    http: String,
+    /// HOST:PORT of the node's HTTP port [default: as configured by -c, the environment, or a container's `serve` command]
+    #[arg(long, env = "RAFT_NAMESRV_PROBE", value_name = "ADDRESS", value_parser = parse_address)]
+    http: Option<String>,
+    /// The node's properties file
+    #[arg(short = 'c', long = "config", value_name = "FILE")]
+    config: Option<PathBuf>,
     /// Ask whether the process is alive instead of whether it is ready
     #[arg(long)]
     live: bool,
@@ -23,13 +31,41 @@ pub(crate) struct Args {
     timeout_ms: u64,
 }
 
-fn default_address() -> String {
-    format!("127.0.0.1:{}", DEFAULT_PORT + HTTP_PORT_DISTANCE)
+/// Where a node with these settings listens for HTTP.
+fn configured_address(file: Option<&PathBuf>) -> Result<String, Failure> {
+    // A health check has the environment of its container, but not the options of its first process.
+    let first_process = std::fs::read("/proc/1/cmdline").unwrap_or_default();
+    let words = first_process.strip_suffix(b"\0").unwrap_or_default().split(|byte| *byte == 0);
+    let words: Vec<_> = words.map(|word| OsStr::from_bytes(word).to_owned()).collect();
+    let args = invocation::serve_arguments(&words).or_else(invocation::serve_defaults);
+    let mut args = args.ok_or_else(|| Failure::refused("the environment has invalid settings".to_owned()))?;
+    args.config = file.cloned().or(args.config);
+    let mut address = args.config()?.0.http_listen;
+    if address.ip().is_unspecified() {
+        address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+    Ok(address.to_string())
+}
+
+impl Args {
+    fn address(&self) -> Result<String, Failure> {
+        let Some(address) = &self.http else {
+            return configured_address(self.config.as_ref()).or_else(|failure| {
+                if self.config.is_some() {
+                    return Err(failure);
+                }
+                output::warning(&format!("probing the default address: {}", failure.message));
+                Ok(format!("127.0.0.1:{}", DEFAULT_PORT + HTTP_PORT_DISTANCE))
+            });
+        };
+        Ok(address.clone())
+    }
 }
 
 /// Reads one `host:port`.
 pub(super) fn parse_address(text: &str) -> Result<String, String> {
-    check_address(text).map(|()| text.to_owned())
+    let text = ascii_punctuation(text);
+    check_address(&text).map(|()| text)
 }
 
 /// Succeeds when the node is ready (or alive); fails with the node's reason otherwise.
@@ -39,14 +75,15 @@ pub(super) fn parse_address(text: &str) -> Result<String, String> {
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let path = if args.live { "/livez" } else { "/readyz" };
     let timeout = Duration::from_millis(args.timeout_ms);
-    let answer = http::send(&args.http, Method::GET, path, String::new(), timeout).await?;
+    let address = args.address()?;
+    let answer = http::send(&address, Method::GET, path, String::new(), timeout).await?;
     let reason = answer.body.trim();
     let ok = answer.status == StatusCode::OK;
     if args.json {
         output::json(&serde_json::json!({ "ok": ok, "reason": reason }))?;
     }
     if !ok {
-        return Err(Failure::refused(format!("GET http://{}{path}: {} {reason}", args.http, answer.status)));
+        return Err(answer.failure(&address));
     }
     if !args.json {
         output::line(reason)?;

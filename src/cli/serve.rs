@@ -7,7 +7,7 @@ use super::target::Addresses;
 use super::{Failure, output};
 use crate::config::{
     Config, Flags, Members, PropertiesFile, check_unknown, parse_advertised, parse_listen, parse_node_id,
-    parse_serialization, settings_help, take_environment,
+    parse_serialization, settings_help, take_environment, take_java_options,
 };
 use crate::logging::{self, LogFormat};
 use crate::node::{fit_open_files, raise_open_files};
@@ -31,7 +31,7 @@ use tokio_util::task::AbortOnDropHandle;
 pub(crate) struct Args {
     /// Properties file with Java's keys and ours; see the end of --help
     #[arg(short = 'c', long = "config", env = "RAFT_NAMESRV_CONFIG", value_name = "FILE")]
-    config: Option<PathBuf>,
+    pub(super) config: Option<PathBuf>,
     /// Any key of that file, as Java takes it: -Dtls.config.file=FILE. Beats file and environment
     #[arg(short = 'D', value_name = "KEY=VALUE")]
     properties: Vec<String>,
@@ -74,6 +74,12 @@ pub(crate) struct Args {
     /// Log format; in the environment RAFT_NAMESRV_LOG says how much: warn, debug, or as by default info; info,openraft=warn adds lines of the Raft library
     #[arg(long, env = "RAFT_NAMESRV_LOG_FORMAT", value_enum, default_value = "text")]
     log_format: LogFormat,
+    /// Whether the program was started as `mqnamesrv`.
+    #[arg(skip)]
+    pub(super) is_drop_in: bool,
+    /// About the arguments and the environment; logged once the log has started.
+    #[arg(skip)]
+    pub(super) warnings: Vec<String>,
 }
 
 /// Runs a node until SIGTERM or Ctrl-C.
@@ -86,24 +92,23 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 }
 
 async fn serve(args: Args) -> Result<(), Failure> {
-    let mut file = match &args.config {
-        Some(path) => PropertiesFile::read(path).map_err(Failure::refused)?,
-        None => PropertiesFile::default(),
-    };
-    let variables = take_environment(&mut file, std::env::vars_os()).map_err(Failure::refused)?;
-    args.put_properties(&mut file)?;
     let (print, log_format) = (args.print, args.log_format);
-    let mut config = Config::new(args.flags(), file).map_err(Failure::refused)?;
+    let (mut config, variables) = args.config()?;
     if print {
+        config.warnings.iter().for_each(|warning| output::warning(warning));
         let lines: Vec<String> =
             config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         return Ok(output::text(&lines.join("\n"))?);
     }
-    config.check_security().map_err(Failure::refused)?;
-    // Before the log starts, since each line names the id.
     let pod = Pod::of(&config);
+    let checked = config.check_security().map_err(Failure::refused);
+    if let Err(failure) = checked.and_then(|()| pod.as_ref().map_or(Ok(()), |_| pod::check_http(&config))) {
+        // A line that was not understood is often the cause.
+        let message = [config.warnings, vec![failure.message]].concat().join("\n");
+        return Err(Failure { message, ..failure });
+    }
+    // Before the log starts, since each line names the id.
     if let Some(pod) = &pod {
-        pod::check_http(&config)?;
         pod.choose_id(&mut config).await;
     }
     let _logging = logging::start(log_format, config.node.node_id).map_err(Failure::arguments)?;
@@ -220,6 +225,22 @@ fn ignore_hangups() -> io::Result<AbortOnDropHandle<()>> {
 }
 
 impl Args {
+    /// Merges all sources of settings. Also returns the variables with our prefix that belong to no setting.
+    pub(super) fn config(mut self) -> Result<(Config, Vec<String>), Failure> {
+        let mut file = match &self.config {
+            Some(path) => PropertiesFile::read(path).map_err(Failure::refused)?,
+            None => PropertiesFile::default(),
+        };
+        take_java_options(&mut file, self.is_drop_in);
+        let variables = take_environment(&mut file, std::env::vars_os()).map_err(Failure::refused)?;
+        self.put_properties(&mut file)?;
+        let (is_drop_in, warnings) = (self.is_drop_in, std::mem::take(&mut self.warnings));
+        let mut config = Config::new(self.flags(), file).map_err(Failure::refused)?;
+        config.warnings.extend(warnings);
+        config.warn_of_java_kv_file(is_drop_in);
+        Ok((config, variables))
+    }
+
     fn put_properties(&self, file: &mut PropertiesFile) -> Result<(), Failure> {
         if let Some(secret) = &self.peer_secret {
             file.put("peerSecret", secret, "--peer-secret".to_owned());
@@ -228,7 +249,7 @@ impl Args {
             let (key, text) = property
                 .split_once('=')
                 .ok_or_else(|| Failure::arguments("-D takes KEY=VALUE".to_owned()))?;
-            file.put(key, text.trim(), "-D".to_owned());
+            file.put(key, text, "-D".to_owned());
         }
         file.take_tls_file().map_err(Failure::refused)
     }

@@ -2,7 +2,8 @@
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
-use crate::protocol::{ReadMode, properties};
+use crate::config::{parse_replicated, read_replicated};
+use crate::protocol::ReadMode;
 use crate::wire::codes::request;
 use clap::Subcommand;
 use serde_json::json;
@@ -120,36 +121,50 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
             "'{key}={value}' is not one property: key=value in one line"
         )));
     }
-    let escaped = value.replace('\\', "\\\\");
+    if Settings::kind(key) == SettingKind::Unknown {
+        return set_unknown(key, value, target).await;
+    }
+    let (value, warning) = parse_replicated(key, value)
+        .map_err(|why| Failure::refused(format!("{why}; nothing was changed")))?;
+    warning.iter().for_each(|warning| output::warning(warning));
+    target
+        .first(async |address| update(address, &Pairs::from([(key.into(), value.clone())]), target).await)
+        .await?;
+    if Settings::kind(key) == SettingKind::WithoutEffect {
+        output::warning(&format!("{key} is stored, but has no effect on raft-namesrv"));
+    }
+    print_set(key, &value, target)
+}
+
+/// Only a Java nameserver can apply such a key. Every nameserver reports success, so the value is read back.
+async fn set_unknown(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
     let now = target
         .first(async |address| {
-            let mut client = Client::connect(address, target.timeout()).await?;
-            let command = client
-                .request(request::UPDATE_NAMESRV_CONFIG)
-                .with_body(format!("{key}={escaped}\n").into_bytes());
-            client.must(&command).await?;
-            client.settings().await
+            update(address, &Pairs::from([(key.into(), value.into())]), target).await?;
+            settings(address, Some(key), target).await
         })
         .await?;
-    let value_now = now.iter().find(|(k, _)| k == key).map(|(_, v)| v.as_str());
-    match value_now {
-        None if crate::config::settings().any(|setting| setting.key == key) => {
-            Err(Failure::refused(format!(
-                "{key} is a setting of each node: put it into their files, and restart one at a time; nothing was changed"
-            )))
-        }
-        None => Err(Failure::refused(format!("no setting is named {key}; nothing was changed"))),
-        Some(held) if held == value => {
-            let text = format!("{key}={held}");
-            match target.format() {
-                Format::Json => output::json(&BTreeMap::from([(key, held)]))?,
-                Format::Text => output::line(&text)?,
-            }
-            Ok(())
-        }
-        Some(held) => Err(Failure::refused(format!(
-            "{key} is still {held}: '{value}' is not taken (a node setting, or no such value)"
-        ))),
+    let why = match now.get(key) {
+        Some(held) if held.eq_ignore_ascii_case(value) => return print_set(key, held, target),
+        _ if crate::config::settings().any(|setting| setting.key == key) => format!(
+            "{key} is a setting of each node: put it into their files, and restart one at a time; nothing was changed"
+        ),
+        Some(held) => format!("{key} is {held}: the nameserver did not accept '{value}'"),
+        None => format!("no setting is named {key}; nothing was changed"),
+    };
+    Err(Failure::refused(why))
+}
+
+async fn update(address: &str, values: &Pairs, target: &Target) -> Result<(), Failure> {
+    let mut client = Client::connect(address, target.timeout()).await?;
+    let command = client.request(request::UPDATE_NAMESRV_CONFIG);
+    client.must(&command.with_body(properties_text(values).into_bytes())).await.map(drop)
+}
+
+fn print_set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
+    match target.format() {
+        Format::Json => Ok(output::json(&BTreeMap::from([(key, value)]))?),
+        Format::Text => Ok(output::line(&format!("{key}={value}"))?),
     }
 }
 
@@ -173,9 +188,13 @@ async fn export(file: &Path, stale: bool, target: &Target) -> Result<(), Failure
 }
 
 async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
-    let wanted = read_settings(file)
-        .map_err(|why| Failure::refused(format!("nothing was imported from {}: {why}", file.display())))?;
-    let update = async |address: &str| {
+    let refused = |why: String| Failure::refused(format!("{why}; nothing was imported"));
+    let (wanted, warnings) = read_replicated(file).map_err(refused)?;
+    if wanted.is_empty() {
+        return Err(refused(format!("{} names no setting", file.display())));
+    }
+    warnings.iter().for_each(|warning| output::warning(warning));
+    let send = async |address: &str| {
         // A node refuses the whole request for one key of its black list or one control character, even if it has that value.
         let (now, mut sent) = (settings(address, None, target).await?, wanted.clone());
         let listed = now.get("configBlackList").map_or("", String::as_str);
@@ -184,36 +203,14 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
                 listed.split(';').any(|listed| listed == key) || value.contains(char::is_control);
             now.get(key) != Some(value) || !is_refused
         });
-        let mut client = Client::connect(address, target.timeout()).await?;
-        let command = client.request(request::UPDATE_NAMESRV_CONFIG);
-        client.must(&command.with_body(properties_text(&sent).into_bytes())).await
+        update(address, &sent, target).await
     };
-    target.first(update).await?;
+    target.first(send).await?;
     match target.format() {
         Format::Json => output::json(&json!({ "set": wanted.len() }))?,
         Format::Text => output::line(&format!("{} settings set", wanted.len()))?,
     }
     Ok(())
-}
-
-/// The settings of a file. A node ignores unknown keys and bad values, as Java does, so this refuses them.
-fn read_settings(file: &Path) -> Result<Pairs, String> {
-    let text = std::fs::read(file).map_err(|error| error.to_string())?;
-    let given = properties::parse(&text).map_err(|_| "it has a broken \\u escape")?;
-    let mut wanted = Pairs::new();
-    for (key, value) in given {
-        let (settings, _) = Settings::default().updated(&[(key.clone(), value.clone())]);
-        match settings.properties().remove(&*key) {
-            Some(taken) if taken.eq_ignore_ascii_case(&value) => wanted.insert(key.to_string(), taken),
-            Some(_) => return Err(format!("'{value}' is not a value of {key}")),
-            None => {
-                return Err(format!(
-                    "{key} is not a replicated setting (`raft-namesrv docs settings` lists them)"
-                ));
-            }
-        };
-    }
-    if wanted.is_empty() { Err("it names no setting".to_owned()) } else { Ok(wanted) }
 }
 
 /// All but plain ASCII is escaped, so that any value reads back as it is.

@@ -79,7 +79,7 @@ fn print(cluster: &ClusterView) -> Result<(), Failure> {
             "writes are refused".to_owned()
         }
         _ if !is_led => "no member has answered".to_owned(),
-        0 => "no further failure is tolerated".to_owned(),
+        0 => "writes stop if a voter fails".to_owned(),
         1 => "the failure of one voter is tolerated".to_owned(),
         more => format!("the failure of {more} voters is tolerated"),
     };

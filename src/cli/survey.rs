@@ -78,9 +78,7 @@ impl Question {
             let status = self.status_at(&http, self.timeout).await?;
             NodeView::all_known_to(StatusView { client_address, http_address: Some(http), ..status })
         } else {
-            let path =
-                format!("/api/v1/cluster?hash={}&timeoutMs={}", self.hash, self.timeout.as_millis() / 2);
-            http::api_at::<ClusterView>(&http, Method::GET, &path, String::new(), self.timeout).await?.nodes
+            http::cluster_at(&http, self.hash, self.timeout).await?.nodes
         };
         Ok(Account { address, asked, nodes })
     }

@@ -3,6 +3,7 @@
 use super::{Failure, output};
 use crate::credentials::tokens::{self, Tokens};
 use crate::data_directory::give_to_owner_of;
+use crate::text;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -45,15 +46,14 @@ fn append(path: &str, line: &str) -> io::Result<()> {
     let path = std::path::absolute(path)?;
     let before = std::fs::read(&path).ok();
     let mut file = std::fs::File::options().append(true).create_new(before.is_none()).open(&path)?;
-    match before {
-        // The node's user must read it, and hashes are no secret.
-        None => {
-            file.set_permissions(PermissionsExt::from_mode(0o644))?;
-            give_to_owner_of(path.parent().unwrap_or(&path), &path)?;
-        }
-        Some(text) if text.last().is_some_and(|last| *last != b'\n') => file.write_all(b"\n")?,
-        Some(_) => {}
+    // The node's user must read it, and hashes are no secret.
+    if before.is_none() {
+        file.set_permissions(PermissionsExt::from_mode(0o644))?;
+        give_to_owner_of(path.parent().unwrap_or(&path), &path)?;
     }
-    file.write_all(line.as_bytes())?;
+    let before = before.unwrap_or_default();
+    let has_open_line = text::lines(&before).last().is_some_and(|last| !last.trimmed().is_empty());
+    let line = if has_open_line { format!("\n{line}") } else { line.to_owned() };
+    file.write_all(&text::encode_like(&before, &line))?;
     file.sync_all()
 }

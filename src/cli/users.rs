@@ -1,11 +1,12 @@
 //! `users`: the users of the RocketMQ port.
 
-use super::{Failure, http, output, output::Format, target::Target};
-use crate::admin::api::{ClusterView, UserChangeRequest, UserView};
+use super::{Failure, http, identity, output, output::Format, target::Target};
+use crate::admin::api::{UserChangeRequest, UserView};
+use crate::credentials::secrets::USER_SECRET_BYTES_MIN;
 use hyper::Method;
 use serde_json::json;
 use std::collections::BTreeMap;
-use storage::user::Role;
+use storage::user::{Role, Secret};
 
 /// Flags of `users`.
 #[derive(Debug, clap::Args)]
@@ -25,7 +26,7 @@ enum Action {
         /// client (reads), broker (also registers) or admin (everything)
         #[arg(long)]
         role: Role,
-        /// File with its secret key, or /dev/stdin; a second line is accepted too, for a rotation
+        /// File with its secret key, or /dev/stdin; a second line is accepted too, for a rotation. Or RocketMQ's tools.yml
         #[arg(long, value_name = "FILE")]
         secret_from: String,
         #[command(flatten)]
@@ -54,15 +55,13 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             (target, Some(UserChangeRequest::Delete { access_key: name, force }))
         }
         Action::Put { name, role, secret_from, target } => {
-            let secrets = std::fs::read_to_string(&secret_from)
-                .map_err(|error| Failure::refused(format!("cannot read {secret_from}: {error}")))?;
+            let secrets = read_secrets(&secret_from, &name).map_err(Failure::refused)?;
             (target, Some(UserChangeRequest::Put { access_key: name, role, secrets }))
         }
     };
     let (at, timeout) = (http::any_member(&target).await?.http, target.timeout());
     // First, so that no failure follows a change that was made.
-    let cluster: ClusterView =
-        http::api_at(&at, Method::GET, "/api/v1/cluster", String::new(), timeout).await?;
+    let cluster = http::cluster_at(&at, false, timeout).await?;
     let modes: BTreeMap<_, _> = cluster
         .nodes
         .into_iter()
@@ -85,4 +84,15 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     output::table(["ACCESS KEY", "ROLE", "SECRETS"], rows.collect())?;
     let modes = modes.iter().map(|(id, mode)| format!("{} at node {id}", mode.as_str().unwrap_or("unknown")));
     Ok(output::line(&format!("aclMode is {}", modes.collect::<Vec<_>>().join(", ")))?)
+}
+
+/// The secrets of a user, one per line.
+fn read_secrets(path: &str, user: &str) -> Result<String, String> {
+    let file = identity::read_secrets(path)?;
+    file.check(path, USER_SECRET_BYTES_MIN)?;
+    if let Some(named) = file.access_key.filter(|named| named != user) {
+        return Err(format!("{path} has the accessKey {named}, not {user}; use the same name"));
+    }
+    let lines: Vec<_> = file.secrets.iter().map(Secret::expose).collect();
+    String::from_utf8(lines.join(&b'\n')).map_err(|_| format!("the secret in {path} is not UTF-8"))
 }

@@ -1,5 +1,6 @@
 //! Addresses as people write them, and the ports of a node.
 
+use crate::text::{ascii_punctuation, list};
 use raft::{check_address, check_peer_address};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
@@ -15,6 +16,7 @@ pub const HTTP_PORT_DISTANCE: u16 = 200;
 /// # Errors
 /// The text is something else, or the name has no address.
 pub fn parse_listen(text: &str) -> Result<SocketAddr, String> {
+    let text = &ascii_punctuation(text);
     if let Ok(address) = text.parse() {
         return Ok(address);
     }
@@ -31,6 +33,7 @@ pub fn parse_listen(text: &str) -> Result<SocketAddr, String> {
 /// # Errors
 /// The text is not one address that others can connect to.
 pub fn parse_advertised(text: &str) -> Result<String, String> {
+    let text = &ascii_punctuation(text);
     if !text.is_empty() {
         check_address(text)?;
         if text.contains([';', ',', '/']) || check_peer_address(text).is_err() {
@@ -91,15 +94,15 @@ pub(super) fn check_distinct(ports: [(&str, SocketAddr); 3]) -> Result<(), Strin
 /// # Errors
 /// A part is no address, or stands twice.
 pub(crate) fn parse_nameservers(text: &str) -> Result<Vec<String>, String> {
-    let mut list: Vec<String> = Vec::new();
-    for part in text.split([',', ';']).map(str::trim).filter(|part| !part.is_empty()) {
-        raft::check_address(part)?;
-        if list.iter().any(|known| known == part) {
-            return Err(format!("'{part}' stands twice in '{text}'"));
+    let mut addresses: Vec<String> = Vec::new();
+    for part in list(text) {
+        check_address(&part)?;
+        if addresses.contains(&part) {
+            return Err(format!("'{part}' appears twice in '{text}'"));
         }
-        list.push(part.to_owned());
+        addresses.push(part);
     }
-    Ok(list)
+    Ok(addresses)
 }
 
 #[cfg(test)]

@@ -20,6 +20,12 @@ pub(super) fn variable(key: &str) -> String {
     name
 }
 
+/// The keys that have an effect. Aliases come first, so that the current name overrides them.
+pub(super) fn keys() -> impl Iterator<Item = &'static str> {
+    let keys = settings().map(|setting| setting.key).chain(REPLICATED.iter().map(|setting| setting.name));
+    ALIASES.into_iter().map(|(alias, _)| alias).chain(keys)
+}
+
 /// Puts the values of variables over those of the file; an empty variable counts as none. Returns the variables that have
 /// this program's prefix and belong to no key.
 ///
@@ -32,12 +38,10 @@ pub(crate) fn take_environment(
     let named = variables.into_iter().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
     let mut ours: BTreeMap<_, _> =
         named.filter(|(name, value)| name.starts_with(PREFIX) && !value.is_empty()).collect();
-    let keys = settings().map(|setting| setting.key).chain(REPLICATED.iter().map(|setting| setting.name));
-    // Aliases come first, so that the current name overrides them.
-    for key in ALIASES.into_iter().map(|(alias, _)| alias).chain(keys) {
+    for key in keys() {
         let Some((name, value)) = ours.remove_entry(&variable(key)) else { continue };
         let text = value.to_str().ok_or_else(|| format!("the value of {name} is not UTF-8"))?;
-        file.put(key, text.trim(), name);
+        file.put(key, text, name);
     }
     Ok(ours.into_keys().collect())
 }

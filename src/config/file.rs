@@ -1,21 +1,29 @@
 //! The properties file: Java's keys, and our own for what has no Java name.
 
 use super::table::ALIASES;
+use super::value::parse_replicated;
 use crate::protocol::properties;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::text::{self, Line};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 const JAVA_TLS_FILE: &str = "/etc/rocketmq/tls.properties";
+const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The properties of a file. Each is taken out once; those that are left at the end are not settings of a node.
 #[derive(Debug, Default)]
 pub struct PropertiesFile {
-    path: PathBuf,
-    properties: BTreeMap<String, String>,
-    /// By key: what gave its value instead of the file.
-    sources: BTreeMap<String, String>,
-    /// The entries of [`ALIASES`] that any source used.
-    used_aliases: BTreeSet<(&'static str, &'static str)>,
+    properties: BTreeMap<String, Property>,
+    /// About deprecated keys and ambiguous lines.
+    pub(super) warnings: Vec<String>,
+}
+
+/// The value of a key.
+#[derive(Debug)]
+pub(super) struct Property {
+    pub(super) text: String,
+    /// A file and line, a variable, or a flag.
+    pub(super) source: String,
 }
 
 impl PropertiesFile {
@@ -24,23 +32,44 @@ impl PropertiesFile {
     /// # Errors
     /// The file cannot be read, or is not in Java's properties format.
     pub fn read(path: &Path) -> Result<Self, String> {
-        let text =
-            std::fs::read(path).map_err(|e| format!("cannot read settings from {}: {e}", path.display()))?;
-        Self::parse(path, &text)
+        Self::parse(path, &text::read(path, FILE_BYTES_MAX)?)
     }
 
-    pub(super) fn parse(path: &Path, text: &[u8]) -> Result<Self, String> {
-        let properties = properties::parse(text)
-            .map_err(|_| format!("{} is no properties file: a broken \\u escape", path.display()))?;
-        let properties = properties.into_iter().map(|(k, v)| (k.to_string(), v.trim().to_owned())).collect();
-        let mut file = Self { path: path.to_owned(), properties, ..Self::default() };
+    pub(super) fn parse(path: &Path, lines: &[Line]) -> Result<Self, String> {
+        let mut file = Self::default();
+        for (number, line) in logical_lines(lines) {
+            let source = format!("{}:{number}", path.display());
+            let mut trimmed = text::trim(&line);
+            if is_continued(trimmed) {
+                let text =
+                    "the backslash at the end does not continue the line; remove it, or the space after it";
+                file.warnings.push(format!("{source}: {text}"));
+                trimmed = &line;
+            }
+            let parsed = properties::parse(with_ascii_separator(trimmed).as_bytes())
+                .map_err(|_| format!("{source}: invalid \\u escape; write a backslash as \\\\"))?;
+            for (key, value) in parsed {
+                let property = Property { text: value.to_string(), source: source.clone() };
+                file.add(key.replace(text::is_blank, ""), property);
+            }
+        }
         for (alias, key) in ALIASES {
-            if let Some(text) = file.take(alias) {
-                file.used_aliases.insert((alias, key));
-                file.properties.entry(key.to_owned()).or_insert(text);
+            if let Some(property) = file.take(alias) {
+                file.warn_of_alias(alias, key);
+                file.properties.entry(key.to_owned()).or_insert(property);
             }
         }
         Ok(file)
+    }
+
+    /// As in Java, the last line of a key counts.
+    fn add(&mut self, key: String, property: Property) {
+        if let Some(earlier) = self.properties.get(&key).filter(|earlier| earlier.text != property.text) {
+            let (source, earlier) = (&property.source, &earlier.source);
+            self.warnings
+                .push(format!("{source}: {key} overrides its value at {earlier}; remove one of them"));
+        }
+        self.properties.insert(key, property);
     }
 
     /// Puts the `tls.*` keys of the file that `tls.config.file` names over all others, as Java does.
@@ -48,35 +77,41 @@ impl PropertiesFile {
     /// # Errors
     /// As [`PropertiesFile::read`].
     pub(crate) fn take_tls_file(&mut self) -> Result<(), String> {
-        let named = self.properties.get("tls.config.file").filter(|path| !path.is_empty()).map(PathBuf::from);
+        let named = self.properties.get("tls.config.file").map(|property| text::trim(&property.text));
+        let named = named.filter(|path| !path.is_empty()).map(PathBuf::from);
         let Some(path) = named.or_else(|| Some(PathBuf::from(JAVA_TLS_FILE)).filter(|path| path.exists()))
         else {
             return Ok(());
         };
-        for (key, text) in Self::read(&path)?.rest().filter(|(key, _)| key.starts_with("tls.")) {
-            self.put(&key, &text, path.display().to_string());
+        let Self { properties, warnings } = Self::read(&path)?;
+        self.warnings.extend(warnings);
+        for (key, property) in properties {
+            if key.starts_with("tls.") {
+                self.properties.insert(key, property);
+            } else {
+                self.warnings
+                    .push(format!("{}: {key} is ignored; only tls.* keys count here", property.source));
+            }
         }
         Ok(())
     }
 
-    /// Sets a key from another source: an environment variable, a flag, another file.
+    /// Sets a key from another source: an environment variable or a flag.
     pub(crate) fn put(&mut self, key: &str, text: &str, source: String) {
         // Resolved here, so that the precedence of the sources holds across both names.
         let alias = ALIASES.into_iter().find(|(alias, _)| *alias == key);
-        self.used_aliases.extend(alias);
+        if let Some((alias, key)) = alias {
+            self.warn_of_alias(alias, key);
+        }
         let key = alias.map_or(key, |(_, key)| key);
-        self.properties.insert(key.to_owned(), text.to_owned());
-        self.sources.insert(key.to_owned(), source);
+        self.properties.insert(key.to_owned(), Property { text: text::trim(text).to_owned(), source });
     }
 
-    /// One warning for each deprecated key that was used.
-    pub(super) fn deprecation_warnings(&self) -> impl Iterator<Item = String> {
-        self.used_aliases.iter().map(|(alias, key)| format!("the setting {alias} is deprecated; use {key}"))
-    }
-
-    /// Where the value of a key comes from, for error messages.
-    pub(super) fn source(&self, key: &str) -> String {
-        self.sources.get(key).cloned().unwrap_or_else(|| self.path.display().to_string())
+    fn warn_of_alias(&mut self, alias: &str, key: &str) {
+        let warning = format!("the setting {alias} is deprecated; use {key}");
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
     }
 
     /// Whether the file has the key and it was not taken yet.
@@ -84,14 +119,66 @@ impl PropertiesFile {
         self.properties.contains_key(key)
     }
 
-    /// Takes the text of a key.
-    pub(super) fn take(&mut self, key: &str) -> Option<String> {
+    /// Takes the value of a key.
+    pub(super) fn take(&mut self, key: &str) -> Option<Property> {
         self.properties.remove(key)
     }
 
     /// What was not taken, by key.
-    pub(super) fn rest(self) -> impl Iterator<Item = (String, String)> {
+    pub(super) fn rest(self) -> impl Iterator<Item = (String, Property)> {
         self.properties.into_iter()
+    }
+}
+
+/// Reads a file that has only replicated settings. Returns their values and the warnings.
+///
+/// # Errors
+/// The file cannot be read, or has another key or an invalid value.
+pub(crate) fn read_replicated(path: &Path) -> Result<(BTreeMap<String, String>, Vec<String>), String> {
+    let mut file = PropertiesFile::read(path)?;
+    let (mut values, mut warnings) = (BTreeMap::new(), std::mem::take(&mut file.warnings));
+    for (key, property) in file.rest() {
+        let located = |message| format!("{}: {message}", property.source);
+        let (value, warning) = parse_replicated(&key, &property.text).map_err(located)?;
+        warnings.extend(warning.map(located));
+        values.insert(key, value);
+    }
+    Ok((values, warnings))
+}
+
+/// Joins continued lines and drops comments. Each result has the number of its first line.
+fn logical_lines(lines: &[Line]) -> Vec<(usize, String)> {
+    let mut logical: Vec<(usize, String)> = Vec::new();
+    let mut continues = false;
+    for line in lines {
+        let text = line.text();
+        let text = text.trim_start_matches(text::is_blank);
+        // A line that is not UTF-8 may still have CR line endings, and keys after its comment.
+        let is_comment = text.starts_with(['#', '!']) && !text.contains('\r');
+        match logical.last_mut() {
+            Some((_, begun)) if continues => begun.push_str(text),
+            _ if is_comment || text.is_empty() => continue,
+            _ => logical.push((line.number, text.to_owned())),
+        }
+        continues = is_continued(text);
+        if let Some((_, begun)) = logical.last_mut().filter(|_| continues) {
+            begun.pop();
+        }
+    }
+    logical
+}
+
+fn is_continued(line: &str) -> bool {
+    line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
+}
+
+/// Replaces a full-width separator between the key and the value, and the blank characters after it.
+fn with_ascii_separator(line: &str) -> String {
+    match line.split_once(['=', ':', '＝', '：']) {
+        Some((key, value)) if !text::trim(key).contains([' ', '\t', '\\']) => {
+            format!("{key}={}", value.trim_start_matches(text::is_blank))
+        }
+        _ => line.to_owned(),
     }
 }
 
@@ -99,16 +186,26 @@ impl PropertiesFile {
 mod tests {
     use super::*;
 
+    fn parse(bytes: &[u8]) -> Result<(Vec<String>, Vec<String>), String> {
+        let mut file = PropertiesFile::parse(Path::new("f"), &text::lines(bytes))?;
+        let warnings = std::mem::take(&mut file.warnings);
+        let shown = file.rest().map(|(key, Property { text, source })| format!("{source} {key}={text}"));
+        Ok((shown.collect(), warnings))
+    }
+
     #[test]
-    fn values_are_taken_once() {
-        let text = b"listenPort=9876\nbindAddress = 0.0.0.0 \nfoo=bar\n";
-        let mut file = PropertiesFile::parse(Path::new("ns.conf"), text).unwrap();
-        assert!(file.has("listenPort"));
-        assert_eq!(file.take("listenPort").as_deref(), Some("9876"));
-        assert_eq!(file.take("listenPort"), None);
-        assert!(!file.has("listenPort"));
-        assert_eq!(file.take("bindAddress").unwrap(), "0.0.0.0");
-        let rest: Vec<_> = file.rest().collect();
-        assert_eq!(rest, [("foo".to_owned(), "bar".to_owned())]);
+    fn separators_and_continued_lines_are_those_of_java() {
+        let text = "a 1:2\n# c \\\nb\u{a0}=\u{a0}x,\\\n  #y\nc：z:1\nd＝C:\\\\\ne\u{200b}e: 5\n";
+        let expected = ["f:1 a=1:2", "f:3 b=x,#y", "f:5 c=z:1", "f:6 d=C:\\", "f:7 ee=5"];
+        assert_eq!(parse(text.as_bytes()).unwrap(), (expected.map(String::from).to_vec(), Vec::new()));
+    }
+
+    #[test]
+    fn ambiguous_lines_are_named() {
+        let (_, warnings) = parse(b"a=1\na=1\na=2\nb=x,\\ \ny\n").unwrap();
+        let [twice, backslash] = &warnings[..] else { panic!("{warnings:?}") };
+        assert!(twice.starts_with("f:3: a overrides its value at f:2"), "{twice}");
+        assert!(backslash.starts_with("f:4: the backslash"), "{backslash}");
+        assert!(parse(b"\npath=C:\\users\n").unwrap_err().starts_with("f:2: invalid \\u escape"));
     }
 }

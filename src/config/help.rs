@@ -9,7 +9,7 @@ const INTRODUCTION: &str = "\
     The file that -c names has Java's keys and these, as key=value lines; here they stand with their defaults. -p prints \
     them with the values that hold for this node. Replicated settings (orderMessageEnable and the like) count only when \
     the cluster is bootstrapped; after that `raft-namesrv settings` shows and changes them. Each key also has an \
-    environment variable, which beats the file: stateBytesMax has RAFT_NAMESRV_STATE_BYTES_MAX. docs/settings.md has all keys.";
+    environment variable, which beats the file: stateBytesMax has RAFT_NAMESRV_STATE_BYTES_MAX. `raft-namesrv docs settings` lists all keys.";
 
 /// All settings of a node with their defaults, ranges and units, by chapter.
 pub(crate) fn settings_help() -> String {

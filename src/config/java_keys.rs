@@ -3,6 +3,12 @@
 
 use crate::handlers::JAVA_PATHS;
 
+/// The key that makes Java's nameserver a controller too.
+pub(super) const CONTROLLER: &str = "enableControllerInNamesrv";
+/// The warning for it.
+pub(super) const NO_CONTROLLER: &str = "enableControllerInNamesrv=true has no effect, so brokers in controller mode \
+    get no failover from this node; run standalone controllers (`raft-namesrv docs move-from-java`)";
+
 /// The keys of Java's client side and of its controller, in order.
 pub(super) const UNUSED_KEYS: [&str; 52] = [
     "channelNotActiveInterval",

@@ -1,5 +1,6 @@
 //! The list of members: `1=HOST:PEERPORT,2=…`.
 
+use crate::text::{LIST_SEPARATORS, ascii_punctuation, trim};
 use raft::{Member, NodeId, check_peer_address};
 use std::str::FromStr;
 
@@ -13,9 +14,9 @@ impl FromStr for Members {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut members: Vec<Member> = Vec::new();
         // One separator at the end is allowed; every other one stands between two members.
-        let text = text.trim();
-        let text = text.strip_suffix([',', ';']).unwrap_or(text);
-        for part in text.split([',', ';']).map(str::trim).filter(|_| !text.is_empty()) {
+        let text = ascii_punctuation(text);
+        let text = text.strip_suffix(LIST_SEPARATORS).unwrap_or(&text);
+        for part in text.split(LIST_SEPARATORS).map(str::trim).filter(|_| !text.is_empty()) {
             let member = parse_member(part)?;
             let is_same = |m: &&Member| m.id == member.id || m.address.eq_ignore_ascii_case(&member.address);
             if let Some(other) = members.iter().find(is_same) {
@@ -37,8 +38,9 @@ impl FromStr for Members {
 /// # Errors
 /// The text is something else; the error says what is wrong.
 pub(crate) fn parse_member(part: &str) -> Result<Member, String> {
+    let part = ascii_punctuation(part);
     let (id, address) = part.split_once('=').ok_or_else(|| format!("'{part}' is not ID=HOST:PEERPORT"))?;
-    let id = parse_node_id(id.trim())?;
+    let id = parse_node_id(id)?;
     let address = address.trim();
     check_peer_address(address)?;
     Ok(Member { id, address: address.to_owned() })
@@ -49,7 +51,7 @@ pub(crate) fn parse_member(part: &str) -> Result<Member, String> {
 /// # Errors
 /// Anything else.
 pub fn parse_node_id(text: &str) -> Result<NodeId, String> {
-    match text.parse::<NodeId>() {
+    match trim(text).parse::<NodeId>() {
         Ok(id) if id > 0 => Ok(id),
         _ => Err(format!("'{text}' is no node id (a number from 1)")),
     }

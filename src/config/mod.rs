@@ -9,28 +9,35 @@ mod environment;
 mod file;
 mod help;
 mod java_keys;
+mod java_launch;
 mod members;
 mod pod;
 mod security;
 mod setting;
 mod table;
+mod value;
 
 pub(crate) use address::parse_nameservers;
 pub use address::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE, parse_advertised, parse_listen};
 pub(crate) use environment::take_environment;
 pub use file::PropertiesFile;
+pub(crate) use file::read_replicated;
 pub(crate) use help::settings_help;
+pub(crate) use java_launch::take_java_options;
 pub(crate) use members::parse_member;
 pub use members::{Members, parse_node_id};
 pub(crate) use pod::POD_ID_STEP;
 pub(crate) use security::check_unknown;
 pub(crate) use table::settings;
+pub(crate) use value::parse_replicated;
 
 use crate::credentials::TlsMode;
 use crate::handlers::NodeSettings;
 use crate::node::{Listeners, NodeConfig, RunError};
+use crate::text;
 use crate::wire::Serialization;
 use address::{beside, check_distinct};
+use file::Property;
 use raft::{Member, NodeId};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -125,10 +132,12 @@ impl Config {
         let http_given = flags.http_listen.is_some() || file.has("httpListen");
         let tls_enable_given = file.has("tls.enable");
         let mut config = Self::unset();
+        config.warnings = std::mem::take(&mut file.warnings);
         for setting in settings() {
-            let Some(text) = file.take(setting.key) else { continue };
-            let set = setting.set(&mut config, &text);
-            set.map_err(|wrong| format!("{}: {wrong}", file.source(setting.key)))?;
+            let Some(Property { text, source }) = file.take(setting.key) else { continue };
+            let located = |message| format!("{source}: {message}");
+            let warning = setting.set(&mut config, &text).map_err(located)?;
+            config.warnings.extend(warning.map(located));
         }
         config.take_flags(flags);
         if !peer_given {
@@ -150,7 +159,6 @@ impl Config {
         let java = &mut config.node.credentials.java;
         java.enable |= !tls_enable_given && java.mode == TlsMode::Enforcing;
         check_timing(&config.node.timing)?;
-        config.warnings.extend(file.deprecation_warnings());
         config.take_remaining(file)?;
         Ok(config)
     }
@@ -198,6 +206,7 @@ impl Config {
         let node = &mut self.node;
         node.node_id = flags.node_id.unwrap_or(node.node_id);
         if let Some(data) = flags.data {
+            self.warnings.extend(value::free_form_warning("--data", &data.to_string_lossy()));
             node.data = data;
         }
         if let Some(address) = flags.advertise_address {
@@ -221,19 +230,25 @@ impl Config {
     /// Replicated properties, keys without effect, and unknown keys.
     fn take_remaining(&mut self, file: PropertiesFile) -> Result<(), String> {
         let (mut without_effect, mut unknown) = (Vec::new(), Vec::new());
-        for (key, text) in file.rest() {
-            let kind = Settings::kind(&key);
-            if kind != SettingKind::Unknown {
-                self.replicated.push((Name::from(key.as_str()), Name::from(text.as_str())));
-            }
-            match kind {
-                SettingKind::Replicated => {}
-                SettingKind::WithoutEffect => without_effect.push(key),
+        for (key, Property { text, source }) in file.rest() {
+            match Settings::kind(&key) {
+                SettingKind::Replicated => drop(self.add_replicated(&key, &text, &source)),
+                SettingKind::WithoutEffect => {
+                    let value = self.add_replicated(&key, &text, &source);
+                    if key == java_keys::CONTROLLER && value == "true" {
+                        self.warnings.push(format!("{source}: {}", java_keys::NO_CONTROLLER));
+                    } else {
+                        without_effect.push(key);
+                    }
+                }
                 SettingKind::Unknown if java_keys::is_known(&key) => {
                     self.unused_java_keys.push((key.clone(), text));
                     without_effect.push(key);
                 }
-                SettingKind::Unknown => unknown.push(key),
+                SettingKind::Unknown => {
+                    check_unknown(&key).map_err(|why| format!("{source}: {why}"))?;
+                    unknown.push(format!("{key} ({source})"));
+                }
             }
         }
         if !without_effect.is_empty() {
@@ -242,7 +257,20 @@ impl Config {
         if !unknown.is_empty() {
             self.warnings.push(format!("unknown settings are ignored: {}", unknown.join(", ")));
         }
-        unknown.iter().try_for_each(|key| check_unknown(key))
+        Ok(())
+    }
+
+    /// Adds a replicated setting, and returns its value. An invalid one counts as in Java, which starts with such a file.
+    fn add_replicated(&mut self, key: &str, text: &str, source: &str) -> String {
+        let (value, warning) = parse_replicated(key, text).unwrap_or_else(|why| {
+            let (settings, _) = Settings::default().updated(&[(key.into(), text.into())]);
+            let value = settings.properties().remove(key).unwrap_or_default();
+            let warning = format!("{why}, so a new cluster gets {key}={value}; correct the value");
+            (value, Some(warning))
+        });
+        self.warnings.extend(warning.map(|warning| format!("{source}: {warning}")));
+        self.replicated.push((key.into(), value.as_str().into()));
+        value
     }
 
     /// What a node is started with, once its ports are known.
@@ -324,7 +352,7 @@ fn check_timing(timing: &raft::Timing) -> Result<(), String> {
 /// # Errors
 /// Anything else.
 pub fn parse_serialization(text: &str) -> Result<Serialization, String> {
-    match text.to_ascii_uppercase().as_str() {
+    match text::trim(text).to_ascii_uppercase().as_str() {
         "JSON" => Ok(Serialization::Json),
         "ROCKETMQ" => Ok(Serialization::RocketMq),
         _ => Err(format!("serialize type '{text}' is neither json nor rocketmq")),

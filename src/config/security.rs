@@ -6,14 +6,14 @@ use crate::credentials::{ClientAuth, JavaTls, TlsFiles, TlsMode};
 /// A key that begins so and is unknown is an error: ignored, a misspelt one would leave a port open.
 const PREFIXES: [&str; 7] = ["tls", "acl", "peersecret", "peertls", "httptls", "httptoken", "writenetwork"];
 /// Keys of Java with such a beginning that mean nothing here.
-const IGNORED: [&str; 3] = ["aclEnable", "tls.ciphers", "tls.protocols"];
+const IGNORED: [&str; 2] = ["aclEnable", "tls.ciphers"];
 
 /// Checks a key, or an environment variable, that belongs to no setting.
 pub(crate) fn check_unknown(key: &str) -> Result<(), String> {
     let letters = key.trim_start_matches(environment::PREFIX).replace(['_', '.'], "").to_ascii_lowercase();
     if PREFIXES.iter().any(|prefix| letters.starts_with(prefix)) && !IGNORED.contains(&key) {
         return Err(format!(
-            "{key} is no setting, and looks like one about security: `serve --help` lists them"
+            "unknown security setting {key}; check its spelling in `raft-namesrv serve --help`"
         ));
     }
     Ok(())
@@ -97,6 +97,10 @@ fn warnings(java: &JavaTls) -> impl Iterator<Item = &'static str> {
     let asks = java.client_auth != ClientAuth::None;
     let all = [
         (java.test_mode && has_paths, "the paths of tls.* are ignored until tls.test.mode.enable=false"),
+        (
+            !java.protocols.is_empty() && java.versions().is_none(),
+            "tls.protocols names neither TLSv1.2 nor TLSv1.3, and no others are supported, so both are enabled",
+        ),
         (asks && !java.auth_client, "any client certificate passes until tls.server.authClient=true"),
         (
             !asks && java.auth_client,

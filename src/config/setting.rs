@@ -2,9 +2,11 @@
 
 use super::address::{parse_advertised, parse_host, parse_listen, parse_nameservers};
 use super::members::Members;
+use super::value::{self, Syntax};
 use super::{Config, parse_serialization};
 use crate::access::Networks;
 use crate::protocol::ReadMode;
+use crate::text;
 use crate::wire::Serialization;
 use clap::ValueEnum;
 use raft::{Member, NodeId};
@@ -173,11 +175,17 @@ impl Setting {
         self
     }
 
-    /// Reads the value from its text in the file.
+    /// Sets the value from its text. Returns a warning if the text is ambiguous.
     ///
     /// # Errors
     /// The text is no such value; the error names the key and the text and says what a value is.
-    pub(super) fn set(&self, config: &mut Config, text: &str) -> Result<(), String> {
+    pub(super) fn set(&self, config: &mut Config, text: &str) -> Result<Option<String>, String> {
+        let syntax = (self.slot)(config).syntax();
+        value::parse(self.key, text::trim(text), syntax, |meant| self.write(config, meant))
+            .map(|((), warning)| warning)
+    }
+
+    fn write(&self, config: &mut Config, text: &str) -> Result<(), String> {
         if let Form::Number { min, max, .. } = self.form
             && !text.parse::<u64>().is_ok_and(|number| (min..=max).contains(&number))
         {
@@ -207,6 +215,7 @@ pub(super) enum Slot<'a> {
     /// Zero stands for `None`.
     OptionalMillis(&'a mut Option<Duration>),
     Text(&'a mut String),
+    List(&'a mut Vec<String>),
     Path(&'a mut PathBuf),
     /// The IP address of an address to listen on.
     Ip(&'a mut SocketAddr),
@@ -247,10 +256,18 @@ impl<T: ValueEnum> Choice for T {
 }
 
 impl Slot<'_> {
+    fn syntax(&self) -> Syntax {
+        match self {
+            Self::Switch(_) => Syntax::Boolean,
+            Self::Text(_) | Self::Path(_) | Self::Secret(_) => Syntax::FreeForm,
+            _ => Syntax::Strict,
+        }
+    }
+
     /// Fails with what is wrong with the text; `None`: it is simply not of the form.
     fn write(self, text: &str) -> Result<(), Option<String>> {
         match self {
-            Self::Switch(value) => *value = parse(text)?,
+            Self::Switch(value) => *value = text::boolean(text).map_err(|_| None)?,
             Self::Count(value) => *value = parse(text)?,
             Self::Number(value) => *value = parse(text)?,
             Self::Percent(value) => *value = parse(text)?,
@@ -261,6 +278,7 @@ impl Slot<'_> {
                 *value = (!time.is_zero()).then_some(time);
             }
             Self::Text(value) => text.clone_into(value),
+            Self::List(value) => *value = text::list(text),
             Self::Path(value) => *value = PathBuf::from(text),
             Self::Ip(value) => value.set_ip(parse_host(text).map_err(Some)?),
             Self::Port(value) => value.set_port(parse(text)?),
@@ -277,7 +295,7 @@ impl Slot<'_> {
             Self::Networks(value) => *value = text.parse().map_err(Some)?,
             Self::Choice(value) => value.choose(text).ok_or(None)?,
             Self::ReadMode(value) => {
-                *value = match text {
+                *value = match text.to_ascii_lowercase().as_str() {
                     "local" => ReadMode::Local,
                     "linearizable" => ReadMode::Linearizable,
                     _ => return Err(None),
@@ -298,6 +316,7 @@ impl Slot<'_> {
             Self::Millis(value) => value.as_millis().to_string(),
             Self::OptionalMillis(value) => value.unwrap_or_default().as_millis().to_string(),
             Self::Text(value) | Self::Advertised(value) => value.clone(),
+            Self::List(items) => items.join(","),
             Self::Path(value) => value.display().to_string(),
             Self::Ip(value) => value.ip().to_string(),
             Self::Port(value) => value.port().to_string(),

@@ -2,9 +2,10 @@ use super::*;
 use std::path::Path;
 
 mod settings_page;
+mod values;
 
 fn config(flags: Flags, text: &str) -> Result<Config, String> {
-    Config::new(flags, PropertiesFile::parse(Path::new("ns.conf"), text.as_bytes()).unwrap())
+    Config::new(flags, PropertiesFile::parse(Path::new("ns.conf"), &text::lines(text.as_bytes())).unwrap())
 }
 
 #[test]
@@ -36,7 +37,7 @@ fn every_setting_has_a_variable() {
         let (mut file, name) = (PropertiesFile::default(), environment::variable(key));
         assert!(name.chars().all(|c| c.is_ascii_uppercase() || c == '_'), "a shell cannot set {name}");
         assert_eq!(take_environment(&mut file, [(name.into(), "1".into())]), Ok(Vec::new()));
-        assert_eq!(file.take(key).as_deref(), Some("1"));
+        assert_eq!(file.take(key).unwrap().text, "1");
     }
 }
 
@@ -96,7 +97,7 @@ fn what_does_not_fit_is_refused_and_named() {
         ("members=1=a:1,2=b:2", "--node-id"),
         ("members=1=a", "members=1=a: 'a' is not host:port"),
         ("nodeId=0", "0 is not allowed"),
-        ("listenPort=x", "ns.conf: listenPort=x is not a port"),
+        ("listenPort=x", "ns.conf:1: listenPort=x is not a port"),
         ("connectionsMax=0", "connectionsMax=0"),
         ("brokerKeepAliveIntervalSeconds=0", "from 1 to 32767"),
         ("brokerKeepAliveIdleSeconds=40000", "from 0 to 32767"),
@@ -158,7 +159,7 @@ fn what_is_shown_is_read_again_as_it_is() {
          heartbeatIntervalMillis=11\nelectionTimeoutMinMillis=31\nelectionTimeoutMaxMillis=61\n\
          insecurePeers=true\ntls.server.mode=enforcing\ntls.test.mode.enable=false\ntls.server.authClient=true\n\
          tls.server.need.client.auth=REQUIRE\ntls.client.authServer=true\naclMode=enforce\naclOpenReads=true\n\
-         writeNetworks=10.0.0.0/8;::1\ntrustedProxies=10.0.0.1\nhttpTrustLoopback=true\n"
+         writeNetworks=10.0.0.0/8;::1\ntrustedProxies=10.0.0.1\nhttpTrustLoopback=true\ntls.protocols=TLSv1.3\n"
     );
     let without_waiting = format!("{others}serveAfterRecoveryWait=false\n");
     for text in ["", &others, &without_waiting] {
@@ -200,7 +201,7 @@ fn every_default_is_within_its_own_range_and_every_key_stands_once() {
     let defaults = config(Flags::default(), "").unwrap();
     for (number, setting) in settings().enumerate() {
         let text = setting.get(&defaults);
-        assert_eq!(setting.set(&mut defaults.clone(), &text), Ok(()), "{}", setting.key);
+        assert_eq!(setting.set(&mut defaults.clone(), &text), Ok(None), "{}", setting.key);
         assert!(settings().skip(number + 1).all(|other| other.key != setting.key), "{}", setting.key);
         assert_eq!(Settings::kind(setting.key), SettingKind::Unknown, "{} is not replicated", setting.key);
     }

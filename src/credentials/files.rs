@@ -1,29 +1,26 @@
 //! Reads certificates, keys and secrets. No error shows what a file holds.
 
+use super::certificates::{Certificate, Certificates, Trust};
 use super::options::TlsFiles;
+use super::pem::{self, Block};
 use super::tls::signing_key;
-use pkcs8::{EncryptedPrivateKeyInfoRef, SecretDocument};
-use rustls::RootCertStore;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use crate::text;
+use pkcs8::EncryptedPrivateKeyInfoRef;
+use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::CertifiedKey;
 use std::collections::BTreeMap;
-use std::io::{self, Read};
-use std::ops::Range;
+use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
-use std::time::Duration;
 use storage::user::Secret;
-use x509_cert::Certificate;
-use x509_cert::der::{Decode, Encode};
+use x509_cert::der::Encode;
 
 /// Largest file; a system's whole bundle of authorities has a quarter of this.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// What the file of a secret may not allow: anything to other users, writing to the group.
 const NOT_PRIVATE: u32 = 0o027;
-const ENCRYPTED_BEGIN: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----";
-const ENCRYPTED_END: &str = "-----END ENCRYPTED PRIVATE KEY-----";
-const CONVERT: &str = "`openssl pkcs8 -topk8 -v2 aes-256-cbc -in OLD -out NEW` converts other forms";
+const CONVERT: &str = "convert it with `openssl pkcs8 -topk8 -v2 aes-256-cbc -provider legacy -provider default \
+    -in OLD -out NEW` (without -provider before OpenSSL 3)";
 
 /// The bytes of a file and its mode.
 type Content = (Secret, u32);
@@ -32,8 +29,10 @@ type Content = (Secret, u32);
 #[derive(Default)]
 pub(crate) struct Reader {
     seen: BTreeMap<String, Result<Content, String>>,
-    /// Of the certificate of the last identity, since 1970.
-    pub(super) validity: Option<Range<Duration>>,
+    /// The last identity and the last trust file.
+    pub(super) certificates: Certificates,
+    /// About parts of the files that were skipped or are ambiguous.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Reader {
@@ -61,18 +60,39 @@ impl Reader {
         Ok(bytes)
     }
 
-    fn certificates(&mut self, path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-        let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(self.read(path)?.0.expose()).collect();
-        all.ok().filter(|all| !all.is_empty()).ok_or_else(|| format!("{path} holds no whole PEM certificate"))
+    fn blocks(&mut self, path: &str) -> Result<Vec<Block>, String> {
+        Ok(pem::blocks(&text::lines(self.read(path)?.0.expose())))
+    }
+
+    fn certificates(&mut self, path: &str) -> Result<Vec<Certificate>, String> {
+        let mut certificates = Vec::new();
+        for block in self.blocks(path)? {
+            let source = format!("{path}:{}", block.line);
+            match block.label.as_str() {
+                "CERTIFICATE" => {
+                    let der = block.decode().map_err(|why| format!("{source}: {why}"))?;
+                    certificates.push(Certificate::new(der, source));
+                }
+                label if label.ends_with("PRIVATE KEY") || label.ends_with("PARAMETERS") => {}
+                "" => self
+                    .warnings
+                    .push(format!("{source}: skipped a block without a valid BEGIN line; repair it")),
+                label => {
+                    self.warnings.push(format!("{source}: skipped a {label} block; only CERTIFICATE is used"))
+                }
+            }
+        }
+        if certificates.is_empty() {
+            return Err(format!("{path} has no PEM certificate; convert other formats with `openssl x509`"));
+        }
+        Ok(certificates)
     }
 
     /// The certificates of a file as trusted authorities.
-    pub(crate) fn authorities(&mut self, path: &str) -> Result<Arc<RootCertStore>, String> {
-        let mut roots = RootCertStore::empty();
-        for certificate in self.certificates(path)? {
-            roots.add(certificate).map_err(|error| format!("{path} holds no usable authority: {error}"))?;
-        }
-        Ok(Arc::new(roots))
+    pub(crate) fn authorities(&mut self, path: &str) -> Result<Arc<Trust>, String> {
+        let trust = Arc::new(Trust::new(self.certificates(path)?)?);
+        self.certificates.trust = Some(Arc::clone(&trust));
+        Ok(trust)
     }
 
     /// As [`Reader::identity`], if a certificate is named.
@@ -84,71 +104,65 @@ impl Reader {
     pub(super) fn identity(&mut self, files: &TlsFiles) -> Result<CertifiedKey, String> {
         let TlsFiles { certificate: certificate_path, key: key_path, key_password, .. } = files;
         let chain = self.certificates(certificate_path)?;
-        let key = private_key(self.read(key_path)?.0.expose(), key_password).and_then(signing_key);
-        let key = key.map_err(|why| format!("cannot use the key in {key_path}: {why}"))?;
-        // Not by rustls, which parses no certificate of X.509 version 1: older OpenSSL releases make those by default.
-        let own = Certificate::from_der(chain.first().map_or(&[][..], |first| first))
-            .map_err(|error| format!("cannot parse the certificate in {certificate_path}: {error}"))?;
-        let own = own.tbs_certificate();
-        if own.subject_public_key_info().to_der().ok().as_deref() != key.public_key().as_deref() {
+        let blocks = self.blocks(key_path)?;
+        let block = blocks.iter().find(|block| block.label.ends_with("PRIVATE KEY"));
+        let block = block.ok_or_else(|| format!("{key_path} has no PEM private key; {CONVERT}"))?;
+        let key = self.private_key(block, key_password.expose()).and_then(signing_key);
+        let key = key.map_err(|why| format!("cannot use the key at {key_path}:{}: {why}", block.line))?;
+        let own = chain.first().and_then(|own| own.parsed.as_ref());
+        let own = own.ok_or_else(|| format!("cannot parse the first certificate in {certificate_path}"))?;
+        if own.tbs_certificate().subject_public_key_info().to_der().ok().as_deref()
+            != key.public_key().as_deref()
+        {
             return Err(format!(
                 "the key in {key_path} does not belong to the first certificate in {certificate_path}"
             ));
         }
-        self.validity =
-            Some(own.validity().not_before.to_unix_duration()..own.validity().not_after.to_unix_duration());
-        Ok(CertifiedKey::new(chain, key))
+        let identity =
+            CertifiedKey::new(chain.iter().map(|certificate| certificate.der.clone()).collect(), key);
+        self.certificates.chain = chain;
+        Ok(identity)
+    }
+
+    fn private_key(&mut self, block: &Block, password: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+        if block.has_encryption_headers() {
+            return Err(format!("it has OpenSSL's traditional encryption; {CONVERT}"));
+        }
+        let der = block.decode()?;
+        let key = match block.label.as_str() {
+            "ENCRYPTED PRIVATE KEY" => return decrypt(&der, password),
+            "PRIVATE KEY" => PrivateKeyDer::Pkcs8(der.into()),
+            "RSA PRIVATE KEY" => PrivateKeyDer::Pkcs1(der.into()),
+            "EC PRIVATE KEY" => PrivateKeyDer::Sec1(der.into()),
+            _ => return Err(format!("it is not PKCS#8, PKCS#1 or SEC1; {CONVERT}")),
+        };
+        if !password.is_empty() {
+            self.warnings.push("keyPassword is ignored: its key is not encrypted".to_owned());
+        }
+        Ok(key)
     }
 }
 
-pub(super) fn read(path: &str) -> Result<Content, String> {
+/// Reads a file with credentials.
+pub(crate) fn read(path: &str) -> Result<Content, String> {
     let read = || {
-        let (file, mut bytes) = (std::fs::File::open(path)?, Vec::new());
+        let file = std::fs::File::open(path)?;
         let mode = file.metadata()?.permissions().mode() & 0o7777;
-        if file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
-            return Err(io::Error::other(format!("it has more than {FILE_BYTES_MAX} bytes")));
-        }
-        Ok((Secret::new(bytes), mode))
+        Ok((Secret::new(text::read_bounded(file, FILE_BYTES_MAX)?), mode))
     };
     read().map_err(|error: io::Error| format!("cannot read {path}: {error}"))
 }
 
-fn private_key(pem: &[u8], password: &Secret) -> Result<PrivateKeyDer<'static>, String> {
-    let (text, password) = (String::from_utf8_lossy(pem), password.expose());
-    let Some((_, encrypted)) = text.split_once(ENCRYPTED_BEGIN) else {
-        if !password.is_empty() {
-            tracing::warn!("keyPassword is ignored: its key is not encrypted");
-        }
-        return PrivateKeyDer::from_pem_slice(pem)
-            .map_err(|_| format!("it holds no whole PEM key in PKCS#8, PKCS#1 or SEC1; {CONVERT}"));
-    };
+fn decrypt(der: &[u8], password: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     if password.is_empty() {
         return Err("it is encrypted, and no keyPassword is set".to_owned());
     }
-    let block = encrypted.split_inclusive(ENCRYPTED_END).next().unwrap_or_default();
-    let (_, document) = SecretDocument::from_pem(&[ENCRYPTED_BEGIN, block].concat())
-        .map_err(|_| "it holds no whole PEM key".to_owned())?;
-    let plain =
-        EncryptedPrivateKeyInfoRef::try_from(document.as_bytes()).and_then(|key| key.decrypt(password));
-    let plain =
-        plain.map_err(|_| format!("keyPassword is wrong, or the encryption is not PBES2; {CONVERT}"))?;
+    let encrypted = EncryptedPrivateKeyInfoRef::try_from(der).ok();
+    let encrypted = encrypted.filter(|key| key.encryption_algorithm.pbes2().is_some());
+    let encrypted = encrypted.ok_or_else(|| format!("its encryption is not supported; {CONVERT}"))?;
+    let plain = encrypted.decrypt(password).map_err(|_| "keyPassword is wrong".to_owned())?;
     Ok(PrivateKeyDer::Pkcs8(plain.as_bytes().to_vec().into()))
 }
 
-/// One secret, or two during a rotation, each on a line. `source` names the text in errors.
-pub(crate) fn secrets(source: &str, text: &[u8], bytes_min: usize) -> Result<Vec<Secret>, String> {
-    let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
-    let secrets: Vec<_> = lines.map(Secret::new).collect();
-    if !(1..=2).contains(&secrets.len()) {
-        return Err(format!(
-            "{source} has {} lines: it takes one secret, or two on a line each",
-            secrets.len()
-        ));
-    }
-    if secrets.iter().any(|secret| secret.expose().len() < bytes_min) {
-        return Err(format!(
-            "{source} has a secret of less than {bytes_min} bytes: `openssl rand -hex 32` makes one"
-        ));
-    }
-    Ok(secrets)
-}
+#[cfg(test)]
+mod tests;

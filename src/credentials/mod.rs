@@ -1,12 +1,16 @@
 //! Certificates, keys and secrets: read from files at the start, and again when the files change.
 //!
-//! - [`options`]: which files, as the settings name them. [`files`] reads them.
+//! - [`options`]: which files, as the settings name them. [`files`] reads them; [`pem`] and [`secrets`] parse them.
+//! - [`certificates`]: whom a trust file accepts, whether a certificate is fit for its use, and when it expires.
 //! - [`tls`] makes configurations of rustls from them; [`verifier`] has the checks that Java's switches ask for.
 //! - [`watched`] keeps a value in step with its files. [`tokens`]: the tokens of the HTTP port.
 
+mod certificates;
 pub(crate) mod files;
 mod options;
+mod pem;
 mod provider;
+pub(crate) mod secrets;
 pub(crate) mod tls;
 pub(crate) mod tokens;
 mod verifier;
@@ -16,10 +20,14 @@ pub use options::{ClientAuth, CredentialOptions, JavaTls, TlsFiles, TlsMode};
 pub use provider::provider;
 
 use arc_swap::ArcSwap;
+use certificates::Role;
 use raft::{Alert, PeerCredentials, PeerTls};
 use rustls::{ClientConfig, ServerConfig};
+use secrets::SecretFile;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::runtime::{Runtime, SystemRuntime};
+use storage::user::Secret;
 use tls::{ClientCheck, ServerCheck};
 use watched::Watched;
 
@@ -56,11 +64,12 @@ impl Credentials {
             tokens::Tokens::read(&options.http_token_file).map_err(|why| format!("httpTokenFile: {why}"))?;
         }
         let server = (java.mode != TlsMode::Disabled)
-            .then(|| Watched::start(&mut watched, "rocketmq", options, rocketmq_port));
-        let notices = java.enable.then(|| Watched::start(&mut watched, "notices", options, notices));
+            .then(|| Watched::start(&mut watched, ("rocketmq", Role::Server), options, rocketmq_port));
+        let notices =
+            java.enable.then(|| Watched::start(&mut watched, ("notices", Role::Client), options, notices));
         let http = (!options.http.certificate.is_empty())
-            .then(|| Watched::start(&mut watched, "http", options, http_port));
-        let peers = Watched::start(&mut watched, "peers", options, peers)?;
+            .then(|| Watched::start(&mut watched, ("http", Role::Server), options, http_port));
+        let peers = Watched::start(&mut watched, ("peers", Role::Peer), options, peers)?;
         Ok(Self {
             server: server.transpose()?,
             notices: notices.transpose()?,
@@ -70,12 +79,15 @@ impl Credentials {
         })
     }
 
-    /// Follows the files until the task is dropped.
-    pub(crate) async fn follow(self: Arc<Self>) {
+    /// Follows the files until the task is dropped. `peer_address` returns where the other nodes connect to this one.
+    pub(crate) async fn follow(self: Arc<Self>, peer_address: impl Fn() -> Option<String>) {
+        self.watched.iter().for_each(|watched| watched.warn_if_unfit(peer_address().as_deref(), now()));
         while self.watched.iter().any(Watched::has_files) {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let this = Arc::clone(&self);
-            drop(tokio::task::spawn_blocking(move || this.watched.iter().for_each(Watched::poll)).await);
+            let (this, address) = (Arc::clone(&self), peer_address());
+            let poll =
+                move || this.watched.iter().for_each(|watched| watched.poll(address.as_deref(), now()));
+            drop(tokio::task::spawn_blocking(poll).await);
         }
     }
 
@@ -84,56 +96,68 @@ impl Credentials {
         self.watched.iter().filter_map(move |watched| watched.alert(Duration::from_millis(unix_ms)))
     }
 
-    /// The end of each certificate that comes from a file, by its use, seconds since 1970.
+    /// For each use, the earliest expiry of the certificates that it depends on, in seconds since 1970.
     pub(crate) fn certificate_ends(&self) -> impl Iterator<Item = (String, u64)> {
         self.watched
             .iter()
-            .filter_map(|watched| Some((watched.name.to_owned(), watched.validity()?.end.as_secs())))
+            .filter_map(|watched| Some((watched.name.to_owned(), watched.expires_at(now())?.as_secs())))
     }
+}
+
+fn now() -> Duration {
+    Duration::from_millis(SystemRuntime.unix_ms())
 }
 
 fn rocketmq_port(options: &CredentialOptions, files: &mut files::Reader) -> Result<ServerConfig, String> {
-    let java = &options.java;
+    let (java, versions) = (&options.java, options.java.versions());
+    let versions = versions.as_deref().unwrap_or(rustls::DEFAULT_VERSIONS);
     if java.test_mode {
-        return tls::server(tls::self_signed()?, ClientCheck::None);
+        return tls::server_of_versions(versions, tls::self_signed()?, ClientCheck::None);
     }
-    let required = java.client_auth == ClientAuth::Require;
-    let check = match (java.client_auth, java.auth_client) {
-        (ClientAuth::None, _) => ClientCheck::None,
-        (_, false) => ClientCheck::AnyCertificate { required },
-        (_, true) => ClientCheck::SignedBy { roots: files.authorities(&java.server.trust)?, required },
+    let check = if java.client_auth == ClientAuth::None {
+        ClientCheck::None
+    } else {
+        let trust = java.auth_client.then(|| files.authorities(&java.server.trust)).transpose()?;
+        ClientCheck::Certificate { trust, required: java.client_auth == ClientAuth::Require }
     };
-    tls::server(files.identity(&java.server)?, check)
+    tls::server_of_versions(versions, files.identity(&java.server)?, check)
 }
 
 fn notices(options: &CredentialOptions, files: &mut files::Reader) -> Result<ClientConfig, String> {
-    let java = &options.java;
+    let (java, versions) = (&options.java, options.java.versions());
+    let versions = versions.as_deref().unwrap_or(rustls::DEFAULT_VERSIONS);
     if java.test_mode {
-        return tls::client(None, ServerCheck::None);
+        return tls::client_of_versions(versions, None, ServerCheck::None);
     }
-    let roots = java.auth_server.then(|| files.authorities(&java.client.trust)).transpose()?;
-    tls::client(
-        files.optional_identity(&java.client)?,
-        roots.map_or(ServerCheck::None, ServerCheck::SignedBy),
-    )
+    let trust = java.auth_server.then(|| files.authorities(&java.client.trust)).transpose()?;
+    let check = trust.map_or(ServerCheck::None, ServerCheck::SignedBy);
+    tls::client_of_versions(versions, files.optional_identity(&java.client)?, check)
 }
 
 fn http_port(options: &CredentialOptions, files: &mut files::Reader) -> Result<ServerConfig, String> {
     tls::server(files.identity(&options.http)?, ClientCheck::None)
 }
 
-fn peers(options: &CredentialOptions, files: &mut files::Reader) -> Result<PeerCredentials, String> {
-    let secrets = match (options.peer_secret_file.as_str(), options.peer_secret.expose()) {
-        ("", []) => Vec::new(),
-        ("", text) => files::secrets("peerSecret", text, PEER_SECRET_BYTES_MIN)?,
-        (path, _) => files::secrets(path, files.private(path)?.expose(), PEER_SECRET_BYTES_MIN)?,
+fn peer_secrets(options: &CredentialOptions, files: &mut files::Reader) -> Result<Vec<Secret>, String> {
+    let (source, text) = match options.peer_secret_file.as_str() {
+        "" if options.peer_secret.expose().is_empty() => return Ok(Vec::new()),
+        "" => ("peerSecret", options.peer_secret.clone()),
+        path => (path, files.private(path)?),
     };
+    let mut file = SecretFile::parse(source, text.expose())?;
+    files.warnings.append(&mut file.warnings);
+    file.check(source, PEER_SECRET_BYTES_MIN)?;
+    Ok(file.secrets)
+}
+
+fn peers(options: &CredentialOptions, files: &mut files::Reader) -> Result<PeerCredentials, String> {
+    let secrets = peer_secrets(options, files)?;
     let mutual = !options.peer.certificate.is_empty();
     let (client, server) = if mutual {
         files.private(&options.peer.key)?;
-        let (identity, roots) = (files.identity(&options.peer)?, files.authorities(&options.peer.trust)?);
-        let client = tls::client(Some(identity.clone()), ServerCheck::NamedBy(Arc::clone(&roots)))?;
-        (client, tls::server(identity, ClientCheck::SignedBy { roots, required: true })?)
+        let (identity, trust) = (files.identity(&options.peer)?, files.authorities(&options.peer.trust)?);
+        let client = tls::client(Some(identity.clone()), ServerCheck::NamedBy(Arc::clone(&trust)))?;
+        (client, tls::server(identity, ClientCheck::Certificate { trust: Some(trust), required: true })?)
     } else if secrets.is_empty() {
         return Ok(PeerCredentials::default());
     } else {

@@ -1,5 +1,7 @@
 //! Where the credentials of a node come from. An empty path stands for none.
 
+use rustls::SupportedProtocolVersion;
+use rustls::version::{TLS12, TLS13};
 use storage::user::Secret;
 
 /// The settings about certificates, secrets and tokens.
@@ -53,6 +55,19 @@ pub struct JavaTls {
     pub auth_server: bool,
     /// The paths under `tls.client`.
     pub client: TlsFiles,
+    /// `tls.protocols`.
+    pub protocols: Vec<String>,
+}
+
+impl JavaTls {
+    /// The supported versions among `protocols`, if there are any.
+    pub(crate) fn versions(&self) -> Option<Vec<&'static SupportedProtocolVersion>> {
+        let is_listed = |name: &str| self.protocols.iter().any(|listed| listed.eq_ignore_ascii_case(name));
+        let supported = [("TLSv1.3", &TLS13), ("TLSv1.2", &TLS12)].into_iter();
+        let versions: Vec<_> =
+            supported.filter(|(name, _)| is_listed(name)).map(|(_, version)| version).collect();
+        (!versions.is_empty()).then_some(versions)
+    }
 }
 
 impl Default for JavaTls {
@@ -66,6 +81,7 @@ impl Default for JavaTls {
             enable: false,
             auth_server: false,
             client: TlsFiles::default(),
+            protocols: Vec::new(),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Configurations of rustls, and the client's end of a connection.
 
+use super::certificates::Trust;
 use super::provider::provider;
-use super::verifier::LenientVerifier;
+use super::verifier::Verifier;
 use raft::BoxedStream;
 use rustls::client::Resumption;
 use rustls::crypto::ring::sign::any_supported_type;
@@ -10,7 +11,7 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SigningKey, SingleCertAndKey};
 use rustls::version::TLS13;
-use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::{ClientConfig, ServerConfig, SupportedProtocolVersion};
 use std::io;
 use std::sync::Arc;
 use tokio::io::BufReader;
@@ -23,17 +24,20 @@ const READ_BYTES: usize = 32 << 10;
 /// What a server asks of a client's certificate.
 pub(crate) enum ClientCheck {
     None,
-    AnyCertificate { required: bool },
-    SignedBy { roots: Arc<RootCertStore>, required: bool },
+    /// Without a trust file, any certificate passes.
+    Certificate {
+        trust: Option<Arc<Trust>>,
+        required: bool,
+    },
 }
 
 /// What a client asks of a server's certificate.
 pub(crate) enum ServerCheck {
     None,
     /// Whatever it names, as Java's clients have it.
-    SignedBy(Arc<RootCertStore>),
+    SignedBy(Arc<Trust>),
     /// It must also name the host.
-    NamedBy(Arc<RootCertStore>),
+    NamedBy(Arc<Trust>),
 }
 
 pub(super) fn signing_key(key: PrivateKeyDer<'_>) -> Result<Arc<dyn SigningKey>, String> {
@@ -56,17 +60,20 @@ pub(crate) fn self_signed() -> Result<CertifiedKey, String> {
 
 /// TLS 1.2 and 1.3. No session is resumed: connections last, and each proves its certificate.
 pub(crate) fn server(identity: CertifiedKey, check: ClientCheck) -> Result<ServerConfig, String> {
+    server_of_versions(rustls::DEFAULT_VERSIONS, identity, check)
+}
+
+pub(super) fn server_of_versions(
+    versions: &[&'static SupportedProtocolVersion],
+    identity: CertifiedKey,
+    check: ClientCheck,
+) -> Result<ServerConfig, String> {
     let verifier: Arc<dyn ClientCertVerifier> = match check {
         ClientCheck::None => WebPkiClientVerifier::no_client_auth(),
-        ClientCheck::AnyCertificate { required } => Arc::new(LenientVerifier::of_clients(required)),
-        ClientCheck::SignedBy { roots, required } => {
-            let builder = WebPkiClientVerifier::builder_with_provider(roots, provider());
-            let builder = if required { builder } else { builder.allow_unauthenticated() };
-            builder.build().map_err(|error| format!("cannot check certificates: {error}"))?
-        }
+        ClientCheck::Certificate { trust, required } => Arc::new(Verifier::of_clients(trust, required)),
     };
     let mut config = ServerConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()
+        .with_protocol_versions(versions)
         .map_err(|error| error.to_string())?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
@@ -79,7 +86,7 @@ pub(crate) fn client(identity: Option<CertifiedKey>, check: ServerCheck) -> Resu
     client_of_versions(rustls::DEFAULT_VERSIONS, identity, check)
 }
 
-fn client_of_versions(
+pub(super) fn client_of_versions(
     versions: &[&'static SupportedProtocolVersion],
     identity: Option<CertifiedKey>,
     check: ServerCheck,
@@ -87,14 +94,12 @@ fn client_of_versions(
     let builder = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(versions)
         .map_err(|error| error.to_string())?;
-    let lenient = |roots| {
-        builder.clone().dangerous().with_custom_certificate_verifier(LenientVerifier::of_servers(roots))
+    let verifier = match check {
+        ServerCheck::None => Verifier::of_servers(None, false),
+        ServerCheck::SignedBy(trust) => Verifier::of_servers(Some(trust), false),
+        ServerCheck::NamedBy(trust) => Verifier::of_servers(Some(trust), true),
     };
-    let builder = match check {
-        ServerCheck::None => lenient(None),
-        ServerCheck::SignedBy(roots) => lenient(Some(roots)),
-        ServerCheck::NamedBy(roots) => builder.with_root_certificates(roots),
-    };
+    let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match identity {
         Some(identity) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
         None => builder.with_no_client_auth(),
@@ -111,7 +116,11 @@ pub(super) fn for_channel_binding() -> Result<(ClientConfig, ServerConfig), Stri
 
 /// Connects to `host:port`, with TLS if there is a configuration. The caller must flush what it writes.
 pub(crate) async fn connect(address: &str, tls: Option<Arc<ClientConfig>>) -> io::Result<BoxedStream> {
-    let stream = TcpStream::connect(address).await?;
+    let stream = TcpStream::connect(address).await.map_err(|error| match error.kind() {
+        // Without the "(os error 111)".
+        io::ErrorKind::ConnectionRefused => error.kind().into(),
+        _ => error,
+    })?;
     // Without it a small request would wait for the acknowledgement of the one before.
     stream.set_nodelay(true)?;
     let Some(config) = tls else { return Ok(Box::new(stream)) };

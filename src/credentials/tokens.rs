@@ -3,6 +3,7 @@
 //! A token is long and random, so a fast hash protects it as well as a slow one would.
 
 use super::files;
+use crate::text;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
@@ -25,18 +26,15 @@ impl Tokens {
         if mode & WRITABLE_BY_OTHERS != 0 {
             return Err(format!("{path} has mode {mode:04o}, so other users can add tokens: chmod go-w"));
         }
-        let text = String::from_utf8_lossy(text.expose());
-        let lines = text
-            .lines()
-            .map(str::trim)
-            .zip(1..)
-            .filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
-        let parsed = lines.map(|(line, number)| match line.split_once(char::is_whitespace) {
+        let lines = text::lines(text.expose());
+        let lines = lines.iter().filter(|line| !line.trimmed().is_empty() && !line.is_comment());
+        let parsed = lines.map(|line| match text::trim(&line.text()).split_once(char::is_whitespace) {
             Some((hash, name)) if hash.len() == 64 && hash.bytes().all(|digit| digit.is_ascii_hexdigit()) => {
                 Ok((hash.to_ascii_lowercase(), name.trim().to_owned()))
             }
             _ => Err(format!(
-                "line {number} of {path} is not a SHA-256 and a name: `raft-namesrv token` writes such lines"
+                "{path}:{}: expected a SHA-256 and a name; `raft-namesrv token` writes such lines",
+                line.number
             )),
         });
         parsed.collect::<Result<_, _>>().map(Self)

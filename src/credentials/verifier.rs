@@ -1,52 +1,53 @@
-//! The checks of certificates that Java's switches ask for and rustls does not offer: none at all, or none of the name.
+//! Verifies the other end's certificate as Java's switches ask: not at all, without its name, or fully.
 
+use super::certificates::Trust;
 use super::provider::provider;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme};
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use std::sync::Arc;
 
 type Signed = Result<HandshakeSignatureValid, Error>;
 
-/// Without authorities it accepts any certificate, and checks no signature either: anyone could make a certificate, and
+/// Without a trust file it accepts any certificate, and checks no signature either: anyone could make a certificate, and
 /// Java's test mode makes some that rustls does not parse.
 #[derive(Debug)]
-pub(super) struct LenientVerifier {
-    roots: Option<Arc<RootCertStore>>,
+pub(super) struct Verifier {
+    trust: Option<Arc<Trust>>,
+    /// Whether a client needs a certificate.
     required: bool,
+    /// Whether a server's certificate must name its host.
+    checks_name: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl LenientVerifier {
-    pub(super) fn of_clients(required: bool) -> Self {
-        Self { roots: None, required, algorithms: provider().signature_verification_algorithms }
+impl Verifier {
+    pub(super) fn of_clients(trust: Option<Arc<Trust>>, required: bool) -> Self {
+        Self { trust, required, checks_name: false, algorithms: provider().signature_verification_algorithms }
     }
 
-    pub(super) fn of_servers(roots: Option<Arc<RootCertStore>>) -> Arc<Self> {
-        Arc::new(Self { roots, ..Self::of_clients(true) })
+    pub(super) fn of_servers(trust: Option<Arc<Trust>>, checks_name: bool) -> Self {
+        Self { checks_name, ..Self::of_clients(trust, true) }
     }
 
     fn signed(&self, check: impl FnOnce() -> Signed) -> Signed {
-        if self.roots.is_some() { check() } else { Ok(HandshakeSignatureValid::assertion()) }
+        if self.trust.is_some() { check() } else { Ok(HandshakeSignatureValid::assertion()) }
     }
 }
 
-impl ServerCertVerifier for LenientVerifier {
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
+        host: &ServerName<'_>,
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if let Some(roots) = &self.roots {
-            let own = ParsedCertificate::try_from(own)?;
-            verify_server_cert_signed_by_trust_anchor(&own, roots, chain, now, self.algorithms.all)?;
+        if let Some(trust) = &self.trust {
+            trust.verify_server(own, chain, self.checks_name.then_some(host), now)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -74,30 +75,43 @@ impl ServerCertVerifier for LenientVerifier {
     }
 }
 
-impl ClientCertVerifier for LenientVerifier {
+impl ClientCertVerifier for Verifier {
     fn client_auth_mandatory(&self) -> bool {
         self.required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[]
+        self.trust.as_ref().map_or(&[], |trust| trust.subjects())
     }
 
     fn verify_client_cert(
         &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: UnixTime,
+        own: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
+        if let Some(trust) = &self.trust {
+            trust.verify_client(own, chain, now)?;
+        }
         Ok(ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(&self, _: &[u8], _: &CertificateDer<'_>, _: &DigitallySignedStruct) -> Signed {
-        Ok(HandshakeSignatureValid::assertion())
+    fn verify_tls12_signature(
+        &self,
+        text: &[u8],
+        by: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Signed {
+        ServerCertVerifier::verify_tls12_signature(self, text, by, signature)
     }
 
-    fn verify_tls13_signature(&self, _: &[u8], _: &CertificateDer<'_>, _: &DigitallySignedStruct) -> Signed {
-        Ok(HandshakeSignatureValid::assertion())
+    fn verify_tls13_signature(
+        &self,
+        text: &[u8],
+        by: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Signed {
+        ServerCertVerifier::verify_tls13_signature(self, text, by, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

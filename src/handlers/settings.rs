@@ -43,8 +43,7 @@ impl NodeSettings {
     /// The settings of a node, by key; `black_list` is the text of `configBlackList`: keys separated by `;`.
     #[must_use]
     pub fn new(shown: impl IntoIterator<Item = (&'static str, String)>, black_list: &str) -> Self {
-        let added: Vec<Name> =
-            black_list.split(';').map(str::trim).filter(|key| !key.is_empty()).map(Name::from).collect();
+        let added: Vec<Name> = crate::text::list(black_list).into_iter().map(Name::from).collect();
         let mut listed = BLACK_LIST_DEFAULT.to_vec();
         listed.extend(added.iter().map(|key| &**key).filter(|key| !is_always_black_listed(key)));
         let mut node = Self { shown: BTreeMap::new(), black_list: Vec::new() };
@@ -62,6 +61,14 @@ impl NodeSettings {
     /// Adds a setting to those that are shown.
     pub fn show(&mut self, key: &str, text: &str) {
         self.shown.insert(key.into(), text.into());
+    }
+
+    /// Code 319, limited to what leads to this node's HTTP port.
+    pub(crate) fn addresses(&self) -> Reply {
+        const KEYS: [&str; 5] =
+            ["advertiseHttpAddress", "directoryId", "httpListenPort", "listenPort", "nodeId"];
+        let shown = self.shown.iter().map(|(key, text)| (&**key, &**text));
+        Reply::with_body(properties::write(shown.filter(|(key, _)| KEYS.contains(key))))
     }
 
     fn is_black_listed(&self, key: &str) -> bool {

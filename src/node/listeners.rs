@@ -1,10 +1,10 @@
 //! The ports of a node.
 
 use super::RunError;
-use crate::server::{ACCEPT_QUEUE, Port};
+use crate::server::{ACCEPT_QUEUE, Port, dual_stack};
 use std::io;
 use std::net::SocketAddr;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpListener;
 
 /// The ports of a node, already bound.
 #[derive(Debug)]
@@ -32,11 +32,12 @@ impl Listeners {
 }
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    // A restarted node must not wait until the kernel has forgotten the connections of the former process.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(ACCEPT_QUEUE)
+    dual_stack::bind(address, |socket, address| {
+        // A restarted node must not wait until the kernel has forgotten the connections of the former process.
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.listen(ACCEPT_QUEUE)
+    })
 }
 
 fn refusal(users: &str, address: SocketAddr, error: &io::Error) -> RunError {

@@ -52,9 +52,7 @@ pub fn fit_open_files(config: &mut NodeConfig, files: u64) -> Result<Option<Stri
     config.server.limits.connections = room;
     let needed = reserved + [wanted, http, notices].map(|count| count as u64).iter().sum::<u64>();
     Ok(Some(format!(
-        "this process may open {files} files: it takes {room} connections of clients and brokers instead of \
-         connectionsMax={wanted}, and keeps {reserved} files for the log, the snapshots and the other nodes. For all \
-         connections {WHAT_TO_DO} to {needed}; with connectionsMax={room} this warning ends"
+        "the open-file limit of {files} lowers connectionsMax from {wanted} to {room}; set `ulimit -n` to {needed}"
     )))
 }
 
@@ -79,7 +77,7 @@ mod tests {
         let (connections, warning) = fitted(1_024, 20_000).unwrap();
         assert_eq!(connections, [616, 32, 216]);
         let warning = warning.unwrap();
-        for part in ["may open 1024 files", "to 21216;", "takes 616 connections", "keeps 160", "ulimit -n"] {
+        for part in ["limit of 1024", "from 20000 to 616;", "`ulimit -n` to 21216"] {
             assert!(warning.contains(part), "{part} in {warning}");
         }
         assert_eq!(fitted(1_024, 616).unwrap(), ([616, 32, 216], None), "as the warning says");

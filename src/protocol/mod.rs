@@ -22,6 +22,7 @@ mod reply;
 mod request;
 
 pub use json_style::JsonStyle;
+pub(crate) use read_options::{ADDRESSES_ONLY, asks_only_for_addresses};
 pub use read_options::{ReadMode, ReadOptions};
 pub use reply::Reply;
 pub use request::{

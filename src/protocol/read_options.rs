@@ -1,6 +1,7 @@
 //! How a read is to be answered. Our own header fields, which Java does not have.
 
 use crate::wire::RemotingCommand;
+use crate::wire::codes::request;
 
 /// The header fields `__READ_MODE` and `__MIN_REVISION` of a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -37,4 +38,11 @@ impl ReadOptions {
             if by_name == Some(ReadMode::Linearizable) { by_name } else { by_revision().or(by_name) };
         Self { mode: mode_of, wants_revision: mode.is_some() || revision.is_some() }
     }
+}
+
+/// The header field that limits code 319 to the node's addresses. Commands use it to find the HTTP port.
+pub(crate) const ADDRESSES_ONLY: &str = "__ADDRESSES_ONLY";
+
+pub(crate) fn asks_only_for_addresses(command: &RemotingCommand) -> bool {
+    command.code == request::GET_NAMESRV_CONFIG && command.field(ADDRESSES_ONLY).is_some()
 }

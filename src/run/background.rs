@@ -28,7 +28,7 @@ impl BackgroundTasks {
         let mut tasks = vec![
             tokio::spawn(async move { service.follow().await }),
             tokio::spawn(following),
-            tokio::spawn(Arc::clone(&running.credentials).follow()),
+            tokio::spawn(Arc::clone(&running.credentials).follow(peer_address(running, config))),
             tokio::spawn(publication::keep_published(running.clone())),
             tokio::spawn(questions.answer_all(running.clone())),
             tokio::spawn(drain::resign_while_drained(running.clone())),
@@ -51,5 +51,16 @@ impl BackgroundTasks {
             tasks.push(tokio::spawn(admin::serve(http, running.clone(), config.clone())));
         }
         Self { _tasks: tasks.into_iter().map(AbortOnDropHandle::new).collect() }
+    }
+}
+
+/// This node's address in `members`, or else in the cluster's membership.
+fn peer_address(running: &RunningNode, config: &NodeConfig) -> impl Fn() -> Option<String> + use<> {
+    let (node, id) = (running.node.clone(), config.node_id);
+    let listed = config.members.iter().find(|member| member.id == id).cloned();
+    move || {
+        let recorded =
+            || node.status().members.into_iter().map(|known| known.member).find(|member| member.id == id);
+        listed.clone().or_else(recorded).map(|member| member.address)
     }
 }

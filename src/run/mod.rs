@@ -10,7 +10,7 @@ use crate::credentials::{Credentials, TlsMode};
 use crate::data_directory::{self, DataDirectory};
 use crate::liveness::{self, Liveness};
 use crate::node::{DIRECTORY_ID_KEY, Listeners, NodeConfig, RunError, RunningNode};
-use crate::server::Server;
+use crate::server::{Server, dual_stack};
 use crate::service::Service;
 use background::BackgroundTasks;
 use consensus_runtime::{ConsensusRuntime, adopt};
@@ -147,7 +147,7 @@ fn load_credentials(config: &mut NodeConfig) -> Result<Arc<Credentials>, RunErro
 }
 
 fn local(listener: &TcpListener) -> Result<SocketAddr, RunError> {
-    listener.local_addr().map_err(|error| RunError::Listen(error.to_string()))
+    dual_stack::local_address(listener).map_err(|error| RunError::Listen(error.to_string()))
 }
 
 fn raft_parts(

@@ -9,6 +9,7 @@ mod audited_change;
 mod connection;
 mod counters;
 mod drain;
+pub(crate) mod dual_stack;
 mod limits;
 mod member_query;
 mod message;
@@ -170,7 +171,7 @@ impl Server {
         loop {
             match listener.accept().await {
                 Ok((stream, peer)) => match socket::set_up(&stream) {
-                    Ok(()) => self.take(stream, peer),
+                    Ok(()) => self.take(stream, dual_stack::canonical(peer)),
                     Err(error) => tracing::debug!(%peer, %error, "connection ended at once"),
                 },
                 Err(error) => self.accept_failed(&error).await,

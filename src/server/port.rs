@@ -21,9 +21,10 @@ impl Port {
     ///
     /// # Errors
     /// Another process has it, or the address is not one of this host.
-    pub fn bind(address: SocketAddr) -> io::Result<Self> {
+    pub fn bind(mut address: SocketAddr) -> io::Result<Self> {
         let socket = take(address)?;
-        Ok(Self { address: socket.local_addr()?, taken: Some(socket) })
+        address.set_port(socket.local_addr()?.port());
+        Ok(Self { address, taken: Some(socket) })
     }
 
     /// Where it is.
@@ -56,16 +57,17 @@ impl Port {
 /// Binds without `SO_REUSEADDR`: a socket that has it, and does not listen, lets other sockets that have it bind too. Only
 /// connections of an earlier listener make it necessary, and then for the moment of binding.
 fn take(address: SocketAddr) -> io::Result<TcpSocket> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    match socket.bind(address) {
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-            socket.set_reuseaddr(true)?;
-            socket.bind(address)?;
-            socket.set_reuseaddr(false)?;
+    super::dual_stack::bind(address, |socket, address| {
+        match socket.bind(address) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+                socket.set_reuseaddr(true)?;
+                socket.bind(address)?;
+                socket.set_reuseaddr(false)?;
+            }
+            bound => bound?,
         }
-        bound => bound?,
-    }
-    Ok(socket)
+        Ok(socket)
+    })
 }
 
 #[cfg(test)]

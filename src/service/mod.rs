@@ -34,7 +34,7 @@ use crate::counter::Counter;
 use crate::handlers::{self, NodeSettings, Plan, ReplyShape, replies};
 use crate::liveness::{ClosedBy, Liveness, SessionId, SessionsFull, Strength};
 use crate::protocol::registration::RegistrationHeader;
-use crate::protocol::{GetRoute, ReadMode, ReadOptions, Reply, Request};
+use crate::protocol::{GetRoute, ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
 use crate::route_cache::RouteCache;
 use crate::wire::RemotingCommand;
 use broker_key::is_too_long;
@@ -211,6 +211,9 @@ impl Service {
         };
         if let Err(SessionsFull) = self.note_sender(source.session, &request, table) {
             return Progress::Done(replies::unavailable(&request, Reply::busy()));
+        }
+        if asks_only_for_addresses(&command) {
+            return Progress::Done(self.reader.settings.addresses());
         }
         let options = ReadOptions::of(&command);
         let sender = || Sender::new(source, table, self.liveness.revision_before_pause());

@@ -31,7 +31,7 @@ fn why_a_topic_may_not_be_written_and_then_may_again_is_in_the_log_and_in_the_hi
     let reason = why();
     assert!(
         reason.contains(
-            "2 topics of g may no longer be written: its master is gone, a slave acts as the master"
+            "write permission of g wiped (2 topics): its master is gone, a slave acts as the master"
         ),
         "{reason}"
     );

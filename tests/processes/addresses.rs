@@ -1,7 +1,6 @@
 //! Several addresses of nodes, some of which do not answer, and where the commands find them without a flag.
 
 use crate::process::{Node, cluster, failure_of, free_address, program, run, stdout_of, until};
-use std::path::Path;
 
 const ADVICE: &str = "is it running? --addr or NAMESRV_ADDR";
 
@@ -70,8 +69,7 @@ fn the_environment_names_the_addresses_and_a_flag_beats_it() {
 
 #[test]
 fn without_a_leader_the_runbook_is_named() {
-    const RUNBOOK: &str = "docs/runbooks/lost-quorum.md";
-    assert!(Path::new(env!("CARGO_MANIFEST_DIR")).join(RUNBOOK).exists());
+    const RUNBOOK: &str = "`raft-namesrv docs lost-quorum`";
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     let left = nodes.pop().unwrap();

@@ -93,8 +93,12 @@ fn a_backup_of_any_node_under_load_is_restored_as_a_new_cluster_of_three() {
     fs::remove_dir_all(hosts.data(0)).unwrap();
     let mut section = hosts.section("backup.md", "Restore");
     section.run("restore");
+    let token = hosts.file("token");
+    fs::write(&token, section.run("token")).unwrap();
     let first = section.serve(0);
     first.boot_line();
+    // A wrong token is refused even on loopback.
+    stdout_of(&["users", "list", "--token-file", &token, "--http", &first.http()]);
     let new = status(&first);
     assert_ne!(new["clusterId"], old["clusterId"]);
     assert!(new["revision"].as_u64().unwrap() > old["revision"].as_u64().unwrap() + 1_000_000, "{new}");
@@ -177,7 +181,7 @@ fn settings_and_kv_entries_move_to_another_cluster_as_text() {
     let exported = |kind, host: usize| stdout_of(&[kind, "export", "-", "-n", &nodes[host].at()]);
 
     let (before, file) = (exported("settings", 1), hosts.file("bad"));
-    for bad in ["listenPort=1", "waitSecondsForService=soon", "enableTopicList=yes", "clusterTest=true"] {
+    for bad in ["listenPort=1", "waitSecondsForService=soon", "enableTopicList=ture", "clusterTest=true"] {
         fs::write(&file, format!("supportActingMaster=true\n{bad}\n")).unwrap();
         assert_eq!(failure_of(&["settings", "import", &file, "-n", &nodes[1].at()]).0, 1);
         assert_eq!(exported("settings", 1), before, "{bad}");

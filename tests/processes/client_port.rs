@@ -44,7 +44,7 @@ fn a_node_that_waits_for_its_cluster_refuses_clients_and_they_go_on_to_the_next(
     let mut client = connect_to_first([unborn.address, ready.address]);
     client.done(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t0")]));
     let (_, text) = failure_of(&["topics", "-n", &unborn.at()]);
-    assert!(text.contains("not ready") && text.contains("/readyz"), "{text}");
+    assert!(text.contains("not ready") && text.contains("raft-namesrv probe"), "{text}");
     assert_eq!(unborn.terminate(), 0);
 }
 

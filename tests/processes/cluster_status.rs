@@ -28,10 +28,10 @@ fn one_address_shows_a_dead_voter_and_its_alert_can_be_acknowledged() {
     for path in ["/rocketmq/nsaddr", "/rocketmq/", "/rocketmq/nsaddr-unit?nofix=1"] {
         until("brokers keep a member that is down", || get(&nodes[0].http(), path).ends_with(&all));
     }
-    until_prints(5, &list, "unreachable-3: voter 3");
+    until_prints(5, &list, "unreachable-3: node 3 is unreachable (");
     until_exits(0, &ack);
     let text = until_prints(0, &format!("status -n {}", nodes[1].at()), "unreachable-3 (acknowledged, ");
-    assert!(text.ends_with("\nhealthy; no further failure is tolerated\n"), "{text}");
+    assert!(text.ends_with("\nhealthy; writes stop if a voter fails\n"), "{text}");
     until_exits(0, &unack);
     until_prints(5, &list, "unreachable-3: ");
     until_exits(0, &ack.replace("4h", "1s"));

@@ -146,9 +146,9 @@ fn replicated_settings_change_and_others_say_that_they_do_not() {
     assert_eq!(stdout_of(&["settings", "get", "enableTopicList", "-n", &at]), "enableTopicList=false\n");
 
     for (key, value, why) in [
-        ("listenPort", "1", "still"),
+        ("listenPort", "1", "a setting of each node"),
         ("noSuchKey", "1", "no setting is named noSuchKey"),
-        ("waitSecondsForService", "soon", "still"),
+        ("waitSecondsForService", "soon", "is not a number"),
         ("configStorePath", "/tmp/x", "code 16"),
     ] {
         let (code, text) = failure_of(&["settings", "set", key, value, "-n", &at]);

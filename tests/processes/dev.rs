@@ -3,6 +3,7 @@
 use crate::process::{
     PATIENCE, failure_of, follow, program, program_by, run, send_sigterm, stdout_of, until,
 };
+use rustix::process::{Pid, Signal, kill_process};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::{Child, Stdio};
@@ -21,7 +22,7 @@ impl Dev {
         let port = port(attempt);
         let mut dev = Self { child: spawn(data, port), port, printed: Vec::new() };
         let lines = follow(dev.child.stdout.take().unwrap());
-        while !dev.printed.last().is_some_and(|line| line.ends_with("Ctrl-C ends all.")) {
+        while !dev.printed.last().is_some_and(|line| line.ends_with("Ctrl-C stops all nodes.")) {
             dev.printed.push(lines.recv_timeout(PATIENCE).ok()?);
         }
         Some(dev)
@@ -158,4 +159,27 @@ fn a_node_that_does_not_start_is_named_and_the_others_are_ended() {
     assert_eq!(code, 1, "{stderr}");
     assert!(stderr.contains(&format!("on {taken}:")) && stderr.contains("node 1 did not start"), "{stderr}");
     assert_eq!(processes_with(dir.path()), 0);
+}
+
+#[test]
+fn the_restart_command_works_in_any_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let start = |attempt| {
+        let mut dev = program();
+        dev.args(["dev", "--nodes", "1", "--port", &port(attempt).to_string(), "--data", "my data"]);
+        let mut dev =
+            dev.current_dir(dir.path()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let lines = follow(dev.stdout.take().unwrap());
+        let Some(row) = lines.iter().nth(1) else { return dev.wait().ok().and(None) };
+        Some((dev, row.split_whitespace().nth(1).unwrap().parse().unwrap(), lines))
+    };
+    let (dev, pid, lines) = (40..45).find_map(start).expect("no free port");
+    kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL).unwrap();
+    // `dev` exits with its only node, and the command is its last line.
+    let stderr = String::from_utf8(dev.wait_with_output().unwrap().stderr).unwrap();
+    assert!(!stderr.contains("open-file limit"), "{stderr}");
+    let command = lines.iter().last().unwrap();
+    let shown = program_by("sh").args(["-c", &format!("{command} -p")]).output().unwrap().stdout;
+    let data = dir.path().canonicalize().unwrap().join("my data/node-1");
+    assert!(String::from_utf8(shown).unwrap().contains(&format!("dataDirectory={}\n", data.display())));
 }

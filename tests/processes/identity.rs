@@ -70,11 +70,11 @@ fn a_follower_on_an_older_copy_of_its_directory_is_kept_out_and_all_nodes_say_wh
     // Also when it is started again and again: its count of starts must not overtake what the others have seen.
     for _ in 0..3 {
         let node = ended.start_unready();
-        until_alerted([&node], &["older copy", &format!("members remove {id}")]);
+        until_alerted([&node], &["older copy", &format!("members replace {id}")]);
         node.kill();
     }
     let node = ended.start_unready();
-    let advice = format!("members remove {id}");
+    let advice = format!("members replace {id}");
     until_alerted(nodes.iter().chain([&node]), &["older copy", &advice]);
     // The third node is lost: writes wait, and the leader says why.
     let leading = leader(&nodes);
@@ -103,7 +103,7 @@ fn a_directory_that_was_put_back_while_all_nodes_were_stopped_is_kept_out() {
     let ended: Vec<_> = nodes.into_iter().map(Node::kill).collect();
     put_back(&old, &ended[2]);
     let nodes: Vec<_> = ended.iter().map(Ended::start_unready).collect();
-    until_alerted(&nodes, &["older copy", "members remove 3"]);
+    until_alerted(&nodes, &["older copy", "members replace 3"]);
     put(&[&nodes[0], &nodes[1]], "later");
 }
 
@@ -118,7 +118,7 @@ fn a_follower_whose_synced_log_was_lost_is_kept_out() {
     let ended = node.kill();
     zero_the_second_half(&ended.data().join("log"));
     let node = ended.start_unready();
-    until_alerted(nodes.iter().chain([&node]), &["lost synced writes", &format!("members remove {id}")]);
+    until_alerted(nodes.iter().chain([&node]), &["lost synced writes", &format!("members replace {id}")]);
     put(&[&nodes[0], &nodes[1]], "later");
 }
 

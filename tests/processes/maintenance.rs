@@ -164,7 +164,7 @@ fn a_drained_node_answers_what_it_has_begun_then_has_no_clients_and_does_not_lea
     until_exits(0, &format!("transfer --to {} --http {}", at + 1, node.http()));
     until("it resigns", || leader(&nodes) != at);
 
-    until_exits(0, &commands(&nodes, (at + 1) % 3)[1]);
+    until_exits(0, &format!("drain --http {}", nodes[(at + 1) % 3].http()));
     let last = &nodes[(at + 2) % 3];
     let (_, text) = failure_of(&["drain", "--http", &last.http()]);
     assert!(text.contains("no other member is ready") && status(last)["drained"] == false, "{text}");

@@ -106,8 +106,9 @@ fn connections_leave_files_for_the_log_the_other_nodes_and_operators() {
     });
     learner.boot_line();
     assert!(run(&["route", "t0", "-n", &learner.at()]).status.success());
-    let warned =
-        |line: &String| line.contains(&format!("may open {OPEN_FILES} files")) && line.contains("ulimit -n");
+    let warned = |line: &String| {
+        line.contains(&format!("open-file limit of {OPEN_FILES} ")) && line.contains("ulimit -n")
+    };
     assert!(node.begun.iter().any(warned), "{:#?}", node.begun);
     assert_eq!(node.terminate(), 0);
 }

@@ -1,4 +1,4 @@
-//! `play`: pretend brokers as a tool of its own.
+//! `play`: simulated brokers as a tool of its own.
 
 use crate::leases::until_registered;
 use crate::process::{Node, Play, brokers, json_of, removed, until};

@@ -105,7 +105,7 @@ fn two_empty_pods_form_no_cluster_and_one_joins_when_the_majority_is_back() {
     drop((first, second));
     until("no node leads", || get(&third.http(), "/api/v1/status").contains("\"leading\":false"));
     let (first, second) = (pods.start(0, "new a"), pods.start(1, "new b"));
-    first.logged_until("another data directory");
+    first.logged_until("an empty or wrong data directory");
     assert!(!first.has_booted() && !second.has_booted());
 
     drop(second);

@@ -29,7 +29,8 @@ pub(crate) fn program_by(path: &str) -> Command {
     let mut command = Command::new(path);
     // The developer's own settings must not reach the tests.
     let read = |name: &str| {
-        name.starts_with("RAFT_NAMESRV") || ["NAMESRV_ADDR", "ROCKETMQ_SERIALIZE_TYPE"].contains(&name)
+        name.starts_with("RAFT_NAMESRV")
+            || ["NAMESRV_ADDR", "ROCKETMQ_SERIALIZE_TYPE", "JAVA_OPT", "JAVA_OPT_EXT"].contains(&name)
     };
     for (name, _) in std::env::vars().filter(|(name, _)| read(name)) {
         command.env_remove(name);
@@ -263,9 +264,9 @@ impl Node {
 
     /// What it logs, since the last such call, until a line has this text.
     pub(crate) fn logged_until(&self, text: &str) -> Vec<String> {
-        let mut lines: Vec<String> = Vec::new();
+        let (mut lines, deadline) = (Vec::<String>::new(), Instant::now() + PATIENCE);
         while !lines.last().is_some_and(|line| line.contains(text)) {
-            let line = self.log.recv_timeout(PATIENCE);
+            let line = self.log.recv_timeout(deadline.saturating_duration_since(Instant::now()));
             lines.push(line.unwrap_or_else(|_| panic!("never '{text}' in {lines:#?}")));
         }
         lines
@@ -485,7 +486,7 @@ pub(crate) fn until_there_are<'a>(nodes: impl IntoIterator<Item = &'a Node>, cou
     }
 }
 
-/// Pretend brokers, killed when dropped.
+/// Simulated brokers, killed when dropped.
 pub(crate) struct Play(Child);
 
 impl Play {

@@ -3,19 +3,17 @@
 use crate::operator::{alerted, commands_of, healthy, until_exits, until_listed, until_prints};
 use crate::process::{Node, cluster, free_address, program, status, until};
 
-/// Wipes node 3, starts it as before, and then runs those commands of its alert that begin with these words.
-fn follow_the_advice(verbs: &[&str]) {
+/// Wipes node 3, starts it as before, and then runs the commands that `choose` returns for its alert and address.
+fn replace_wiped_node(choose: impl Fn(&str, &str) -> Vec<String>) {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     until_listed(&nodes);
     let wiped = nodes.remove(2).kill().wiped().start_unready();
     let shown = alerted(&nodes[0], &["not-ready-3", "identity-3"]);
     let advice = shown["alerts"][1]["text"].as_str().unwrap().replace("NEW_ID", "4");
-    assert!(advice.contains("start it with `--node-id 4`"), "{advice}");
+    assert!(advice.contains("restart it with an unused `--node-id 4`"), "{advice}");
     nodes.push(wiped.stop().with("--node-id", "4").start_unready());
-    for verb in verbs {
-        let mut commands = advice.split('`').filter_map(|part| part.strip_prefix("raft-namesrv "));
-        let command = commands.find(|command| command.starts_with(verb)).unwrap();
+    for command in choose(&advice, &nodes[2].peers()) {
         until_exits(0, &format!("{command} -n {}", nodes[0].at()));
     }
     until_listed(&nodes);
@@ -24,12 +22,16 @@ fn follow_the_advice(verbs: &[&str]) {
 
 #[test]
 fn the_advice_after_a_wiped_disk_works_as_printed() {
-    follow_the_advice(&["members replace"]);
+    replace_wiped_node(|advice, _| {
+        advice.split('`').filter_map(|part| part.strip_prefix("raft-namesrv ")).map(str::to_owned).collect()
+    });
 }
 
 #[test]
 fn it_also_works_step_by_step() {
-    follow_the_advice(&["members remove", "members add", "members promote"]);
+    replace_wiped_node(|_, peer| {
+        vec!["members remove 3".into(), format!("members add 4={peer}"), "members promote 4".into()]
+    });
 }
 
 /// Starts a node by a command of a runbook, with ports of its own instead of a host.

@@ -62,7 +62,7 @@ impl Change {
             Self::LeaderLost(id) => tracing::warn!("leader lost: no heartbeat comes from node {id}"),
             Self::LeaderBack(id) => tracing::info!("leader back: node {id}"),
             Self::MajorityLost(time) => tracing::warn!(
-                "majority lost: this node refuses writes (see docs/runbooks/lost-quorum.md), since it has found no leader \
+                "majority lost: this node refuses writes (`raft-namesrv docs lost-quorum`), since it has found no leader \
                  with a majority for {} s",
                 time.as_secs()
             ),

@@ -128,7 +128,12 @@ fn answer(asked: NodeId, dial: &Dial, called: Result<Reply, CallError>) -> Resul
 
 fn not_reached(asked: NodeId, dial: &Dial, why: String) -> String {
     let Dial { id, address, .. } = dial;
-    format!("node {asked} does not reach node {id} at {address}: {why}")
+    format!("node {asked} does not reach node {id} at {}", at_address(address, &why))
+}
+
+/// Names the address once: the dialer's reasons start with it.
+pub(super) fn at_address(address: &str, why: &str) -> String {
+    if why.starts_with(address) { why.to_owned() } else { format!("{address}: {why}") }
 }
 
 /// What to do about the address of a member.

@@ -47,6 +47,11 @@ impl AddressAnnouncement {
         let me = self.local.id();
         loop {
             sleep(LOOK_PAUSE).await;
+            // Only a hint: some networks lead no node back to itself, so the other nodes decide.
+            let wrong_port = self.wrong_port(&address).await;
+            if let Some(text) = wrong_port.clone().filter(|_| !self.recovery.is_recovered()) {
+                self.local.alerts.set_while_repeated(ALERT, text);
+            }
             let contact = self.local.members.load().contact(me).cloned();
             let Some(contact) = contact.filter(|known| known.directory_id == self.local.directory_id) else {
                 continue;
@@ -67,16 +72,27 @@ impl AddressAnnouncement {
                 }
                 Err(Some(reason)) if listed => self.local.alerts.set_while_repeated(
                     ALERT,
-                    format!(
-                        "the leader does not record {address}, the address of this node, {me}, in --members: {reason}. \
-                         Correct --members of this node, or the network between the nodes"
-                    ),
+                    wrong_port.unwrap_or_else(|| {
+                        format!("cannot record this node's address: {reason}. Correct its --members, or the network")
+                    }),
                 ),
                 Err(Some(reason)) => tracing::debug!("the leader does not record {address}: {reason}"),
                 Err(None) => continue,
             }
             sleep(REFUSED_PAUSE).await;
         }
+    }
+
+    /// Describes a listed address that does not lead to this node because it listens on another port.
+    async fn wrong_port(&self, listed: &str) -> Option<String> {
+        let (_, listens) = self.local.options.listen_address.as_ref()?.rsplit_once(':')?;
+        let (_, port) = listed.rsplit_once(':').filter(|(_, port)| *port != listens)?;
+        // A proxy or NAT may forward that port.
+        let (id, directory_id) = (self.local.id(), self.local.directory_id);
+        self.addresses.dial(&Dial { id, address: listed.to_owned(), directory_id }).await.err()?;
+        Some(format!(
+            "node {id} listens on port {listens}, but --members says {port}. Set --peer-listen, or correct --members"
+        ))
     }
 
     /// Asks the leader. `None`: it was not found.

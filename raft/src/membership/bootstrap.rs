@@ -4,12 +4,13 @@
 //! same initial commands, and all reach each other at the addresses of that list, the one with the lowest id draws the cluster's id and writes the first membership, with the data
 //! directory of each. An empty node that learns of an existing cluster writes nothing: a member must add it.
 
-use super::addresses::AddressProof;
+use super::addresses::{AddressProof, at_address};
 use crate::api::{Alert, Member, NodeId};
 use crate::consensus::raft::Raft;
 use crate::leader::leadership::Leadership;
 use crate::leader::recovery::Recovery;
 use crate::local::{Contact, LocalNode, blocking};
+use crate::peer::authorize::identity_keys;
 use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{BootstrapInfo, Dial, Reply, Request};
@@ -26,6 +27,8 @@ const ROUND_PAUSE: Duration = Duration::from_millis(200);
 const REPLY_MAX: Duration = Duration::from_secs(1);
 /// Between two looks at whether this node has contact with a leader.
 const CONTACT_PAUSE: Duration = Duration::from_secs(2);
+/// Between two handshakes with a member whose identity has an alert.
+const RECHECK_PAUSE: Duration = Duration::from_millis(500);
 /// An obstacle becomes an alert when it has lasted this long: nodes start one after the other, and for a moment those
 /// that are members already meet those that do not know it yet.
 const ALERT_AFTER: Duration = Duration::from_secs(2);
@@ -77,6 +80,7 @@ impl Bootstrap {
         tokio::select! {
             biased;
             () = self.ask_when_lost() => {}
+            () = self.recheck_identities() => {}
             () = stop.cancelled() => {}
         }
     }
@@ -145,7 +149,9 @@ impl Bootstrap {
                     let directory_id = check_agreement(&mine, &answer, &self.local)?;
                     members.insert(member.id, Contact { address: member.address, directory_id });
                 }
-                Err(reason) => missing.push(format!("node {} ({}): {reason}", member.id, member.address)),
+                Err(reason) => {
+                    missing.push(format!("node {} at {}", member.id, at_address(&member.address, &reason)))
+                }
             }
         }
         if !missing.is_empty() {
@@ -232,6 +238,18 @@ impl Bootstrap {
         let directory = Arc::clone(&self.local.directory);
         blocking(move || directory.save_cluster_id(drawn)).await?;
         Ok(drawn)
+    }
+
+    /// Followers do not talk to each other, so they would not notice that a refused member is back with the right data.
+    async fn recheck_identities(&self) {
+        loop {
+            sleep(RECHECK_PAUSE).await;
+            for Member { id, .. } in self.local.other_nodes() {
+                if identity_keys(id).iter().any(|key| self.local.alerts.is_raised(key)) {
+                    self.peers.shake_hands(id).await;
+                }
+            }
+        }
     }
 
     /// A node without a leader for a while connects to the others: the handshakes raise alerts about what is wrong.

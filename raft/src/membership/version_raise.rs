@@ -90,7 +90,7 @@ impl VersionRaise {
         };
         match done {
             Ok(Ok(_)) => tracing::info!(
-                "the cluster has version {to} now, which all members know: none can go back to a build that does not"
+                "cluster version raised to {to}; older builds can no longer run in this cluster"
             ),
             Ok(Err(e)) => tracing::debug!("the cluster version is perhaps not raised to {to}: {e}"),
             Err(_) => tracing::debug!("the cluster version is perhaps not raised to {to}: the node stops"),

@@ -136,8 +136,13 @@ pub(crate) fn node_key(id: NodeId) -> String {
 }
 
 /// Alert key of a process that is not the member that it says it is.
-pub(crate) fn caller_key(id: NodeId) -> String {
+fn caller_key(id: NodeId) -> String {
     format!("{} {id}", Alert::DIRECTORY_OF)
+}
+
+/// Alert keys of a process that was refused as that member.
+pub(crate) fn identity_keys(id: NodeId) -> [String; 2] {
+    [caller_key(id), format!("{} {id}", Alert::START_OF)]
 }
 
 /// A peer knows this node with another data directory. If this node's own membership names the directory that it has,
@@ -152,8 +157,8 @@ fn own_directory(local: &LocalNode, peer: &str) {
     local.alerts.set_while_repeated(
         Alert::OWN_DIRECTORY,
         format!(
-            "{peer} knows node {me}, which is this one, with another data directory: this one is new, wiped or a copy. \
-             Stop this node, {}",
+            "this node, {me}, started with an empty or wrong data directory: {peer} knows it with another one. Check \
+             --data. If the disk is lost, {}",
             replacement(me, &local.address_to_show())
         ),
     );
@@ -162,9 +167,8 @@ fn own_directory(local: &LocalNode, peer: &str) {
 /// The member itself may be well: another process may have its id.
 fn other_caller(id: NodeId, address: &str) -> String {
     format!(
-        "a process calls itself node {id}, and has another data directory than the membership says, so it gets no Raft \
-         traffic. If another process is node {id}, at {address}, stop this one; if not, node {id} was wiped, restored or \
-         copied: stop it, {}",
+        "a process started as node {id} with an empty or wrong data directory. Check its --data and --node-id. If the \
+         disk of node {id} is lost, {}",
         replacement(id, address)
     )
 }
@@ -177,8 +181,7 @@ pub(crate) fn version_key(id: NodeId) -> String {
 
 fn wiped(id: NodeId, address: &str) -> String {
     format!(
-        "node {id} at {address} now has another data directory than the membership says (wiped, restored or a copy), \
-         so it gets no Raft traffic: stop it, {}",
+        "node {id} at {address} started with an empty or wrong data directory. Check its --data. If the disk is lost, {}",
         replacement(id, address)
     )
 }
@@ -186,10 +189,7 @@ fn wiped(id: NodeId, address: &str) -> String {
 /// How a node that lost its data becomes a voter again.
 pub(super) fn replacement(id: NodeId, address: &str) -> String {
     format!(
-        "start it with `--node-id NEW_ID`, an id never used before, and run \
-         `raft-namesrv members replace {id} NEW_ID={address}` on a member (or step by step: \
-         `raft-namesrv members remove {id}`, `raft-namesrv members add NEW_ID={address}`, \
-         `raft-namesrv members promote NEW_ID`)"
+        "restart it with an unused `--node-id NEW_ID` and run `raft-namesrv members replace {id} NEW_ID={address}`"
     )
 }
 

@@ -95,7 +95,7 @@ impl PeerChannel {
         let (connection, turn) = tokio::select! {
             biased;
             connected = connected => connected,
-            () = sleep_until(connect_by) => return Err(CallError::NotSent("not connected in time".into())),
+            () = sleep_until(connect_by) => return Err(CallError::NotSent("timed out while connecting".into())),
         };
         let connection = connection.map_err(CallError::NotSent)?;
         let pending = connection.send(request, limit).await?;

@@ -28,10 +28,10 @@ const COALESCE_BYTES: usize = 64 << 10;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CallError {
     /// Nothing was sent: certainly not done.
-    #[error("not reached: {0}")]
+    #[error("{0}")]
     NotSent(String),
     /// Sent, but no reply came: perhaps done.
-    #[error("no answer: {0}")]
+    #[error("{0}")]
     NoReply(String),
 }
 
@@ -114,7 +114,7 @@ impl PendingCall<'_> {
                 if shared.at(&shared.received_ms).elapsed() >= stall {
                     connection.close();
                 }
-                Err(CallError::NoReply("not in time".into()))
+                Err(CallError::NoReply("timed out".into()))
             }
         }
     }

@@ -9,6 +9,7 @@ use super::start_check::exchange_with_server;
 use crate::api::NodeId;
 use crate::local::LocalNode;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Connects to other nodes.
@@ -149,6 +150,11 @@ impl Dialer {
     fn report(&self, target: NodeId, failed: &[Failed]) {
         let local = self.local();
         let mut other_version = false;
+        // A node that is killed during a handshake hangs up just like one with another secret. Then it refuses connections.
+        let is_down = |failed: &Failed| matches!(&failed.error, HandshakeError::Broken(e) if e.kind() == ErrorKind::ConnectionRefused);
+        if failed.iter().all(is_down) {
+            local.alerts.clear(&node_key(target));
+        }
         for Failed { at, error } in failed {
             match error {
                 // Of the addresses of one name each may be another node: only if all are, the address is wrong.
@@ -160,7 +166,7 @@ impl Dialer {
                 HandshakeError::Secret => local.alerts.set_while_repeated(
                     &node_key(target),
                     format!(
-                        "node {target} at {at} has another peer secret: it must be the same on all nodes"
+                        "node {target} at {at} rejects this node's peer secret; it must be the same on all nodes"
                     ),
                 ),
                 HandshakeError::Tls(_) => local.alerts.set_while_repeated(

@@ -143,7 +143,7 @@ pub(crate) enum HandshakeError {
     #[error("something between the nodes intercepts TLS")]
     Intercepted,
     /// The peer does not know the secret.
-    #[error("the peer has another secret")]
+    #[error("the handshake failed; is the peer secret the same on all nodes?")]
     Secret,
     /// The server refused the client. With the info of the other end.
     #[error("{0}")]
@@ -281,11 +281,8 @@ where
 }
 
 /// A server closes the connection of an unauthenticated peer without an answer: the client only sees the end.
-fn closed_early(e: io::Error) -> io::Error {
-    if e.kind() == io::ErrorKind::UnexpectedEof {
-        return io::Error::new(e.kind(), "the peer hung up: is the peer secret the same on all nodes?");
-    }
-    e
+fn closed_early(e: io::Error) -> HandshakeError {
+    if e.kind() == io::ErrorKind::UnexpectedEof { HandshakeError::Secret } else { e.into() }
 }
 
 /// What a server states before it knows the client.

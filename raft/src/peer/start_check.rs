@@ -4,6 +4,7 @@
 //! was known still answers, two run, and the new one is on a copy. A name may stand for several addresses, so all of them
 //! are asked; what does not answer proves nothing.
 
+use super::authorize::identity_keys;
 use super::connector::{ADDRESSES_MAX, Connector, HANDSHAKE_MAX, Shaken, Target, broken};
 use super::handshake::{ChannelKind, HandshakeError};
 use super::node_info::NodeInfo;
@@ -138,6 +139,8 @@ async fn check(
     Ok(match local.starts.accept(&stated, &there) {
         Ok(ended) => {
             save_seen(local, stated.node_id);
+            // The member was restarted with the right data. If a refused process still runs, it raises them again.
+            identity_keys(stated.node_id).iter().for_each(|key| local.alerts.clear(key));
             Ok(PeerProcess { id, ended })
         }
         Err(refusal) => Err(refuse(local, stated.node_id, refusal, &place.text())),

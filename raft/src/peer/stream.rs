@@ -80,7 +80,11 @@ impl PeerNetwork for TcpPeers {
 
     fn connect<'a>(&'a self, address: &'a str) -> NetworkFuture<'a, BoxedStream> {
         Box::pin(async move {
-            let stream = TcpStream::connect(address).await?;
+            let stream = TcpStream::connect(address).await.map_err(|error| match error.kind() {
+                // Without the "(os error 111)".
+                io::ErrorKind::ConnectionRefused => error.kind().into(),
+                _ => error,
+            })?;
             prepare(&stream)?;
             let stream: BoxedStream = Box::new(stream);
             Ok(stream)
@@ -91,13 +95,15 @@ impl PeerNetwork for TcpPeers {
         Box::pin(async move {
             let listener = self.listener.lock().unwrap_or_else(PoisonError::into_inner).clone();
             let listener = listener.ok_or_else(|| io::Error::other("the peer port is closed"))?;
-            let (stream, from) = tokio::select! {
+            let (stream, mut from) = tokio::select! {
                 biased;
                 () = self.closed.cancelled() => return Err(io::Error::other("the peer port is closed")),
                 accepted = listener.accept() => accepted?,
             };
             prepare(&stream)?;
             let stream: BoxedStream = Box::new(stream);
+            // A dual-stack listener sees an IPv4 peer as `::ffff:a.b.c.d`.
+            from.set_ip(from.ip().to_canonical());
             Ok((stream, from.to_string()))
         })
     }

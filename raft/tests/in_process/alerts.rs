@@ -65,10 +65,9 @@ async fn the_alert_about_a_second_process_with_the_id_of_a_member_ends_with_that
     }
     second.disks[at] = Disk::new(77);
     second.start(member).await;
-    let says = format!("a process calls itself node {member}, and has another data directory");
+    let says = format!("a process started as node {member} with an empty or wrong data directory");
     eventually("the leader says so", || cluster.node(leader).status().alerts.contains(&says)).await;
-    let stop_it = format!("If another process is node {member}, at ");
-    assert!(cluster.node(leader).status().alerts.contains(&stop_it));
+    assert!(cluster.node(leader).status().alerts.contains("Check its --data and --node-id"));
     assert_eq!(cluster.node(member).status().alerts, "", "it is the one that is right");
     second.kill(member);
     eventually("it is over", || cluster.node(leader).status().alerts.is_empty()).await;

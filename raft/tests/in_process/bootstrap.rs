@@ -158,7 +158,7 @@ async fn a_wiped_member_gets_commands_to_run_and_no_traffic() {
     cluster.kill(wiped);
     cluster.disks[wiped as usize - 1] = Disk::new(77);
     cluster.start(wiped).await;
-    let commands = format!("raft-namesrv members remove {wiped}");
+    let commands = format!("raft-namesrv members replace {wiped}");
     eventually("the wiped node and the leader say what to do", || {
         [wiped, leader].iter().all(|id| cluster.node(*id).status().alerts.contains(&commands))
     })
@@ -193,7 +193,7 @@ async fn two_wiped_members_of_three_form_no_cluster() {
     for id in [1, 2] {
         let status = cluster.node(id).status();
         assert_eq!((status.phase, status.cluster_id), (Phase::Waiting, None));
-        assert!(status.alerts.contains("raft-namesrv members remove"), "{}", status.alerts);
+        assert!(status.alerts.contains("raft-namesrv members replace"), "{}", status.alerts);
     }
     assert_eq!(cluster.node(3).leadership().borrow().leader, None);
     cluster.stop().await;

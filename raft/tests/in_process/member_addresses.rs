@@ -163,7 +163,7 @@ async fn an_address_that_is_announced_and_leads_nowhere_is_not_recorded() {
     let unused = free_address();
     cluster.options[id as usize - 1].members[id as usize - 1].address = unused.clone();
     cluster.start(id).await;
-    let alert = format!("the leader does not record {unused}");
+    let alert = format!("does not reach node {id} at {unused}: connection refused");
     eventually("the node says so", || cluster.node(id).status().alerts.contains(&alert)).await;
     assert_eq!(recorded(&cluster, leader), before);
     cluster.stop().await;

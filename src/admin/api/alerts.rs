@@ -47,7 +47,7 @@ pub(super) fn find(nodes: &[NodeView]) -> Vec<AlertView> {
     // A node that waits for its cluster has never had a leader, and a removed one cannot know.
     if !has_leader && statuses().any(|status| matches!(&*status.role, "voter" | "learner")) {
         let text = "no node knows a leader, so writes are refused: a majority of the voters must run and reach each \
-                    other (docs/runbooks/lost-quorum.md)";
+                    other (`raft-namesrv docs lost-quorum`)";
         alerts.push(AlertView::new(AlertView::NO_QUORUM, text.to_owned()));
     }
     alerts.extend(nodes.iter().filter_map(|node| of_condition(node, has_leader)));
@@ -77,19 +77,22 @@ fn of_condition(node: &NodeView, has_leader: bool) -> Option<AlertView> {
     let id = node.id;
     let (key, text) = match &node.status {
         None => {
-            let role = if node.voter { "voter" } else { "learner" };
             let why = node.error.as_deref().unwrap_or("its address is unknown");
             (
                 "unreachable",
-                format!(
-                    "{role} {id} gives no status ({why}): start it if it is down, replace it if it is gone for good"
-                ),
+                format!("node {id} is unreachable ({why}). Start it, or replace it if it is lost"),
             )
         }
-        Some(status) if !status.ready => (
-            if status.drained { "drained" } else { "not-ready" },
-            format!("node {id} is not ready: {}", status.not_ready_because),
-        ),
+        Some(status) if !status.ready && status.drained => {
+            let http = status.http_address.as_deref().unwrap_or("HOST:PORT");
+            (
+                "drained",
+                format!("node {id} is drained or stopping. To undo: raft-namesrv drain --undo --http {http}"),
+            )
+        }
+        Some(status) if !status.ready => {
+            ("not-ready", format!("node {id} is not ready: {}", status.not_ready_because))
+        }
         Some(status) if status.stale && has_leader => (
             "stale",
             format!("node {id} does not hear the leader, so its answers may be old: check the network"),

@@ -28,7 +28,7 @@ impl Readiness {
         let reason = match (now, &*running.server.listening().borrow()) {
             (Ready::No | Ready::Behind, _) => not_ready_because(&running.node.status()),
             _ if running.server.is_drained() => {
-                "is drained: it stops, or takes no clients until `raft-namesrv drain --undo`".to_owned()
+                "is drained: it accepts no clients until a restart or `raft-namesrv drain --undo`".to_owned()
             }
             (Ready::Yes | Ready::Stale, Listening::Failed(why)) => why.clone(),
             _ if running.service.adoption().is_waiting() => {

@@ -51,11 +51,10 @@ async function nodes({ api, cluster: asked }) {
   const best = bestStatus(cluster);
   return [
     element('div', {}, cluster.alerts.map(alertNotice), cluster.alerts.length > 0 && quiet(
-      'Run ', element('code', {}, 'raft-namesrv docs alerts'), ' for what to do, or ',
-      element('code', {}, 'raft-namesrv docs PATH'), ' for a runbook that an alert names.')),
+      'Run ', element('code', {}, 'raft-namesrv docs alerts'), ' for what to do.')),
     figures({
       Leader: best?.leader == null ? 'none' : `node ${best.leader}`,
-      'Voters that may fail': cluster.failureTolerance,
+      'Failure tolerance': cluster.failureTolerance,
       Brokers: number(best?.counts.brokers),
       Topics: number(best?.counts.topics),
     }),

@@ -104,8 +104,7 @@ async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), R
         || query.cluster_id.is_some_and(|id| id != cluster_id)
     {
         let why = format!(
-            "{START_OVER}: revision {revision} is not of this cluster, which has \
-             the id {cluster_id} and is at revision {now}\n"
+            "the cluster was restored or replaced, or has not reached revision {revision} (it is at {now}); {START_OVER}\n"
         );
         return Err((StatusCode::CONFLICT, why));
     }

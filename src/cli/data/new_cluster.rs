@@ -2,10 +2,12 @@
 
 use super::report::Report;
 use crate::cli::Failure;
+use crate::cli::output::shell_word;
 use crate::data_directory::LockedDirectory;
 use raft::{Member, NewCluster};
 use rustix::fs::Mode;
 use std::path::PathBuf;
+use storage::directory::TOKENS_FILE;
 use storage::{LogId, RouteInfo};
 
 /// The highest first revision: half of what readers of JSON take exactly.
@@ -54,7 +56,9 @@ impl NewClusterArgs {
     ) -> Result<u128, Failure> {
         // As private as the files that a node makes.
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
-        let (Member { id, address }, data) = (cluster.member.clone(), self.data.display());
+        let Member { id, address } = cluster.member.clone();
+        let data =
+            shell_word(&std::path::absolute(&self.data).as_ref().unwrap_or(&self.data).to_string_lossy());
         let cluster_id = directory.begin_cluster(cluster)?;
         report.add("newClusterId", format!("{cluster_id:032x}"));
         report.note(format!(
@@ -62,7 +66,8 @@ impl NewClusterArgs {
         ));
         report.note(format!("  raft-namesrv serve --node-id {id} --data {data} --members {id}={address}"));
         report.note("Do not repeat this command for the other nodes: each would be a cluster of its own. Start them with empty");
-        report.note("directories, then run `members add` and `members promote` (docs/runbooks/backup.md).");
+        report.note("directories, then run `members add` and `members promote` (`raft-namesrv docs backup`). Those need");
+        report.note(format!("a token: `raft-namesrv token NAME --add-to {data}/{TOKENS_FILE}` makes one."));
         Ok(cluster_id)
     }
 }

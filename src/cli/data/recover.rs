@@ -32,7 +32,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         Some(cluster_id) => {
             directory.finish(cluster_id)?;
             report.add("newClusterId", format!("{cluster_id:032x}"));
-            report.note("The recovery that was interrupted is finished. Start the node (docs/runbooks/lost-quorum.md).");
+            report.note("The recovery that was interrupted is finished. Start the node (`raft-namesrv docs lost-quorum`).");
             Some(cluster_id)
         }
         None => recover(args, &directory, &mut report)?,

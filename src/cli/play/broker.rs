@@ -1,4 +1,4 @@
-//! One pretend broker: its topics, and its connection to one nameserver.
+//! One simulated broker: its topics, and its connection to one nameserver.
 
 use super::Shared;
 use crate::cli::Failure;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Cluster of all pretend brokers.
+/// Cluster of all simulated brokers.
 pub(super) const CLUSTER: &str = "play-cluster";
 /// Port of the first one's address: no process listens there.
 const FIRST_PORT: u32 = 30_000;
@@ -31,7 +31,7 @@ struct State {
     change: u64,
 }
 
-/// A pretend broker, shared by its connections.
+/// A simulated broker, shared by its connections.
 #[derive(Debug)]
 pub(super) struct Broker {
     /// Broker name.

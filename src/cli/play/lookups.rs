@@ -1,4 +1,4 @@
-//! A pretend client: it looks topics up at one nameserver and counts the look-ups that fail while that is up.
+//! A simulated client: it looks topics up at one nameserver and counts the look-ups that fail while that is up.
 
 use super::Shared;
 use crate::cli::client::Client;

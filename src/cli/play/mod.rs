@@ -1,4 +1,4 @@
-//! `play`: pretend brokers and clients, so that demonstrations and chaos scripts need no Java.
+//! `play`: simulated brokers and clients, so that demonstrations and chaos scripts need no Java.
 //!
 //! Each broker keeps a connection to every nameserver, as a real one does. All carry the topics
 //! `play-topic-0` … ; the read queues of `play-topic-0` count a broker's changes, so that at the end each nameserver

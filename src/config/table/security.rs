@@ -59,6 +59,13 @@ pub(super) const SECURITY: &[Setting] = &[
         "a properties file",
         "its tls.* keys override all other sources; empty: /etc/rocketmq/tls.properties if it exists",
     ),
+    Setting::text(
+        Group::Tls,
+        "tls.protocols",
+        |c| Slot::List(&mut c.node.credentials.java.protocols),
+        "TLSv1.2,TLSv1.3",
+        "TLS versions of the RocketMQ port and of notices to brokers; empty: both",
+    ),
     Setting::switch(
         Group::Tls,
         "tls.test.mode.enable",

@@ -1,9 +1,9 @@
 //! The requests of a connection: decodes them, answers look-ups at once, and hands the rest to the worker.
 
 use super::Connection;
-use crate::access::{AclMode, AuditedRequest, Checked, Verdict, writes};
+use crate::access::{AclMode, AuditedRequest, Checked, UNSIGNED, Verdict, explained, writes};
 use crate::handlers::is_from_broker;
-use crate::protocol::Reply;
+use crate::protocol::{Reply, asks_only_for_addresses};
 use crate::server::audited_change::AuditedChange;
 use crate::server::member_query;
 use crate::server::message::{CloseReason, ToConnection};
@@ -159,8 +159,11 @@ impl<S: ClientStream> Connection<S> {
             }
             return Ok(user);
         };
-        let request = AuditedRequest::of(command, &self.session().peer, user);
-        self.shared.service.audit.record(request, verdict, result::NO_PERMISSION, &remark);
+        // Otherwise `why --refused` would add a record each time it lists them.
+        if !asks_only_for_addresses(command) || remark != UNSIGNED {
+            let request = AuditedRequest::of(command, &self.session().peer, user);
+            self.shared.service.audit.record(request, verdict, result::NO_PERMISSION, explained(&remark));
+        }
         if verdict == Verdict::Refused {
             Err(Reply::refused(result::NO_PERMISSION, remark))
         } else {

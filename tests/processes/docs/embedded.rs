@@ -15,6 +15,11 @@ fn pages_in_messages() -> BTreeSet<String> {
             let paths = words.map(|word| word.trim_end_matches('.'));
             let named = paths.filter(|path| path.starts_with("docs/") && path.ends_with(".md"));
             pages.extend(named.map(str::to_owned));
+            let commands = line.split("`raft-namesrv docs ").skip(1).filter_map(|rest| rest.split_once('`'));
+            pages.extend(commands.map(|(name, _)| match name {
+                "settings" | "security" => format!("docs/{name}.md"),
+                _ => format!("docs/runbooks/{name}.md"),
+            }));
         }
     }
     pages

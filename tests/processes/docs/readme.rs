@@ -56,7 +56,7 @@ fn tour_starts_kills_and_queries_nodes() {
     page.run("raft-namesrv status", "healthy; the failure of one voter is tolerated");
 
     page.run("scripts/cluster.sh kill", "");
-    page.run_until("raft-namesrv status", 5, "not healthy; no further failure is tolerated");
+    page.run_until("raft-namesrv status", 5, "not healthy; writes stop if a voter fails");
     page.run("scripts/cluster.sh start", "");
 
     page.run("scripts/query.sh", "the same as");

@@ -43,3 +43,18 @@ fn one_node_shows_the_records_of_all_with_user_peer_code_and_result() {
     until_prints(0, &why("orders"), "broker@127.0.0.1:");
     assert!(until_exits(0, &why("user broker")).contains("loopback@127.0.0.1:"));
 }
+
+#[test]
+fn why_does_not_add_to_the_refused_requests() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let node = files.node("");
+    files.add_user(&node, "admin");
+    connect(&node).done(&request(106, &[]));
+    let listed = [(); 2].map(|()| until_exits(0, &format!("why --refused -n {}", node.at())));
+    assert_eq!((listed[0].lines().count(), &listed[0]), (2, &listed[1]));
+    assert!(listed[0].contains("would be refused: 16 the request is not signed"), "{}", listed[0]);
+    // The unrecorded request reveals only addresses.
+    let addresses = connect(&node).done(&request(319, &[("__ADDRESSES_ONLY", "true")])).body;
+    assert_eq!(String::from_utf8_lossy(&addresses).lines().count(), 4, "{addresses:?}");
+}

@@ -59,7 +59,7 @@ fn changes_need_a_token_which_is_made_and_revoked_while_the_node_runs() {
     assert!(
         files
             .refusal(&format!("-DhttpTokenFile={}", files.path("token")))
-            .contains("is not a SHA-256 and a name")
+            .contains("token:1: expected a SHA-256 and a name")
     );
 }
 

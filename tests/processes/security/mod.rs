@@ -92,9 +92,13 @@ impl Authority {
     }
 
     fn issue_until(&self, host: &str, year: i32) -> String {
+        self.issue_with(host, |own| own.not_after = rcgen::date_time_ymd(year, 1, 1))
+    }
+
+    fn issue_with(&self, host: &str, change: impl FnOnce(&mut CertificateParams)) -> String {
         let (mut parameters, key) =
             (CertificateParams::new([host.to_owned()]).unwrap(), KeyPair::generate().unwrap());
-        parameters.not_after = rcgen::date_time_ymd(year, 1, 1);
+        change(&mut parameters);
         parameters.signed_by(&key, &self.0).unwrap().pem() + &key.serialize_pem()
     }
 

@@ -4,6 +4,7 @@ use super::{Authority, Files, words};
 use crate::operator::{healthy, until_exits, until_prints};
 use crate::process::{Node, cluster_behind, cluster_with, status, until};
 use crate::tcp_proxy::TcpProxy;
+use rcgen::ExtendedKeyUsagePurpose;
 use std::os::unix::fs::PermissionsExt;
 
 const OLD: &str = "sesame-of-last-year";
@@ -39,7 +40,7 @@ fn an_open_peer_port_and_weak_secrets_are_refused() {
         (open, "insecurePeers=true"),
         ("--peer-secret sesame-15-bytes", "less than 16 bytes"),
         (&format!("-DpeerSecretFile={readable}"), "mode 0644"),
-        (&format!("{open} -DpeerSecretFile={}", files.write("empty", " \n")), "has 0 lines"),
+        (&format!("{open} -DpeerSecretFile={}", files.write("empty", " \n")), "has 0 secrets"),
         ("-DpeerSecretFile=/missing", "cannot read /missing"),
         ("-DpeerTlsKeyPath=key", "together"),
     ] {
@@ -94,6 +95,7 @@ fn the_secret_is_rotated_while_the_cluster_runs_and_the_old_one_is_then_refused(
     files.write("of-third", OLD);
     let third = restart(nodes.pop().unwrap(), "");
     nodes[0].logged_until("does not know the peer secret");
+    until_alert(&third, "rejects this node's peer secret");
     assert_eq!(status(&third)["ready"], false);
     files.write("of-third", NEW);
     healthy(&third);
@@ -131,4 +133,47 @@ fn a_certificate_must_come_from_the_authority_and_name_the_member() {
     let ended = third.stop();
     until_exits(0, &format!("members remove 3 -n {}", nodes[0].at()));
     until_alert(&ended.wiped().start_unready(), "this node is not a member");
+}
+
+#[test]
+fn a_common_comment_does_not_admit_a_node_with_another_secret() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let flag = |name, secret| {
+        format!("-DpeerSecretFile={}", files.write(name, &format!("# the secret of all nodes\n{secret}\n")))
+    };
+    let mut nodes = cluster_with(dir.path(), &[&flag("right", NEW)]);
+    let third = restart(nodes.pop().unwrap(), &flag("wrong", OLD));
+    until_prints(5, &format!("status --http {}", nodes[0].http()), "rejects this node's peer secret");
+    assert_eq!(status(&third)["leader"], serde_json::Value::Null);
+}
+
+#[test]
+fn a_wrongly_renewed_certificate_is_not_used() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let (ca, host) = (Authority::new(), "127.0.0.1");
+    let flags = mutual_flags(&files.write("own", &ca.issue(host)), &files.write("ca", &ca.0.pem()));
+    let mut nodes = cluster_with(dir.path(), &words(&flags));
+    let server_only =
+        ca.issue_with(host, |own| own.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth]);
+    for (renewed, why) in [
+        (
+            ca.issue_with(host, |own| own.not_before = rcgen::date_time_ymd(2100, 1, 1)),
+            "is not valid until 2100",
+        ),
+        (ca.issue("a.example"), "does not name this node's host, 127.0.0.1"),
+        (Authority::new().issue(host), "is not trusted by peerTlsTrustCertPath"),
+        (server_only, "lacks the extended key usage clientAuth"),
+    ] {
+        files.write("own", &renewed);
+        nodes.iter().for_each(|node| until_alert(node, why));
+    }
+    // The other two still use their previous certificate, so a restarted node gets in.
+    let good = mutual_flags(&files.write("third", &ca.issue(host)), &files.path("ca"));
+    let third = restart(nodes.pop().unwrap(), &good);
+    nodes.push(third);
+    replicates(&nodes, "renewed");
+    files.write("own", &ca.issue(host));
+    healthy(&nodes[0]);
 }

@@ -248,7 +248,7 @@ fn a_misspelt_variable_does_not_leave_the_port_open() {
         .output()
         .unwrap();
     assert!(
-        String::from_utf8_lossy(&output.stderr).contains("RAFT_NAMESRV_ACLMODE is no setting"),
+        String::from_utf8_lossy(&output.stderr).contains("unknown security setting RAFT_NAMESRV_ACLMODE"),
         "{output:?}"
     );
 }
@@ -274,4 +274,24 @@ fn unfinished_frames_of_other_hosts_hold_up_no_registration() {
             registration("a", "0", "10.0.0.1:10911", &topics.iter().map(String::as_str).collect::<Vec<_>>());
         connect(&node).done(&signed(large, "broker"));
     }
+}
+
+#[test]
+fn only_the_secret_of_a_commented_file_or_a_tools_file_signs() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let node = files.node("-DaclMode=enforce");
+    let signs = |secret: &str| result(&node, &sign(request(106, &[]), "ops", &Secret::new(secret))) == 0;
+    let put = |user, file: &str| {
+        format!("users put {user} --role admin --secret-from {file} --http {}", node.http())
+    };
+    let (commented, tools) =
+        ("# secret of ops\nsesame-1\n", "\u{feff}accessKey: ops\r\nsecretKey: sesame-2\r\n");
+    until_exits(0, &put("ops", &files.write("secret", commented)));
+    assert_eq!(["sesame-1", "# secret of ops"].map(signs), [true, false]);
+    let tools = files.write("tools.yml", tools);
+    until_exits(0, &put("ops", &tools));
+    assert_eq!(["sesame-2", "accessKey: ops", "secretKey: sesame-2"].map(signs), [true, false, false]);
+    stdout_of(&["topics", "-n", &node.at(), "--secret-key-file", &tools]);
+    assert!(failure_of(&words(&put("other", &tools))).1.contains("has the accessKey ops, not other"));
 }

@@ -4,6 +4,7 @@ use super::{Authority, Files, connect, server_flags, words};
 use crate::client::{Client, registration, request};
 use crate::operator::{alerted, healthy};
 use crate::process::{Node, metric, run, until};
+use rustls::version::{TLS12, TLS13};
 
 fn is_served(client: &mut Client) -> bool {
     client.ask(&request(106, &[])).is_ok_and(|answer| answer.code == 0)
@@ -76,14 +77,14 @@ fn files_of_openssl_work_and_each_mistake_is_named() {
     for (flags, said) in [
         (&*with("pbes2.key", ""), "no keyPassword"),
         (&with("pbes2.key", "sesame"), "keyPassword is wrong"),
-        (&with("pbes1.key", "server"), "openssl pkcs8"),
+        (&with("pbes1.key", "server"), "-provider legacy -provider default"),
         (&format!("{} -Dtls.server.certPath={other}", with("pkcs1.key", "")), "does not belong"),
         (&server_flags("/missing"), "cannot read /missing"),
         ("-Dtls.test.mode.enable=false", "needs tls.server.certPath"),
         ("-Dtls.server.need.client.auth=required", "is not none, optional or require"),
         ("-Dtls.server.need.client.auth=require", "needs tls.test.mode.enable=false"),
         ("-Dtls.server.mode=enforce", "is not disabled, permissive or enforcing"),
-        ("-Dtls.sever.mode=enforcing", "is no setting"),
+        ("-Dtls.sever.mode=enforcing", "unknown security setting tls.sever.mode"),
     ] {
         let refusal = files.refusal(flags);
         assert!(refusal.contains(said) && !refusal.contains("sesame"), "{flags}: {refusal}");
@@ -115,7 +116,9 @@ fn a_certificate_is_replaced_under_an_open_connection_and_a_wrong_one_is_not_tak
         metric(&node, "rocketmq_namesrv_certificate_expiry_timestamp_seconds{use=\"rocketmq\"}");
     assert_eq!(expiry, 4_102_444_800);
 
-    for (wrong, said) in [(new.issue_until("127.0.0.1", 2001), "expired"), (String::new(), "no whole PEM")] {
+    for (wrong, said) in
+        [(new.issue_until("127.0.0.1", 2001), "expired"), (String::new(), "no PEM certificate")]
+    {
         files.write("certificate", &wrong);
         node.logged_until(said);
         assert!(shows(&new) && is_served(&mut lasting));
@@ -158,4 +161,54 @@ fn a_handshake_has_limits_of_time_and_size() {
         });
     }
     node.logged_until("HandshakePayloadTooLarge");
+}
+
+#[test]
+fn a_self_signed_authority_works_as_its_own_identity() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    // As from a plain `openssl req -x509`: CA:TRUE, and no host name.
+    let [own, other] = ["own", "other"].map(|name| {
+        let ca = Authority::new();
+        files.write(name, &(ca.0.pem() + &ca.0.key().serialize_pem()))
+    });
+    let checks = "-Dtls.server.need.client.auth=require -Dtls.server.authClient=true";
+    let node = files.node(&format!("{} {checks} -Dtls.server.trustCertPath={own}", server_flags(&own)));
+    assert!(lists_topics(&node, &format!("--tls --cacert {own} --cert {own}")));
+    assert!(!lists_topics(&node, &format!("--tls --cacert {own} --cert {other}")));
+    assert!(!lists_topics(&node, &format!("--tls --cacert {other} --cert {own}")));
+}
+
+#[test]
+fn tls_protocols_selects_the_versions() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let ca = Authority::new();
+    let server = server_flags(&files.write("server", &ca.issue("127.0.0.1")));
+    for (protocols, served) in
+        [("TLSv1.3", [false, true]), ("TLSv1.1,TLSv1.2", [true, false]), ("TLSv1", [true, true])]
+    {
+        let node = files.node(&format!("{server} -Dtls.protocols={protocols}"));
+        let tried = [&TLS12, &TLS13].map(|version| {
+            let mut roots = rustls::RootCertStore::empty();
+            roots.add(ca.0.der().clone()).unwrap();
+            let client = rustls::ClientConfig::builder_with_provider(raft_namesrv::credentials::provider());
+            let client = client.with_protocol_versions(&[version]).unwrap().with_root_certificates(roots);
+            is_served(&mut connect(&node).with_tls(client.with_no_client_auth()))
+        });
+        assert_eq!(tried, served, "{protocols}");
+        assert_eq!(node.begun.concat().contains("so both are enabled"), protocols == "TLSv1");
+    }
+}
+
+#[test]
+fn a_certificate_that_was_not_valid_yet_is_used_once_it_is() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let (old, new) = (Authority::new(), Authority::new());
+    let node = files.node(&server_flags(&files.write("server", &old.issue("127.0.0.1"))));
+    let soon = std::time::SystemTime::now() + std::time::Duration::from_secs(3);
+    files.write("server", &new.issue_with("127.0.0.1", |own| own.not_before = soon.into()));
+    node.logged_until("credentials for rocketmq reloaded");
+    assert!(is_served(&mut connect(&node).with_tls(new.client(""))));
 }

@@ -1,4 +1,5 @@
 {{- $name := include "raft-namesrv.name" . -}}
+{{- $hasMinReady := semverCompare ">=1.34-0" .Capabilities.KubeVersion.Version -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -8,7 +9,9 @@ spec:
   serviceName: {{ $name }}-nodes
   # No pod becomes ready alone, so all start together. Updates still take one pod at a time.
   podManagementPolicy: Parallel
+  {{- if $hasMinReady }}
   minReadySeconds: {{ .Values.minReadySeconds }}
+  {{- end }}
   selector:
     matchLabels:
       {{- include "raft-namesrv.labels" . | nindent 6 }}
@@ -98,6 +101,10 @@ spec:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
             timeoutSeconds: 2
+            {{- if not $hasMinReady }}
+            # The wait between the pods of an update. Kubernetes before 1.34 ignores minReadySeconds with Parallel.
+            successThreshold: {{ add1 (div (add1 .Values.minReadySeconds) 2) }}
+            {{- end }}
           lifecycle:
             preStop:
               exec:

@@ -208,7 +208,7 @@ async fn of_two_new_processes_the_one_away_from_the_address_waits_and_is_outdate
     assert!(refused.contains("another process answers"), "{refused}");
     assert_eq!(moved.local().starts.outdated(), None);
     let alert = alerts(&moved);
-    assert!(alert.contains("stop both") && alert.contains("members remove 2"), "{alert}");
+    assert!(alert.contains("stop both") && alert.contains("members replace 2"), "{alert}");
     // It was the only one: the next call is taken.
     hosts.processes.lock().unwrap().remove("node:2");
     assert_eq!(call(&moved, 1).await, Ok(own(&first)));

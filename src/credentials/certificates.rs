@@ -1,0 +1,221 @@
+//! What a set of certificates is good for, and until when.
+
+use super::provider::provider;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::{CertificateError, Error, RootCertStore};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+use x509_cert::der::Decode;
+use x509_cert::der::oid::db::rfc5280::{ANY_EXTENDED_KEY_USAGE, ID_KP_CLIENT_AUTH, ID_KP_SERVER_AUTH};
+use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
+
+/// A certificate has an alert in the last tenth of its life, and for no longer than this.
+const EXPIRY_NOTICE_MAX: Duration = Duration::from_secs(14 * 86_400);
+
+/// A certificate from a file. Times are since 1970.
+#[derive(Debug, Clone)]
+pub(super) struct Certificate {
+    pub(super) der: CertificateDer<'static>,
+    /// The file and line.
+    pub(super) source: String,
+    /// Not by rustls, which parses no certificate of X.509 version 1: older OpenSSL releases make those by default.
+    pub(super) parsed: Option<x509_cert::Certificate>,
+}
+
+impl Certificate {
+    pub(super) fn new(der: Vec<u8>, source: String) -> Self {
+        Self { parsed: x509_cert::Certificate::from_der(&der).ok(), der: der.into(), source }
+    }
+
+    fn fields(&self) -> Option<&x509_cert::TbsCertificate> {
+        self.parsed.as_ref().map(x509_cert::Certificate::tbs_certificate)
+    }
+
+    fn validity(&self) -> Range<Duration> {
+        let validity = self.fields().map(x509_cert::TbsCertificate::validity);
+        validity.map_or(Duration::ZERO..Duration::MAX, |validity| {
+            validity.not_before.to_unix_duration()..validity.not_after.to_unix_duration()
+        })
+    }
+
+    fn has_host_names(&self) -> bool {
+        self.fields().is_none_or(|fields| !matches!(fields.get_extension::<SubjectAltName>(), Ok(None)))
+    }
+
+    fn check_validity(&self, now: Duration) -> Result<(), String> {
+        let (Range { start, end }, source) = (self.validity(), &self.source);
+        if now < start {
+            Err(format!("the certificate at {source} is not valid until {}", time(start)))
+        } else if now > end {
+            Err(format!("the certificate at {source} expired at {}", time(end)))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn check_usage(&self, role: Role) -> Result<(), String> {
+        let usages = self.fields().and_then(|fields| fields.get_extension::<ExtendedKeyUsage>().ok()?);
+        let Some((_, ExtendedKeyUsage(usages))) = usages else { return Ok(()) };
+        let needed = [
+            (role != Role::Client, ID_KP_SERVER_AUTH, "serverAuth"),
+            (role != Role::Server, ID_KP_CLIENT_AUTH, "clientAuth"),
+        ];
+        let is_allowed = |usage| usages.contains(usage) || usages.contains(&ANY_EXTENDED_KEY_USAGE);
+        match needed.iter().find(|(is_needed, usage, _)| *is_needed && !is_allowed(usage)) {
+            Some((.., name)) => {
+                Err(format!("the certificate at {} lacks the extended key usage {name}", self.source))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// The certificates of a trust file. Each is an authority, and is also accepted itself, as in Java and curl.
+#[derive(Debug)]
+pub(crate) struct Trust {
+    roots: Arc<RootCertStore>,
+    clients: Arc<dyn ClientCertVerifier>,
+    certificates: Vec<Certificate>,
+}
+
+impl Trust {
+    pub(super) fn new(certificates: Vec<Certificate>) -> Result<Self, String> {
+        let mut roots = RootCertStore::empty();
+        for Certificate { der, source, .. } in &certificates {
+            roots.add(der.clone()).map_err(|error| format!("{source}: unusable as an authority: {error}"))?;
+        }
+        let roots = Arc::new(roots);
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
+        let clients = clients.map_err(|error| format!("cannot verify certificates: {error}"))?;
+        Ok(Self { roots, clients, certificates })
+    }
+
+    /// The subjects that a server sends to help a client choose its certificate.
+    pub(super) fn subjects(&self) -> &[rustls::DistinguishedName] {
+        self.clients.root_hint_subjects()
+    }
+
+    pub(super) fn verify_client(
+        &self,
+        own: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        match self.listed(own, now)? {
+            Some(_) => Ok(()),
+            None => self.clients.verify_client_cert(own, chain, now).map(drop),
+        }
+    }
+
+    /// Also checks that the certificate names `host`, if given. One that is listed itself need not have names.
+    pub(super) fn verify_server(
+        &self,
+        own: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        host: Option<&ServerName<'_>>,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let (listed, own) = (self.listed(own, now)?, ParsedCertificate::try_from(own)?);
+        if listed.is_none() {
+            let algorithms = provider().signature_verification_algorithms.all;
+            verify_server_cert_signed_by_trust_anchor(&own, &self.roots, chain, now, algorithms)?;
+        }
+        let host = host.filter(|_| listed.is_none_or(Certificate::has_host_names));
+        host.map_or(Ok(()), |host| verify_server_name(&own, host))
+    }
+
+    /// The entry that is this very certificate. Fails if that is not valid now.
+    fn listed(&self, own: &CertificateDer<'_>, now: UnixTime) -> Result<Option<&Certificate>, Error> {
+        let now = Duration::from_secs(now.as_secs());
+        match self.certificates.iter().find(|listed| listed.der == *own) {
+            Some(listed) if now < listed.validity().start => Err(CertificateError::NotValidYet.into()),
+            Some(listed) if now > listed.validity().end => Err(CertificateError::Expired.into()),
+            listed => Ok(listed),
+        }
+    }
+}
+
+/// Which end of a connection presents a certificate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Server,
+    Client,
+    /// Both, and the other nodes verify it with the same trust file.
+    Peer,
+}
+
+/// All certificates that the handshakes of one port depend on.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Certificates {
+    /// This node's certificate, then its intermediates.
+    pub(super) chain: Vec<Certificate>,
+    pub(super) trust: Option<Arc<Trust>>,
+}
+
+impl Certificates {
+    /// Checks this node's certificate as far as possible as the other end will. `peer_address`: this node's.
+    pub(super) fn check(&self, role: Role, peer_address: Option<&str>, now: Duration) -> Result<(), String> {
+        let Some((own, intermediates)) = self.chain.split_first() else { return Ok(()) };
+        own.check_validity(now)?;
+        own.check_usage(role)?;
+        let Some(trust) = self.trust.as_ref().filter(|_| role == Role::Peer) else { return Ok(()) };
+        let chain: Vec<_> = intermediates.iter().map(|certificate| certificate.der.clone()).collect();
+        let at = UnixTime::since_unix_epoch(now);
+        if trust
+            .verify_server(&own.der, &chain, None, at)
+            .and(trust.verify_client(&own.der, &chain, at))
+            .is_err()
+        {
+            intermediates.iter().try_for_each(|certificate| certificate.check_validity(now))?;
+            return Err(format!("the certificate at {} is not trusted by peerTlsTrustCertPath", own.source));
+        }
+        let Some(host) = peer_address.and_then(|address| raft::server_name(address).ok()) else {
+            return Ok(());
+        };
+        ParsedCertificate::try_from(&own.der).and_then(|parsed| verify_server_name(&parsed, &host)).map_err(
+            |_| {
+                format!("the certificate at {} does not name this node's host, {}", own.source, host.to_str())
+            },
+        )
+    }
+
+    /// The earliest expiry.
+    pub(super) fn expires_at(&self, now: Duration) -> Option<Duration> {
+        self.in_use(now).map(|certificate| certificate.validity().end).min()
+    }
+
+    /// Describes the first certificate that is not valid now or expires soon.
+    pub(super) fn expiry_warning(&self, now: Duration) -> Option<String> {
+        self.in_use(now).find_map(|certificate| {
+            let Range { start, end } = certificate.validity();
+            let notice = EXPIRY_NOTICE_MAX.min(end.saturating_sub(start) / 10);
+            let soon = || format!("the certificate at {} expires at {}", certificate.source, time(end));
+            certificate.check_validity(now).err().or_else(|| (now + notice >= end).then(soon))
+        })
+    }
+
+    /// Leaves out authorities that were renewed under the same name, and invalid ones that only linger in a bundle.
+    fn in_use(&self, now: Duration) -> impl Iterator<Item = &Certificate> {
+        let trusted = self.trust.as_ref().map_or(&[][..], |trust| &trust.certificates);
+        let is_valid = move |certificate: &Certificate| certificate.check_validity(now).is_ok();
+        let issuer = self.chain.last().and_then(Certificate::fields).map(x509_cert::TbsCertificate::issuer);
+        let matters = move |authority: &&Certificate| {
+            let subject = authority.fields().map(x509_cert::TbsCertificate::subject);
+            let is_renewed = trusted.iter().filter(|other| is_valid(other)).any(|other| {
+                other.fields().map(x509_cert::TbsCertificate::subject) == subject
+                    && other.validity().end > authority.validity().end
+            });
+            let is_needed = subject == issuer || !trusted.iter().any(is_valid);
+            !is_renewed && (is_valid(authority) || is_needed)
+        };
+        self.chain.iter().chain(trusted.iter().filter(matters))
+    }
+}
+
+fn time(since_1970: Duration) -> humantime::Rfc3339Timestamp {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + since_1970)
+}

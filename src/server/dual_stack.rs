@@ -1,0 +1,39 @@
+//! A wildcard address accepts both IPv4 and IPv6 connections, as in Java.
+
+use socket2::SockRef;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use tokio::net::{TcpListener, TcpSocket};
+
+/// Returns a socket that `bind` has bound to `address`. `0.0.0.0` stays IPv4 on a host where IPv6 fails.
+pub(crate) fn bind<T>(
+    address: SocketAddr,
+    bind: impl Fn(TcpSocket, SocketAddr) -> io::Result<T>,
+) -> io::Result<T> {
+    let over_ipv6 = |address| {
+        let socket = TcpSocket::new_v6()?;
+        SockRef::from(&socket).set_only_v6(false)?;
+        bind(socket, address)
+    };
+    let over_ipv4 = || bind(TcpSocket::new_v4()?, address);
+    match address {
+        SocketAddr::V6(_) => over_ipv6(address),
+        _ if address.ip().is_unspecified() => {
+            over_ipv6((Ipv6Addr::UNSPECIFIED, address.port()).into()).or_else(|_| over_ipv4())
+        }
+        _ => over_ipv4(),
+    }
+}
+
+/// Where a listener is bound, with `0.0.0.0` for both families.
+pub(crate) fn local_address(listener: &TcpListener) -> io::Result<SocketAddr> {
+    let address = listener.local_addr()?;
+    let is_dual = address.ip() == Ipv6Addr::UNSPECIFIED && !SockRef::from(listener).only_v6()?;
+    Ok(if is_dual { (Ipv4Addr::UNSPECIFIED, address.port()).into() } else { address })
+}
+
+/// Such a socket sees an IPv4 peer as `::ffff:a.b.c.d`.
+pub(crate) fn canonical(mut peer: SocketAddr) -> SocketAddr {
+    peer.set_ip(peer.ip().to_canonical());
+    peer
+}

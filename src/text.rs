@@ -1,0 +1,187 @@
+//! Reads text as people save it. Every text file that an operator writes goes through this module, so that its encoding, line
+//! endings and invisible characters never change its meaning.
+
+use std::borrow::Cow;
+use std::io::{self, Read};
+use std::path::Path;
+
+const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
+/// What separates the items of a list, after [`ascii_punctuation`].
+pub(crate) const LIST_SEPARATORS: [char; 2] = [',', ';'];
+
+/// A line of a file, without its line ending.
+pub(crate) struct Line {
+    /// Counted from 1.
+    pub(crate) number: usize,
+    /// Invalid if the file has a legacy encoding such as GBK, or is binary.
+    pub(crate) content: Result<String, Vec<u8>>,
+}
+
+impl Line {
+    /// The line, with U+FFFD for invalid bytes.
+    pub(crate) fn text(&self) -> Cow<'_, str> {
+        match &self.content {
+            Ok(text) => Cow::Borrowed(text),
+            Err(bytes) => String::from_utf8_lossy(bytes),
+        }
+    }
+
+    /// The line without the whitespace around it.
+    pub(crate) fn trimmed(&self) -> &[u8] {
+        match &self.content {
+            Ok(text) => trim(text).as_bytes(),
+            Err(bytes) => bytes.trim_ascii(),
+        }
+    }
+
+    pub(crate) fn is_comment(&self) -> bool {
+        trim(&self.text()).starts_with('#')
+    }
+}
+
+/// Reads a file of at most `bytes_max`.
+pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Vec<Line>, String> {
+    let bytes = std::fs::File::open(path).and_then(|file| read_bounded(file, bytes_max));
+    bytes.map(|bytes| lines(&bytes)).map_err(|error| format!("cannot read {}: {error}", path.display()))
+}
+
+/// Reads to the end, and fails beyond `bytes_max`.
+pub(crate) fn read_bounded(file: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if file.take(bytes_max + 1).read_to_end(&mut bytes)? as u64 > bytes_max {
+        return Err(io::Error::other(format!("it has more than {bytes_max} bytes")));
+    }
+    Ok(bytes)
+}
+
+/// Splits UTF-8 or UTF-16 into lines. A line that is neither keeps its bytes.
+pub(crate) fn lines(file: &[u8]) -> Vec<Line> {
+    let utf8 = match Utf16::detect(file) {
+        Some(order) => Cow::Owned(order.decode(file).into_bytes()),
+        None => Cow::Borrowed(file),
+    };
+    let mut contents = Vec::new();
+    for line in utf8.split(|byte| *byte == b'\n') {
+        // Also after the first line: `cat` keeps the BOM of each file.
+        let line = line.strip_prefix(UTF8_BOM).unwrap_or(line);
+        match str::from_utf8(line) {
+            Ok(text) => {
+                // PowerShell's `>>` appends UTF-16 to a file of any encoding.
+                let text = text.replace('\0', "");
+                let text = text.strip_suffix('\r').unwrap_or(&text);
+                contents.extend(text.split('\r').map(|part| Ok(part.to_owned())));
+            }
+            Err(_) => contents.push(Err(line.strip_suffix(b"\r").unwrap_or(line).to_vec())),
+        }
+    }
+    (1..).zip(contents).map(|(number, content)| Line { number, content }).collect()
+}
+
+/// Encodes `text` so that it can be appended to `file`.
+pub(crate) fn encode_like(file: &[u8], text: &str) -> Vec<u8> {
+    match Utf16::detect(file) {
+        Some(Utf16::LittleEndian) => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        Some(Utf16::BigEndian) => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        None => text.as_bytes().to_vec(),
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Utf16 {
+    LittleEndian,
+    BigEndian,
+}
+
+impl Utf16 {
+    /// By the BOM, or else by ASCII characters: the first, and a quarter of all. A random secret does not look like that.
+    fn detect(file: &[u8]) -> Option<Self> {
+        let is_ascii = |unit: &u16| (1..0x80).contains(unit);
+        [Self::LittleEndian, Self::BigEndian].into_iter().find(|order| match order.units(file).next() {
+            Some(0xfeff) => true,
+            Some(first) if is_ascii(&first) => order.units(file).filter(is_ascii).count() * 8 >= file.len(),
+            _ => false,
+        })
+    }
+
+    fn units(self, file: &[u8]) -> impl Iterator<Item = u16> {
+        file.as_chunks().0.iter().map(move |pair| match self {
+            Self::LittleEndian => u16::from_le_bytes(*pair),
+            Self::BigEndian => u16::from_be_bytes(*pair),
+        })
+    }
+
+    fn decode(self, file: &[u8]) -> String {
+        String::from_utf16_lossy(&self.units(file).collect::<Vec<_>>())
+    }
+}
+
+/// Whether a character has no width. Such characters come with text that was copied from a web page or a chat.
+pub(crate) fn is_zero_width(character: char) -> bool {
+    matches!(character, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}' | '\u{feff}')
+}
+
+/// Whether a character is whitespace or has no width.
+pub(crate) fn is_blank(character: char) -> bool {
+    character.is_whitespace() || is_zero_width(character)
+}
+
+/// Removes blank characters from both ends.
+pub(crate) fn trim(text: &str) -> &str {
+    text.trim_matches(is_blank)
+}
+
+/// Trims a value that can only be ASCII, and replaces the full-width punctuation that CJK input methods type.
+pub(crate) fn ascii_punctuation(text: &str) -> String {
+    let ascii = |character| match character {
+        '，' | '、' => ',',
+        '；' => ';',
+        '：' => ':',
+        '＝' => '=',
+        other => other,
+    };
+    trim(text).chars().filter(|character| !is_zero_width(*character)).map(ascii).collect()
+}
+
+/// The items of a list, without empty ones.
+pub(crate) fn list(text: &str) -> Vec<String> {
+    let text = ascii_punctuation(text);
+    text.split(LIST_SEPARATORS).map(trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
+}
+
+/// Parses a boolean.
+pub(crate) fn boolean(text: &str) -> Result<bool, String> {
+    match trim(text).to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Ok(true),
+        "false" | "no" | "off" | "0" => Ok(false),
+        _ => Err(format!("'{text}' is not true or false")),
+    }
+}
+
+/// Removes an inline comment, and quotes around the rest.
+pub(crate) fn undecorated(value: &str) -> &str {
+    const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
+    let starts_comment = |at: &usize| {
+        let (before, rest) = value.split_at(*at);
+        let follows_gap = before.ends_with(|c| is_blank(c) || LIST_SEPARATORS.contains(&c));
+        (rest.starts_with('#') && (follows_gap || before.is_empty()))
+            || (rest.starts_with("//") && follows_gap)
+    };
+    let end = value.char_indices().map(|(at, _)| at).find(starts_comment);
+    let value = trim(value.split_at(end.unwrap_or(value.len())).0);
+    let unquoted = QUOTES.iter().find_map(|(open, close)| value.strip_prefix(*open)?.strip_suffix(*close));
+    unquoted.map_or(value, trim)
+}
+
+/// What a free-form value, such as a path or a secret, contains that its author may not have meant as a part of it.
+pub(crate) fn oddity(value: &str) -> Option<&'static str> {
+    if value.contains(char::REPLACEMENT_CHARACTER) {
+        Some("bytes that are not UTF-8")
+    } else if value.contains(|c: char| c.is_control() || is_zero_width(c)) || trim(value) != value {
+        Some("an invisible character")
+    } else {
+        (undecorated(value) != value).then_some("quotes or an inline comment")
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,157 @@
+//! A command's message and exit code match what happened, and name the real cause.
+
+use crate::operator::{healthy, until_exits, until_listed, until_prints};
+use crate::process::{Node, failure_of, free_address, leader, program_by, run, stable_cluster, stdout_of};
+use std::io::Read;
+
+#[test]
+fn settings_set_changes_nothing_when_it_fails() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &[]);
+    let (at, key) = (node.at(), "enableAllTopicList");
+    let value = || stdout_of(&["settings", "get", key, "-n", &at]);
+    let (code, text) = failure_of(&["settings", "set", key, "ture", "-n", &at]);
+    assert_eq!(
+        (code, &*text),
+        (1, "raft-namesrv: enableAllTopicList=ture is not true or false; nothing was changed\n")
+    );
+    assert_eq!(value(), "enableAllTopicList=true\n");
+    assert_eq!(stdout_of(&["settings", "set", key, "FALSE", "-n", &at]), "enableAllTopicList=false\n");
+    assert_eq!(value(), "enableAllTopicList=false\n");
+    assert!(failure_of(&["topics", "-n", &at]).1.contains("topic listing is off (enableAllTopicList"));
+}
+
+#[test]
+fn imports_read_files_from_windows() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("data"), &[]);
+    let (at, file) = (node.at(), dir.path().join("file").display().to_string());
+    let save = |text: &str| {
+        let units = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
+        std::fs::write(&file, units).unwrap();
+    };
+    save("{\r\n\u{a0}\"configTable\": {\"n\": {\"k\": \"\u{a0}值 \"}}\r\n}\r\n");
+    stdout_of(&["kv", "import", &file, "-n", &at]);
+    assert_eq!(stdout_of(&["kv", "get", "n", "k", "-n", &at]), "\u{a0}值 \n");
+    save("orderMessageEnable=TRUE \r\n");
+    stdout_of(&["settings", "import", &file, "-n", &at]);
+    assert!(stdout_of(&["settings", "-n", &at]).contains("\norderMessageEnable=true\n"));
+
+    std::fs::write(&file, b"{\"configTable\":\n{\"n\": {\"k\": \"\xd7\xa2\xca\xcd\"}}}").unwrap();
+    assert!(failure_of(&["kv", "import", &file, "-n", &at]).1.contains("file:2: invalid UTF-8"));
+    save("orderMessageEnable=false\r\nenableTopicList=ture\r\n");
+    assert!(
+        failure_of(&["settings", "import", &file, "-n", &at])
+            .1
+            .contains("file:2: enableTopicList=ture is not")
+    );
+}
+
+#[test]
+fn a_change_without_an_answer_may_have_been_applied() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let at = silent.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        silent.incoming().for_each(|stream| drop(stream.unwrap().read(&mut [0; 1024])))
+    });
+    let is_unknown =
+        |arguments: &[&str]| failure_of(arguments).1.contains("the change may have been applied");
+    assert!(is_unknown(&["kv", "put", "n", "k", "v", "-n", &at]));
+    assert!(is_unknown(&["drain", "--undo", "--http", &at]));
+    assert!(!is_unknown(&["kv", "get", "n", "k", "-n", &at]));
+    assert!(!is_unknown(&["drain", "--undo", "--http", &free_address()]));
+}
+
+#[test]
+fn a_port_of_another_protocol_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &[]);
+    let (_, text) = failure_of(&["status", "-n", &node.http()]);
+    assert!(
+        text.starts_with(&format!("raft-namesrv: {} is an HTTP port; use --http\n", node.http())),
+        "{text}"
+    );
+    assert!(failure_of(&["topics", "-n", &node.peers()]).1.contains("is a peer port"));
+    assert!(failure_of(&["status", "--http", &node.at()]).1.contains("is this the node's HTTP port?"));
+}
+
+#[test]
+fn drain_warns_or_refuses_when_the_majority_is_at_risk() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = stable_cluster(dir.path());
+    healthy(&nodes[0]);
+    let first = nodes.remove((leader(&nodes) + 1) % 3);
+    let second = nodes.remove((leader(&nodes) + 1) % 2);
+    until_exits(0, &format!("drain --require-quorum --http {}", first.http()));
+    let refusal = || failure_of(&["drain", "--require-quorum", "--http", &second.http()]).1;
+    let text = refusal();
+    assert!(
+        text.contains("not drained: stopping node") && text.contains("would lose the majority"),
+        "{text}"
+    );
+    drop(first);
+    assert!(refusal().contains("is unreachable"));
+    stdout_of(&["probe", "--http", &second.http()]);
+    let output = run(&["drain", "--http", &second.http()]);
+    assert!(
+        output.status.success()
+            && String::from_utf8_lossy(&output.stderr).contains("would lose the majority")
+    );
+}
+
+#[test]
+fn running_members_are_shown_as_reachable_at_a_follower() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = stable_cluster(dir.path());
+    until_listed(&nodes);
+    let (follower, peer) = (&nodes[(leader(&nodes) + 1) % 3], free_address());
+    let members = format!("1={},4={peer}", nodes[0].peers());
+    let flags = ["--node-id", "4", "--peer-listen", &peer, "--members", &members];
+    let _fourth = Node::start_unready(&dir.path().join("4"), &flags);
+    let shown = stdout_of(&["members", "add", &format!("4={peer}"), "--http", &follower.http()]);
+    assert_eq!(shown.matches(" yes").count(), 4, "{shown}");
+}
+
+#[test]
+fn a_node_that_listens_on_another_port_than_listed_says_so() {
+    let dir = tempfile::tempdir().unwrap();
+    let (listed, listens) = (free_address(), free_address());
+    let members = format!("1={},2={listed}", free_address());
+    let node = Node::start_unready(
+        dir.path(),
+        &["--node-id", "2", "--members", &members, "--peer-listen", &listens],
+    );
+    let [listed, listens] = [&listed, &listens].map(|address| address.rsplit_once(':').unwrap().1);
+    let text = format!("node 2 listens on port {listens}, but --members says {listed}. Set --peer-listen");
+    until_prints(5, &format!("status --http {}", node.http()), &text);
+}
+
+#[test]
+fn an_identity_alert_ends_when_the_member_is_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = stable_cluster(dir.path());
+    until_listed(&nodes);
+    let at = (leader(&nodes) + 1) % 3;
+    let (stopped, kept) = (nodes.remove(at).stop(), dir.path().join("kept"));
+    let key = format!("directory of node {}", at + 1);
+    let is_raised = |node: &Node| crate::process::status(node)["alerts"].to_string().contains(&key);
+    std::fs::rename(stopped.data(), &kept).unwrap();
+    let empty = stopped.start_unready();
+    crate::process::until("both members raise it", || nodes.iter().all(is_raised));
+    let stopped = empty.stop().wiped();
+    std::fs::rename(kept, stopped.data()).unwrap();
+    let _back = stopped.start();
+    // It has recovered, so the leader has accepted it.
+    assert!(!is_raised(&nodes[leader(&nodes)]));
+    healthy(&nodes[0]);
+}
+
+#[test]
+fn the_cluster_script_fails_when_it_kills_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut script = program_by(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/cluster.sh"));
+    let output = script.env("DIR", dir.path()).args(["kill", "1"]).output().unwrap();
+    assert!(
+        !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("node 1 is not running")
+    );
+}

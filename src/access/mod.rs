@@ -35,7 +35,8 @@ pub(crate) fn explained(remark: &str) -> &str {
 }
 
 /// What becomes of a request that lacks a signature or a role, once there are users.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
 #[serde(rename_all = "lowercase")]
 pub enum AclMode {
     /// Nothing is checked.

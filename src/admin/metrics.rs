@@ -14,8 +14,8 @@ use super::api::{CountsView, Readiness};
 use super::places::Places;
 use crate::budget::{Budget, Budgets};
 use crate::liveness::Totals;
-use crate::logging;
 use crate::node::RunningNode;
+use crate::recent_log;
 use crate::server::ResponseTimes;
 use out::Out;
 use process::ProcessMetrics;
@@ -131,7 +131,7 @@ fn node(out: &mut Out<'_>, status: &Status, readiness: &Readiness) -> fmt::Resul
         "log_lines_dropped",
         "Log lines dropped, since stderr was not read in time",
         None,
-        logging::dropped_lines(),
+        recent_log::dropped_lines(),
     )?;
     if let Some(since) = status.since_leader_contact {
         out.seconds("since_leader", "Time since the last message from a leader", since)?;

@@ -3,30 +3,19 @@
 use super::target::HTTP_SCHEME;
 use super::{Failure, advice, identity};
 use crate::access::{explained, is_change};
-use crate::credentials::tls;
+use crate::client::{Connection, within};
 use crate::protocol::{ADDRESSES_ONLY, ReadMode, properties, remarks};
+use crate::wire::RemotingCommand;
 use crate::wire::codes::{request, result};
-use crate::wire::{Decoder, RemotingCommand, Serialization, encode};
-use bytes::{Buf, BytesMut};
-use raft::BoxedStream;
+use bytes::Buf;
 use std::io::ErrorKind;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::{Instant, timeout_at};
 
-/// Room for one read, bytes.
-const READ_BYTES: usize = 64 << 10;
-
-/// A connection to a nameserver.
+/// A connection to a nameserver, with timeouts and the failures of a command.
 pub(crate) struct Client {
     address: String,
-    stream: BoxedStream,
-    decoder: Decoder,
-    received: BytesMut,
-    opaque: i32,
+    connection: Connection,
     timeout: Duration,
-    /// What the port is, if its first bytes were of another protocol.
-    other_port: Option<&'static str>,
 }
 
 impl Client {
@@ -37,10 +26,8 @@ impl Client {
     pub(crate) async fn connect(address: &str, timeout: Duration) -> Result<Self, Failure> {
         Self::check(address)?;
         let (why, advice) =
-            match tokio::time::timeout(timeout, tls::connect(address, identity::get().rocketmq_tls.clone()))
-                .await
-            {
-                Ok(Ok(stream)) => return Ok(Self::over(stream, address, timeout)),
+            match tokio::time::timeout(timeout, Connection::open(address, identity::get())).await {
+                Ok(Ok(connection)) => return Ok(Self { address: address.to_owned(), connection, timeout }),
                 Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
                     (error.to_string(), advice::IS_IT_READY)
                 }
@@ -61,22 +48,9 @@ impl Client {
         Ok(())
     }
 
-    fn over(stream: BoxedStream, address: &str, timeout: Duration) -> Self {
-        Self {
-            address: address.to_owned(),
-            stream,
-            decoder: Decoder::for_client(),
-            received: BytesMut::new(),
-            opaque: 0,
-            other_port: None,
-            timeout,
-        }
-    }
-
     /// A request with the next number.
     pub(crate) fn request(&mut self, code: i32) -> RemotingCommand {
-        self.opaque = self.opaque.wrapping_add(1);
-        RemotingCommand::request(code, self.opaque)
+        self.connection.request(code)
     }
 
     /// Sends a request and waits for its answer, of any code.
@@ -84,14 +58,11 @@ impl Client {
     /// # Errors
     /// The connection broke, or no answer in time.
     pub(crate) async fn call(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, Failure> {
-        let deadline = Instant::now() + self.timeout;
-        let ms = self.timeout.as_millis();
-        let why = match timeout_at(deadline, self.exchange(command)).await {
-            Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(why)) => why,
-            Err(_) => format!("no answer in {ms} ms"),
+        let why = match within(self.timeout, self.connection.call(command)).await {
+            Ok(answer) => return Ok(answer),
+            Err(why) => why,
         };
-        if let Some(port) = self.other_port {
+        if let Some(port) = self.connection.other_port {
             return Err(
                 Failure::refused(format!("{} is {port}", self.address)).with(Some(advice::WHICH_PORT))
             );
@@ -126,50 +97,7 @@ impl Client {
     /// # Errors
     /// The connection broke.
     pub(crate) async fn send(&mut self, command: &RemotingCommand) -> Result<(), Failure> {
-        self.write_command(command).await.map_err(|error| self.broke(error))
-    }
-
-    async fn write_command(&mut self, command: &RemotingCommand) -> std::io::Result<()> {
-        let (command, mut out) = (identity::get().sign(command), BytesMut::new());
-        encode(&command.head(), &command.body, Serialization::Json, &mut out);
-        self.write(out).await
-    }
-
-    async fn exchange(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, String> {
-        self.write_command(command).await.map_err(|error| error.to_string())?;
-        loop {
-            while let Some(answer) = self.decoder.next(&mut self.received).map_err(|e| e.to_string())? {
-                // Every other answer is late: its request has timed out.
-                if answer.is_response() && answer.opaque == command.opaque {
-                    return Ok(answer);
-                }
-            }
-            self.read().await?;
-        }
-    }
-
-    async fn write(&mut self, mut frames: impl Buf) -> std::io::Result<()> {
-        self.stream.write_all_buf(&mut frames).await?;
-        self.stream.flush().await
-    }
-
-    async fn read(&mut self) -> Result<(), String> {
-        self.received.reserve(READ_BYTES);
-        match self.stream.read_buf(&mut self.received).await {
-            Ok(0) if self.opaque == 1 && identity::get().rocketmq_tls.is_none() => {
-                Err("the connection was closed; does the node need --tls?".to_owned())
-            }
-            Ok(0) => Err("the connection was closed".to_owned()),
-            Ok(_) => {
-                self.other_port = match self.received.as_ref() {
-                    [b'H', b'T', b'T', b'P', ..] => Some("an HTTP port; use --http"),
-                    [_, _, _, _, _, b'R', b'N', b'S', b'P', ..] => Some("a peer port"),
-                    _ => None,
-                };
-                Ok(())
-            }
-            Err(error) => Err(error.to_string()),
-        }
+        self.connection.send(command).await.map_err(|error| self.broke(error))
     }
 
     /// Sends requests that are encoded already, without a time limit.
@@ -177,7 +105,7 @@ impl Client {
     /// # Errors
     /// The connection broke.
     pub(crate) async fn send_encoded(&mut self, frames: impl Buf) -> Result<(), Failure> {
-        self.write(frames).await.map_err(|e| self.broke(e))
+        self.connection.send_encoded(frames).await.map_err(|e| self.broke(e))
     }
 
     /// Waits for the next answer, without a time limit, and gives whether its request has succeeded.
@@ -185,19 +113,8 @@ impl Client {
     /// # Errors
     /// The connection broke.
     pub(crate) async fn receive_result(&mut self) -> Result<Result<(), Failure>, Failure> {
-        loop {
-            // A benchmark must cost less than the nameserver: the usual answer is not parsed.
-            if let Some(bytes) = self.decoder.front_bytes(&self.received)
-                && self.received.get(8..bytes).is_some_and(|header| header.starts_with(br#"{"code":0,"#))
-            {
-                self.received.advance(bytes);
-                return Ok(Ok(()));
-            }
-            if let Some(answer) = self.decoder.next(&mut self.received).map_err(|e| self.broke(e))? {
-                return Ok(self.success(answer).map(drop));
-            }
-            self.read().await.map_err(|e| self.broke(e))?;
-        }
+        let answer = self.connection.receive_unless_success().await.map_err(|e| self.broke(e))?;
+        Ok(answer.map_or(Ok(()), |answer| self.success(answer).map(drop)))
     }
 
     fn broke(&self, why: impl std::fmt::Display) -> Failure {

@@ -1,37 +1,23 @@
-//! A small client of the nodes' HTTP port: one request, one connection.
+//! Finds a node's HTTP port, and sends the requests of commands to it.
 
 use super::client::Client;
 use super::target::{HTTP_SCHEME, Target};
 use super::{Failure, advice, identity, output};
 use crate::admin::api::{ClusterView, StatusView};
-use crate::admin::authorize::needs_token;
+use crate::client::http::{Answer, collect, connect, request};
+use crate::client::within;
 use crate::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
-use crate::credentials::tls;
 use crate::node::DIRECTORY_ID_KEY;
 use futures_util::future::select_ok;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::{Bytes, Incoming};
-use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
-use raft::BoxedStream;
+use http_body_util::BodyExt;
+use hyper::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio_util::task::AbortOnDropHandle;
 
 /// The longest that a command waits for the states of the members when they are not its result.
 pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
-/// Largest answer that is read.
-const ANSWER_BYTES_MAX: usize = 256 << 20;
-
-/// Status code and body of an answer.
-pub(crate) struct Answer {
-    /// HTTP status.
-    pub(crate) status: StatusCode,
-    /// Body as text.
-    pub(crate) body: String,
-}
 
 /// Sends one request to `host:port`.
 ///
@@ -47,9 +33,9 @@ pub(crate) async fn send(
     let is_change = method != Method::GET;
     let is_sent = AtomicBool::new(false);
     let exchange = async {
-        let stream = connect(address).await?;
+        let stream = connect(address, identity::get()).await?;
         is_sent.store(true, Ordering::Relaxed);
-        let (response, _connection) = request(stream, address, method, path, body).await?;
+        let (response, _connection) = request(stream, identity::get(), address, method, path, body).await?;
         collect(response).await
     };
     within(timeout, exchange).await.map_err(|why| {
@@ -61,51 +47,8 @@ pub(crate) async fn send(
 impl Answer {
     /// The failure for a status other than 200.
     pub(crate) fn failure(&self, address: &str) -> Failure {
-        let why = Some(self.body.trim()).filter(|body| !body.is_empty());
-        let why = why.or(self.status.canonical_reason()).unwrap_or_default();
-        Failure::refused(format!("{address} answered {}: {why}", self.status.as_u16()))
-            .with(advice::about(why))
+        Failure::refused(self.describe(address)).with(advice::about(&self.body))
     }
-}
-
-type Error = Box<dyn std::error::Error + Send + Sync>;
-
-async fn connect(address: &str) -> Result<BoxedStream, Error> {
-    Ok(tls::connect(address, identity::get().http_tls.clone()).await?)
-}
-
-/// The head of the answer. Its body can be read while the handle of the connection lives.
-async fn request(
-    stream: BoxedStream,
-    address: &str,
-    method: Method,
-    path: &str,
-    body: String,
-) -> Result<(Response<Incoming>, AbortOnDropHandle<hyper::Result<()>>), Error> {
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    let mut request = Request::builder();
-    // Not with every request: some go to addresses that are only guessed.
-    if let Some(token) = identity::get().token.as_ref().filter(|_| needs_token(&method, path)) {
-        request = request.header("authorization", [b"Bearer ", token.expose()].concat());
-    }
-    let request = request
-        .method(method)
-        .uri(path)
-        .header("host", address)
-        .header("content-type", "application/json")
-        .body(Full::new(Bytes::from(body)))?;
-    let connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    let response = sender.send_request(request).await.map_err(|error| -> Error {
-        let is_silent = error.is_incomplete_message() || error.is_canceled() || error.is_parse();
-        if is_silent { "no HTTP response; is this the node's HTTP port?".into() } else { error.into() }
-    })?;
-    Ok((response, connection))
-}
-
-async fn collect(response: Response<Incoming>) -> Result<Answer, Error> {
-    let status = response.status();
-    let bytes = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await?.to_bytes();
-    Ok(Answer { status, body: String::from_utf8_lossy(&bytes).into_owned() })
 }
 
 /// A node whose HTTP port answers.
@@ -296,7 +239,10 @@ pub(crate) async fn download(
 ) -> Result<(), Failure> {
     let http = http_address(address, timeout).await?;
     let failed = |why: String| Failure::refused(format!("{http}: {why}"));
-    let asked = async { request(connect(&http).await?, &http, Method::GET, path, String::new()).await };
+    let identity = identity::get();
+    let asked = async {
+        request(connect(&http, identity).await?, identity, &http, Method::GET, path, String::new()).await
+    };
     let asked = within(timeout, asked).await;
     let (mut response, _connection) = asked.map_err(|why| failed(why).with(Some(advice::IS_IT_READY)))?;
     if response.status() != StatusCode::OK {
@@ -308,9 +254,4 @@ pub(crate) async fn download(
         frame.data_ref().map_or(Ok(()), |bytes| take(bytes))?;
     }
     Ok(())
-}
-
-async fn within<T>(timeout: Duration, step: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
-    let done = tokio::time::timeout(timeout, step).await;
-    done.map_err(|_| format!("no answer in {} ms", timeout.as_millis()))?.map_err(|error| error.to_string())
 }

@@ -1,17 +1,9 @@
 //! What this process proves itself with as a client, and whom it trusts. The flags hold for all commands.
 
 use super::output;
-use crate::access::signature;
-use crate::credentials::TlsFiles;
-use crate::credentials::files::{self, Reader};
-use crate::credentials::secrets::SecretFile;
-use crate::credentials::tls::{self, ServerCheck};
+use crate::client::{ClientCredentials, Identity};
 use crate::text;
-use crate::wire::RemotingCommand;
-use rustls::ClientConfig;
-use std::borrow::Cow;
-use std::sync::{Arc, OnceLock};
-use storage::user::Secret;
+use std::sync::OnceLock;
 
 static IDENTITY: OnceLock<Identity> = OnceLock::new();
 
@@ -48,72 +40,27 @@ pub(super) struct Args {
     cert_key: Option<String>,
 }
 
-/// What the flags name.
-#[derive(Default)]
-pub(super) struct Identity {
-    pub(super) token: Option<Secret>,
-    user: Option<(String, Secret)>,
-    pub(super) rocketmq_tls: Option<Arc<ClientConfig>>,
-    pub(super) http_tls: Option<Arc<ClientConfig>>,
-}
-
 /// The identity of this process.
 pub(super) fn get() -> &'static Identity {
     IDENTITY.get_or_init(Identity::default)
 }
 
-impl Identity {
-    /// The request with the user's signature, if there is a user.
-    pub(super) fn sign<'c>(&self, command: &'c RemotingCommand) -> Cow<'c, RemotingCommand> {
-        match &self.user {
-            Some((access_key, secret)) => Cow::Owned(signature::sign(command.clone(), access_key, secret)),
-            None => Cow::Borrowed(command),
-        }
-    }
-}
-
 impl Args {
     /// Reads the files, before any command runs.
-    pub(super) fn load(&self) -> Result<(), String> {
-        let file = self.secret_key_file.as_deref().map(first_secret).transpose()?;
-        let user = match (self.access_key.clone(), file) {
-            (Some(user), Some((secret, _))) | (None, Some((secret, Some(user)))) => Some((user, secret)),
-            (None, None) => None,
-            _ => return Err("give --access-key and --secret-key-file together".to_owned()),
+    pub(super) fn load(self) -> Result<(), String> {
+        let credentials = ClientCredentials {
+            token_file: self.token_file,
+            access_key: self.access_key,
+            secret_key_file: self.secret_key_file,
+            tls: self.tls,
+            https: self.https,
+            cacert: self.cacert,
+            insecure_skip_tls_verify: self.insecure_skip_tls_verify,
+            cert: self.cert,
+            cert_key: self.cert_key,
         };
-        let token = self.token_file.as_deref().map(first_secret).transpose()?.map(|(token, _)| token);
-        let config = self.tls_config()?.map(Arc::new);
-        let (rocketmq_tls, http_tls) = (config.clone().filter(|_| self.tls), config.filter(|_| self.https));
-        IDENTITY.get_or_init(|| Identity { token, user, rocketmq_tls, http_tls });
+        let identity = credentials.load(output::warning)?;
+        IDENTITY.get_or_init(|| identity);
         Ok(())
     }
-
-    fn tls_config(&self) -> Result<Option<ClientConfig>, String> {
-        let mut files = Reader::default();
-        let check = match (self.tls || self.https, &self.cacert) {
-            (false, None) if self.cert.is_none() => return Ok(None),
-            (false, _) => return Err("--cacert and --cert need --tls, --https or both".to_owned()),
-            (true, _) if self.insecure_skip_tls_verify => ServerCheck::None,
-            (true, Some(path)) => ServerCheck::NamedBy(files.authorities(path)?),
-            (true, None) => return Err("TLS needs --cacert FILE, or --insecure-skip-tls-verify".to_owned()),
-        };
-        let certificate = self.cert.clone().unwrap_or_default();
-        let key = self.cert_key.clone().unwrap_or_else(|| certificate.clone());
-        let identity = files.optional_identity(&TlsFiles { certificate, key, ..TlsFiles::default() });
-        files.warnings.iter().for_each(|warning| output::warning(warning));
-        tls::client(identity?, check).map(Some)
-    }
-}
-
-/// Reads a file of secrets, and prints its warnings.
-pub(super) fn read_secrets(path: &str) -> Result<SecretFile, String> {
-    let file = SecretFile::parse(path, files::read(path)?.0.expose())?;
-    file.warnings.iter().for_each(|warning| output::warning(warning));
-    Ok(file)
-}
-
-/// The first secret of a file, and the user that the file names.
-fn first_secret(path: &str) -> Result<(Secret, Option<String>), String> {
-    let SecretFile { secrets, access_key, .. } = read_secrets(path)?;
-    Ok((secrets.into_iter().next().ok_or_else(|| format!("{path} is empty"))?, access_key))
 }

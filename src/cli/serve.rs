@@ -1,28 +1,23 @@
 //! `serve`: a node.
 
-mod adoption;
-mod pod;
-
 use super::target::Addresses;
-use super::{Failure, output};
+use super::{Failure, identity, output};
 use crate::config::{
     Config, Flags, Members, PropertiesFile, check_unknown, parse_advertised, parse_listen, parse_node_id,
     parse_serialization, settings_help, take_environment, take_java_options,
 };
 use crate::logging::{self, LogFormat};
-use crate::node::{fit_open_files, raise_open_files};
+use crate::node::raise_open_files;
+use crate::run::Launch;
 use crate::server::Listening;
 use crate::wire::Serialization;
-use crate::{Listeners, NodeConfig, RunningNode};
-use adoption::OldNameservers;
-use pod::Pod;
 use raft::NodeId;
 use rustix::fs::Mode;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 /// Flags of `serve`. Each beats the file that `-c` names.
@@ -93,80 +88,26 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 
 async fn serve(args: Args) -> Result<(), Failure> {
     let (print, log_format) = (args.print, args.log_format);
-    let (mut config, variables) = args.config()?;
+    let (config, variables) = args.config()?;
     if print {
         config.warnings.iter().for_each(|warning| output::warning(warning));
         let lines: Vec<String> =
             config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         return Ok(output::text(&lines.join("\n"))?);
     }
-    let pod = Pod::of(&config);
-    let checked = config.check_security().map_err(Failure::refused);
-    if let Err(failure) = checked.and_then(|()| pod.as_ref().map_or(Ok(()), |_| pod::check_http(&config))) {
-        // A line that was not understood is often the cause.
-        let message = [config.warnings, vec![failure.message]].concat().join("\n");
-        return Err(Failure { message, ..failure });
-    }
-    // Before the log starts, since each line names the id.
-    if let Some(pod) = &pod {
-        pod.choose_id(&mut config).await;
-    }
-    let _logging = logging::start(log_format, config.node.node_id).map_err(Failure::arguments)?;
+    let launch = Launch::prepare(config, identity::get().clone()).await?;
+    let _logging = logging::start(log_format, launch.config.node.node_id).map_err(Failure::arguments)?;
     // What this process makes from here on is for its own user: the log has all that brokers and operators wrote.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let _ignoring = ignore_hangups().map_err(|e| Failure::refused(format!("cannot ignore SIGHUP: {e}")))?;
-    for warning in &config.warnings {
-        tracing::warn!("{warning}");
-    }
+    launch.log_warnings();
     check_variables(variables).map_err(Failure::refused)?;
-    let old_nameservers = OldNameservers::of(&config);
-    config.node.service.adopting = old_nameservers.is_some();
-    log_settings(&config)?;
-    let listeners = Listeners::bind(config.listen, config.peer_listen, config.http_listen)?;
-    let mut node = config.into_node(&listeners)?;
-    if let Some(warning) = fit_open_files(&mut node, raise_open_files())? {
-        tracing::warn!("{warning}");
-    }
-    run_node(node, listeners, log_format, pod, old_nameservers).await
-}
-
-/// Runs the node, and beside it what it does as a client of others: of the other pods, and of the old nameservers.
-async fn run_node(
-    node: NodeConfig,
-    listeners: Listeners,
-    log_format: LogFormat,
-    pod: Option<Pod>,
-    old_nameservers: Option<OldNameservers>,
-) -> Result<(), Failure> {
-    let serialization = node.server.serialization;
-    let (started, running) = oneshot::channel::<RunningNode>();
-    let beside = async {
-        let Ok(running) = running.await else { return Ok(()) };
-        if let Some(pod) = pod {
-            pod.become_voter(&running.node).await?;
-        }
-        if let Some(old_nameservers) = old_nameservers {
-            old_nameservers.adopt(&running).await;
-        }
-        Ok(())
-    };
-    let mut result = Ok(());
-    let shutdown = async {
-        tokio::select! {
-            biased;
-            _ = super::stop_signal() => {}
-            Err(failure) = Box::pin(beside) => result = Err(failure),
-        }
-    };
-    crate::run(node, listeners, Box::pin(shutdown), |running| {
-        drop(started.send(running.clone()));
-        let http = running.http_address.map_or_else(|| "-".to_owned(), |a| a.to_string());
-        tracing::info!(address = %running.address, peers = %running.peer_address, %http, "running");
+    log_settings(&launch.config)?;
+    let (listeners, serialization) = (launch.bind()?, launch.config.node.server.serialization);
+    let running = launch.run(listeners, raise_open_files(), super::stop_signal(), |running| {
         tokio::spawn(print_boot_line(running.server.listening(), serialization, log_format));
-    })
-    .await?;
-    tracing::info!("stopped");
-    result
+    });
+    Ok(running.await?)
 }
 
 /// Of the variables that belong to no setting, names those that belong to no flag either: they may be misspelt.

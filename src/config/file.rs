@@ -115,7 +115,7 @@ impl PropertiesFile {
     }
 
     /// Whether the file has the key and it was not taken yet.
-    pub(super) fn has(&self, key: &str) -> bool {
+    pub(crate) fn has(&self, key: &str) -> bool {
         self.properties.contains_key(key)
     }
 

@@ -4,11 +4,11 @@ use super::address::{parse_advertised, parse_host, parse_listen, parse_nameserve
 use super::members::Members;
 use super::value::{self, Syntax};
 use super::{Config, parse_serialization};
-use crate::access::Networks;
+use crate::access::{AclMode, Networks};
+use crate::credentials::{ClientAuth, TlsMode};
 use crate::protocol::ReadMode;
 use crate::text;
 use crate::wire::Serialization;
-use clap::ValueEnum;
 use raft::{Member, NodeId};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -245,13 +245,32 @@ pub(super) trait Choice {
     fn word(&self) -> String;
 }
 
-impl<T: ValueEnum> Choice for T {
+/// An enum whose values have keywords.
+trait Keywords: Copy + PartialEq + 'static {
+    const ALL: &[(&str, Self)];
+}
+
+impl Keywords for TlsMode {
+    const ALL: &[(&str, Self)] =
+        &[("disabled", Self::Disabled), ("permissive", Self::Permissive), ("enforcing", Self::Enforcing)];
+}
+
+impl Keywords for ClientAuth {
+    const ALL: &[(&str, Self)] =
+        &[("none", Self::None), ("optional", Self::Optional), ("require", Self::Require)];
+}
+
+impl Keywords for AclMode {
+    const ALL: &[(&str, Self)] = &[("off", Self::Off), ("warn", Self::Warn), ("enforce", Self::Enforce)];
+}
+
+impl<T: Keywords> Choice for T {
     fn choose(&mut self, word: &str) -> Option<()> {
-        T::from_str(word, true).ok().map(|chosen| *self = chosen)
+        T::ALL.iter().find(|(keyword, _)| keyword.eq_ignore_ascii_case(word)).map(|(_, value)| *self = *value)
     }
 
     fn word(&self) -> String {
-        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+        T::ALL.iter().filter(|(_, value)| value == self).map(|(keyword, _)| *keyword).collect()
     }
 }
 

@@ -87,7 +87,8 @@ impl Default for JavaTls {
 }
 
 /// Which connections the RocketMQ port takes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
 pub enum TlsMode {
     /// Plain ones.
     Disabled,
@@ -98,7 +99,8 @@ pub enum TlsMode {
 }
 
 /// Whether the RocketMQ port asks for a client's certificate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
 pub enum ClientAuth {
     /// It does not.
     None,

@@ -1,13 +1,12 @@
 //! The log of a node, on stderr. Logging never blocks the node: lines wait in a bounded queue for a thread of their own,
 //! and a line that finds no room is dropped and counted. The CLI writes its results without this module.
 
-mod recent;
 mod stderr;
 #[cfg(test)]
 mod tests;
 
 use crate::printable::{Keep, printable, printable_json};
-use recent::RecentLines;
+use crate::recent_log::{DROPPED, RECENT, dropped_lines};
 use std::borrow::Cow;
 use std::io::{self, Write};
 use std::panic;
@@ -17,7 +16,7 @@ use std::time::Duration;
 use stderr::Stderr;
 use tracing::Level;
 use tracing::level_filters::LevelFilter;
-use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
+use tracing_appender::non_blocking::{NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer;
@@ -43,10 +42,6 @@ const CRATES: [&str; 5] = ["raft_namesrv", "raft", "storage", "openraft", "sled"
 
 /// The node that this process is.
 static NODE: OnceLock<u64> = OnceLock::new();
-/// Lines dropped by this process.
-static DROPPED: OnceLock<ErrorCounter> = OnceLock::new();
-/// The newest lines of this process.
-static RECENT: RecentLines = RecentLines::new();
 
 /// How a line looks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -61,16 +56,6 @@ pub(crate) enum LogFormat {
 #[must_use]
 pub(crate) struct Logging(Option<WorkerGuard>);
 
-/// Lines that found no room in the queue since the process started.
-pub(crate) fn dropped_lines() -> u64 {
-    DROPPED.get().map_or(0, |dropped| dropped.dropped_lines() as u64)
-}
-
-/// The newest lines, also those that stderr did not take.
-pub(crate) fn recent_lines() -> String {
-    RECENT.text()
-}
-
 /// Starts to log what `RAFT_NAMESRV_LOG` asks for; by default all but details.
 ///
 /// # Errors
@@ -84,7 +69,8 @@ pub(crate) fn start(format: LogFormat, node_id: u64) -> Result<Logging, String> 
         .thread_name("log")
         .finish(Stderr::new(io::stderr(), dropped_lines));
     // A process starts its log once.
-    let _ = DROPPED.set(lines.error_counter());
+    let dropped = lines.error_counter();
+    let _ = DROPPED.set(Box::new(move || dropped.dropped_lines() as u64));
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Lines { format, lines });
     match format {
         LogFormat::Text => log.with_ansi(false).init(),

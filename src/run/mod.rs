@@ -1,9 +1,14 @@
 //! Starts and stops a node, for the program and for tests alike.
 
+mod adoption;
 mod background;
 mod consensus_runtime;
+mod launch;
+mod pod;
 mod publication;
 mod settings_mismatch;
+
+pub(crate) use launch::Launch;
 
 use crate::admin::{drain, member_status};
 use crate::credentials::{Credentials, TlsMode};

@@ -45,6 +45,7 @@ use readiness::Readiness;
 use registration::{Arrival, Registrar};
 use revision::{revision_of, with_revision};
 use sender::Sender;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -245,6 +246,23 @@ impl Service {
             }
             Plan::Propose(change, shape) => self.write(sender(), change, shape, options),
             Plan::Register(header) => self.register(sender(), header, command, options),
+        }
+    }
+
+    /// Answers a read from this process by the same rules as one from a connection.
+    pub(crate) async fn read_locally(&self, command: RemotingCommand, address: SocketAddr) -> Reply {
+        // Liveness never sees the id: only requests of brokers reach it.
+        let session = &Arc::new(Session::new(SessionId(u64::MAX), address, self.revision()));
+        let source =
+            Source { session, user: None, enforces_users: false, frame_revision: None, is_oneway: false };
+        let mut progress = self.begin(source, command, &self.table());
+        loop {
+            progress = match progress {
+                Progress::Done(reply) => return reply,
+                Progress::Concurrent(work) | Progress::Ordered(work) | Progress::OrderedUntil(_, work) => {
+                    work.await
+                }
+            };
         }
     }
 

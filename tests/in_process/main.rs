@@ -7,6 +7,7 @@ mod body_digests;
 mod broker_reactions;
 mod client;
 mod connections;
+mod embedding;
 mod lagging_node;
 mod late_requests;
 mod limits;

@@ -114,7 +114,7 @@ async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), R
 }
 
 /// `restore` and `recover` skip many revisions. A client that resumes in that gap may have seen changes that were lost.
-fn is_from_before_restore(table: &RouteInfo, revision: u64) -> bool {
+pub(crate) fn is_from_before_restore(table: &RouteInfo, revision: u64) -> bool {
     let next = table.audit_after(revision).next().map(|record| record.at.index);
     let next = next.or(table.revision().map(|id| id.index)).unwrap_or_default();
     revision >= table.history_complete_after() && next.saturating_sub(revision) > RESTORE_GAP_MIN

@@ -1,11 +1,11 @@
 //! `--adopt-from`: compares the brokers of the old nameservers with those of this node, and ends its wait when it has all.
 
-use crate::RunningNode;
-use crate::cli::{Failure, client::Client};
+use crate::client::{Connection, Identity, within};
 use crate::config::Config;
+use crate::node::RunningNode;
 use crate::protocol::body::brokers_of_cluster_info;
 use crate::service::Ready;
-use crate::wire::codes::request;
+use crate::wire::codes::{request, result};
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -27,6 +27,7 @@ const NAMED_MAX: usize = 5;
 /// The nameservers that this node replaces.
 pub(super) struct OldNameservers {
     addresses: Vec<String>,
+    identity: Identity,
     wait: Duration,
     adopted_file: PathBuf,
     /// The last answer of each. It still counts when that nameserver has stopped.
@@ -35,7 +36,7 @@ pub(super) struct OldNameservers {
 
 impl OldNameservers {
     /// `None` when this node has nothing to wait for.
-    pub(super) fn of(config: &Config) -> Option<Self> {
+    pub(super) fn of(config: &Config, identity: Identity) -> Option<Self> {
         let (addresses, adopted_file) = (config.adopt_from.clone(), config.node.data.join(ADOPTED_FILE));
         if addresses.is_empty() {
             return None;
@@ -44,7 +45,7 @@ impl OldNameservers {
             tracing::info!("adoptFrom can be removed from the settings: this node has finished its adoption");
             return None;
         }
-        Some(Self { addresses, wait: config.adopt_wait, adopted_file, listed: BTreeMap::new() })
+        Some(Self { addresses, identity, wait: config.adopt_wait, adopted_file, listed: BTreeMap::new() })
     }
 
     /// Returns once this node has all their brokers.
@@ -58,7 +59,7 @@ impl OldNameservers {
             let Some(missing) = self.missing(&running.node.table(), &failures) else { break };
             if Instant::now() < deadline {
                 let alert = format!(
-                    "this node answers no look-ups until it has the old nameservers' brokers, for at most {seconds} s; {missing}"
+                    "this node answers no lookups until it has the old nameservers' brokers, for at most {seconds} s; {missing}"
                 );
                 if adoption.alert().as_ref() != Some(&alert) {
                     tracing::info!("{alert}");
@@ -97,7 +98,8 @@ impl OldNameservers {
 
     /// Returns why some gave no list. A node that waits itself gives none, so this node's own address does no harm.
     async fn ask_all(&mut self) -> Vec<String> {
-        let answers = join_all(self.addresses.iter().map(|address| brokers_at(address))).await;
+        let answers =
+            join_all(self.addresses.iter().map(|address| brokers_at(address, &self.identity))).await;
         let mut failures = Vec::new();
         for (address, answer) in self.addresses.iter().zip(answers) {
             match answer {
@@ -106,7 +108,7 @@ impl OldNameservers {
                     failures.push(format!("{address} lists no broker"))
                 }
                 Ok(brokers) => drop(self.listed.insert(address.clone(), brokers)),
-                Err(failure) => failures.push(failure.message),
+                Err(why) => failures.push(format!("{address}: {why}")),
             }
         }
         failures
@@ -134,10 +136,14 @@ impl OldNameservers {
     }
 }
 
-async fn brokers_at(address: &str) -> Result<Vec<BrokerKey>, Failure> {
-    let mut client = Client::connect(address, ANSWER_TIMEOUT).await?;
-    let command = client.request(request::GET_BROKER_CLUSTER_INFO);
-    let answer = client.must(&command).await?;
+async fn brokers_at(address: &str, identity: &Identity) -> Result<Vec<BrokerKey>, String> {
+    let mut connection =
+        within(ANSWER_TIMEOUT, async { Ok(Connection::open(address, identity).await?) }).await?;
+    let command = connection.request(request::GET_BROKER_CLUSTER_INFO);
+    let answer = within(ANSWER_TIMEOUT, connection.call(&command)).await?;
+    if answer.code != result::SUCCESS {
+        return Err(format!("code {}: {}", answer.code, answer.remark.unwrap_or_default().trim()));
+    }
     brokers_of_cluster_info(&String::from_utf8_lossy(&answer.body))
-        .map_err(|why| Failure::refused(format!("the list of brokers from {address} cannot be read: {why}")))
+        .map_err(|why| format!("cannot read its list of brokers: {why}"))
 }

@@ -4,11 +4,12 @@
 //! Each step follows from the leader's membership alone, so a pod that restarts halfway goes on where it was.
 
 use crate::admin::api::{MemberChangeRequest, MemberView, StatusView};
-use crate::cli::{Failure, http, http::Located, identity};
+use crate::client::{Identity, http, within};
 use crate::config::{Config, POD_ID_STEP};
+use crate::node::RunError;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use raft::WarnLimit;
 use raft::{Member, Node, NodeId, Phase};
 use std::time::Duration;
@@ -28,17 +29,18 @@ pub(super) struct Pod {
     listed: Member,
     /// The HTTP addresses of all pods. This one is among them, since it may lead before its last step.
     http_addresses: Vec<String>,
+    identity: Identity,
 }
 
 impl Pod {
     /// `None` without the setting `podName`.
-    pub(super) fn of(config: &Config) -> Option<Self> {
+    pub(super) fn of(config: &Config, identity: Identity) -> Option<Self> {
         let members = &config.node.members;
         let listed = members.iter().find(|member| member.id == config.node.node_id)?.clone();
         // The pods come from one template, so they have the same ports.
         let hosts = members.iter().filter_map(|member| member.address.rsplit_once(':'));
         let http_addresses = hosts.map(|(host, _)| format!("{host}:{}", config.http_listen.port())).collect();
-        (!config.pod_name.is_empty()).then_some(Self { listed, http_addresses })
+        (!config.pod_name.is_empty()).then_some(Self { listed, http_addresses, identity })
     }
 
     /// Gives the node its id. While no leader answers, an empty pod takes its first id: that is right for a bootstrap, and
@@ -49,7 +51,7 @@ impl Pod {
         let marker = bytes.and_then(|bytes| Marker::decode(&bytes).ok());
         let id = match &marker {
             Some(marker) if marker.cluster_id.is_some() => Some(marker.node_id).filter(|id| self.owns(*id)),
-            _ => self.leader().await.map(|Located { status: leader, .. }| {
+            _ => self.leader().await.map(|(_, leader)| {
                 let known = marker.and_then(|marker| id_of_directory(&leader.members, marker.directory_id));
                 known.unwrap_or_else(|| {
                     self.new_id(
@@ -71,7 +73,7 @@ impl Pod {
     ///
     /// # Errors
     /// The node runs under an id that the cluster will never accept. Its next start chooses another one.
-    pub(super) async fn become_voter(&self, node: &Node) -> Result<(), Failure> {
+    pub(super) async fn become_voter(&self, node: &Node) -> Result<(), RunError> {
         let warnings = WarnLimit::new();
         loop {
             tokio::time::sleep(STEP_PAUSE).await;
@@ -80,14 +82,14 @@ impl Pod {
             if own.phase == Phase::Removed || self.next_change(own.node_id, &members).is_none() {
                 return Ok(());
             }
-            let Some(Located { http: address, status: leader }) = self.leader().await else { continue };
+            let Some((address, leader)) = self.leader().await else { continue };
             match id_of_directory(&leader.members, own.directory_id) {
                 Some(id) if id == own.node_id => {}
                 // It was a member once: what an operator has removed stays out.
                 _ if own.cluster_id.is_some() => continue,
                 None if own.node_id != self.listed.id => {}
                 _ => {
-                    return Err(Failure::dead(format!(
+                    return Err(RunError::Failed(format!(
                         "this pod ends, and joins under a new id at its next start: the cluster at {address} does not \
                          know its data directory as that of node {}",
                         own.node_id
@@ -95,28 +97,55 @@ impl Pod {
                 }
             }
             let Some(change) = self.next_change(own.node_id, &leader.members) else { continue };
-            if let Err(failure) = request(&address, &change).await
+            if let Err(why) = self.request(address, &change).await
                 && warnings.allow().is_some()
             {
-                tracing::warn!("this pod is not a voter yet, and tries again: {}", failure.message);
+                tracing::warn!("this pod is not a voter yet, and tries again: {why}");
             }
         }
     }
 
-    /// A pod that leads.
-    async fn leader(&self) -> Option<Located> {
-        let ask = |address: &String| http::status_at(address.clone(), STATUS_TIMEOUT);
-        let mut asked: FuturesUnordered<_> = self.http_addresses.iter().map(ask).collect();
-        while let Some(answer) = asked.next().await {
+    /// The HTTP address and the status of a pod that leads.
+    async fn leader(&self) -> Option<(&str, StatusView)> {
+        let mut asked = FuturesUnordered::new();
+        for address in &self.http_addresses {
+            let status = self.send(address, Method::GET, "/api/v1/status", String::new(), STATUS_TIMEOUT);
+            asked.push(async move { (address, status.await) });
+        }
+        while let Some((address, answer)) = asked.next().await {
+            let status = answer.ok().and_then(|body| serde_json::from_str::<StatusView>(&body).ok());
             // A name may still lead to an address that a pod of another cluster has by now.
-            if let Ok(found) = answer
-                && found.status.leading
-                && is_at(&found.status, &found.http)
-            {
-                return Some(found);
+            if let Some(status) = status.filter(|status| status.leading && is_at(status, address)) {
+                return Some((address, status));
             }
         }
         None
+    }
+
+    async fn request(&self, leader: &str, change: &MemberChangeRequest) -> Result<(), String> {
+        let body = serde_json::to_string(change).map_err(|e| e.to_string())?;
+        self.send(leader, Method::POST, "/api/v1/members", body.clone(), CHANGE_TIMEOUT).await?;
+        tracing::info!("the leader changed the members as this pod asked: {body}");
+        Ok(())
+    }
+
+    /// Returns the body of a successful answer.
+    async fn send(
+        &self,
+        address: &str,
+        method: Method,
+        path: &str,
+        body: String,
+        timeout: Duration,
+    ) -> Result<String, String> {
+        let exchange = async {
+            let stream = http::connect(address, &self.identity).await?;
+            let (response, _connection) =
+                http::request(stream, &self.identity, address, method, path, body).await?;
+            http::collect(response).await
+        };
+        let answer = within(timeout, exchange).await.map_err(|why| format!("{address}: {why}"))?;
+        if answer.status == StatusCode::OK { Ok(answer.body) } else { Err(answer.describe(address)) }
     }
 
     fn owns(&self, id: NodeId) -> bool {
@@ -151,8 +180,8 @@ impl Pod {
 }
 
 /// Checks that the pods can ask each other. Otherwise the mistake would show only when a volume is lost.
-pub(super) fn check_http(config: &Config) -> Result<(), Failure> {
-    let (own, credentials) = (identity::get(), &config.node.credentials);
+pub(super) fn check_http(config: &Config, own: &Identity) -> Result<(), String> {
+    let credentials = &config.node.credentials;
     let on_one_host = config.peer_listen.ip().is_loopback();
     let needed = if !on_one_host && config.http_listen.ip().is_loopback() {
         "httpListen beyond loopback"
@@ -163,9 +192,7 @@ pub(super) fn check_http(config: &Config) -> Result<(), Failure> {
     } else {
         return Ok(());
     };
-    Err(Failure::refused(format!(
-        "podName needs {needed}: a pod asks the HTTP ports of the others to replace it"
-    )))
+    Err(format!("podName needs {needed}: a pod asks the HTTP ports of the others to replace it"))
 }
 
 /// Whether a node's own membership places it on the host that was asked.
@@ -181,21 +208,17 @@ fn id_of_directory(members: &[MemberView], directory_id: u128) -> Option<NodeId>
     members.iter().find(|member| member.directory_id == directory_id).map(|member| member.id)
 }
 
-async fn request(leader: &str, change: &MemberChangeRequest) -> Result<(), Failure> {
-    let body = serde_json::to_string(change).map_err(|e| Failure::refused(e.to_string()))?;
-    http::api_at::<Vec<MemberView>>(leader, Method::POST, "/api/v1/members", body.clone(), CHANGE_TIMEOUT)
-        .await?;
-    tracing::info!("the leader changed the members as this pod asked: {body}");
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use MemberChangeRequest::{Add, Promote, Remove};
 
     fn third_pod() -> Pod {
-        Pod { listed: Member { id: 3, address: "pod3:1".into() }, http_addresses: Vec::new() }
+        Pod {
+            listed: Member { id: 3, address: "pod3:1".into() },
+            http_addresses: Vec::new(),
+            identity: Identity::default(),
+        }
     }
 
     fn members(voters: &[NodeId], learners: &[NodeId]) -> Vec<MemberView> {

@@ -1,0 +1,139 @@
+//! Collects the settings of an embedded node.
+
+use super::{Error, Node};
+use crate::client::ClientCredentials;
+use crate::config::{Config, Flags, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings};
+use crate::run::Launch;
+use std::fmt::{self, Display};
+use std::path::PathBuf;
+use storage::settings::{SettingKind, Settings};
+
+/// The settings of a node that has not started yet. [`Node::builder`] returns one.
+///
+/// The defaults are those of `raft-namesrv serve`, but no environment variable is read. Invalid values are reported by
+/// [`NodeBuilder::start`].
+///
+/// ```no_run
+/// # async fn example() -> Result<(), raft_namesrv::Error> {
+/// let node = raft_namesrv::Node::builder(1, "/var/lib/raft-namesrv")
+///     .members([(1, "a.example:9976"), (2, "b.example:9976"), (3, "c.example:9976")])
+///     .set("peerSecretFile", "/etc/raft-namesrv/peer-secret")
+///     .start()
+///     .await?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+#[must_use]
+pub struct NodeBuilder {
+    id: u64,
+    data: PathBuf,
+    listen: Option<String>,
+    config_file: Option<PathBuf>,
+    settings: Vec<(String, String)>,
+    client: ClientCredentials,
+}
+
+impl Node {
+    /// Returns a builder for the node `id`, a number from 1, that keeps its data in the directory `data`.
+    pub fn builder(id: u64, data: impl Into<PathBuf>) -> NodeBuilder {
+        let client = ClientCredentials::default();
+        NodeBuilder { id, data: data.into(), listen: None, config_file: None, settings: Vec::new(), client }
+    }
+}
+
+impl NodeBuilder {
+    /// Sets `host:port` for brokers and clients, by default `0.0.0.0:9876`. Port 0 picks free ports for all three listeners.
+    pub fn listen(self, address: impl Display) -> Self {
+        Self { listen: Some(address.to_string()), ..self }
+    }
+
+    /// Sets `host:port` for the other nodes, by default the port of [`NodeBuilder::listen`] + 100.
+    pub fn peer_listen(self, address: impl Display) -> Self {
+        self.set("peerListen", address)
+    }
+
+    /// Sets `host:port` for probes, metrics and the HTTP API, by default that port + 200 on loopback.
+    pub fn http_listen(self, address: impl Display) -> Self {
+        self.set("httpListen", address)
+    }
+
+    /// Sets the ids and peer addresses of a new cluster, the same at each node. By default the node is a cluster of its own.
+    pub fn members(self, members: impl IntoIterator<Item = (u64, impl Display)>) -> Self {
+        let members: Vec<_> = members.into_iter().map(|(id, address)| format!("{id}={address}")).collect();
+        self.set("members", members.join(","))
+    }
+
+    /// Keeps a new node from becoming ready until all brokers of these nameservers have registered with it.
+    pub fn adopt_from(self, nameservers: impl IntoIterator<Item = impl Display>) -> Self {
+        let addresses: Vec<_> = nameservers.into_iter().map(|address| address.to_string()).collect();
+        self.set("adoptFrom", addresses.join(";"))
+    }
+
+    /// Runs the node as a pod of a StatefulSet. The name decides the id, and the id given to [`Node::builder`] is ignored.
+    /// A pod that lost its data joins under a new id; that needs a token in [`NodeBuilder::client_credentials`].
+    pub fn pod_name(self, name: impl Display) -> Self {
+        self.set(POD_NAME_KEY, name)
+    }
+
+    /// Sets the credentials for the requests of [`NodeBuilder::adopt_from`] and [`NodeBuilder::pod_name`].
+    pub fn client_credentials(self, client: ClientCredentials) -> Self {
+        Self { client, ..self }
+    }
+
+    /// Reads settings from a properties file. The other methods override it.
+    pub fn config_file(self, path: impl Into<PathBuf>) -> Self {
+        Self { config_file: Some(path.into()), ..self }
+    }
+
+    /// Sets any key of `raft-namesrv docs settings`. A cluster setting counts only when the cluster is bootstrapped.
+    pub fn set(mut self, key: &str, value: impl Display) -> Self {
+        self.settings.push((key.to_owned(), value.to_string()));
+        self
+    }
+
+    /// Binds the ports, opens the data directory and starts the node on the current tokio runtime. Does not wait until it
+    /// is [ready](Node::ready).
+    ///
+    /// # Errors
+    /// [`Error::Invalid`], [`Error::Listen`] or [`Error::Failed`].
+    pub async fn start(self) -> Result<Node, Error> {
+        let launch = self.prepare().await?;
+        let listeners = launch.bind()?;
+        Node::spawn(launch, listeners, ()).await
+    }
+
+    pub(super) async fn prepare(&self) -> Result<Launch, Error> {
+        let config = self.config().map_err(Error::Invalid)?;
+        let identity = self.client.load(|warning| tracing::warn!("{warning}")).map_err(Error::Invalid)?;
+        Ok(Launch::prepare(config, identity).await?)
+    }
+
+    fn config(&self) -> Result<Config, String> {
+        let mut file = self.config_file.as_deref().map(PropertiesFile::read).transpose()?.unwrap_or_default();
+        for (key, value) in &self.settings {
+            // A file gets only warnings for these mistakes, because Java starts with such a file.
+            if Settings::kind(key) != SettingKind::Unknown {
+                parse_replicated(key, value)?;
+            } else if settings().all(|setting| setting.key != key) {
+                return Err(format!("no setting is named {key}"));
+            }
+            file.put(key, value, "builder".to_owned());
+        }
+        file.take_tls_file()?;
+        let flags = Flags {
+            node_id: (!file.has(POD_NAME_KEY)).then_some(self.id),
+            data: Some(self.data.clone()),
+            listen: self.listen.as_deref().map(parse_listen).transpose()?,
+            ..Flags::default()
+        };
+        Config::new(flags, file)
+    }
+}
+
+/// Leaves out the settings, which may contain secrets.
+impl fmt::Debug for NodeBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeBuilder").field("id", &self.id).field("data", &self.data).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,39 @@
+//! The errors of the embedding API.
+
+use crate::node::RunError;
+
+/// Why an embedded node did not start, stopped, or cannot answer.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The settings, the credentials or the data directory are invalid.
+    #[error("{0}")]
+    Invalid(String),
+    /// A port cannot be used.
+    #[error("cannot listen: {0}")]
+    Listen(String),
+    /// The disk or consensus failed, and the node has stopped. Start it again.
+    #[error("{0}")]
+    Failed(String),
+    /// The node cannot answer now. Retry, or ask another node.
+    #[error("the node cannot answer: {0}")]
+    Unavailable(String),
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+    /// A watch cannot continue without a gap, because the history was compacted or the cluster was restored.
+    #[error(
+        "the changes after revision {0} are not available; read the state again, and watch from its revision"
+    )]
+    Compacted(u64),
+}
+
+impl From<RunError> for Error {
+    fn from(error: RunError) -> Self {
+        match error {
+            RunError::Refused(why) => Self::Invalid(why),
+            RunError::Listen(why) => Self::Listen(why),
+            RunError::Failed(why) => Self::Failed(why),
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! A cluster on loopback, for tests.
+
+use super::node::POLL_INTERVAL;
+use super::{Error, Node, NodeBuilder};
+use crate::node::Listeners;
+use crate::server::Port;
+use futures_util::future::join_all;
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tempfile::TempDir;
+use tokio::time::{sleep, timeout};
+
+/// How long to wait for readiness or a leader. Only a cluster without a majority takes that long.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// Nodes in this process, with the ids 1 to `size`, free loopback ports and temporary directories. Dropping it stops the nodes
+/// and deletes their data.
+///
+/// ```
+/// use raft_namesrv::LocalCluster;
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), raft_namesrv::Error> {
+/// let mut cluster = LocalCluster::start(3).await?;
+/// println!("NAMESRV_ADDR={}", cluster.namesrv_addr());
+///
+/// let leader = cluster.leader().await?;
+/// cluster.stop(leader).await?;
+/// assert_ne!(cluster.leader().await?, leader);
+/// cluster.restart(leader).await?;
+/// # cluster.shutdown().await
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct LocalCluster {
+    members: BTreeMap<u64, Member>,
+    /// Each running node holds it too, so the data outlives a node that is still stopping.
+    directory: Arc<TempDir>,
+}
+
+#[derive(Debug)]
+struct Member {
+    builder: NodeBuilder,
+    /// The RocketMQ, peer and HTTP addresses.
+    addresses: [SocketAddr; 3],
+    node: Option<Node>,
+    /// Keeps the ports of a stopped node from other processes. They refuse connections.
+    reserved: Vec<Port>,
+}
+
+impl LocalCluster {
+    /// Starts `size` nodes, and waits until all are ready.
+    ///
+    /// # Errors
+    /// `size` is 0, or a node does not start.
+    pub async fn start(size: u64) -> Result<Self, Error> {
+        Self::start_with(size, |builder| builder).await
+    }
+
+    /// The same with other settings: `configure` gets the builder of each node.
+    ///
+    /// # Errors
+    /// As [`LocalCluster::start`].
+    pub async fn start_with(
+        size: u64,
+        configure: impl Fn(NodeBuilder) -> NodeBuilder,
+    ) -> Result<Self, Error> {
+        if size == 0 {
+            return Err(Error::Invalid("a cluster needs at least one node".to_owned()));
+        }
+        let directory = TempDir::with_prefix("raft-namesrv-");
+        let directory = directory
+            .map_err(|error| Error::Invalid(format!("cannot create a temporary directory: {error}")))?;
+        let mut ports = BTreeMap::new();
+        for id in 1..=size {
+            let any = || {
+                Port::bind((Ipv4Addr::LOCALHOST, 0).into()).map_err(|error| Error::Listen(error.to_string()))
+            };
+            ports.insert(id, [any()?, any()?, any()?]);
+        }
+        let peers: Vec<_> = ports.iter().map(|(id, [_, peer, _])| (*id, peer.address())).collect();
+        let member = |(id, ports): (u64, [Port; 3])| {
+            let addresses @ [client, peer, http] = ports.each_ref().map(Port::address);
+            let builder = Node::builder(id, directory.path().join(id.to_string())).members(peers.clone());
+            let builder =
+                builder.listen(client).peer_listen(peer).http_listen(http).set("httpTrustLoopback", true);
+            (id, Member { builder: configure(builder), addresses, node: None, reserved: ports.into() })
+        };
+        let mut cluster =
+            Self { members: ports.into_iter().map(member).collect(), directory: Arc::new(directory) };
+        let directory = &cluster.directory;
+        join_all(cluster.members.values_mut().map(|member| member.start(directory)))
+            .await
+            .into_iter()
+            .collect::<Result<(), _>>()?;
+        cluster.ready().await?;
+        Ok(cluster)
+    }
+
+    /// The RocketMQ addresses of all nodes, running or not, in the format of `namesrvAddr`.
+    #[must_use]
+    pub fn namesrv_addr(&self) -> String {
+        let address = |Member { addresses: [client, ..], .. }: &Member| client.to_string();
+        self.members.values().map(address).collect::<Vec<_>>().join(";")
+    }
+
+    /// A node, unless it is stopped or there is no such id.
+    #[must_use]
+    pub fn node(&self, id: u64) -> Option<&Node> {
+        self.members.get(&id)?.node.as_ref()
+    }
+
+    /// The running nodes, by id.
+    pub fn nodes(&self) -> impl Iterator<Item = &Node> {
+        self.members.values().filter_map(|member| member.node.as_ref())
+    }
+
+    /// Waits until all running nodes are ready.
+    ///
+    /// # Errors
+    /// A node has failed, or is not ready after a minute.
+    pub async fn ready(&self) -> Result<(), Error> {
+        for node in self.nodes() {
+            let Ok(result) = timeout(WAIT_MAX, node.ready()).await else {
+                let why = node.status().await.not_ready_because;
+                return Err(Error::Unavailable(format!("node {} is not ready: {why}", node.id())));
+            };
+            result?;
+        }
+        Ok(())
+    }
+
+    /// Waits for a leader, and returns its id.
+    ///
+    /// # Errors
+    /// There is none after a minute.
+    pub async fn leader(&self) -> Result<u64, Error> {
+        let elected = async {
+            loop {
+                match self.nodes().find(|node| node.is_leader()) {
+                    Some(leader) => return leader.id(),
+                    None => sleep(POLL_INTERVAL).await,
+                }
+            }
+        };
+        timeout(WAIT_MAX, elected)
+            .await
+            .map_err(|_| Error::Unavailable("no leader; is a majority running?".to_owned()))
+    }
+
+    /// Stops a node gracefully, if it runs. It keeps its data and its ports.
+    ///
+    /// # Errors
+    /// There is no such id, or the node had failed.
+    pub async fn stop(&mut self, id: u64) -> Result<(), Error> {
+        self.members.get_mut(&id).ok_or_else(|| unknown(id))?.stop().await
+    }
+
+    /// Starts a node again, after stopping it if it runs. Does not wait until it is [ready](LocalCluster::ready), because
+    /// that may need other nodes.
+    ///
+    /// # Errors
+    /// There is no such id, or the node does not start.
+    pub async fn restart(&mut self, id: u64) -> Result<(), Error> {
+        let member = self.members.get_mut(&id).ok_or_else(|| unknown(id))?;
+        member.stop().await?;
+        member.start(&self.directory).await
+    }
+
+    /// Stops all nodes, and deletes their data.
+    ///
+    /// # Errors
+    /// A node had failed.
+    pub async fn shutdown(mut self) -> Result<(), Error> {
+        join_all(self.members.values_mut().map(Member::stop)).await.into_iter().collect()
+    }
+}
+
+impl Member {
+    async fn start(&mut self, directory: &Arc<TempDir>) -> Result<(), Error> {
+        let launch = self.builder.prepare().await?;
+        self.reserved.clear();
+        let [client, peer, http] = self.addresses;
+        let listeners = Listeners::bind(client, peer, http)?;
+        self.node = Some(Node::spawn(launch, listeners, Arc::clone(directory)).await?);
+        Ok(())
+    }
+
+    async fn stop(&mut self) -> Result<(), Error> {
+        let Some(node) = self.node.take() else { return Ok(()) };
+        let result = node.shutdown().await;
+        // If another process was faster, the next start reports it.
+        self.reserved = self.addresses.iter().filter_map(|address| Port::bind(*address).ok()).collect();
+        result
+    }
+}
+
+fn unknown(id: u64) -> Error {
+    Error::Invalid(format!("the cluster has no node {id}"))
+}

@@ -1,0 +1,15 @@
+//! The API for programs that embed nodes.
+
+mod builder;
+mod error;
+mod local_cluster;
+mod node;
+mod route;
+mod watch;
+
+pub use builder::NodeBuilder;
+pub use error::Error;
+pub use local_cluster::LocalCluster;
+pub use node::Node;
+pub use route::{BrokerGroup, Queues, Route};
+pub use watch::{Changes, Event, Watch};

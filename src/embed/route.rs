@@ -1,0 +1,83 @@
+//! The route of a topic.
+
+use super::Error;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use storage::command::{PERM_READ, PERM_WRITE};
+
+/// Where a topic lives. It is parsed from the answer that a client gets, so the two cannot differ.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Route {
+    /// The registered broker groups that have the topic.
+    #[serde(rename = "brokerDatas")]
+    pub brokers: Vec<BrokerGroup>,
+    /// The topic's queues in each group.
+    #[serde(rename = "queueDatas")]
+    pub queues: Vec<Queues>,
+    /// The topic's entry in the KV namespace `ORDER_TOPIC_CONFIG`, if `orderMessageEnable` is set.
+    #[serde(rename = "orderTopicConf")]
+    pub order_config: Option<String>,
+}
+
+/// A master and its slaves.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct BrokerGroup {
+    /// The `brokerName` that they share.
+    #[serde(rename = "brokerName")]
+    pub name: String,
+    /// Their RocketMQ cluster.
+    pub cluster: String,
+    /// Their addresses by broker id. Id 0 is the master.
+    #[serde(rename = "brokerAddrs")]
+    pub addresses: BTreeMap<i64, String>,
+    /// Their zone, if they have one.
+    #[serde(rename = "zoneName")]
+    pub zone: Option<String>,
+}
+
+/// A topic's queues in one broker group.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Queues {
+    /// The group's name.
+    #[serde(rename = "brokerName")]
+    pub broker: String,
+    /// The number of queues for consumers.
+    #[serde(rename = "readQueueNums")]
+    pub read: i32,
+    /// The number of queues for producers.
+    #[serde(rename = "writeQueueNums")]
+    pub write: i32,
+    /// RocketMQ's permission bits.
+    pub perm: i32,
+}
+
+impl Route {
+    pub(super) fn parse(body: &[u8]) -> Result<Self, Error> {
+        serde_json::from_slice(body).map_err(|error| Error::Unavailable(format!("invalid route: {error}")))
+    }
+}
+
+impl BrokerGroup {
+    /// The master's address, if it is registered.
+    #[must_use]
+    pub fn master(&self) -> Option<&str> {
+        self.addresses.get(&0).map(String::as_str)
+    }
+}
+
+impl Queues {
+    /// Whether consumers may read them.
+    #[must_use]
+    pub fn is_readable(&self) -> bool {
+        self.perm & PERM_READ != 0
+    }
+
+    /// Whether producers may write to them.
+    #[must_use]
+    pub fn is_writable(&self) -> bool {
+        self.perm & PERM_WRITE != 0
+    }
+}

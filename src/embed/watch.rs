@@ -1,0 +1,175 @@
+//! The stream of changes. It reads the replicated history, so it keeps no queue, and a slow reader only falls behind.
+
+use super::Error;
+use crate::admin::watch::is_from_before_restore;
+use crate::node::RunningNode;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt};
+use std::fmt;
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll};
+use storage::outcome::Event as Recorded;
+use storage::route_info::may_lack_topics;
+use storage::{LogId, RouteInfo};
+use tokio::sync::watch;
+
+/// What one revision changed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Changes {
+    /// The revision. Pass it to [`Node::watch`](crate::Node::watch) to resume after it.
+    pub revision: u64,
+    /// The events, in order.
+    pub events: Vec<Event>,
+    /// Whether it changed more topics than the history records. Look up the routes that you need again.
+    pub incomplete: bool,
+}
+
+/// One change. `broker` is the name of a broker group.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the fields have RocketMQ's meanings")]
+pub enum Event {
+    /// A broker joined its group, or registered with other properties.
+    BrokerRegistered { broker: String, id: i64, address: String },
+    /// A broker unregistered, died or was replaced.
+    BrokerRemoved { broker: String, id: i64, address: String },
+    /// A group got a topic.
+    TopicAdded { topic: String, broker: String },
+    /// A topic's queue counts or permissions changed in a group.
+    TopicChanged { topic: String, broker: String },
+    /// A topic left a group, or all groups if `broker` is `None`.
+    TopicRemoved { topic: String, broker: Option<String> },
+    /// All topics of a group lost or regained their write permission.
+    WritePermissionChanged { broker: String, writable: bool },
+    /// A KV entry was set or deleted.
+    KvChanged { namespace: String, key: String, deleted: bool },
+    /// Cluster settings changed: each key with its new value.
+    SettingsChanged { values: Vec<(String, String)> },
+}
+
+impl Event {
+    fn of(recorded: &Recorded) -> Option<Self> {
+        Some(match recorded.clone() {
+            Recorded::BrokerRegistered { broker, id, address, .. } => {
+                Self::BrokerRegistered { broker: broker.into(), id, address: address.into() }
+            }
+            Recorded::BrokerRemoved { broker, id, address, .. } => {
+                Self::BrokerRemoved { broker: broker.into(), id, address: address.into() }
+            }
+            Recorded::TopicNew { topic, broker, .. } => {
+                Self::TopicAdded { topic: topic.into(), broker: broker.into() }
+            }
+            Recorded::TopicChanged { topic, broker, .. } => {
+                Self::TopicChanged { topic: topic.into(), broker: broker.into() }
+            }
+            Recorded::TopicGone { topic, broker } => {
+                Self::TopicRemoved { topic: topic.into(), broker: broker.map(Into::into) }
+            }
+            Recorded::PermissionChanged { broker, writable, .. } => {
+                Self::WritePermissionChanged { broker: broker.into(), writable }
+            }
+            Recorded::KvChanged { namespace, key, deleted } => {
+                Self::KvChanged { namespace: namespace.into(), key: key.into(), deleted }
+            }
+            Recorded::SettingsChanged { changes } => Self::SettingsChanged {
+                values: changes.into_iter().map(|(key, _, new)| (key.into(), new.into())).collect(),
+            },
+            // These follow from the events above, or change no answer to a client.
+            Recorded::NameGone { .. }
+            | Recorded::ClusterGone { .. }
+            | Recorded::MinBrokerIdChanged { .. }
+            | Recorded::Conflict { .. }
+            | Recorded::EvictionGuardChanged { .. }
+            | Recorded::UserChanged { .. } => return None,
+        })
+    }
+}
+
+/// A [`Stream`] of changes, from [`Node::watch`](crate::Node::watch). It ends after its first error.
+pub struct Watch(BoxStream<'static, Result<Changes, Error>>);
+
+struct Cursor {
+    /// Weak, so that a watch does not keep the data directory of a stopped node open.
+    node: Weak<RunningNode>,
+    applied: watch::Receiver<Option<LogId>>,
+    revision: u64,
+}
+
+impl Watch {
+    /// `ended` resolves when the node has stopped.
+    pub(super) fn new(
+        node: &Arc<RunningNode>,
+        revision: u64,
+        ended: impl Future<Output = Error> + Send + 'static,
+    ) -> Self {
+        let cursor = Cursor { node: Arc::downgrade(node), applied: node.node.applied(), revision };
+        let changes = stream::unfold(Some((cursor, Box::pin(ended))), async |state| {
+            let (mut cursor, mut ended) = state?;
+            let next = tokio::select! {
+                biased;
+                next = cursor.next() => next,
+                error = &mut ended => Err(error),
+            };
+            let state = next.is_ok().then_some((cursor, ended));
+            Some((next, state))
+        });
+        Self(changes.fuse().boxed())
+    }
+
+    /// Waits for the next revision that changed something. It is safe to cancel.
+    ///
+    /// # Errors
+    /// [`Error::Compacted`], or the node has stopped.
+    pub async fn recv(&mut self) -> Result<Changes, Error> {
+        self.0.next().await.unwrap_or(Err(Error::Stopped))
+    }
+}
+
+impl Cursor {
+    async fn next(&mut self) -> Result<Changes, Error> {
+        loop {
+            self.applied.mark_unchanged();
+            let table = self.node.upgrade().ok_or(Error::Stopped)?.node.table();
+            if let Some(changes) = self.step(&table)? {
+                return Ok(changes);
+            }
+            drop(table);
+            self.applied.changed().await.map_err(|_| Error::Stopped)?;
+        }
+    }
+
+    /// Moves to the next revision with events, or else to the revision of the table.
+    fn step(&mut self, table: &RouteInfo) -> Result<Option<Changes>, Error> {
+        if self.revision < table.history_complete_after() || is_from_before_restore(table, self.revision) {
+            return Err(Error::Compacted(self.revision));
+        }
+        let mut rest = table.audit_after(self.revision).peekable();
+        while let Some(revision) = rest.peek().map(|record| record.at.index) {
+            let records: Vec<_> =
+                std::iter::from_fn(|| rest.next_if(|record| record.at.index == revision)).collect();
+            let events: Vec<_> = records.iter().filter_map(|record| Event::of(&record.event)).collect();
+            if !events.is_empty() {
+                self.revision = revision;
+                return Ok(Some(Changes { revision, events, incomplete: may_lack_topics(&records) }));
+            }
+        }
+        self.revision = self.revision.max(table.revision().map_or(0, |id| id.index));
+        Ok(None)
+    }
+}
+
+impl Stream for Watch {
+    type Item = Result<Changes, Error>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_next_unpin(context)
+    }
+}
+
+impl fmt::Debug for Watch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,87 @@
+//! Starts a node from its settings, for `serve` and for embedders alike: checks them, gives a pod its id, and runs what the
+//! node does as a client of other pods and of old nameservers.
+
+use super::adoption::OldNameservers;
+use super::pod::{self, Pod};
+use crate::client::Identity;
+use crate::config::Config;
+use crate::node::{Listeners, RunError, RunningNode, fit_open_files};
+use tokio::sync::oneshot;
+
+/// A node whose settings are checked and whose id is final.
+pub(crate) struct Launch {
+    pub(crate) config: Config,
+    pod: Option<Pod>,
+    identity: Identity,
+}
+
+impl Launch {
+    /// Logs nothing, so that the caller can start a log whose lines name the id.
+    pub(crate) async fn prepare(mut config: Config, identity: Identity) -> Result<Self, RunError> {
+        let pod = Pod::of(&config, identity.clone());
+        let checked = config.check_security();
+        if let Err(why) =
+            checked.and_then(|()| pod.as_ref().map_or(Ok(()), |_| pod::check_http(&config, &identity)))
+        {
+            // A line that was not understood is often the cause.
+            return Err(RunError::Refused([config.warnings, vec![why]].concat().join("\n")));
+        }
+        if let Some(pod) = &pod {
+            pod.choose_id(&mut config).await;
+        }
+        Ok(Self { config, pod, identity })
+    }
+
+    pub(crate) fn log_warnings(&self) {
+        self.config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+    }
+
+    pub(crate) fn bind(&self) -> Result<Listeners, RunError> {
+        Listeners::bind(self.config.listen, self.config.peer_listen, self.config.http_listen)
+    }
+
+    /// As [`super::run`]. `open_files`: how many files the process may open.
+    pub(crate) async fn run(
+        self,
+        listeners: Listeners,
+        open_files: u64,
+        shutdown: impl Future<Output = ()>,
+        started: impl FnOnce(&RunningNode),
+    ) -> Result<(), RunError> {
+        let Self { mut config, pod, identity } = self;
+        let old_nameservers = OldNameservers::of(&config, identity);
+        config.node.service.adopting = old_nameservers.is_some();
+        let mut node = config.into_node(&listeners)?;
+        if let Some(warning) = fit_open_files(&mut node, open_files)? {
+            tracing::warn!("{warning}");
+        }
+        let (sender, running) = oneshot::channel::<RunningNode>();
+        let as_client = async {
+            let Ok(running) = running.await else { return Ok(()) };
+            if let Some(pod) = pod {
+                pod.become_voter(&running.node).await?;
+            }
+            if let Some(old_nameservers) = old_nameservers {
+                old_nameservers.adopt(&running).await;
+            }
+            Ok(())
+        };
+        let mut result = Ok(());
+        let shutdown = async {
+            tokio::select! {
+                biased;
+                () = shutdown => {}
+                Err(error) = Box::pin(as_client) => result = Err(error),
+            }
+        };
+        let started = |running: &RunningNode| {
+            drop(sender.send(running.clone()));
+            let http = running.http_address.map_or_else(|| "-".to_owned(), |a| a.to_string());
+            tracing::info!(address = %running.address, peers = %running.peer_address, %http, "running");
+            started(running);
+        };
+        super::run(node, listeners, Box::pin(shutdown), started).await?;
+        tracing::info!("stopped");
+        result
+    }
+}

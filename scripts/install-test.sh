@@ -4,6 +4,7 @@
 #   scripts/install-test.sh [WAY...]        without a way: path and tarball
 # path     cargo install --locked --path .   (reuses the release build)
 # git      cargo install --locked --git file://…, of the last commit (compiles everything again)
+# embed    a crate that depends on the last commit by git URL, without default features, runs examples/embedded.rs
 # tarball  make dist, then verify, unpack and run it. BIN names the binary to pack (default: the release build)
 # The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
@@ -12,7 +13,7 @@ set -euo pipefail
 for way in "$@"; do
   case "$way" in
     -h | --help) usage; exit 0 ;;
-    path | git | tarball) ;;
+    path | git | embed | tarball) ;;
     *) die "unknown argument $way; see --help" ;;
   esac
 done
@@ -43,6 +44,29 @@ try_git() {
   check 'cargo install --git' cargo install --locked --git "file://$repository" --root "$work/git"
   go_on
   check_binary "$work/git/bin/raft-namesrv"
+}
+
+has_no_cli_dependency() { ! cargo tree --edges normal --prefix none | grep -E '^(clap|tikv-jemallocator|tracing-subscriber) '; }
+
+try_embed() {
+  mkdir -p embedder/src
+  cd embedder
+  cp "$repository/examples/embedded.rs" src/main.rs
+  cp "$repository/rust-toolchain.toml" .
+  cat >Cargo.toml <<MANIFEST
+[package]
+name = "embedder"
+edition = "2024"
+
+[dependencies]
+raft-namesrv = { git = "file://$repository", default-features = false }
+tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
+MANIFEST
+  check 'a crate that embeds nodes builds' cargo build
+  go_on
+  check '  without the dependencies of the command line' has_no_cli_dependency
+  check '  and runs the example' prints '^node 3 at revision' target/debug/embedder
+  cd "$work"
 }
 
 is_stripped() { ! readelf --section-headers "$1" | grep -E '\.(symtab|debug_)'; }

@@ -5,7 +5,9 @@ use std::borrow::Cow;
 use std::io::{self, Read};
 use std::path::Path;
 
-const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
+const BOMS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
+/// The full-width space of GBK, and the no-break space of Latin-1.
+const LEGACY_SPACES: [u8; 2] = [0xa1, 0xa0];
 /// What separates the items of a list, after [`ascii_punctuation`].
 pub(crate) const LIST_SEPARATORS: [char; 2] = [',', ';'];
 
@@ -35,7 +37,7 @@ impl Line {
     }
 
     pub(crate) fn is_comment(&self) -> bool {
-        trim(&self.text()).starts_with('#')
+        trim(&self.text()).starts_with(['#', '＃'])
     }
 }
 
@@ -57,14 +59,14 @@ pub(crate) fn read_bounded(file: impl Read, bytes_max: u64) -> io::Result<Vec<u8
 /// Splits UTF-8 or UTF-16 into lines. A line that is neither keeps its bytes.
 pub(crate) fn lines(file: &[u8]) -> Vec<Line> {
     let utf8 = match Utf16::detect(file) {
-        Some(order) => Cow::Owned(order.decode(file).into_bytes()),
+        Some(order) => Cow::Owned(order.decode(file)),
         None => Cow::Borrowed(file),
     };
     let mut contents = Vec::new();
     for line in utf8.split(|byte| *byte == b'\n') {
         // Also after the first line: `cat` keeps the BOM of each file.
-        let line = line.strip_prefix(UTF8_BOM).unwrap_or(line);
-        match str::from_utf8(line) {
+        let line = BOMS.iter().find_map(|bom| line.strip_prefix(*bom)).unwrap_or(line);
+        match str::from_utf8(line).or_else(|_| str::from_utf8(without_legacy_spaces(line))) {
             Ok(text) => {
                 // PowerShell's `>>` appends UTF-16 to a file of any encoding.
                 let text = text.replace('\0', "");
@@ -77,9 +79,15 @@ pub(crate) fn lines(file: &[u8]) -> Vec<Line> {
     (1..).zip(contents).map(|(number, content)| Line { number, content }).collect()
 }
 
+fn without_legacy_spaces(line: &[u8]) -> &[u8] {
+    let is_visible = |byte: &u8| !byte.is_ascii_whitespace() && !LEGACY_SPACES.contains(byte);
+    let ends = line.iter().position(is_visible).zip(line.iter().rposition(is_visible));
+    ends.and_then(|(first, last)| line.get(first..=last)).unwrap_or_default()
+}
+
 /// Encodes `text` so that it can be appended to `file`.
 pub(crate) fn encode_like(file: &[u8], text: &str) -> Vec<u8> {
-    match Utf16::detect(file) {
+    match Utf16::detect(file).filter(|_| file.iter().rev().take(2).any(|byte| *byte == 0)) {
         Some(Utf16::LittleEndian) => text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         Some(Utf16::BigEndian) => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
         None => text.as_bytes().to_vec(),
@@ -110,8 +118,13 @@ impl Utf16 {
         })
     }
 
-    fn decode(self, file: &[u8]) -> String {
-        String::from_utf16_lossy(&self.units(file).collect::<Vec<_>>())
+    /// Returns UTF-8. Lines that a shell has appended as UTF-8 have no NUL byte, and end with a bare newline.
+    fn decode(self, file: &[u8]) -> Vec<u8> {
+        let last_unit_end = file.iter().rposition(|byte| *byte == 0).map_or(0, |at| (at | 1) + 1);
+        let is_appended = |(_, tail): &(&[u8], &[u8])| tail.ends_with(b"\n") && str::from_utf8(tail).is_ok();
+        let (utf16, appended) =
+            file.split_at_checked(last_unit_end).filter(is_appended).unwrap_or((file, &[]));
+        [String::from_utf16_lossy(&self.units(utf16).collect::<Vec<_>>()).as_bytes(), appended].concat()
     }
 }
 

@@ -111,7 +111,7 @@ async fn by_settings(
     timeout: Duration,
 ) -> Result<Located, Failure> {
     let Some(port) = shown.get(HTTP_PORT_KEY) else {
-        return Err(Failure::refused(format!("{address} has no HTTP port: it is no node of raft-namesrv")));
+        return Err(Failure::refused(format!("{address} has no HTTP port: it is not a raft-namesrv node")));
     };
     let advertised = shown.get(HTTP_ADDRESS_KEY).cloned();
     let is_mapped = shown.get("listenPort").is_some_and(|port| format!("{host}:{port}") != address);

@@ -109,12 +109,13 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
 }
 
 impl Command {
-    /// Whether the command exists to send requests to running nodes.
+    /// Whether the command may need a client's credentials.
     fn is_client(&self) -> bool {
         !matches!(
             self,
             Self::Serve(_)
                 | Self::Dev(_)
+                | Self::Probe(_)
                 | Self::Token(_)
                 | Self::Restore(_)
                 | Self::Recover(_)

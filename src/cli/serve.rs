@@ -88,8 +88,11 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 
 async fn serve(args: Args) -> Result<(), Failure> {
     let (print, log_format) = (args.print, args.log_format);
-    let (config, variables) = args.config()?;
+    let (mut config, variables) = args.config()?;
     if print {
+        if let Err(why) = config.check_security() {
+            config.warnings.push(format!("a node would not start: {why}"));
+        }
         config.warnings.iter().for_each(|warning| output::warning(warning));
         let lines: Vec<String> =
             config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect();

@@ -90,7 +90,7 @@ impl PropertiesFile {
                 self.properties.insert(key, property);
             } else {
                 self.warnings
-                    .push(format!("{}: {key} is ignored; only tls.* keys count here", property.source));
+                    .push(format!("{}: this line is ignored; only tls.* keys count here", property.source));
             }
         }
         Ok(())
@@ -154,7 +154,7 @@ fn logical_lines(lines: &[Line]) -> Vec<(usize, String)> {
         let text = line.text();
         let text = text.trim_start_matches(text::is_blank);
         // A line that is not UTF-8 may still have CR line endings, and keys after its comment.
-        let is_comment = text.starts_with(['#', '!']) && !text.contains('\r');
+        let is_comment = text.starts_with(['#', '＃', '!']) && !text.contains('\r');
         match logical.last_mut() {
             Some((_, begun)) if continues => begun.push_str(text),
             _ if is_comment || text.is_empty() => continue,
@@ -172,14 +172,16 @@ fn is_continued(line: &str) -> bool {
     line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
 }
 
-/// Replaces a full-width separator between the key and the value, and the blank characters after it.
+/// Replaces the separator between the key and the value, which may be full-width or have invisible spaces, with `=`.
 fn with_ascii_separator(line: &str) -> String {
-    match line.split_once(['=', ':', '＝', '：']) {
-        Some((key, value)) if !text::trim(key).contains([' ', '\t', '\\']) => {
-            format!("{key}={}", value.trim_start_matches(text::is_blank))
-        }
-        _ => line.to_owned(),
+    const SEPARATORS: [char; 4] = ['=', ':', '＝', '：'];
+    let (key, rest) = line
+        .split_at(line.find(|c: char| c.is_whitespace() || SEPARATORS.contains(&c)).unwrap_or(line.len()));
+    if key.contains('\\') || key.starts_with('#') {
+        return line.to_owned();
     }
+    let rest = rest.trim_start_matches(text::is_blank);
+    format!("{key}={}", rest.strip_prefix(SEPARATORS).unwrap_or(rest).trim_start_matches(text::is_blank))
 }
 
 #[cfg(test)]
@@ -195,8 +197,8 @@ mod tests {
 
     #[test]
     fn separators_and_continued_lines_are_those_of_java() {
-        let text = "a 1:2\n# c \\\nb\u{a0}=\u{a0}x,\\\n  #y\nc：z:1\nd＝C:\\\\\ne\u{200b}e: 5\n";
-        let expected = ["f:1 a=1:2", "f:3 b=x,#y", "f:5 c=z:1", "f:6 d=C:\\", "f:7 ee=5"];
+        let text = "a 1:2\n# c \\\nb\u{a0}=\u{a0}x,\\\n  #y\nc：z:1\nd＝C:\\\\\ne\u{200b}e: 5\nf\u{a0}6\n";
+        let expected = ["f:1 a=1:2", "f:3 b=x,#y", "f:5 c=z:1", "f:6 d=C:\\", "f:7 ee=5", "f:8 f=6"];
         assert_eq!(parse(text.as_bytes()).unwrap(), (expected.map(String::from).to_vec(), Vec::new()));
     }
 

@@ -1,6 +1,7 @@
 //! What a Java nameserver finds in its launch environment: system properties in `JAVA_OPT`, and its KV file.
 
 use super::{Config, PropertiesFile, environment};
+use crate::text;
 use std::path::{Path, PathBuf};
 
 /// The variables that `runserver.sh` passes to the JVM, in that order.
@@ -13,7 +14,7 @@ pub(crate) fn take_java_options(file: &mut PropertiesFile, is_drop_in: bool) {
     for variable in VARIABLES {
         let options = std::env::var_os(variable).unwrap_or_default();
         let options = options.to_string_lossy();
-        let settings: Vec<_> = options.split_whitespace().filter_map(setting).collect();
+        let settings: Vec<_> = text::undecorated(&options).split_whitespace().filter_map(setting).collect();
         if is_drop_in {
             settings.into_iter().for_each(|(key, text)| file.put(key, text, variable.to_owned()));
         } else if !settings.is_empty() {

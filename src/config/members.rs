@@ -53,7 +53,7 @@ pub(crate) fn parse_member(part: &str) -> Result<Member, String> {
 pub fn parse_node_id(text: &str) -> Result<NodeId, String> {
     match trim(text).parse::<NodeId>() {
         Ok(id) if id > 0 => Ok(id),
-        _ => Err(format!("'{text}' is no node id (a number from 1)")),
+        _ => Err(format!("'{text}' is not a node id (a number from 1)")),
     }
 }
 
@@ -73,8 +73,8 @@ mod tests {
         for (text, why) in [
             ("", "no member"),
             ("a:1", "ID="),
-            ("0=a:1", "no node id"),
-            ("x=a:1", "no node id"),
+            ("0=a:1", "not a node id"),
+            ("x=a:1", "not a node id"),
             ("1=a", "no port"),
             ("1=a:1,1=b:2", "same id"),
             ("1=a:1,2=a:1", "same id or address"),

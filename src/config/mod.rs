@@ -247,7 +247,8 @@ impl Config {
                 }
                 SettingKind::Unknown => {
                     check_unknown(&key).map_err(|why| format!("{source}: {why}"))?;
-                    unknown.push(format!("{key} ({source})"));
+                    // A line without a value may be the wrapped end of a secret.
+                    unknown.push(if text.is_empty() { source } else { format!("{key} ({source})") });
                 }
             }
         }

@@ -278,7 +278,7 @@ impl Slot<'_> {
     fn syntax(&self) -> Syntax {
         match self {
             Self::Switch(_) => Syntax::Boolean,
-            Self::Text(_) | Self::Path(_) | Self::Secret(_) => Syntax::FreeForm,
+            Self::Text(_) | Self::List(_) | Self::Path(_) | Self::Secret(_) => Syntax::FreeForm,
             _ => Syntax::Strict,
         }
     }
@@ -297,7 +297,7 @@ impl Slot<'_> {
                 *value = (!time.is_zero()).then_some(time);
             }
             Self::Text(value) => text.clone_into(value),
-            Self::List(value) => *value = text::list(text),
+            Self::List(value) => *value = text::list(text::undecorated(text)),
             Self::Path(value) => *value = PathBuf::from(text),
             Self::Ip(value) => value.set_ip(parse_host(text).map_err(Some)?),
             Self::Port(value) => value.set_port(parse(text)?),

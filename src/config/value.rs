@@ -28,9 +28,9 @@ pub(super) fn parse<T>(
     }
     let text = text::trim(text);
     let mut meant = text::undecorated(text).to_owned();
-    if meant.is_empty() && text.starts_with('#') {
+    if meant.is_empty() && !text.is_empty() {
         // An empty `writeNetworks` allows everyone, so a value that is commented out must not count as empty.
-        return Err(format!("{key} has a comment instead of a value"));
+        return Err(format!("{key} has only a comment or quotes; give it a value, or remove it"));
     }
     if syntax == Syntax::Boolean {
         meant = text::boolean(&meant).map_or(meant, |value| value.to_string());

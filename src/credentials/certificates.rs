@@ -107,7 +107,11 @@ impl Trust {
     ) -> Result<(), Error> {
         match self.listed(own, now)? {
             Some(_) => Ok(()),
-            None => self.clients.verify_client_cert(own, chain, now).map(drop),
+            None => self
+                .clients
+                .verify_client_cert(own, chain, now)
+                .map(drop)
+                .map_err(|error| explain(own, error)),
         }
     }
 
@@ -119,13 +123,14 @@ impl Trust {
         host: Option<&ServerName<'_>>,
         now: UnixTime,
     ) -> Result<(), Error> {
-        let (listed, own) = (self.listed(own, now)?, ParsedCertificate::try_from(own)?);
+        let (listed, parsed) = (self.listed(own, now)?, ParsedCertificate::try_from(own)?);
         if listed.is_none() {
             let algorithms = provider().signature_verification_algorithms.all;
-            verify_server_cert_signed_by_trust_anchor(&own, &self.roots, chain, now, algorithms)?;
+            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, chain, now, algorithms)
+                .map_err(|error| explain(own, error))?;
         }
         let host = host.filter(|_| listed.is_none_or(Certificate::has_host_names));
-        host.map_or(Ok(()), |host| verify_server_name(&own, host))
+        host.map_or(Ok(()), |host| verify_server_name(&parsed, host))
     }
 
     /// The entry that is this very certificate. Fails if that is not valid now.
@@ -136,6 +141,19 @@ impl Trust {
             Some(listed) if now > listed.validity().end => Err(CertificateError::Expired.into()),
             listed => Ok(listed),
         }
+    }
+}
+
+/// rustls rejects a self-signed certificate for being an authority. The real cause is that the trust file lacks it.
+fn explain(certificate: &CertificateDer<'_>, error: Error) -> Error {
+    let parsed = x509_cert::Certificate::from_der(certificate);
+    let is_self_issued =
+        parsed.is_ok_and(|parsed| parsed.tbs_certificate().subject() == parsed.tbs_certificate().issuer());
+    match error {
+        Error::InvalidCertificate(CertificateError::Other(_)) if is_self_issued => {
+            CertificateError::UnknownIssuer.into()
+        }
+        other => other,
     }
 }
 

@@ -83,7 +83,9 @@ impl Reader {
             }
         }
         if certificates.is_empty() {
-            return Err(format!("{path} has no PEM certificate; convert other formats with `openssl x509`"));
+            return Err(format!(
+                "{path} has no PEM certificate; convert DER or a TRUSTED CERTIFICATE with `openssl x509`"
+            ));
         }
         Ok(certificates)
     }

@@ -31,7 +31,7 @@ use storage::user::Secret;
 use tls::{ClientCheck, ServerCheck};
 use watched::Watched;
 
-/// Between two looks at the files, as in Java.
+/// The poll interval for the files, as in Java.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Shortest peer secret: a recorded handshake lets an attacker try guesses offline.
 const PEER_SECRET_BYTES_MIN: usize = 16;
@@ -91,7 +91,7 @@ impl Credentials {
         }
     }
 
-    /// Files that could not be taken, and certificates that end soon.
+    /// Files that failed to reload, and certificates that expire soon.
     pub(crate) fn alerts(&self, unix_ms: u64) -> impl Iterator<Item = Alert> {
         self.watched.iter().filter_map(move |watched| watched.alert(Duration::from_millis(unix_ms)))
     }

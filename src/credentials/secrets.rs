@@ -35,8 +35,12 @@ impl SecretFile {
         let mut file = Self::default();
         for line in &lines {
             let mut warn = |text: &str| file.warnings.push(format!("{source}:{}: {text}", line.number));
-            let text = line.content.as_deref().map(text::trim).unwrap_or_default();
-            if line.is_comment() && lines.len() > 1 {
+            let text = line.text();
+            let text = text::trim(&text);
+            // A random secret may start with `//` or `;`, but has no space after it.
+            let is_comment = line.is_comment()
+                || matches!(text.split_once(text::is_blank), Some(("//" | ";" | "!" | "--", _)));
+            if is_comment && lines.len() > 1 {
                 if text.len() > 1 && !text.contains(char::is_whitespace) {
                     warn(
                         "this line is skipped as a comment; a secret can start with # only in a file of one line",
@@ -44,12 +48,14 @@ impl SecretFile {
                 }
                 continue;
             }
-            if line.is_comment() {
+            if is_comment {
                 warn("the only line looks like a comment, but is used as the secret; check the file");
-            } else if is_yaml_entry(line) {
-                warn("the whole line is used as the secret; a tools.yml needs `secretKey: VALUE`");
+            } else if is_yaml_entry(line) || text.starts_with("peerSecret=") {
+                warn("the whole line is used as the secret; remove the key, or write `secretKey: VALUE`");
             } else if let Some(oddity) = text::oddity(text) {
                 warn(&format!("the secret includes {oddity}; correct it if that is unintended"));
+            } else if lines.len() > 1 && text.contains(text::is_blank) {
+                warn("this line is used as a secret; if it is a comment, start it with #");
             }
             file.secrets.push(Secret::new(line.trimmed()));
         }
@@ -57,6 +63,7 @@ impl SecretFile {
     }
 
     fn parse_yaml(source: &str, lines: &[Line]) -> Result<Self, String> {
+        let lines: Vec<_> = lines.iter().filter(|line| !line.is_comment()).collect();
         let content: Vec<_> = lines.iter().map(|line| String::from_utf8_lossy(line.trimmed())).collect();
         let content = content.join("\n");
         let documents = YamlLoader::load_from_str(&content).map_err(|error| {
@@ -142,11 +149,14 @@ mod tests {
 
     #[test]
     fn an_ambiguous_line_causes_a_warning_without_the_secret() {
+        assert_eq!(parse(b"sesame # \xd7\xa2\xca\xcd").unwrap().1.len(), 1);
         for (text, secret, line) in [
             ("\n#sesame\n", "#sesame", "f:2: "),
             ("#sesame\nother", "other", "f:1: "),
             ("sesame # old", "sesame # old", "f:1: "),
             ("\"sesame\"", "\"sesame\"", "f:1: "),
+            ("peerSecret=sesame", "peerSecret=sesame", "f:1: "),
+            ("// note\n; note\nsesame of all", "sesame of all", "f:3: "),
             ("secretKey=sesame", "secretKey=sesame", "f:1: "),
         ] {
             let (secrets, warnings) = parse(text.as_bytes()).unwrap();

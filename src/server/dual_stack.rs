@@ -18,9 +18,12 @@ pub(crate) fn bind<T>(
     let over_ipv4 = || bind(TcpSocket::new_v4()?, address);
     match address {
         SocketAddr::V6(_) => over_ipv6(address),
-        _ if address.ip().is_unspecified() => {
-            over_ipv6((Ipv6Addr::UNSPECIFIED, address.port()).into()).or_else(|_| over_ipv4())
-        }
+        _ if address.ip().is_unspecified() => over_ipv6((Ipv6Addr::UNSPECIFIED, address.port()).into())
+            .or_else(|error| {
+                let bound = over_ipv4()?;
+                tracing::info!("{address} accepts only IPv4 connections: {error}");
+                Ok(bound)
+            }),
         _ => over_ipv4(),
     }
 }

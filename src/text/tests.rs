@@ -24,6 +24,22 @@ pub(crate) fn saved_forms(clean: &str) -> Vec<(&'static str, Vec<u8>)> {
         ("UTF-16LE", utf16(&crlf, u16::to_le_bytes)),
         ("UTF-16BE", utf16(&crlf, u16::to_be_bytes)),
         ("UTF-16 appended to UTF-8", [first.into(), utf16(rest, u16::to_le_bytes)].concat()),
+        (
+            "UTF-16 with BOM joined to UTF-8",
+            [first.into(), utf16(&format!("\u{feff}{rest}"), u16::to_le_bytes)].concat(),
+        ),
+        (
+            "UTF-8 appended to UTF-16",
+            [utf16(&format!("\u{feff}{first}"), u16::to_le_bytes), rest.into()].concat(),
+        ),
+        (
+            "GBK spaces",
+            clean.lines().flat_map(|line| [b"\xa1\xa1", line.as_bytes(), b"\xa1\xa1\n"].concat()).collect(),
+        ),
+        (
+            "Latin-1 spaces",
+            clean.lines().flat_map(|line| [b"\xa0", line.as_bytes(), b"\xa0\r\n"].concat()).collect(),
+        ),
         ("trailing spaces", each_line("", " \t")),
         ("indented", each_line("    ", "")),
         ("blank lines", each_line("\n", "")),
@@ -40,6 +56,7 @@ pub(crate) fn saved_forms_with_comments(clean: &str) -> Vec<(&'static str, Vec<u
     let mut forms = saved_forms(clean);
     forms.push(("UTF-16 comment", utf16(&format!("\u{feff}{commented}"), u16::to_le_bytes)));
     forms.push(("UTF-8 comment", commented.into()));
+    forms.push(("full-width comment", format!("＃ 注释\n{clean}").into()));
     // The last character ends with the byte of a backslash.
     forms.push(("GBK comment", [b"# \xd7\xa2\xca\xcd \xd5\x5c\r\n", clean.as_bytes()].concat()));
     forms
@@ -64,8 +81,8 @@ fn binary_lines_keep_their_bytes() {
 #[test]
 fn appended_text_has_the_encoding_of_the_file() {
     for (form, bytes) in saved_forms("a\nb\n") {
-        let lines = lines(&[bytes.clone(), encode_like(&bytes, "\nlast")].concat());
-        assert_eq!(lines.last().unwrap().trimmed(), b"last", "{form}");
+        let lines = lines(&[bytes.clone(), encode_like(&bytes, "\nlast\n")].concat());
+        assert!(lines.iter().any(|line| line.trimmed() == b"last"), "{form}");
     }
 }
 

@@ -102,7 +102,10 @@ async fn an_embedded_node_adopts_brokers() {
     let (old, broker) = (alone(on_free_ports(&dir.path().join("old"))).await, Broker::new("b", 2));
     let _at_old = register(&old, &broker).await;
     let new = on_free_ports(&dir.path().join("new")).adopt_from([old.address()]).start().await.unwrap();
-    until("it names the broker", async || new.status().await.alert.contains(&broker.address)).await;
+    until("it names the broker", async || {
+        new.status().await.alerts.iter().any(|alert| alert.text.contains(&broker.address))
+    })
+    .await;
     assert!(!new.is_ready() && matches!(new.route("b_t0").await, Err(Error::Unavailable(_))));
     Client::once_it_listens(new.address()).await;
     let _at_new = register(&new, &broker).await;

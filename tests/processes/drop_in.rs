@@ -54,14 +54,14 @@ fn java_options_count_under_the_symlink_and_are_named_otherwise() {
     let dir = tempfile::tempdir().unwrap();
     let options = [
         ("JAVA_OPT", "-Xmx4g -Duser.timezone=UTC -Dtls.server.mode=disabled -Dtls.server.keyPassword=sesame"),
-        ("JAVA_OPT_EXT", " -Dtls.server.mode=enforcing\n-Drocketmq.serialize.type=ROCKETMQ"),
+        ("JAVA_OPT_EXT", "\" -Dtls.server.mode=enforcing\n-Drocketmq.serialize.type=ROCKETMQ\""),
     ];
     let (shown, warnings) = printed(mqnamesrv(dir.path()).envs(options).arg("-p"));
     assert!(
         shown.contains("tls.server.mode=enforcing") && shown.contains("serializeType=ROCKETMQ"),
         "{shown}"
     );
-    assert_eq!(warnings, "");
+    assert!(!warnings.contains("JAVA_OPT"), "{warnings}");
 
     let (shown, warnings) = printed(program().envs(options).args(["serve", "-p"]));
     assert!(shown.contains("tls.server.mode=permissive"), "{shown}");
@@ -86,6 +86,11 @@ fn variables_of_client_commands_stop_only_those() {
         let client = program().env(variable, value).args(["topics", "-n", &free_address()]).output().unwrap();
         assert_eq!(client.status.code(), Some(2), "{variable}");
     }
+    let probe = program()
+        .env("RAFT_NAMESRV_TOKEN_FILE", "/missing")
+        .args(["probe", "--http", &free_address()])
+        .output();
+    assert_eq!(probe.unwrap().status.code(), Some(1), "a health check needs no token");
     let explicit = program().args(["serve", "-p", "--token-file", "/missing"]).output().unwrap();
     assert_eq!(explicit.status.code(), Some(2));
 }

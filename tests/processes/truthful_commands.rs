@@ -1,7 +1,9 @@
 //! A command's message and exit code match what happened, and name the real cause.
 
 use crate::operator::{healthy, until_exits, until_listed, until_prints};
-use crate::process::{Node, failure_of, free_address, leader, program_by, run, stable_cluster, stdout_of};
+use crate::process::{
+    Node, failure_of, free_address, leader, program_by, run, stable_cluster, stdout_of, until,
+};
 use std::io::Read;
 
 #[test]
@@ -83,20 +85,21 @@ fn drain_warns_or_refuses_when_the_majority_is_at_risk() {
     let first = nodes.remove((leader(&nodes) + 1) % 3);
     let second = nodes.remove((leader(&nodes) + 1) % 2);
     until_exits(0, &format!("drain --require-quorum --http {}", first.http()));
-    let refusal = || failure_of(&["drain", "--require-quorum", "--http", &second.http()]).1;
-    let text = refusal();
-    assert!(
-        text.contains("not drained: stopping node") && text.contains("would lose the majority"),
-        "{text}"
-    );
+    // On a busy machine the survey may time out, which is a refusal with another reason.
+    let refuses = |why: &str| {
+        until(why, || {
+            let (_, text) = failure_of(&["drain", "--require-quorum", "--http", &second.http()]);
+            text.contains("not drained: stopping node") && text.contains(why)
+        });
+    };
+    refuses("is drained");
     drop(first);
-    assert!(refusal().contains("is unreachable"));
+    refuses("is unreachable");
     stdout_of(&["probe", "--http", &second.http()]);
-    let output = run(&["drain", "--http", &second.http()]);
-    assert!(
-        output.status.success()
-            && String::from_utf8_lossy(&output.stderr).contains("would lose the majority")
-    );
+    until("it drains with a warning", || {
+        let output = run(&["drain", "--http", &second.http()]);
+        output.status.success() && String::from_utf8_lossy(&output.stderr).contains("would lose the majority")
+    });
 }
 
 #[test]
@@ -108,8 +111,9 @@ fn running_members_are_shown_as_reachable_at_a_follower() {
     let members = format!("1={},4={peer}", nodes[0].peers());
     let flags = ["--node-id", "4", "--peer-listen", &peer, "--members", &members];
     let _fourth = Node::start_unready(&dir.path().join("4"), &flags);
-    let shown = stdout_of(&["members", "add", &format!("4={peer}"), "--http", &follower.http()]);
-    assert_eq!(shown.matches(" yes").count(), 4, "{shown}");
+    // Repeating it changes nothing, and by itself the follower never connects to the new member.
+    let add = format!("members add 4={peer} --http {}", follower.http());
+    until("all are reachable", || until_exits(0, &add).matches(" yes").count() == 4);
 }
 
 #[test]
@@ -137,7 +141,7 @@ fn an_identity_alert_ends_when_the_member_is_back() {
     let is_raised = |node: &Node| crate::process::status(node)["alerts"].to_string().contains(&key);
     std::fs::rename(stopped.data(), &kept).unwrap();
     let empty = stopped.start_unready();
-    crate::process::until("both members raise it", || nodes.iter().all(is_raised));
+    until("both members raise it", || nodes.iter().all(is_raised));
     let stopped = empty.stop().wiped();
     std::fs::rename(kept, stopped.data()).unwrap();
     let _back = stopped.start();

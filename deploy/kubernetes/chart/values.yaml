@@ -38,7 +38,8 @@ priorityClassName: ""
 podAnnotations: {}
 
 # How long a pod must be ready before a rolling update takes the next one. Brokers reconnect within 30 seconds.
-# Before Kubernetes 1.34 the readiness probe waits instead, so a pod also joins the service that much later.
+# Before Kubernetes 1.34 the readiness probe waits instead, so each time a pod becomes ready, it joins the service that much
+# later. The names of the pods are not affected.
 minReadySeconds: 30
 
 clusterDomain: cluster.local

@@ -10,7 +10,7 @@ use crate::consensus::raft::Raft;
 use crate::leader::leadership::Leadership;
 use crate::leader::recovery::Recovery;
 use crate::local::{Contact, LocalNode, blocking};
-use crate::peer::authorize::identity_keys;
+use crate::peer::authorize::{identity_keys, node_key};
 use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{BootstrapInfo, Dial, Reply, Request};
@@ -27,7 +27,7 @@ const ROUND_PAUSE: Duration = Duration::from_millis(200);
 const REPLY_MAX: Duration = Duration::from_secs(1);
 /// Between two looks at whether this node has contact with a leader.
 const CONTACT_PAUSE: Duration = Duration::from_secs(2);
-/// Between two handshakes with a member whose identity has an alert.
+/// Between two handshakes with a member that has an alert.
 const RECHECK_PAUSE: Duration = Duration::from_millis(500);
 /// An obstacle becomes an alert when it has lasted this long: nodes start one after the other, and for a moment those
 /// that are members already meet those that do not know it yet.
@@ -80,7 +80,7 @@ impl Bootstrap {
         tokio::select! {
             biased;
             () = self.ask_when_lost() => {}
-            () = self.recheck_identities() => {}
+            () = self.recheck_members() => {}
             () = stop.cancelled() => {}
         }
     }
@@ -240,15 +240,20 @@ impl Bootstrap {
         Ok(drawn)
     }
 
-    /// Followers do not talk to each other, so they would not notice that a refused member is back with the right data.
-    async fn recheck_identities(&self) {
+    /// Open connections outlive a change of credentials, and followers do not talk to each other. So only a new handshake
+    /// shows that the members reject reloaded credentials, or that a refused member is back with the right data.
+    async fn recheck_members(&self) {
+        let mut checked = self.local.options.credentials.load_full();
         loop {
             sleep(RECHECK_PAUSE).await;
-            for Member { id, .. } in self.local.other_nodes() {
-                if identity_keys(id).iter().any(|key| self.local.alerts.is_raised(key)) {
-                    self.peers.shake_hands(id).await;
-                }
-            }
+            let previous = std::mem::replace(&mut checked, self.local.options.credentials.load_full());
+            let has_alert = |id| {
+                identity_keys(id).iter().chain([&node_key(id)]).any(|key| self.local.alerts.is_raised(key))
+            };
+            let members = self.local.members.snapshot();
+            let others = members.effective.nodes.keys().copied().filter(|id| *id != self.local.id());
+            let due = others.filter(|id| !Arc::ptr_eq(&previous, &checked) || has_alert(*id));
+            join_all(due.map(|id| self.peers.shake_hands(id))).await;
         }
     }
 

@@ -51,6 +51,7 @@ fn an_ambiguous_value_is_named_with_its_line_and_its_effect() {
         ("waitSecondsForService=10s", "waitSecondsForService=45", "gets waitSecondsForService=45"),
         ("dataDirectory=/d # note", "dataDirectory=/d # note", "includes quotes or an inline comment"),
         ("dataDirectory=C:\\temp", "dataDirectory=C:\temp", "includes an invisible character"),
+        ("tls.protocols= # default", "tls.protocols=", "includes quotes or an inline comment"),
         ("productEnvName=\"a\"", "productEnvName=\"a\"", "includes quotes"),
         ("tls.server.keyPassword=\"sesame\"", "tls.server.keyPassword=(hidden)", "includes quotes"),
         ("enableControllerInNamesrv=true", "enableControllerInNamesrv=true", "run standalone controllers"),
@@ -65,8 +66,10 @@ fn an_ambiguous_value_is_named_with_its_line_and_its_effect() {
 
 #[test]
 fn a_list_that_is_commented_out_does_not_allow_everyone() {
-    let error = config(Flags::default(), "writeNetworks=# 10.0.0.0/8").unwrap_err();
-    assert_eq!(error, "ns.conf:1: writeNetworks has a comment instead of a value");
+    for line in ["writeNetworks=# 10.0.0.0/8", "writeNetworks=\"\""] {
+        let error = config(Flags::default(), line).unwrap_err();
+        assert!(error.starts_with("ns.conf:1: writeNetworks has only a comment or quotes"), "{error}");
+    }
 }
 
 #[test]

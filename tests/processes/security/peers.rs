@@ -177,3 +177,20 @@ fn a_wrongly_renewed_certificate_is_not_used() {
     files.write("own", &ca.issue(host));
     healthy(&nodes[0]);
 }
+
+#[test]
+fn a_certificate_that_only_its_own_node_trusts_raises_an_alert() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let (old, new) = (Authority::new(), Authority::new());
+    let (own, trust) = (files.write("own", &old.issue("127.0.0.1")), files.write("ca", &old.0.pem()));
+    let mut nodes = cluster_with(dir.path(), &words(&mutual_flags(&own, &trust)));
+    let both = old.0.pem() + &new.0.pem();
+    let flags = mutual_flags(&files.write("third", &old.issue("127.0.0.1")), &files.write("both", &both));
+    let third = restart(nodes.pop().unwrap(), &flags);
+    healthy(&third);
+    files.write("third", &new.issue("127.0.0.1"));
+    until_alert(&third, "TLS failed");
+    files.write("ca", &both);
+    healthy(&third);
+}

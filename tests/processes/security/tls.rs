@@ -3,7 +3,7 @@
 use super::{Authority, Files, connect, server_flags, words};
 use crate::client::{Client, registration, request};
 use crate::operator::{alerted, healthy};
-use crate::process::{Node, metric, run, until};
+use crate::process::{Node, failure_of, metric, run, until};
 use rustls::version::{TLS12, TLS13};
 
 fn is_served(client: &mut Client) -> bool {
@@ -176,7 +176,9 @@ fn a_self_signed_authority_works_as_its_own_identity() {
     let node = files.node(&format!("{} {checks} -Dtls.server.trustCertPath={own}", server_flags(&own)));
     assert!(lists_topics(&node, &format!("--tls --cacert {own} --cert {own}")));
     assert!(!lists_topics(&node, &format!("--tls --cacert {own} --cert {other}")));
-    assert!(!lists_topics(&node, &format!("--tls --cacert {other} --cert {own}")));
+    let (_, text) =
+        failure_of(&words(&format!("topics -n {} --tls --cacert {other} --cert {own}", node.at())));
+    assert!(text.contains("UnknownIssuer"), "{text}");
 }
 
 #[test]
@@ -210,5 +212,7 @@ fn a_certificate_that_was_not_valid_yet_is_used_once_it_is() {
     let soon = std::time::SystemTime::now() + std::time::Duration::from_secs(3);
     files.write("server", &new.issue_with("127.0.0.1", |own| own.not_before = soon.into()));
     node.logged_until("credentials for rocketmq reloaded");
+    // Certificates count whole seconds.
+    assert!(std::time::SystemTime::now() + std::time::Duration::from_secs(1) >= soon);
     assert!(is_served(&mut connect(&node).with_tls(new.client(""))));
 }

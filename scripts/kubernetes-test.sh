@@ -3,6 +3,7 @@
 # addresses, a volume is lost, the cluster grows, shrinks and is recovered. Its API server validates the plain manifests.
 #   scripts/kubernetes-test.sh [--keep | --help]
 # --keep  leave the working folder, with all logs
+# With IPV6=yes, the cluster has only IPv6 addresses.
 # Runs as root and installs what is missing (scripts/install-build-deps.sh containers kubernetes). BIN names the server's
 # binary (default: the release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail

@@ -88,7 +88,6 @@ spec:
   serviceName: raft-namesrv-nodes
   # No pod becomes ready alone, so all start together. Updates still take one pod at a time.
   podManagementPolicy: Parallel
-  minReadySeconds: 30
   selector:
     matchLabels:
       app.kubernetes.io/name: raft-namesrv
@@ -165,6 +164,8 @@ spec:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
             timeoutSeconds: 2
+            # The wait between the pods of an update. Kubernetes before 1.34 ignores minReadySeconds with Parallel.
+            successThreshold: 16
           lifecycle:
             preStop:
               exec:

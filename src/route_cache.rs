@@ -13,6 +13,7 @@ use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, PoisonError};
 use storage::command::Name;
+use storage::deliberate_bug::Bug;
 use storage::route_info::{QueueList, Topic};
 use storage::{Position, RouteInfo};
 use twox_hash::XxHash3_64;
@@ -197,7 +198,7 @@ impl RouteCache {
         let mut shard = self.shard(topic)?;
         let entry = shard.map(style).get_mut(topic)?;
         let revision = table.revision().map(|id| id.index);
-        if entry.valid_at != revision {
+        if entry.valid_at != revision && !Bug::StaleRouteCache.is_on() {
             let valid = table.topic(topic).is_some_and(|now| now.version == entry.topic)
                 && table.brokers_version() == entry.brokers;
             if !valid {

@@ -10,11 +10,15 @@
 use super::sender::{Age, Sender};
 use storage::RouteInfo;
 use storage::command::{Cause, DataVersion, Name, RegisterTopic, Registration};
+use storage::deliberate_bug::Bug;
 use storage::outcome::{Event, RemovedBy};
 use storage::route_info::{BrokerKey, BrokerLiveInfo, RegistrationCheck};
 
 /// Whether a registration is late.
 pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Registration) -> bool {
+    if Bug::LateRegistration.is_on() {
+        return false;
+    }
     let key = BrokerKey { cluster: sent.cluster.clone(), address: sent.address.clone() };
     let own = table.live(&key).or_else(|| registered_at(table, &sent.broker, &sent.address));
     let holder = table.group(&sent.broker).and_then(|group| group.address(sent.id));

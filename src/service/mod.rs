@@ -51,6 +51,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Change;
+use storage::deliberate_bug::Bug;
 use storage::route_info::BrokerKey;
 use storage::runtime::Runtime;
 use tokio::sync::watch;
@@ -188,7 +189,9 @@ impl Service {
 
     /// Reports to liveness that a connection has ended.
     pub(crate) fn closed(&self, session: SessionId, by: ClosedBy) {
-        self.liveness.close(session, by);
+        if !Bug::LostDisconnect.is_on() {
+            self.liveness.close(session, by);
+        }
     }
 
     /// Reports a BROKER_HEARTBEAT to liveness.

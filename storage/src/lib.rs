@@ -28,6 +28,8 @@ pub mod backup;
 pub mod checks;
 pub mod cluster_version;
 pub mod command;
+#[doc(hidden)]
+pub mod deliberate_bug;
 pub mod directory;
 pub mod disk;
 pub mod entry;

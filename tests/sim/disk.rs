@@ -71,6 +71,7 @@ impl Disk {
             .map_err(|error| format!("node {node} cannot open its directory: {error}"))?;
         let log = SimLog {
             inner: opened.log,
+            files: self.files.clone(),
             asked: Notify::new(),
             slow_until: Arc::clone(&self.slow_until),
             node,
@@ -87,6 +88,7 @@ impl Disk {
 /// The real log, whose writer a task of the node drives.
 pub(crate) struct SimLog {
     inner: Arc<FileLog>,
+    files: MemoryFiles,
     asked: Notify,
     slow_until: Arc<Mutex<Moment>>,
     node: NodeId,
@@ -94,6 +96,17 @@ pub(crate) struct SimLog {
 }
 
 impl SimLog {
+    /// Checks that a write is durable when it is acknowledged. A power cut would rarely hit the moment in which it is not.
+    fn checking_sync(&self, what: &'static str, done: Done) -> Done {
+        let (files, record, node) = (self.files.clone(), Arc::clone(&self.record), self.node);
+        Box::new(move |result| {
+            if result.is_ok() && !files.is_synced() {
+                record.violation(format!("node {node} acknowledged {what} before the sync"));
+            }
+            done(result);
+        })
+    }
+
     /// Writes and syncs what waits, each time after a disk's while; one time in so many it hangs.
     pub(crate) async fn write(&self, clock: Clock, mut dice: Dice, hangs_of: u64) {
         loop {
@@ -126,13 +139,13 @@ impl Log for SimLog {
                 self.record.appended(*id, commands);
             }
         }
-        self.inner.append(entries, done);
+        self.inner.append(entries, self.checking_sync("entries", done));
         self.asked.notify_one();
     }
 
     fn save_vote(&self, vote: Vote, done: Done) {
         self.record.voted(self.node, vote);
-        self.inner.save_vote(vote, done);
+        self.inner.save_vote(vote, self.checking_sync("a vote", done));
         self.asked.notify_one();
     }
 

@@ -12,6 +12,7 @@
 
 mod brokers;
 mod clients;
+mod deliberate_bugs;
 mod dice;
 mod disk;
 mod faults;
@@ -29,6 +30,7 @@ mod world;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use storage::deliberate_bug::Bug;
 use world::{Outcome, World};
 
 /// Seeds of a plain test run. CI continues from here (`.ci/run`).
@@ -41,8 +43,9 @@ fn named(name: &str) -> Option<u64> {
 }
 
 /// Runs a seed on a thread of its own, so that nothing is left of another.
-fn run(seed: u64, verbose: bool) -> Result<Outcome, String> {
+fn run(seed: u64, verbose: bool, bug: Option<Bug>) -> Result<Outcome, String> {
     let running = std::thread::spawn(move || {
+        bug.into_iter().for_each(Bug::switch_on);
         let run = AssertUnwindSafe(|| World::new(seed, verbose).run(seed));
         catch_unwind(run).unwrap_or_else(|_| Err("a panic, see above".into()))
     });
@@ -64,7 +67,7 @@ fn invariants_hold_and_there_is_progress() {
                     if seed >= first + count {
                         return;
                     }
-                    match run(seed, one.is_some()) {
+                    match run(seed, one.is_some(), None) {
                         Ok(outcome) => done.lock().unwrap().push(outcome),
                         Err(error) => {
                             println!("seed {seed} fails; `make sim SEED={seed}` repeats it: {error}");
@@ -107,6 +110,6 @@ fn invariants_hold_and_there_is_progress() {
 #[test]
 fn the_same_seed_is_the_same_run() {
     for seed in 0..16 {
-        assert_eq!(run(seed, false), run(seed, false), "seed {seed}");
+        assert_eq!(run(seed, false, None), run(seed, false, None), "seed {seed}");
     }
 }

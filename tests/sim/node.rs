@@ -16,8 +16,11 @@ use raft_namesrv::service::{ReadinessOptions, Ready, Service, ServiceOptions};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use storage::command::{Cause, Removal, RemoveBrokers};
 use storage::command::{Change, Command, Origin, PutKv, UpdateSettings};
 use storage::marker::Outdated;
+use storage::outcome::Event;
+use storage::route_info::AuditRecord;
 use storage::runtime::Runtime;
 use storage::snapshots::Snapshots;
 use tokio::sync::{mpsc, oneshot};
@@ -142,6 +145,25 @@ impl SimNode {
             });
         }
         outcome
+    }
+
+    /// Proposes the removals of the history again, as if each had been delayed on its way to the leader until now.
+    pub(crate) fn repeats_old_removals(&self) {
+        let (Some(process), Some(node)) = (&self.process, self.node()) else { return };
+        let removal = |record: &AuditRecord| match record.event.clone() {
+            Event::BrokerRemoved { cluster, broker, address, incarnation, .. } => Some(Removal {
+                cluster,
+                broker,
+                address,
+                incarnation: Some(incarnation),
+                cause: Cause::Asked,
+            }),
+            _ => None,
+        };
+        let brokers = node.table().audit_after(0).filter_map(removal).collect();
+        let change = Change::RemoveBrokers(RemoveBrokers { brokers, decided_in_term: None });
+        let command = Command { origin: Origin::default(), change };
+        process.host.spawn(async move { drop(node.propose(command, Instant::now() + PUT_WITHIN).await) });
     }
 
     /// It is asked to stop, in the order in which the program does it. What is left after a while must be killed.

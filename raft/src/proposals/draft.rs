@@ -9,6 +9,7 @@ use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::local::LocalNode;
 use bytes::Bytes;
 use std::sync::Arc;
+use storage::deliberate_bug::Bug;
 use storage::route_info::Prepared;
 use storage::{Command, Position};
 use tokio::time::Instant;
@@ -69,7 +70,7 @@ impl Drafter {
             let encoded = match prepared {
                 Prepared::Propose(command) => Ok(EncodedCommand { command, change }),
                 Prepared::Completed(command) => EncodedCommand::new(command),
-                Prepared::Done(_) if read_index.is_none() => {
+                Prepared::Done(_) if read_index.is_none() && !Bug::NoOpOnLease.is_on() => {
                     request_read_index(waiter);
                     continue;
                 }

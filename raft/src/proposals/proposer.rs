@@ -13,6 +13,8 @@ use crate::local::{LocalNode, SlowLog};
 use crate::peer::message::{Reply, Request};
 use std::sync::Arc;
 use storage::command::Origin;
+use storage::deliberate_bug::Bug;
+use storage::{Change, Outcome, Position};
 use storage::{ClusterVersion, Command};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
@@ -143,6 +145,8 @@ impl Proposer {
             Ok(hash) => hash,
             Err(reason) => return ProposalOutcome::Refused(reason),
         };
+        let acknowledges_early =
+            Bug::AcknowledgeBeforeQuorum.is_on() && matches!(encoded.command.change, Change::PutKv(_));
         let mut read_index = None;
         loop {
             // The batcher consumes the command. Its bytes are shared, and cheaper to keep than a copy.
@@ -151,6 +155,10 @@ impl Proposer {
             let queued = QueuedCommand { encoded, hash, term, deadline, read_index, waiter };
             if let Err(reason) = self.send(queued).await {
                 return ProposalOutcome::Refused(reason.into());
+            }
+            if acknowledges_early {
+                let (position, outcome) = (Position { index: 0, number: 0 }, Outcome::Done { changed: true });
+                return ProposalOutcome::Done(Proposed { position, outcome });
             }
             match timeout_at(deadline, drafted).await {
                 Ok(Ok(Drafted::Outcome(outcome))) => return outcome,

@@ -6,6 +6,7 @@ use super::recovery::Scan;
 use super::segment::{SEGMENT_HEADER_BYTES, Segment};
 use super::segment_files::{LogEnvironment, SegmentFiles};
 use super::{Entry, Payload};
+use crate::deliberate_bug::Bug;
 use crate::entry::needed_version;
 use crate::log_place::LogPlace;
 use crate::{ClusterVersion, LogId, Vote};
@@ -122,6 +123,11 @@ impl Writer {
             }
         }
         self.note_committed(committed)?;
+        if Bug::SkippedVoteSync.is_on()
+            && batch.iter().all(|(_, operation)| matches!(operation, Operation::Vote(_)))
+        {
+            return Ok(written);
+        }
         if self.synced != self.here() {
             self.sync()?;
         }

@@ -4,6 +4,7 @@ use super::register::removed_event;
 use super::size::{broker_bytes, names_bytes, static_info_bytes};
 use super::{BrokerKey, BrokerLiveInfo, RouteInfo};
 use crate::command::{Cause, Name, Removal, RemoveBrokers};
+use crate::deliberate_bug::Bug;
 use crate::outcome::{Event, Outcome, RemovedBy};
 use crate::{At, Position};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +44,7 @@ impl RouteInfo {
         };
         let live = self.live.get(&key)?;
         let meant = match removal.incarnation {
-            Some(incarnation) => incarnation == live.incarnation,
+            Some(incarnation) => incarnation == live.incarnation || Bug::RemovalWithoutIncarnation.is_on(),
             None => removal.cause == Cause::Asked,
         };
         meant.then_some((key, live))

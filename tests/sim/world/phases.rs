@@ -59,6 +59,10 @@ impl World {
         if dice.chance(30) {
             self.a_leader_is_deposed_within_its_lease(patience)?;
         }
+        if dice.chance(30) {
+            self.nodes[0].repeats_old_removals();
+            self.calm(CALM_FOR / 2)?;
+        }
         if self.hangs {
             self.leaders_are_killed(patience)?;
         }

@@ -73,6 +73,15 @@ impl MemoryFiles {
         lock(&self.0).restart();
     }
 
+    /// Whether a power cut now would lose no byte of any file.
+    #[cfg(feature = "test-kit")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_synced(&self) -> bool {
+        let disk = lock(&self.0);
+        disk.names.values().all(|inode| disk.inodes[*inode].pending.is_empty())
+    }
+
     /// The bytes of a file, as a process sees them.
     #[must_use]
     pub fn bytes(&self, path: &Path) -> Option<Vec<u8>> {

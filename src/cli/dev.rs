@@ -66,7 +66,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 }
 
 /// Ctrl-C, SIGTERM, or the end of the terminal: no node is left behind.
-async fn stop_signal() {
+pub(super) async fn stop_signal() {
     let Ok(mut hangup) = signal(SignalKind::hangup()) else { return super::stop_signal().await };
     tokio::select! {
         () = super::stop_signal() => {}
@@ -153,7 +153,7 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
 }
 
 /// Lowers `connectionsMax` to what the open-file limit allows. Each node would warn about that, and here it does not matter.
-fn fitting_connection_limit() -> Option<String> {
+pub(super) fn fitting_connection_limit() -> Option<String> {
     let mut config = NodeConfig::new(1, PathBuf::new());
     fit_open_files(&mut config, raise_open_files()).ok()??;
     let is_unset = std::env::var_os("RAFT_NAMESRV_CONNECTIONS_MAX").is_none();

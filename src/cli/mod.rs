@@ -5,6 +5,7 @@ mod advice;
 mod alerts;
 mod bench;
 mod brokers;
+mod chaos;
 pub(crate) mod client;
 mod data;
 mod debug;
@@ -61,6 +62,8 @@ enum Command {
     Play(play::Args),
     /// Put load on any nameserver, and show rate and latencies
     Bench(bench::Args),
+    /// Inject faults into a cluster under load, and check the history; exit code 6 for a violation, 7 if inconclusive
+    Chaos(Box<chaos::Args>),
     /// Show each node of the cluster and all alerts; exit code 5 unless it is healthy
     Status(status::Args),
     /// List the alerts of the cluster, or acknowledge one
@@ -218,6 +221,7 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Dev(args) => dev::run(&args).await,
         Command::Play(args) => play::run(args).await,
         Command::Bench(args) => bench::run(args).await,
+        Command::Chaos(args) => Box::pin(chaos::run(&args)).await,
         Command::Status(args) => status::run(&args).await,
         Command::Alerts(args) => alerts::run(&args).await,
         Command::Drain(args) => drain::run(&args).await,

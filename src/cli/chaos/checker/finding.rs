@@ -1,0 +1,31 @@
+//! What checking one rule produces.
+
+/// More violations of one rule are counted, but not shown.
+const SHOWN_MAX: usize = 3;
+
+#[derive(Debug, Default)]
+pub(in crate::cli::chaos) struct Finding {
+    /// How often the history put the rule to the test.
+    pub(in crate::cli::chaos) exercised: usize,
+    pub(in crate::cli::chaos) violated: usize,
+    /// The first violations.
+    pub(in crate::cli::chaos) violations: Vec<Violation>,
+    /// Why the rule could not be decided.
+    pub(in crate::cli::chaos) doubt: Option<String>,
+}
+
+#[derive(Debug)]
+pub(in crate::cli::chaos) struct Violation {
+    pub(in crate::cli::chaos) summary: String,
+    /// The few records that prove it.
+    pub(in crate::cli::chaos) proof: Vec<String>,
+}
+
+impl Finding {
+    pub(super) fn violation(&mut self, summary: String, proof: impl FnOnce() -> Vec<String>) {
+        self.violated += 1;
+        if self.violations.len() < SHOWN_MAX {
+            self.violations.push(Violation { summary, proof: proof() });
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! The checker: a function from a history to a verdict, which shares no logic with the server.
+//!
+//! No rule assumes that a node is fast. What a slow machine could explain makes a run inconclusive, never a violation.
+
+mod availability;
+mod brokers;
+mod finding;
+mod kv;
+mod revisions;
+#[cfg(test)]
+mod tests;
+
+pub(super) use availability::failed_lookups_at_healthy_nodes;
+
+use super::history::{History, seconds};
+use finding::Finding;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Conclusion {
+    Pass,
+    Violation,
+    Inconclusive,
+}
+
+#[derive(Debug)]
+pub(super) struct Verdict {
+    /// Each rule by its name.
+    pub(super) rules: Vec<(&'static str, Finding)>,
+    /// Why the run is no pass even without a violation.
+    pub(super) doubts: Vec<String>,
+}
+
+pub(super) fn check(history: &History) -> Verdict {
+    let rules = vec![
+        ("KV operations are linearizable", kv::linearizable(history)),
+        ("a client reads its own writes", kv::read_your_writes(history)),
+        ("revisions never go backward", revisions::monotonic(history)),
+        ("equal revisions give equal bytes", revisions::deterministic(history)),
+        ("a live broker is never missing", brokers::live_stay(history)),
+        ("a dead broker never returns", brokers::dead_stay_away(history)),
+        ("lookups at a healthy node succeed", availability::lookups_succeed(history)),
+        ("all nodes converge", availability::converged(history)),
+        ("no node crashes", availability::no_crash(history)),
+    ];
+    let problems = history.problems.iter();
+    let mut doubts: Vec<_> =
+        problems.map(|note| format!("at {:.1} s: {}", seconds(note.at), note.text)).collect();
+    if history.end.is_none() {
+        doubts.push("the history is incomplete".to_owned());
+    }
+    if history.run.wants_faults && history.faults.is_empty() {
+        doubts.push("no fault was injected".to_owned());
+    }
+    for (name, finding) in &rules {
+        match &finding.doubt {
+            Some(doubt) => doubts.push(doubt.clone()),
+            None if finding.exercised == 0 => doubts.push(format!("the rule \"{name}\" was not exercised")),
+            None => {}
+        }
+    }
+    Verdict { rules, doubts }
+}
+
+impl Verdict {
+    pub(super) fn conclusion(&self) -> Conclusion {
+        if self.rules.iter().any(|(_, finding)| finding.violated > 0) {
+            Conclusion::Violation
+        } else if self.doubts.is_empty() {
+            Conclusion::Pass
+        } else {
+            Conclusion::Inconclusive
+        }
+    }
+}

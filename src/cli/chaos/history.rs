@@ -1,0 +1,390 @@
+//! The history of a run: one JSON object per line. It is all that the checker and the report see.
+
+use crate::cli::Failure;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+
+/// Microseconds since the start of the run, on the monotonic clock of the one process that records it.
+pub(super) type Micros = u64;
+pub(super) const SECOND: Micros = 1_000_000;
+/// The position of a node in the list of addresses, from 1. A replacement node keeps the slot of its predecessor.
+pub(super) type Slot = usize;
+/// The version of the file format.
+pub(super) const FORMAT: u32 = 1;
+
+/// One line of the file.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Record {
+    Run(Run),
+    Op(Op),
+    /// The content of a route, written once per digest.
+    Route {
+        digest: String,
+        groups: Route,
+    },
+    Broker(BrokerEvent),
+    Status(Status),
+    Fault(Fault),
+    /// A node exited although no fault had stopped it.
+    Crash(Note),
+    /// The harness could not do its job, for example restart a node.
+    Problem(Note),
+    /// All faults are healed, and the brokers have stopped changing.
+    Healed(Micros),
+    End(Micros),
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Run {
+    pub(super) format: u32,
+    pub(super) seed: u64,
+    /// The command that repeats the run.
+    pub(super) command: String,
+    pub(super) addresses: Vec<String>,
+    pub(super) wants_faults: bool,
+    /// The `heartbeatTimeoutMillis` of the simulated brokers.
+    pub(super) broker_timeout: Micros,
+}
+
+/// One request and its result.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Op {
+    pub(super) start: Micros,
+    pub(super) end: Micros,
+    pub(super) node: Slot,
+    pub(super) connection: u64,
+    pub(super) request: Request,
+    pub(super) outcome: Outcome,
+    /// What a read returned: a KV value, or the digest of a route. Absent for a miss.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) value: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) revision: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) error: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Request {
+    /// Puts a value, or deletes the key if there is none.
+    Write {
+        key: String,
+        value: Option<String>,
+    },
+    Read {
+        key: String,
+        linearizable: bool,
+    },
+    Lookup {
+        linearizable: bool,
+    },
+    Register {
+        broker: Broker,
+        incremental: bool,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Outcome {
+    Ok,
+    /// There was no connection.
+    NotSent,
+    /// The node answered with an error that rules out any effect.
+    Failed,
+    /// The connection broke, or the error says that the request may still take effect.
+    Unknown,
+    /// The client gave up and closed the connection. The effect is unknown too.
+    TimedOut,
+}
+
+/// What one broker process claims at a moment.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Broker {
+    /// The broker name.
+    pub(super) group: String,
+    pub(super) address: String,
+    /// 0 for the master.
+    pub(super) id: u64,
+    /// Rises in a group with every start and change of role. It is sent as the state version.
+    pub(super) epoch: u64,
+    /// The queue count of the topic. It only rises, so it also serves as the topic's version.
+    pub(super) queues: u64,
+}
+
+/// A broker starts, changes or dies. The record precedes every request that shows the change.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct BrokerEvent {
+    pub(super) at: Micros,
+    pub(super) broker: Broker,
+    pub(super) alive: bool,
+}
+
+/// The route of the workload's topic, by broker name.
+pub(super) type Route = BTreeMap<String, Group>;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Group {
+    pub(super) queues: u64,
+    /// Addresses by broker id.
+    pub(super) brokers: BTreeMap<u64, String>,
+}
+
+/// What a node said about itself between `start` and `end`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Status {
+    pub(super) start: Micros,
+    pub(super) end: Micros,
+    pub(super) node: Slot,
+    pub(super) role: Role,
+    pub(super) ready: bool,
+    pub(super) term: u64,
+    pub(super) revision: u64,
+    /// Whether the mass eviction guard keeps dead brokers.
+    pub(super) guard: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Role {
+    Leader,
+    Follower,
+    /// Running, but in contact with no leader.
+    Leaderless,
+    #[default]
+    Unreachable,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Fault {
+    pub(super) kind: String,
+    pub(super) start: Micros,
+    pub(super) end: Micros,
+    pub(super) impacts: Vec<Impact>,
+}
+
+/// What a fault did to one node, from just before it was injected until just after it was healed.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Impact {
+    pub(super) node: Slot,
+    pub(super) effect: Effect,
+    pub(super) start: Micros,
+    pub(super) end: Micros,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Effect {
+    Down,
+    Paused,
+    CutOff,
+    Slow,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Note {
+    pub(super) at: Micros,
+    pub(super) text: String,
+}
+
+/// The records of a run by type. Operations are sorted by their start.
+#[derive(Debug, Default)]
+pub(super) struct History {
+    pub(super) run: Run,
+    pub(super) ops: Vec<Op>,
+    pub(super) routes: BTreeMap<String, Route>,
+    pub(super) brokers: Vec<BrokerEvent>,
+    pub(super) statuses: Vec<Status>,
+    pub(super) faults: Vec<Fault>,
+    pub(super) crashes: Vec<Note>,
+    pub(super) problems: Vec<Note>,
+    pub(super) healed: Option<Micros>,
+    pub(super) end: Option<Micros>,
+}
+
+impl History {
+    pub(super) fn read(path: &Path) -> Result<Self, Failure> {
+        let invalid = |why: String| {
+            let path = path.display();
+            Failure::refused(format!("cannot read {path}: {why}. Pass the history.jsonl of a chaos run."))
+        };
+        let file = std::fs::File::open(path).map_err(|e| invalid(e.to_string()))?;
+        let mut lines = (1..).zip(BufReader::new(file).lines()).peekable();
+        let mut records = Vec::new();
+        while let Some((number, line)) = lines.next() {
+            match serde_json::from_str(&line.map_err(|e| invalid(e.to_string()))?) {
+                Ok(record) => records.push(record),
+                // A run that was killed leaves half a line.
+                Err(error) if error.is_eof() && lines.peek().is_none() => {}
+                Err(error) => return Err(invalid(format!("line {number} is invalid ({error})"))),
+            }
+        }
+        match records.first() {
+            Some(Record::Run(run)) if run.format == FORMAT => Ok(Self::of(records)),
+            Some(Record::Run(run)) => Err(invalid(format!("format {} is not supported", run.format))),
+            _ => Err(invalid("it does not start with a run record".to_owned())),
+        }
+    }
+
+    pub(super) fn of(records: impl IntoIterator<Item = Record>) -> Self {
+        let mut history = Self::default();
+        for record in records {
+            match record {
+                Record::Run(run) => history.run = run,
+                Record::Op(op) => history.ops.push(op),
+                Record::Route { digest, groups } => drop(history.routes.insert(digest, groups)),
+                Record::Broker(event) => history.brokers.push(event),
+                Record::Status(status) => history.statuses.push(status),
+                Record::Fault(fault) => history.faults.push(fault),
+                Record::Crash(note) => history.crashes.push(note),
+                Record::Problem(note) => history.problems.push(note),
+                Record::Healed(at) => history.healed = Some(at),
+                Record::End(at) => history.end = Some(at),
+            }
+        }
+        history.ops.sort_by_key(|op| op.start);
+        history.brokers.sort_by_key(|event| event.at);
+        history.statuses.sort_by_key(|status| status.start);
+        history.faults.sort_by_key(|fault| fault.start);
+        history
+    }
+
+    pub(super) fn slots(&self) -> impl Iterator<Item = Slot> + use<> {
+        1..=self.run.addresses.len()
+    }
+
+    /// The impacts on a node that overlap an interval.
+    pub(super) fn impacts(&self, node: Slot, from: Micros, to: Micros) -> impl Iterator<Item = &Impact> {
+        let all = self.faults.iter().flat_map(|fault| &fault.impacts);
+        all.filter(move |impact| impact.node == node && impact.start <= to && from <= impact.end)
+    }
+
+    /// The route that a successful lookup returned. It is empty for "topic not exist".
+    pub(super) fn route(&self, op: &Op) -> Option<&Route> {
+        static EMPTY: Route = Route::new();
+        let is_answer = op.is_lookup() && op.is_ok();
+        is_answer.then(|| op.value.as_ref().map_or(Some(&EMPTY), |digest| self.routes.get(digest)))?
+    }
+
+    /// One line about an operation, for the proof of a violation.
+    pub(super) fn describe(&self, op: &Op) -> String {
+        let result = match (&op.request, op.outcome) {
+            (Request::Read { .. }, Outcome::Ok) => op.value.clone().unwrap_or_else(|| "not found".to_owned()),
+            (Request::Lookup { .. }, Outcome::Ok) => op
+                .value
+                .as_ref()
+                .map_or_else(|| "topic not exist".to_owned(), |digest| format!("route {digest}")),
+            (_, Outcome::Ok) => "ok".to_owned(),
+            (_, Outcome::NotSent) => "not sent".to_owned(),
+            (_, Outcome::Failed) => "failed".to_owned(),
+            (_, Outcome::Unknown | Outcome::TimedOut) => "unknown".to_owned(),
+        };
+        let revision = op.revision.map_or_else(String::new, |revision| format!(" at revision {revision}"));
+        let error = op.error.as_ref().map_or_else(String::new, |error| format!(" ({error})"));
+        let Op { node, connection, request, .. } = op;
+        let (start, end) = (seconds(op.start), seconds(op.end));
+        format!(
+            "{start:.4}-{end:.4} s, node {node}, connection {connection}: {request} -> {result}{revision}{error}"
+        )
+    }
+}
+
+impl Op {
+    pub(super) fn is_ok(&self) -> bool {
+        self.outcome == Outcome::Ok
+    }
+
+    /// Whether the request may take effect at any time after its start, or never.
+    pub(super) fn is_unknown(&self) -> bool {
+        matches!(self.outcome, Outcome::Unknown | Outcome::TimedOut)
+    }
+
+    pub(super) fn is_lookup(&self) -> bool {
+        matches!(self.request, Request::Lookup { .. })
+    }
+
+    pub(super) fn is_write(&self) -> bool {
+        matches!(self.request, Request::Write { .. } | Request::Register { .. })
+    }
+
+    pub(super) fn is_linearizable_read(&self) -> bool {
+        matches!(
+            self.request,
+            Request::Read { linearizable: true, .. } | Request::Lookup { linearizable: true }
+        )
+    }
+}
+
+pub(super) fn seconds(time: Micros) -> f64 {
+    time as f64 / SECOND as f64
+}
+
+/// The route that these live brokers add up to.
+pub(super) fn route_of<'a>(brokers: impl IntoIterator<Item = &'a Broker>) -> Route {
+    let mut route = Route::new();
+    for broker in brokers {
+        let group = route.entry(broker.group.clone()).or_default();
+        group.brokers.insert(broker.id, broker.address.clone());
+        if broker.id == 0 {
+            group.queues = broker.queues;
+        }
+    }
+    route
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mode = |linearizable: &bool| if *linearizable { "linearizable" } else { "local" };
+        match self {
+            Self::Write { key, value: Some(value) } => write!(f, "put {key}={value}"),
+            Self::Write { key, value: None } => write!(f, "delete {key}"),
+            Self::Read { key, linearizable } => write!(f, "{} get {key}", mode(linearizable)),
+            Self::Lookup { linearizable } => write!(f, "{} lookup", mode(linearizable)),
+            Self::Register { broker, .. } => write!(f, "register {broker}"),
+        }
+    }
+}
+
+impl fmt::Display for Broker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}={} with {} queues", self.group, self.id, self.address, self.queues)
+    }
+}
+
+impl fmt::Display for Group {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.brokers.iter().try_for_each(|(id, address)| write!(f, "{id}={address} "))?;
+        write!(f, "with {} queues", self.queues)
+    }
+}
+
+impl Role {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Leader => "leader",
+            Self::Follower => "follower",
+            Self::Leaderless => "no leader",
+            Self::Unreachable => "no answer",
+        }
+    }
+}
+
+impl Effect {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::Down => "down",
+            Self::Paused => "paused",
+            Self::CutOff => "cut off",
+            Self::Slow => "slow link",
+        }
+    }
+}

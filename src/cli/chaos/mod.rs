@@ -1,0 +1,62 @@
+//! `chaos`: injects faults into a cluster under load, records a history, and checks it. `docs/chaos.md` is the manual.
+
+mod args;
+mod checker;
+mod display;
+mod history;
+mod monitor;
+mod nemesis;
+mod recorder;
+mod report;
+mod run;
+mod target;
+mod workload;
+
+pub(crate) use args::Args;
+
+use super::Failure;
+use args::Action;
+use checker::Conclusion;
+use history::History;
+use std::path::Path;
+
+const VIOLATION: u8 = 6;
+const INCONCLUSIVE: u8 = 7;
+
+/// Runs the experiment, or checks an earlier one.
+///
+/// # Errors
+/// The run cannot start, violates a rule, or is inconclusive.
+pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
+    if let Some(Action::Check { file, report }) = &args.action {
+        return check(file, report.as_deref());
+    }
+    let (directory, target) = run::run(args).await?;
+    check(&directory.join(run::HISTORY_FILE), Some(&directory.join("report.html")))?;
+    // Unless the run has passed, the nodes' data is evidence.
+    target.remove_data();
+    Ok(())
+}
+
+fn check(file: &Path, page: Option<&Path>) -> Result<(), Failure> {
+    let history = History::read(file)?;
+    let verdict = checker::check(&history);
+    let report = report::Report::new(&history, &verdict);
+    if let Some(page) = page {
+        std::fs::write(page, report.html()).map_err(|e| {
+            Failure::refused(format!(
+                "cannot write {}: {e}. Choose another place for the report.",
+                page.display()
+            ))
+        })?;
+    }
+    let printed = report.print(file, page);
+    let (exit_code, message) = match verdict.conclusion() {
+        Conclusion::Pass => return Ok(printed?),
+        Conclusion::Violation => (VIOLATION, "the history violates a rule. Keep it for the bug report."),
+        Conclusion::Inconclusive => {
+            (INCONCLUSIVE, "the run is inconclusive. Run it longer, or on a less busy machine.")
+        }
+    };
+    Err(Failure { exit_code, ..Failure::refused(message.to_owned()) })
+}

@@ -1,0 +1,80 @@
+//! Polls the status of each node, for the history, the nemesis and the display.
+
+use super::history::{Micros, Record, Role, Slot, Status};
+use super::recorder::{Recorder, lock};
+use super::target::Target;
+use crate::admin::api::StatusView;
+use crate::cli::http;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+const PERIOD: Duration = Duration::from_millis(150);
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// The key of the mass eviction guard's alert.
+const GUARD_ALERT: &str = "eviction guard";
+
+pub(super) struct Monitor {
+    latest: Arc<Mutex<Vec<Status>>>,
+    _polls: JoinSet<()>,
+}
+
+impl Monitor {
+    pub(super) fn start(target: &Arc<Target>, recorder: &Arc<Recorder>) -> Self {
+        let slots = 1..=target.addresses().len();
+        let latest = slots.clone().map(|node| Status { node, ..Status::default() });
+        let latest = Arc::new(Mutex::new(latest.collect()));
+        let polls = slots.map(|slot| poll(slot, target.clone(), recorder.clone(), latest.clone()));
+        Self { _polls: polls.collect(), latest }
+    }
+
+    /// The latest status of each node, in slot order.
+    pub(super) fn statuses(&self) -> Vec<Status> {
+        lock(&self.latest).clone()
+    }
+
+    /// The leader, if every node has been found ready and led after the time `since`.
+    pub(super) fn healthy_leader(&self, since: Micros) -> Option<Slot> {
+        let statuses = self.statuses();
+        let is_healthy =
+            |status: &Status| status.start >= since && status.ready && status.role != Role::Leaderless;
+        let leaders = statuses.iter().filter(|status| status.role == Role::Leader);
+        Some(leaders.max_by_key(|status| status.term).filter(|_| statuses.iter().all(is_healthy))?.node)
+    }
+}
+
+async fn poll(node: Slot, target: Arc<Target>, recorder: Arc<Recorder>, latest: Arc<Mutex<Vec<Status>>>) {
+    let http = loop {
+        match target.http_address(node, TIMEOUT).await {
+            Some(http) => break http,
+            None => sleep(TIMEOUT).await,
+        }
+    };
+    loop {
+        let start = recorder.now();
+        let answer = http::status_at(http.clone(), TIMEOUT).await;
+        let status = answer.map_or_else(|_| Status::default(), |found| summarize(&found.status));
+        let status = Status { start, end: recorder.now(), node, ..status };
+        recorder.record(&Record::Status(status.clone()));
+        lock(&latest)[node - 1] = status;
+        sleep(PERIOD).await;
+    }
+}
+
+fn summarize(view: &StatusView) -> Status {
+    let role = match view.leader {
+        _ if view.stale => Role::Leaderless,
+        _ if view.leading => Role::Leader,
+        Some(_) => Role::Follower,
+        None => Role::Leaderless,
+    };
+    Status {
+        role,
+        ready: view.ready,
+        term: view.term,
+        revision: view.revision.unwrap_or(0),
+        guard: view.alerts.iter().any(|alert| alert.key == GUARD_ALERT),
+        ..Status::default()
+    }
+}

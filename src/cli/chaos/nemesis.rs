@@ -1,0 +1,269 @@
+//! Injects faults one after another, and heals each of them.
+
+use super::display::Display;
+use super::history::{Effect, Fault, Impact, Record, Slot};
+use super::monitor::Monitor;
+use super::recorder::Recorder;
+use super::target::{Action, Link, Links, Target};
+use clap::ValueEnum;
+use futures_util::future::join_all;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use rand::{RngExt, SeedableRng};
+use std::ops::Range;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+/// How long a fault lasts: from about an election to beyond the 3 s after which brokers give up and nodes count as behind.
+const FAULT_MILLIS: Range<u64> = 1500..4500;
+const QUIET_MILLIS: Range<u64> = 700..1500;
+const DELAY_MILLIS: Range<u64> = 50..400;
+const RECOVERY_WAIT: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum Kind {
+    /// Every fault that the cluster allows, in random order
+    Mix,
+    /// Only the workload
+    None,
+    /// kill -9 a random node
+    KillRandom,
+    /// kill -9 the leader
+    KillLeader,
+    /// kill -9 a majority
+    KillMajority,
+    /// kill -9 all nodes
+    KillAll,
+    /// Pause a random node
+    Pause,
+    /// Cut a random minority off
+    Partition,
+    /// Hold the bytes to or from a random node
+    PartitionOneWay,
+    /// Cut the leader off
+    PartitionLeader,
+    /// Delay the bytes to and from a random node
+    SlowLink,
+    /// Restart each node gracefully
+    RollingRestart,
+    /// Replace a member with an empty node
+    Replace,
+    /// Two overlapping faults at different nodes
+    TwoAtOnce,
+}
+
+impl Kind {
+    pub(super) fn name(self) -> String {
+        self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
+    }
+}
+
+pub(super) struct Nemesis<'a> {
+    pub(super) target: &'a Target,
+    pub(super) monitor: &'a Monitor,
+    pub(super) recorder: &'a Recorder,
+    pub(super) display: &'a Display,
+    /// Ends the current fault early, and the nemesis with it.
+    pub(super) stop: &'a CancellationToken,
+}
+
+impl Nemesis<'_> {
+    /// Injects each kind once, in random order, and repeats that. All faults are healed when it returns.
+    pub(super) async fn run(&self, kinds: &[Kind], seed: u64) {
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut remaining = Vec::new();
+        loop {
+            if remaining.is_empty() {
+                remaining = kinds.to_vec();
+                remaining.shuffle(&mut random);
+            }
+            let Some(kind) = remaining.pop() else { return self.stop.cancelled().await };
+            self.wait(millis(&mut random, QUIET_MILLIS)).await;
+            let injected = match self.recovered().await {
+                Ok(Some(leader)) => self.inject(kind, leader, &mut random).await,
+                Ok(None) => return,
+                Err(why) => Err(why),
+            };
+            if let Err(why) = injected {
+                self.display.event(&format!("no more faults: {why}"));
+                return self.recorder.problem(why);
+            }
+        }
+    }
+
+    async fn wait(&self, duration: Duration) {
+        self.stop.run_until_cancelled(sleep(duration)).await;
+    }
+
+    /// Waits until all nodes are ready, and returns the leader; `None` if the run ends first.
+    async fn recovered(&self) -> Result<Option<Slot>, String> {
+        let (since, deadline) = (self.recorder.now(), Instant::now() + RECOVERY_WAIT);
+        while !self.stop.is_cancelled() {
+            if self.target.reap() {
+                return Err("a node has exited".to_owned());
+            }
+            if let Some(leader) = self.monitor.healthy_leader(since) {
+                return Ok(Some(leader));
+            }
+            if Instant::now() > deadline {
+                return Err(format!("the cluster did not recover within {} s", RECOVERY_WAIT.as_secs()));
+            }
+            self.wait(Duration::from_millis(50)).await;
+        }
+        Ok(None)
+    }
+
+    async fn inject(&self, kind: Kind, leader: Slot, random: &mut StdRng) -> Result<(), String> {
+        // The same numbers are drawn whatever the cluster does, so that a seed repeats the schedule.
+        let mut nodes: Vec<Slot> = (1..=self.target.addresses().len()).collect();
+        nodes.shuffle(random);
+        let (length, delay) = (millis(random, FAULT_MILLIS), millis(random, DELAY_MILLIS));
+        let (coin, other_coin): (bool, bool) = (random.random(), random.random());
+        let (one, minority) = (&nodes[..1], &nodes[..((nodes.len() - 1) / 2).max(1)]);
+        let round = Round { nemesis: self, kind: kind.name(), length, impacts: Default::default() };
+        let both_ways = |side: &[Slot], link| links(side, &nodes, link, [true, true]);
+        let start = self.recorder.now();
+        let result = match kind {
+            Kind::Mix | Kind::None => Ok(()),
+            Kind::KillRandom => round.kill(one).await,
+            Kind::KillLeader => round.kill(&[leader]).await,
+            Kind::KillMajority => round.kill(&nodes[..=nodes.len() / 2]).await,
+            Kind::KillAll => round.kill(&nodes).await,
+            Kind::Pause => round.pause(one).await,
+            Kind::Partition => {
+                round.disturb(minority, Effect::CutOff, both_ways(minority, Link::Stalled)).await
+            }
+            Kind::PartitionLeader => {
+                round.disturb(&[leader], Effect::CutOff, both_ways(&[leader], Link::Stalled)).await
+            }
+            Kind::PartitionOneWay => {
+                round.disturb(one, Effect::CutOff, links(one, &nodes, Link::Stalled, [coin, !coin])).await
+            }
+            Kind::SlowLink => round.disturb(one, Effect::Slow, both_ways(one, Link::Delayed(delay))).await,
+            Kind::RollingRestart => round.restart_each(&nodes).await,
+            Kind::Replace => round.replace(nodes[0]).await,
+            Kind::TwoAtOnce => {
+                let (effect, link) =
+                    if coin { (Effect::CutOff, Link::Stalled) } else { (Effect::Slow, Link::Delayed(delay)) };
+                let second = async {
+                    self.wait(length / 3).await;
+                    if other_coin { round.kill(&nodes[1..2]).await } else { round.pause(&nodes[1..2]).await }
+                };
+                let (first, second) = tokio::join!(round.disturb(one, effect, both_ways(one, link)), second);
+                first.and(second)
+            }
+        };
+        let Round { kind, impacts, .. } = round;
+        let fault = Fault { kind, start, end: self.recorder.now(), impacts: impacts.into_inner() };
+        self.recorder.record(&Record::Fault(fault));
+        result
+    }
+}
+
+fn millis(random: &mut StdRng, range: Range<u64>) -> Duration {
+    Duration::from_millis(random.random_range(range))
+}
+
+/// The links between one side and all other nodes, in the given directions.
+fn links(side: &[Slot], all: &[Slot], link: Link, [outbound, inbound]: [bool; 2]) -> Links {
+    let mut links = Links::new();
+    for inside in side {
+        for outside in all.iter().filter(|node| !side.contains(node)) {
+            links.extend(outbound.then_some(((*inside, *outside), link)));
+            links.extend(inbound.then_some(((*outside, *inside), link)));
+        }
+    }
+    links
+}
+
+/// One fault in progress.
+struct Round<'a> {
+    nemesis: &'a Nemesis<'a>,
+    kind: String,
+    length: Duration,
+    impacts: std::cell::RefCell<Vec<Impact>>,
+}
+
+impl Round<'_> {
+    /// Shows and records an effect on some nodes for as long as `fault` runs.
+    async fn during(
+        &self,
+        nodes: &[Slot],
+        effect: Effect,
+        fault: impl Future<Output = Result<(), String>>,
+    ) -> Result<(), String> {
+        let Nemesis { recorder, display, .. } = self.nemesis;
+        let mut names: Vec<_> = nodes.iter().map(ToString::to_string).collect();
+        names.sort();
+        let names = format!("node{} {}", if nodes.len() > 1 { "s" } else { "" }, names.join(", "));
+        display.event(&format!("{}: {names} {}", self.kind, effect.name()));
+        nodes.iter().for_each(|node| display.injected(*node, effect, &self.kind));
+        let start = recorder.now();
+        let result = fault.await;
+        let end = recorder.now();
+        nodes.iter().for_each(|node| display.healed(*node));
+        self.impacts.borrow_mut().extend(nodes.iter().map(|&node| Impact { node, effect, start, end }));
+        result
+    }
+
+    async fn apply(&self, action: Action, nodes: &[Slot]) -> Result<(), String> {
+        join_all(nodes.iter().map(|node| self.nemesis.target.apply(action, *node)))
+            .await
+            .into_iter()
+            .collect()
+    }
+
+    /// Heals even if the injection failed, since it may have failed halfway.
+    async fn hold(
+        &self,
+        nodes: &[Slot],
+        [inject, heal]: [Action; 2],
+        length: Duration,
+    ) -> Result<(), String> {
+        let injected = self.apply(inject, nodes).await;
+        if injected.is_ok() {
+            self.nemesis.wait(length).await;
+        }
+        injected.and(self.apply(heal, nodes).await)
+    }
+
+    async fn kill(&self, nodes: &[Slot]) -> Result<(), String> {
+        self.during(nodes, Effect::Down, self.hold(nodes, [Action::Kill, Action::Start], self.length)).await
+    }
+
+    async fn pause(&self, nodes: &[Slot]) -> Result<(), String> {
+        self.during(nodes, Effect::Paused, self.hold(nodes, [Action::Pause, Action::Resume], self.length))
+            .await
+    }
+
+    async fn disturb(&self, nodes: &[Slot], effect: Effect, links: Links) -> Result<(), String> {
+        let fault = async {
+            self.nemesis.target.set_links(links);
+            self.nemesis.wait(self.length).await;
+            self.nemesis.target.set_links(Links::new());
+            Ok(())
+        };
+        self.during(nodes, effect, fault).await
+    }
+
+    async fn restart_each(&self, nodes: &[Slot]) -> Result<(), String> {
+        for node in nodes.chunks(1) {
+            self.during(node, Effect::Down, self.hold(node, [Action::Stop, Action::Start], self.length / 4))
+                .await?;
+            if self.nemesis.recovered().await?.is_none() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn replace(&self, node: Slot) -> Result<(), String> {
+        let fault = async {
+            self.apply(Action::Kill, &[node]).await?;
+            self.nemesis.wait(self.length / 2).await;
+            self.nemesis.target.replace(node).await
+        };
+        self.during(&[node], Effect::Down, fault).await
+    }
+}

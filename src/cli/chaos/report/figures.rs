@@ -1,0 +1,61 @@
+//! What each kind of fault cost the clients.
+
+use crate::cli::chaos::checker::failed_lookups_at_healthy_nodes;
+use crate::cli::chaos::history::{BrokerEvent, History, Micros, Op};
+use std::collections::BTreeMap;
+
+/// The row of the time before the first fault.
+const NO_FAULT: &str = "(no fault)";
+
+#[derive(Debug, Default)]
+pub(super) struct Figures {
+    pub(super) count: usize,
+    /// The longest time in which no node acknowledged a write.
+    pub(super) write_outage: Micros,
+    pub(super) failed_lookups: usize,
+    /// The longest time from a broker's death to the last lookup that showed it at an untouched node.
+    pub(super) dead_broker: Option<Micros>,
+}
+
+/// The figures by kind of fault. The recovery from a fault counts toward it, until the next one starts.
+pub(super) fn by_kind(history: &History) -> BTreeMap<&str, Figures> {
+    let kind_at = |time: Micros| {
+        let started = history.faults.partition_point(|fault| fault.start <= time);
+        started.checked_sub(1).map_or(NO_FAULT, |last| &history.faults[last].kind)
+    };
+    let mut kinds = BTreeMap::<_, Figures>::new();
+    for fault in &history.faults {
+        kinds.entry(&*fault.kind).or_default().count += 1;
+    }
+    let mut acknowledged: Vec<_> =
+        history.ops.iter().filter(|op| op.is_write() && op.is_ok()).map(|op| op.end).collect();
+    // An outage may last until the end.
+    acknowledged.extend(history.ops.iter().filter(|op| op.is_write()).map(|op| op.end).max());
+    acknowledged.sort_unstable();
+    for pair in acknowledged.windows(2) {
+        let figures = kinds.entry(kind_at(pair[1])).or_default();
+        figures.write_outage = figures.write_outage.max(pair[1] - pair[0]);
+    }
+    for op in failed_lookups_at_healthy_nodes(history) {
+        kinds.entry(kind_at(op.start)).or_default().failed_lookups += 1;
+    }
+    for death in history.brokers.iter().filter(|event| !event.alive) {
+        let figures = kinds.entry(kind_at(death.at)).or_default();
+        figures.dead_broker = figures.dead_broker.max(Some(stay(history, death)));
+    }
+    kinds
+}
+
+fn stay(history: &History, death: &BrokerEvent) -> Micros {
+    let dead = &death.broker;
+    let restarts =
+        |event: &&BrokerEvent| event.alive && event.at >= death.at && event.broker.address == dead.address;
+    let restart = history.brokers.iter().find(restarts).map_or(Micros::MAX, |event| event.at);
+    let shows = |op: &&Op| {
+        let group = history.route(op).and_then(|route| route.get(&dead.group));
+        group.is_some_and(|group| group.brokers.values().any(|address| *address == dead.address))
+            && history.impacts(op.node, op.start, op.end).next().is_none()
+    };
+    let later = &history.ops[history.ops.partition_point(|op| op.start < death.at)..];
+    later.iter().take_while(|op| op.end < restart).filter(shows).last().map_or(0, |op| op.start - death.at)
+}

@@ -1,0 +1,16 @@
+//! HTML helpers. A history can come from anybody, so all of its text is escaped.
+
+pub(super) fn escape(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+}
+
+pub(super) fn table<const N: usize>(header: [&str; N], rows: &[[String; N]]) -> String {
+    let head: String = header.iter().map(|cell| format!("<th>{}</th>", escape(cell))).collect();
+    let row = |row: &[String; N]| {
+        format!(
+            "<tr>{}</tr>\n",
+            row.iter().map(|cell| format!("<td>{}</td>", escape(cell))).collect::<String>()
+        )
+    };
+    format!("<table>\n<tr>{head}</tr>\n{}</table>\n", rows.iter().map(row).collect::<String>())
+}

@@ -1,0 +1,142 @@
+//! The result of a run, as text and as one self-contained HTML page.
+
+mod figures;
+mod markup;
+mod timeline;
+
+use super::checker::{Conclusion, Verdict};
+use super::history::{History, Outcome, seconds};
+use crate::cli::output;
+use markup::{escape, table};
+use std::io;
+use std::path::Path;
+
+const RULE_COLUMNS: [&str; 3] = ["RULE", "EXERCISED", "VIOLATIONS"];
+const FAULT_COLUMNS: [&str; 5] =
+    ["FAULT", "COUNT", "LONGEST WRITE OUTAGE", "FAILED LOOKUPS AT HEALTHY NODES", "DEAD BROKER STAYED"];
+/// CSS classes and their labels.
+const LEGEND: [(&str, &str); 10] = [
+    ("leader", "leader"),
+    ("follower", "follower"),
+    ("leaderless", "no leader"),
+    ("unreachable", "no answer"),
+    ("down", "down"),
+    ("paused", "paused"),
+    ("cut-off", "cut off"),
+    ("slow", "slow link"),
+    ("lookups", "lookups"),
+    ("writes", "writes"),
+];
+
+pub(super) struct Report<'a> {
+    history: &'a History,
+    verdict: &'a Verdict,
+    faults: Vec<[String; 5]>,
+}
+
+impl<'a> Report<'a> {
+    pub(super) fn new(history: &'a History, verdict: &'a Verdict) -> Self {
+        let duration = |time| format!("{:.2} s", seconds(time));
+        let row = |(kind, figures): (&str, figures::Figures)| {
+            [
+                kind.to_owned(),
+                figures.count.to_string(),
+                duration(figures.write_outage),
+                figures.failed_lookups.to_string(),
+                figures.dead_broker.map_or_else(|| "-".to_owned(), duration),
+            ]
+        };
+        Self { history, verdict, faults: figures::by_kind(history).into_iter().map(row).collect() }
+    }
+
+    fn conclusion(&self) -> &'static str {
+        match self.verdict.conclusion() {
+            Conclusion::Pass => "pass",
+            Conclusion::Violation => "violation",
+            Conclusion::Inconclusive => "inconclusive",
+        }
+    }
+
+    fn totals(&self) -> String {
+        let ops = &self.history.ops;
+        let count = |outcomes: &[Outcome]| ops.iter().filter(|op| outcomes.contains(&op.outcome)).count();
+        format!(
+            "{} operations ({} ok, {} failed, {} unknown) and {} faults in {:.0} s",
+            ops.len(),
+            count(&[Outcome::Ok]),
+            count(&[Outcome::Failed, Outcome::NotSent]),
+            count(&[Outcome::Unknown, Outcome::TimedOut]),
+            self.history.faults.len(),
+            seconds(ops.last().map_or(0, |op| op.end)),
+        )
+    }
+
+    fn rules(&self) -> Vec<[String; 3]> {
+        let rules = self.verdict.rules.iter();
+        rules
+            .map(|(name, found)| {
+                [(*name).to_owned(), found.exercised.to_string(), found.violated.to_string()]
+            })
+            .collect()
+    }
+
+    /// The violations with their proofs, and the doubts.
+    fn findings(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (rule, finding) in &self.verdict.rules {
+            for violation in &finding.violations {
+                lines.push(format!("Violation of \"{rule}\": {}", violation.summary));
+                lines.extend(violation.proof.iter().map(|line| format!("    {line}")));
+            }
+        }
+        lines.extend(self.verdict.doubts.iter().map(|doubt| format!("Inconclusive: {doubt}")));
+        lines
+    }
+
+    pub(super) fn print(&self, file: &Path, page: Option<&Path>) -> io::Result<()> {
+        output::line("")?;
+        output::table(FAULT_COLUMNS, self.faults.clone())?;
+        output::line("")?;
+        output::table(RULE_COLUMNS, self.rules())?;
+        let mut lines = self.findings();
+        if !lines.is_empty() {
+            lines.insert(0, String::new());
+        }
+        lines.extend([String::new(), format!("History: {}", file.display())]);
+        lines.extend(page.map(|page| format!("Report:  {}", page.display())));
+        lines.push(format!("Repeat:  {}", self.history.run.command));
+        lines.push(format!("{}: {}", self.conclusion(), self.totals()));
+        output::lines(&lines)
+    }
+
+    pub(super) fn html(&self) -> String {
+        let (conclusion, seed) = (self.conclusion(), self.history.run.seed);
+        let legend: String =
+            LEGEND.iter().map(|(class, label)| format!(r#"<span class="{class}">{label}</span> "#)).collect();
+        format!(
+            r#"<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<title>Chaos run {seed}: {conclusion}</title>
+<style>{style}</style>
+<h1>Chaos run: <span class="{conclusion}">{conclusion}</span></h1>
+<p>{totals}. Repeat it with <code>{command}</code></p>
+<pre>{findings}</pre>
+{timeline}
+<p class="legend">{legend}</p>
+<h2>Faults</h2>
+{faults}<h2>Rules</h2>
+{rules}</html>
+"#,
+            style = include_str!("style.css"),
+            totals = self.totals(),
+            command = escape(&self.history.run.command),
+            findings = escape(&self.findings().join("\n")),
+            timeline = timeline::render(self.history),
+            faults = table(FAULT_COLUMNS, &self.faults),
+            rules = table(RULE_COLUMNS, &self.rules()),
+        )
+    }
+}

@@ -1,0 +1,155 @@
+//! A cluster of child processes on a loopback address of its own.
+
+use super::network::Network;
+use crate::cli::Failure;
+use crate::cli::chaos::history::{Note, Record, Slot};
+use crate::cli::chaos::recorder::{Recorder, lock};
+use crate::cli::dev::fitting_connection_limit;
+use crate::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
+use rustix::process::{Pid, Signal, kill_process};
+use std::fs::File;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+
+/// The RocketMQ port of the first node. It is below the ephemeral ports, so it stays free while the node is down.
+const FIRST_PORT: u16 = 19_876;
+const STOP_WAIT: Duration = Duration::from_secs(60);
+/// The exit code of a node that cannot listen.
+const CANNOT_LISTEN: i32 = 3;
+
+pub(in crate::cli::chaos) struct Children {
+    host: Ipv4Addr,
+    directory: PathBuf,
+    recorder: Arc<Recorder>,
+    pub(super) network: Network,
+    nodes: Mutex<Vec<Node>>,
+}
+
+struct Node {
+    id: u64,
+    process: Option<Child>,
+}
+
+fn socket(host: Ipv4Addr, slot: Slot, distance: u16) -> SocketAddr {
+    (host, FIRST_PORT + u16::try_from(slot - 1).unwrap_or(0) + distance).into()
+}
+
+impl Children {
+    /// Starts the proxies, but no node.
+    pub(in crate::cli::chaos) async fn new(
+        count: usize,
+        directory: &Path,
+        recorder: Arc<Recorder>,
+    ) -> Result<Self, Failure> {
+        // All of 127.0.0.0/8 is loopback. An address per process keeps concurrent runs apart.
+        let [_, high, middle, low] = std::process::id().to_be_bytes();
+        let host = Ipv4Addr::new(127, 64 | high & 63, middle, low);
+        let peer_ports: Vec<_> = (1..=count).map(|slot| socket(host, slot, PEER_PORT_DISTANCE)).collect();
+        let network = Network::start(host, &peer_ports).await.map_err(|e| {
+            Failure::listen(format!("cannot listen on {host}: {e}. Check that the loopback interface is up."))
+        })?;
+        let nodes = Mutex::new((1..).take(count).map(|id| Node { id, process: None }).collect());
+        Ok(Self { host, directory: directory.to_owned(), recorder, network, nodes })
+    }
+
+    pub(super) fn addresses(&self, distance: u16) -> Vec<String> {
+        (1..=self.network.addresses.len()).map(|slot| socket(self.host, slot, distance).to_string()).collect()
+    }
+
+    fn log(&self, id: u64) -> PathBuf {
+        self.directory.join(format!("node-{id}.log"))
+    }
+
+    pub(super) fn data(&self) -> PathBuf {
+        self.directory.join("data")
+    }
+
+    pub(super) fn start(&self, slot: Slot) -> Result<(), String> {
+        let mut nodes = lock(&self.nodes);
+        let members =
+            nodes.iter().zip(&self.network.addresses).map(|(node, proxy)| format!("{}={proxy}", node.id));
+        let members = members.collect::<Vec<_>>().join(",");
+        let node = &mut nodes[slot - 1];
+        if node.process.is_some() {
+            return Ok(());
+        }
+        let spawn = || {
+            let log = File::options().create(true).append(true).open(self.log(node.id))?;
+            Command::new(std::env::current_exe()?)
+                .args(["serve", "-DhttpTrustLoopback=true", "--data"])
+                .arg(self.data().join(format!("node-{}", node.id)))
+                .arg(format!("--node-id={}", node.id))
+                .arg(format!("--members={members}"))
+                .arg(format!("--listen={}", socket(self.host, slot, 0)))
+                .arg(format!("--peer-listen={}", socket(self.host, slot, PEER_PORT_DISTANCE)))
+                .arg(format!("--http-listen={}", socket(self.host, slot, HTTP_PORT_DISTANCE)))
+                .args(fitting_connection_limit())
+                .stdin(Stdio::null())
+                .stdout(log.try_clone()?)
+                .stderr(log)
+                // Ctrl-C must reach only this process, which still needs the nodes for its last checks.
+                .process_group(0)
+                .kill_on_drop(true)
+                .spawn()
+        };
+        node.process = Some(spawn().map_err(|e| format!("cannot start node {slot}: {e}"))?);
+        Ok(())
+    }
+
+    pub(super) fn signal(&self, slot: Slot, signal: Signal) {
+        let nodes = lock(&self.nodes);
+        let id = nodes[slot - 1].process.as_ref().and_then(Child::id);
+        if let Some(pid) = id.and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
+            let _already_gone = kill_process(pid, signal);
+        }
+    }
+
+    /// Sends a signal and waits until the node has exited.
+    pub(super) async fn stop(&self, slot: Slot, signal: Signal) -> Result<(), String> {
+        self.reap();
+        self.signal(slot, signal);
+        let Some(mut process) = lock(&self.nodes)[slot - 1].process.take() else { return Ok(()) };
+        if timeout(STOP_WAIT, process.wait()).await.is_err() {
+            drop(process.kill().await);
+            return Err(format!("node {slot} did not stop within {} s", STOP_WAIT.as_secs()));
+        }
+        Ok(())
+    }
+
+    /// Gives a stopped node a new id, and with it an empty data directory. Returns both ids and the peer address.
+    pub(super) fn renumber(&self, slot: Slot) -> (u64, u64, String) {
+        let mut nodes = lock(&self.nodes);
+        let old = nodes[slot - 1].id;
+        let new = old + nodes.len() as u64;
+        nodes[slot - 1].id = new;
+        (old, new, self.network.addresses[slot - 1].to_string())
+    }
+
+    /// Records the nodes that have exited by themselves, and returns whether there were any.
+    pub(super) fn reap(&self) -> bool {
+        let mut any = false;
+        for node in lock(&self.nodes).iter_mut() {
+            let Some(status) = node.process.as_mut().and_then(|process| process.try_wait().ok()?) else {
+                continue;
+            };
+            (node.process, any) = (None, true);
+            self.record_exit(node.id, status);
+        }
+        any
+    }
+
+    fn record_exit(&self, id: u64, status: ExitStatus) {
+        use std::os::unix::process::ExitStatusExt;
+        let text = format!("node {id} exited ({status}); see {}", self.log(id).display());
+        let note = Note { at: self.recorder.now(), text };
+        // A taken port, the user's own `kill` and the OOM killer are not the node's fault.
+        let is_external = matches!(status.code(), Some(0 | CANNOT_LISTEN))
+            || status.signal() == Some(Signal::KILL.as_raw());
+        self.recorder.record(&if is_external { Record::Problem(note) } else { Record::Crash(note) });
+    }
+}

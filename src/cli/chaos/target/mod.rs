@@ -1,0 +1,131 @@
+//! The cluster under test: how its nodes are stopped, paused and cut off.
+
+mod children;
+mod commands;
+mod network;
+
+pub(super) use children::Children;
+pub(super) use commands::Commands;
+pub(super) use network::{Link, Links};
+
+use super::history::Slot;
+use crate::admin::api::{MemberChangeRequest, MemberView};
+use crate::cli::http;
+use crate::config::HTTP_PORT_DISTANCE;
+use hyper::Method;
+use rustix::process::Signal;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const REPLACE_WAIT: Duration = Duration::from_secs(60);
+
+pub(super) enum Target {
+    /// Nodes that this process starts.
+    Own(Children),
+    /// A cluster that was running before.
+    Attached { addresses: Vec<String>, commands: Commands },
+}
+
+/// Something that can be done to one node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Action {
+    Kill,
+    /// Stops it gracefully.
+    Stop,
+    Start,
+    Pause,
+    Resume,
+}
+
+impl Target {
+    /// The RocketMQ addresses, in slot order.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        match self {
+            Self::Own(children) => children.addresses(0),
+            Self::Attached { addresses, .. } => addresses.clone(),
+        }
+    }
+
+    /// The HTTP address of a node, if it has one that answers.
+    pub(super) async fn http_address(&self, slot: Slot, timeout: Duration) -> Option<String> {
+        match self {
+            Self::Own(children) => Some(children.addresses(HTTP_PORT_DISTANCE).swap_remove(slot - 1)),
+            Self::Attached { addresses, .. } => {
+                Some(http::locate(&addresses[slot - 1], timeout).await.ok()?.http)
+            }
+        }
+    }
+
+    pub(super) async fn apply(&self, action: Action, slot: Slot) -> Result<(), String> {
+        match self {
+            Self::Own(children) => match action {
+                Action::Kill => children.stop(slot, Signal::KILL).await,
+                Action::Stop => children.stop(slot, Signal::TERM).await,
+                Action::Start => children.start(slot),
+                Action::Pause | Action::Resume => {
+                    children.signal(slot, if action == Action::Pause { Signal::STOP } else { Signal::CONT });
+                    Ok(())
+                }
+            },
+            Self::Attached { addresses, commands } => {
+                let command = match action {
+                    Action::Kill | Action::Stop => &commands.stop,
+                    Action::Start => &commands.start,
+                    Action::Pause => &commands.pause,
+                    Action::Resume => &commands.resume,
+                };
+                commands::run(command.as_deref(), slot, &addresses[slot - 1]).await
+            }
+        }
+    }
+
+    /// Replaces all link faults. Only own nodes have proxies.
+    pub(super) fn set_links(&self, links: Links) {
+        if let Self::Own(children) = self {
+            children.network.set(links);
+        }
+    }
+
+    /// Starts an empty node in the slot of a stopped one, and makes it a member in its place.
+    pub(super) async fn replace(&self, slot: Slot) -> Result<(), String> {
+        let Self::Own(children) = self else { return Err("only own nodes can be replaced".to_owned()) };
+        let (old, id, address) = children.renumber(slot);
+        children.start(slot)?;
+        let body = serde_json::to_string(&MemberChangeRequest::Replace { old, id, address });
+        let body = body.map_err(|e| e.to_string())?;
+        let members = children.addresses(HTTP_PORT_DISTANCE);
+        let member = &members[slot % members.len()];
+        let deadline = Instant::now() + REPLACE_WAIT;
+        loop {
+            // The request resumes an interrupted replacement, and fails until the new node listens.
+            let request = http::api_at(member, Method::POST, "/api/v1/members", body.clone(), REPLACE_WAIT);
+            match request.await.map(drop::<Vec<MemberView>>) {
+                Ok(()) => return Ok(()),
+                Err(failure) if Instant::now() > deadline => {
+                    return Err(format!("cannot replace node {old}: {}", failure.message));
+                }
+                Err(_) => sleep(Duration::from_millis(200)).await,
+            }
+        }
+    }
+
+    /// Records the own nodes that have exited by themselves, and returns whether there were any.
+    pub(super) fn reap(&self) -> bool {
+        matches!(self, Self::Own(children) if children.reap())
+    }
+
+    /// Kills the own nodes.
+    pub(super) async fn shut_down(&self) {
+        let Self::Own(children) = self else { return };
+        for slot in 1..=self.addresses().len() {
+            drop(children.stop(slot, Signal::KILL).await);
+        }
+    }
+
+    /// Deletes the data directories of the own nodes.
+    pub(super) fn remove_data(&self) {
+        if let Self::Own(children) = self {
+            drop(std::fs::remove_dir_all(children.data()));
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! A TCP proxy in front of each node's peer port, which delays or holds the bytes between chosen nodes.
+//!
+//! All nodes must be started with the same member list, so a proxy cannot tell its callers apart by address. It reads the
+//! caller's id from the first message of the peer handshake, whose layout is the same in all versions.
+
+use crate::cli::chaos::history::Slot;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+use storage::{LogId, Vote};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+
+const HELLO_BYTES_MAX: u32 = 4 << 10;
+/// The HMAC that follows the hello in its frame.
+const PROOF_BYTES: usize = 32;
+const CHUNK_BYTES: usize = 16 << 10;
+/// Chunks in flight per direction. Beyond them the sender feels back pressure, as with a full TCP window.
+const CHUNKS_MAX: usize = 256;
+
+/// What happens to the bytes from one node to another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::cli::chaos) enum Link {
+    /// They arrive when the link is healed, as TCP would retransmit them.
+    Stalled,
+    Delayed(Duration),
+}
+
+/// The faulty links, by sender and receiver.
+pub(in crate::cli::chaos) type Links = BTreeMap<(Slot, Slot), Link>;
+
+pub(super) struct Network {
+    links: watch::Sender<Links>,
+    /// The proxies' addresses, in slot order.
+    pub(super) addresses: Vec<SocketAddr>,
+    _proxies: JoinSet<()>,
+}
+
+impl Network {
+    pub(super) async fn start(host: Ipv4Addr, peer_ports: &[SocketAddr]) -> io::Result<Self> {
+        let (links, mut addresses, mut proxies) = (watch::Sender::default(), Vec::new(), JoinSet::new());
+        for (slot, upstream) in (1..).zip(peer_ports) {
+            let listener = TcpListener::bind((host, 0)).await?;
+            addresses.push(listener.local_addr()?);
+            let proxy =
+                Proxy { slot, slots: peer_ports.len(), upstream: *upstream, links: links.subscribe() };
+            proxies.spawn(proxy.serve(listener));
+        }
+        Ok(Self { links, addresses, _proxies: proxies })
+    }
+
+    pub(super) fn set(&self, links: Links) {
+        self.links.send_replace(links);
+    }
+}
+
+#[derive(Clone)]
+struct Proxy {
+    slot: Slot,
+    slots: usize,
+    upstream: SocketAddr,
+    links: watch::Receiver<Links>,
+}
+
+impl Proxy {
+    async fn serve(self, listener: TcpListener) {
+        let mut connections = JoinSet::new();
+        loop {
+            match listener.accept().await {
+                Ok((caller, _)) => drop(connections.spawn(self.clone().relay(caller))),
+                Err(_) => sleep(Duration::from_millis(50)).await,
+            }
+            while connections.try_join_next().is_some() {}
+        }
+    }
+
+    async fn relay(self, mut caller: TcpStream) -> io::Result<()> {
+        let mut node = TcpStream::connect(self.upstream).await?;
+        caller.set_nodelay(true)?;
+        node.set_nodelay(true)?;
+        // The challenge is only a nonce, so letting it through a partition tells the caller nothing.
+        caller.write_all(&read_frame(&mut node).await?).await?;
+        let hello = read_frame(&mut caller).await?;
+        let from = slot_of(caller_id(&hello)?, self.slots);
+        let ((from_caller, to_caller), (from_node, to_node)) = (caller.into_split(), node.into_split());
+        tokio::join!(
+            self.pump((from, self.slot), hello, from_caller, to_node),
+            self.pump((self.slot, from), Vec::new(), from_node, to_caller),
+        );
+        Ok(())
+    }
+
+    /// Copies one direction. The end of the stream is held and delayed like its bytes.
+    async fn pump(
+        &self,
+        link: (Slot, Slot),
+        first: Vec<u8>,
+        mut reader: OwnedReadHalf,
+        mut writer: OwnedWriteHalf,
+    ) {
+        let (sender, mut chunks) = mpsc::channel(CHUNKS_MAX);
+        let read = async move {
+            let mut chunk = first;
+            while sender.send((Instant::now(), chunk)).await.is_ok() {
+                chunk = Vec::with_capacity(CHUNK_BYTES);
+                if !matches!(reader.read_buf(&mut chunk).await, Ok(1..)) {
+                    drop(sender.send((Instant::now(), Vec::new())).await);
+                    break;
+                }
+            }
+        };
+        let mut links = self.links.clone();
+        let write = async move {
+            while let Some((sent, chunk)) = chunks.recv().await {
+                let open = links.wait_for(|links| links.get(&link) != Some(&Link::Stalled)).await;
+                if let Ok(Some(Link::Delayed(delay))) = open.map(|links| links.get(&link).copied()) {
+                    sleep_until(sent + delay).await;
+                }
+                if writer.write_all(&chunk).await.is_err() {
+                    break;
+                }
+            }
+        };
+        tokio::join!(read, write);
+    }
+}
+
+/// A replacement's id is its predecessor's plus the number of slots.
+fn slot_of(id: u64, slots: usize) -> Slot {
+    usize::try_from(id).unwrap_or(0).saturating_sub(1) % slots + 1
+}
+
+/// A frame of the handshake, with its length.
+async fn read_frame(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
+    let length = stream.read_u32().await?;
+    let mut frame = length.to_be_bytes().to_vec();
+    stream.take(length.min(HELLO_BYTES_MAX).into()).read_to_end(&mut frame).await?;
+    Ok(frame)
+}
+
+fn caller_id(frame: &[u8]) -> io::Result<u64> {
+    #[derive(Deserialize)]
+    enum Channel {
+        Control,
+        Append,
+        Snapshot,
+        Call,
+        Message(#[expect(dead_code, reason = "only its size matters")] u8),
+    }
+    type NodeInfo = (Option<u128>, u64, u128, u64, Option<Vote>, Option<LogId>, Option<LogId>, bool);
+    type Hello = (u16, Channel, u64, Option<u128>, NodeInfo, [u64; 4]);
+    let bytes = frame.get(size_of::<u32>()..frame.len().saturating_sub(PROOF_BYTES)).unwrap_or_default();
+    let (.., (_, node_id, ..), _): Hello =
+        storage::format::decode("hello", bytes).map_err(io::Error::other)?;
+    Ok(node_id)
+}

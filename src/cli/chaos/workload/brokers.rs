@@ -1,0 +1,158 @@
+//! Simulated brokers. Like real ones, each sends to every node, whatever state that node is in.
+
+use super::session::{Session, Shared};
+use crate::cli::chaos::history::{Broker, BrokerEvent, Record, Request, Route, route_of};
+use rand::RngExt;
+use rand::rngs::StdRng;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+/// Pairs of a master and a slave. With one death in three seconds, so many stay below the mass eviction guard's share.
+const GROUPS: usize = 5;
+/// A broker alternates between registrations and heartbeats at this interval.
+const BEAT: Duration = Duration::from_millis(400);
+const STEP: Duration = Duration::from_millis(300);
+/// One broker dies in this many steps.
+const STEPS_PER_DEATH: u32 = 10;
+
+struct Process {
+    state: watch::Sender<Broker>,
+    /// A task per node. Aborting them closes the connections.
+    connections: JoinSet<()>,
+}
+
+pub(super) struct Brokers {
+    shared: Arc<Shared>,
+    random: StdRng,
+    /// The master and the slave of each group, by broker id.
+    groups: Vec<[Process; 2]>,
+    /// Every address that was used, for the cleanup.
+    pub(super) started: Vec<Broker>,
+    epoch: u64,
+}
+
+impl Brokers {
+    pub(super) fn start(shared: Arc<Shared>, random: StdRng) -> Self {
+        let mut brokers = Self { shared, random, groups: Vec::new(), started: Vec::new(), epoch: 0 };
+        for group in 0..GROUPS {
+            let group = format!("{}-{group}", brokers.shared.name);
+            let pair = [0, 1].map(|id| {
+                let address = brokers.new_address();
+                brokers.spawn(Broker { group: group.clone(), address, id, epoch: 0, queues: 1 })
+            });
+            brokers.groups.push(pair);
+        }
+        brokers
+    }
+
+    /// The route that the live brokers add up to.
+    pub(super) fn model(&self) -> Route {
+        let brokers: Vec<_> =
+            self.groups.iter().flatten().map(|process| process.state.borrow().clone()).collect();
+        route_of(&brokers)
+    }
+
+    pub(super) async fn stop(&mut self) {
+        for process in self.groups.iter_mut().flatten() {
+            process.connections.shutdown().await;
+        }
+    }
+
+    /// An address that no real broker has: `.invalid` never resolves.
+    fn new_address(&self) -> String {
+        format!("{}.invalid:{}", self.shared.name, self.started.len() + 1)
+    }
+
+    fn record(&self, broker: &Broker, alive: bool) {
+        let recorder = &self.shared.recorder;
+        recorder.record(&Record::Broker(BrokerEvent { at: recorder.now(), broker: broker.clone(), alive }));
+    }
+
+    fn spawn(&mut self, broker: Broker) -> Process {
+        self.epoch += 1;
+        let broker = Broker { epoch: self.epoch, ..broker };
+        self.record(&broker, true);
+        if self.started.iter().all(|known| known.address != broker.address) {
+            self.started.push(broker.clone());
+        }
+        let state = watch::Sender::new(broker);
+        let sessions = (1..=self.shared.addresses.len()).map(|node| Session::new(self.shared.clone(), node));
+        Process { connections: sessions.map(|session| register(session, state.subscribe())).collect(), state }
+    }
+
+    /// Changes the brokers until `stop`. All of them are alive when it returns.
+    pub(super) async fn churn(&mut self, stop: &CancellationToken) {
+        for step in 0.. {
+            if stop.run_until_cancelled(sleep(STEP)).await.is_none() {
+                return;
+            }
+            // Group 0 only changes its topic, so that the topic always has a route.
+            let group = self.random.random_range(1..GROUPS);
+            if step % STEPS_PER_DEATH == 1 {
+                self.restart(group, stop).await;
+            } else if self.random.random_ratio(1, 5) {
+                self.swap(group);
+            } else {
+                let group = self.random.random_range(0..GROUPS);
+                self.change(group, 0, |master| master.queues += 1);
+            }
+        }
+    }
+
+    fn change(&self, group: usize, id: usize, change: impl FnOnce(&mut Broker)) {
+        let state = &self.groups[group][id].state;
+        let mut broker = state.borrow().clone();
+        change(&mut broker);
+        self.record(&broker, true);
+        state.send_replace(broker);
+    }
+
+    fn swap(&mut self, group: usize) {
+        let queues = self.groups[group][0].state.borrow().queues;
+        self.groups[group].swap(0, 1);
+        self.epoch += 1;
+        for (index, id) in [(1, 1), (0, 0)] {
+            self.change(group, index, |broker| {
+                (broker.id, broker.epoch, broker.queues) = (id, self.epoch, queues)
+            });
+        }
+    }
+
+    /// Kills a broker, and starts another one at the same or at a new address.
+    async fn restart(&mut self, group: usize, stop: &CancellationToken) {
+        let id = self.random.random_range(0..2);
+        let mut broker = self.groups[group][id].state.borrow().clone();
+        self.record(&broker, false);
+        self.groups[group][id].connections.shutdown().await;
+        // An immediate restart races with the disconnect of the old process.
+        let is_immediate = self.random.random_ratio(1, 4);
+        let downtime = Duration::from_millis(self.random.random_range(500..2500));
+        if !is_immediate {
+            stop.run_until_cancelled(sleep(downtime)).await;
+        }
+        if self.random.random() {
+            broker.address = self.new_address();
+        }
+        self.groups[group][id] = self.spawn(broker);
+    }
+}
+
+/// Keeps a broker registered at one node.
+async fn register(mut session: Session, mut state: watch::Receiver<Broker>) {
+    let mut acknowledged: Option<Broker> = None;
+    loop {
+        let broker = state.borrow_and_update().clone();
+        let incremental =
+            acknowledged.is_some_and(|last| last.epoch == broker.epoch && last.queues < broker.queues);
+        let op = session.call(Request::Register { broker: broker.clone(), incremental }).await;
+        if timeout(BEAT, state.changed()).await.is_err() {
+            session.heartbeat(&broker).await;
+            drop(timeout(BEAT, state.changed()).await);
+        }
+        acknowledged = op.is_ok().then_some(broker);
+    }
+}

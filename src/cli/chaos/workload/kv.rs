@@ -1,0 +1,65 @@
+//! KV clients. Few keys and few values make many writes change nothing, which is where a server takes shortcuts.
+
+use super::session::Session;
+use crate::cli::chaos::history::Request;
+use crate::cli::chaos::recorder::lock;
+use rand::RngExt;
+use rand::rngs::StdRng;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::sleep;
+
+const ACTIVE_KEYS: usize = 3;
+const VALUES: [Option<&str>; 3] = [Some("a"), Some("b"), None];
+/// A key is retired when its budget is spent. The search for an order is exponential in the writes with an unknown
+/// outcome, and each of them can explain one wrong read, so they cost more.
+const BUDGET: u32 = 400;
+const UNKNOWN_COST: u32 = 150;
+
+/// The keys in use, each with its generation and the budget that it has spent.
+#[derive(Default)]
+pub(super) struct Keys(Mutex<[(u32, u32); ACTIVE_KEYS]>);
+
+fn key(index: usize, generation: u32) -> String {
+    format!("key-{index}-{generation}")
+}
+
+impl Keys {
+    /// Every key that may have been written.
+    pub(super) fn all(&self) -> Vec<String> {
+        let keys = lock(&self.0).into_iter().enumerate();
+        keys.flat_map(|(index, (latest, _))| (0..=latest).map(move |generation| key(index, generation)))
+            .collect()
+    }
+
+    fn charge(&self, index: usize, generation: u32, cost: u32) {
+        let (current, spent) = &mut lock(&self.0)[index];
+        if *current == generation {
+            *spent += cost;
+        }
+        if *spent >= BUDGET {
+            (*current, *spent) = (*current + 1, 0);
+        }
+    }
+}
+
+pub(super) async fn run(mut session: Session, keys: Arc<Keys>, mut random: StdRng) {
+    loop {
+        let index = random.random_range(0..ACTIVE_KEYS);
+        let (generation, _) = lock(&keys.0)[index];
+        let key = key(index, generation);
+        let request = if random.random() {
+            let value = VALUES[random.random_range(0..VALUES.len())].map(str::to_owned);
+            Request::Write { key: key.clone(), value }
+        } else {
+            Request::Read { key: key.clone(), linearizable: true }
+        };
+        let op = session.call(request).await;
+        let cost = if op.is_write() && op.is_unknown() { UNKNOWN_COST } else { op.is_ok().into() };
+        keys.charge(index, generation, cost);
+        if op.is_write() && op.is_ok() {
+            session.call(Request::Read { key, linearizable: false }).await;
+        }
+        sleep(Duration::from_millis(if op.is_ok() { random.random_range(5..60) } else { 100 })).await;
+    }
+}

@@ -1,0 +1,141 @@
+//! The load of a run: brokers, lookups and KV clients at every node, over the RocketMQ protocol only.
+
+mod brokers;
+mod kv;
+mod session;
+
+pub(super) use session::BROKER_TIMEOUT;
+
+use super::history::{Record, Request, Route};
+use super::recorder::Recorder;
+use crate::wire::codes::request;
+use brokers::Brokers;
+use futures_util::future::join_all;
+use kv::Keys;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use session::{Session, Shared};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+const KV_CLIENTS_PER_NODE: usize = 2;
+const LOOKUP_PERIOD: Duration = Duration::from_millis(20);
+const POLL_PERIOD: Duration = Duration::from_millis(100);
+/// Longer than the checker needs to call a node's wrong routes a violation.
+const CONVERGENCE_WAIT: Duration = Duration::from_secs(60);
+
+pub(super) struct Workload {
+    shared: Arc<Shared>,
+    keys: Arc<Keys>,
+    brokers: Brokers,
+    clients: JoinSet<()>,
+}
+
+impl Workload {
+    /// Starts the clients. Everything that they write has `name` in its name.
+    pub(super) fn start(name: String, addresses: Vec<String>, seed: u64, recorder: Arc<Recorder>) -> Self {
+        let (shared, keys) = (Arc::new(Shared::new(name, addresses, recorder)), Arc::<Keys>::default());
+        let mut random = StdRng::seed_from_u64(!seed);
+        let brokers = Brokers::start(shared.clone(), StdRng::from_rng(&mut random));
+        let mut clients = JoinSet::new();
+        for node in 1..=shared.addresses.len() {
+            let session = || Session::new(shared.clone(), node);
+            // A linearizable lookup waits for a leader, and must not hold up the local ones.
+            clients.spawn(look_up(session(), false, LOOKUP_PERIOD));
+            clients.spawn(look_up(session(), true, POLL_PERIOD));
+            for _ in 0..KV_CLIENTS_PER_NODE {
+                clients.spawn(kv::run(session(), keys.clone(), StdRng::from_rng(&mut random)));
+            }
+        }
+        Self { shared, keys, brokers, clients }
+    }
+
+    /// Kills, restarts and changes brokers until `stop`.
+    pub(super) async fn churn(&mut self, stop: &CancellationToken) {
+        self.brokers.churn(stop).await;
+    }
+
+    fn sessions(&self) -> impl Iterator<Item = Session> {
+        (1..=self.shared.addresses.len()).map(|node| Session::new(self.shared.clone(), node))
+    }
+
+    /// After the faults: waits until every node has the routes of the live brokers, and reads every key once more.
+    pub(super) async fn settle(&mut self) {
+        self.clients.shutdown().await;
+        self.shared.recorder.record(&Record::Healed(self.shared.recorder.now()));
+        let model = self.brokers.model();
+        let settled = self.sessions().map(|session| self.settle_at(session, &model));
+        if timeout(CONVERGENCE_WAIT, join_all(settled)).await.is_err() {
+            let wait = CONVERGENCE_WAIT.as_secs();
+            self.shared
+                .recorder
+                .problem(format!("the cluster did not settle within {wait} s of the last fault"));
+        }
+    }
+
+    async fn settle_at(&self, mut session: Session, model: &Route) {
+        loop {
+            let op = session.call(Request::Lookup { linearizable: true }).await;
+            if op.value.and_then(|digest| self.shared.route(&digest)).as_ref() == Some(model) {
+                break;
+            }
+            sleep(POLL_PERIOD).await;
+        }
+        for key in self.keys.all() {
+            while !session.call(Request::Read { key: key.clone(), linearizable: true }).await.is_ok() {
+                sleep(POLL_PERIOD).await;
+            }
+        }
+    }
+
+    /// Stops all clients and brokers.
+    pub(super) async fn stop(&mut self) {
+        self.clients.shutdown().await;
+        self.brokers.stop().await;
+    }
+
+    /// Removes the run's brokers, topics and keys at every node, since Java's nameservers share nothing. Returns whether
+    /// that succeeded everywhere.
+    pub(super) async fn remove_data(&self) -> bool {
+        let mut is_removed = true;
+        for mut session in self.sessions() {
+            // The second attempt is for a request that overlapped the removal of a disconnected broker.
+            is_removed &=
+                self.remove_at(&mut session).await.is_some() || self.remove_at(&mut session).await.is_some();
+        }
+        is_removed
+    }
+
+    async fn remove_at(&self, session: &mut Session) -> Option<()> {
+        let shared = &self.shared;
+        for broker in &self.brokers.started {
+            session
+                .send(request::UNREGISTER_BROKER, |command| shared.identify(command, broker))
+                .await
+                .then_some(())?;
+        }
+        for topic in shared.topics() {
+            session
+                .send(request::DELETE_TOPIC_IN_NAMESRV, |command| command.with("topic", &topic))
+                .await
+                .then_some(())?;
+        }
+        for key in self.keys.all() {
+            let fields = |command: crate::wire::RemotingCommand| {
+                command.with("namespace", &shared.name).with("key", &key)
+            };
+            session.send(request::DELETE_KV_CONFIG, fields).await.then_some(())?;
+        }
+        Some(())
+    }
+}
+
+async fn look_up(mut session: Session, linearizable: bool, period: Duration) {
+    loop {
+        let op = session.call(Request::Lookup { linearizable }).await;
+        sleep(if op.is_ok() { period } else { POLL_PERIOD }).await;
+    }
+}

@@ -1,0 +1,249 @@
+//! A client of one node that records each request with its outcome.
+
+use crate::cli::chaos::history::{Broker, Group, Op, Outcome, Record, Request, Route, Slot};
+use crate::cli::chaos::recorder::{Recorder, lock};
+use crate::cli::client::Client;
+use crate::wire::RemotingCommand;
+use crate::wire::codes::{request, result};
+use serde::Deserialize;
+use serde_json::json;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// As Java's brokers and clients.
+const TIMEOUT: Duration = Duration::from_secs(3);
+pub(in crate::cli::chaos) const BROKER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Starts the remark of a write that certainly has no effect.
+const REFUSED: &str = "refused: ";
+
+/// What all clients of a run share.
+pub(super) struct Shared {
+    /// The KV namespace, the cluster name and the topic, and the prefix of all other names.
+    pub(super) name: String,
+    pub(super) addresses: Vec<String>,
+    pub(super) recorder: Arc<Recorder>,
+    connections: AtomicU64,
+    routes: Mutex<HashMap<String, Route>>,
+}
+
+impl Shared {
+    pub(super) fn new(name: String, addresses: Vec<String>, recorder: Arc<Recorder>) -> Self {
+        Self { name, addresses, recorder, connections: AtomicU64::new(0), routes: Mutex::default() }
+    }
+
+    /// A registration with a single topic is an incremental one, so the brokers have a second topic.
+    pub(super) fn topics(&self) -> [String; 2] {
+        [self.name.clone(), format!("{}-constant", self.name)]
+    }
+
+    pub(super) fn route(&self, digest: &str) -> Option<Route> {
+        lock(&self.routes).get(digest).cloned()
+    }
+
+    /// Returns the digest of a route's bytes, and records its content the first time.
+    fn intern(&self, body: &[u8]) -> Result<String, String> {
+        let digest = format!("{:016x}", twox_hash::XxHash3_64::oneshot(body));
+        let mut routes = lock(&self.routes);
+        if !routes.contains_key(&digest) {
+            let groups = parse_route(body).map_err(|e| format!("invalid route: {e}"))?;
+            self.recorder.record(&Record::Route { digest: digest.clone(), groups: groups.clone() });
+            routes.insert(digest.clone(), groups);
+        }
+        Ok(digest)
+    }
+
+    fn encode(&self, client: &mut Client, request: &Request) -> RemotingCommand {
+        let mut kv = |code, key| client.request(code).with("namespace", &self.name).with("key", key);
+        let mode = |linearizable: bool| if linearizable { "linearizable" } else { "local" };
+        match request {
+            Request::Write { key, value: Some(value) } => {
+                kv(request::PUT_KV_CONFIG, key).with("value", value)
+            }
+            Request::Write { key, value: None } => kv(request::DELETE_KV_CONFIG, key),
+            Request::Read { key, linearizable } => {
+                kv(request::GET_KV_CONFIG, key).with("__READ_MODE", mode(*linearizable))
+            }
+            Request::Lookup { linearizable } => client
+                .request(request::GET_ROUTEINFO_BY_TOPIC)
+                .with("topic", &self.name)
+                .with("acceptStandardJsonOnly", "true")
+                .with("__READ_MODE", mode(*linearizable)),
+            Request::Register { broker, incremental } => {
+                let body = self.registration_body(broker, *incremental);
+                self.identify(client.request(request::REGISTER_BROKER), broker)
+                    .with("haServerAddr", &broker.address)
+                    .with("heartbeatTimeoutMillis", &BROKER_TIMEOUT.as_millis().to_string())
+                    .with("compressed", "false")
+                    .with("bodyCrc32", &(crc32fast::hash(&body) & 0x7fff_ffff).to_string())
+                    .with_body(body)
+            }
+        }
+    }
+
+    fn registration_body(&self, broker: &Broker, incremental: bool) -> Vec<u8> {
+        let config = |(name, queues): (String, u64)| {
+            let config =
+                json!({ "topicName": name, "readQueueNums": queues, "writeQueueNums": queues, "perm": 6 });
+            (name, config)
+        };
+        let topics = self.topics().into_iter().zip([broker.queues, 1]).take(if incremental { 1 } else { 2 });
+        let version = broker.epoch + broker.queues;
+        let wrapper = json!({
+            "dataVersion": { "counter": version, "stateVersion": broker.epoch, "timestamp": version },
+            "topicConfigTable": topics.map(config).collect::<serde_json::Map<_, _>>(),
+        });
+        json!({ "filterServerList": [], "topicConfigSerializeWrapper": wrapper }).to_string().into_bytes()
+    }
+
+    pub(super) fn identify(&self, command: RemotingCommand, broker: &Broker) -> RemotingCommand {
+        command
+            .with("clusterName", &self.name)
+            .with("brokerName", &broker.group)
+            .with("brokerAddr", &broker.address)
+            .with("brokerId", &broker.id.to_string())
+    }
+}
+
+fn parse_route(body: &[u8]) -> serde_json::Result<Route> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Body {
+        broker_datas: Vec<Entry>,
+        queue_datas: Vec<Entry>,
+    }
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Entry {
+        broker_name: String,
+        #[serde(default)]
+        broker_addrs: BTreeMap<u64, String>,
+        #[serde(default)]
+        read_queue_nums: u64,
+    }
+    let Body { broker_datas, queue_datas } = serde_json::from_slice(body)?;
+    let group = |entry: Entry| {
+        let queues = queue_datas.iter().find(|queues| queues.broker_name == entry.broker_name);
+        let queues = queues.map_or(0, |queues| queues.read_queue_nums);
+        (entry.broker_name, Group { queues, brokers: entry.broker_addrs })
+    };
+    Ok(broker_datas.into_iter().map(group).collect())
+}
+
+/// One request at a time. It reconnects after a request without an answer.
+pub(super) struct Session {
+    shared: Arc<Shared>,
+    node: Slot,
+    client: Option<Client>,
+    connection: u64,
+}
+
+/// Records its operation when dropped, so that a request whose task is aborted is in the history as unknown.
+struct Pending<'a> {
+    recorder: &'a Recorder,
+    op: Op,
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        self.recorder.record(&Record::Op(Op { end: self.recorder.now(), ..self.op.clone() }));
+    }
+}
+
+impl Session {
+    pub(super) fn new(shared: Arc<Shared>, node: Slot) -> Self {
+        Self { shared, node, client: None, connection: 0 }
+    }
+
+    pub(super) async fn call(&mut self, request: Request) -> Op {
+        let shared = &*self.shared;
+        if self.client.is_none() {
+            self.connection = shared.connections.fetch_add(1, Relaxed) + 1;
+        }
+        let (start, node, connection) = (shared.recorder.now(), self.node, self.connection);
+        let outcome = Outcome::NotSent;
+        let op = Op {
+            start,
+            end: start,
+            node,
+            connection,
+            request,
+            outcome,
+            value: None,
+            revision: None,
+            error: None,
+        };
+        let mut pending = Pending { recorder: &shared.recorder, op };
+        let (op, started) = (&mut pending.op, Instant::now());
+        let connected = match self.client.take() {
+            Some(client) => Ok(client),
+            None => Client::connect(&shared.addresses[node - 1], TIMEOUT).await,
+        };
+        let exchange = async {
+            let mut client = connected?;
+            op.outcome = Outcome::Unknown;
+            let command = shared.encode(&mut client, &op.request);
+            client.call(&command).await.map(|answer| (client, answer))
+        };
+        match exchange.await {
+            Ok((client, answer)) => {
+                self.client = Some(client);
+                interpret(shared, op, &answer);
+            }
+            Err(failure) => {
+                if started.elapsed() >= TIMEOUT {
+                    op.outcome = Outcome::TimedOut;
+                }
+                op.error = Some(failure.message);
+            }
+        }
+        op.clone()
+    }
+
+    /// Sends a heartbeat if there is a connection. It has no answer, and is not recorded.
+    pub(super) async fn heartbeat(&mut self, broker: &Broker) {
+        let Some(client) = &mut self.client else { return };
+        let command = self.shared.identify(client.request(request::BROKER_HEARTBEAT), broker).oneway();
+        if client.send(&command).await.is_err() {
+            self.client = None;
+        }
+    }
+
+    /// Sends a request of the cleanup, which is not recorded. Returns whether it succeeded.
+    pub(super) async fn send(
+        &mut self,
+        code: i32,
+        fields: impl Fn(RemotingCommand) -> RemotingCommand,
+    ) -> bool {
+        if self.client.is_none() {
+            self.client = Client::connect(&self.shared.addresses[self.node - 1], TIMEOUT).await.ok();
+        }
+        let Some(client) = &mut self.client else { return false };
+        let command = fields(client.request(code));
+        client.must(&command).await.is_ok()
+    }
+}
+
+fn interpret(shared: &Shared, op: &mut Op, answer: &RemotingCommand) {
+    let value = match (&op.request, answer.code) {
+        (Request::Lookup { .. }, result::SUCCESS) => shared.intern(&answer.body).map(Some),
+        (Request::Read { .. }, result::SUCCESS) => Ok(answer.field("value").map(str::to_owned)),
+        (Request::Lookup { .. }, result::TOPIC_NOT_EXIST)
+        | (Request::Read { .. }, result::QUERY_NOT_FOUND)
+        | (_, result::SUCCESS) => Ok(None),
+        (_, code) => Err(format!("code {code}: {}", answer.remark.as_deref().unwrap_or_default())),
+    };
+    match value {
+        Ok(value) => {
+            (op.outcome, op.value) = (Outcome::Ok, value);
+            op.revision = answer.field("__REVISION").and_then(|revision| revision.parse().ok());
+        }
+        Err(error) => {
+            let is_refused = answer.remark.as_ref().is_some_and(|remark| remark.starts_with(REFUSED));
+            op.outcome = if op.is_write() && !is_refused { Outcome::Unknown } else { Outcome::Failed };
+            op.error = Some(error);
+        }
+    }
+}

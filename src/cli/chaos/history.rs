@@ -103,6 +103,8 @@ pub(super) enum Outcome {
     Unknown,
     /// The client gave up and closed the connection. The effect is unknown too.
     TimedOut,
+    /// The client was stopped while it waited. The effect is unknown, and the node is not to blame.
+    Abandoned,
 }
 
 /// What one broker process claims at a moment.
@@ -286,7 +288,7 @@ impl History {
             (_, Outcome::Ok) => "ok".to_owned(),
             (_, Outcome::NotSent) => "not sent".to_owned(),
             (_, Outcome::Failed) => "failed".to_owned(),
-            (_, Outcome::Unknown | Outcome::TimedOut) => "unknown".to_owned(),
+            (_, Outcome::Unknown | Outcome::TimedOut | Outcome::Abandoned) => "unknown".to_owned(),
         };
         let revision = op.revision.map_or_else(String::new, |revision| format!(" at revision {revision}"));
         let error = op.error.as_ref().map_or_else(String::new, |error| format!(" ({error})"));
@@ -305,7 +307,7 @@ impl Op {
 
     /// Whether the request may take effect at any time after its start, or never.
     pub(super) fn is_unknown(&self) -> bool {
-        matches!(self.outcome, Outcome::Unknown | Outcome::TimedOut)
+        matches!(self.outcome, Outcome::Unknown | Outcome::TimedOut | Outcome::Abandoned)
     }
 
     pub(super) fn is_lookup(&self) -> bool {
@@ -384,7 +386,7 @@ impl Effect {
             Self::Down => "down",
             Self::Paused => "paused",
             Self::CutOff => "cut off",
-            Self::Slow => "slow link",
+            Self::Slow => "slowed",
         }
     }
 }

@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
+use std::cell::RefCell;
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -17,6 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 /// How long a fault lasts: from about an election to beyond the 3 s after which brokers give up and nodes count as behind.
 const FAULT_MILLIS: Range<u64> = 1500..4500;
+/// One fault in eight lasts longer than the brokers' timeout, so that a lease that is not kept up expires.
+const LONG_FAULT_MILLIS: Range<u64> = 11_000..13_000;
 const QUIET_MILLIS: Range<u64> = 700..1500;
 const DELAY_MILLIS: Range<u64> = 50..400;
 const RECOVERY_WAIT: Duration = Duration::from_secs(60);
@@ -118,7 +121,8 @@ impl Nemesis<'_> {
         // The same numbers are drawn whatever the cluster does, so that a seed repeats the schedule.
         let mut nodes: Vec<Slot> = (1..=self.target.addresses().len()).collect();
         nodes.shuffle(random);
-        let (length, delay) = (millis(random, FAULT_MILLIS), millis(random, DELAY_MILLIS));
+        let lengths = if random.random_ratio(1, 8) { LONG_FAULT_MILLIS } else { FAULT_MILLIS };
+        let (length, delay) = (millis(random, lengths), millis(random, DELAY_MILLIS));
         let (coin, other_coin): (bool, bool) = (random.random(), random.random());
         let (one, minority) = (&nodes[..1], &nodes[..((nodes.len() - 1) / 2).max(1)]);
         let round = Round { nemesis: self, kind: kind.name(), length, impacts: Default::default() };
@@ -182,7 +186,7 @@ struct Round<'a> {
     nemesis: &'a Nemesis<'a>,
     kind: String,
     length: Duration,
-    impacts: std::cell::RefCell<Vec<Impact>>,
+    impacts: RefCell<Vec<Impact>>,
 }
 
 impl Round<'_> {

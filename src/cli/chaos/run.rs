@@ -160,8 +160,9 @@ impl Experiment<'_> {
             () = display.follow(&monitor) => {}
         }
         drop(display);
-        workload.stop().await;
-        if matches!(**target, Target::Attached { .. }) && !workload.remove_data().await {
+        if matches!(**target, Target::Own(_)) {
+            workload.stop().await;
+        } else if !workload.remove_data().await {
             let name = &self.name;
             output::warning(&format!(
                 "could not remove all data of the run. Its brokers expire; delete the keys of `raft-namesrv kv list {name}`."

@@ -22,7 +22,7 @@ fn healthy_lookups(history: &History, node: Slot) -> Vec<HealthyLookup<'_>> {
     let is_local = |op: &&Op| op.node == node && op.request == Request::Lookup { linearizable: false };
     let mut served: Option<&Op> = None;
     let mut healthy = Vec::new();
-    for op in history.ops.iter().filter(is_local) {
+    for op in history.ops.iter().filter(is_local).filter(|op| op.outcome != Outcome::Abandoned) {
         let Some(previous) = (if op.is_ok() { served.replace(op) } else { served }) else { continue };
         let before = statuses.partition_point(|status| status.end <= op.start).checked_sub(1);
         let after = statuses.get(statuses.partition_point(|status| status.start < op.end));

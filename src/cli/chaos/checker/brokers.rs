@@ -78,7 +78,7 @@ fn registrations(history: &History) -> Vec<Registration<'_>> {
         let is_unordered = claimed_ids.get(&op.connection) != Some(&broker.id);
         let unordered_until = match op.outcome {
             Outcome::Ok if is_unordered => Some(op.end),
-            Outcome::Unknown | Outcome::TimedOut if is_unordered => Some(gone(op).unwrap_or(Micros::MAX)),
+            _ if is_unordered && op.is_unknown() => Some(gone(op).unwrap_or(Micros::MAX)),
             _ => None,
         };
         claimed_ids.extend(op.is_ok().then_some((op.connection, broker.id)));

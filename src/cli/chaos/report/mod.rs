@@ -23,7 +23,7 @@ const LEGEND: [(&str, &str); 10] = [
     ("down", "down"),
     ("paused", "paused"),
     ("cut-off", "cut off"),
-    ("slow", "slow link"),
+    ("slow", "slowed"),
     ("lookups", "lookups"),
     ("writes", "writes"),
 ];
@@ -61,13 +61,13 @@ impl<'a> Report<'a> {
         let ops = &self.history.ops;
         let count = |outcomes: &[Outcome]| ops.iter().filter(|op| outcomes.contains(&op.outcome)).count();
         format!(
-            "{} operations ({} ok, {} failed, {} unknown) and {} faults in {:.0} s",
+            "{} operations ({} ok, {} failed, {} unknown) in {:.0} s; faults: {}",
             ops.len(),
             count(&[Outcome::Ok]),
             count(&[Outcome::Failed, Outcome::NotSent]),
-            count(&[Outcome::Unknown, Outcome::TimedOut]),
-            self.history.faults.len(),
+            count(&[Outcome::Unknown, Outcome::TimedOut, Outcome::Abandoned]),
             seconds(ops.last().map_or(0, |op| op.end)),
+            self.history.faults.len(),
         )
     }
 
@@ -122,7 +122,7 @@ impl<'a> Report<'a> {
 <title>Chaos run {seed}: {conclusion}</title>
 <style>{style}</style>
 <h1>Chaos run: <span class="{conclusion}">{conclusion}</span></h1>
-<p>{totals}. Repeat it with <code>{command}</code></p>
+<p>{totals}<br><code>{command}</code></p>
 <pre>{findings}</pre>
 {timeline}
 <p class="legend">{legend}</p>

@@ -1,7 +1,7 @@
 //! The timeline as SVG: the faults, a row per node, and charts on the same time axis.
 
 use super::markup::escape;
-use crate::cli::chaos::history::{Effect, History, Micros, Op, Role, SECOND, Slot, seconds};
+use crate::cli::chaos::history::{Effect, Fault, History, Micros, Op, Role, SECOND, Slot, seconds};
 
 const LEFT: f64 = 110.0;
 const WIDTH: f64 = 980.0;
@@ -30,7 +30,7 @@ pub(super) fn render(history: &History) -> String {
     history.slots().for_each(|node| timeline.node(node));
     timeline.charts();
     timeline.axis();
-    let shade = |fault: &crate::cli::chaos::history::Fault| {
+    let shade = |fault: &Fault| {
         let (x, width) = timeline.span(fault.start, fault.end);
         format!(r#"<rect class="shade" x="{x:.1}" width="{width:.1}" height="{}"/>"#, timeline.y)
     };

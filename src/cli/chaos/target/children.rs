@@ -9,6 +9,7 @@ use crate::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
@@ -130,21 +131,20 @@ impl Children {
         (old, new, self.network.addresses[slot - 1].to_string())
     }
 
-    /// Records the nodes that have exited by themselves, and returns whether there were any.
+    /// Records the nodes that have exited by themselves, and returns whether any node is not running.
     pub(super) fn reap(&self) -> bool {
-        let mut any = false;
-        for node in lock(&self.nodes).iter_mut() {
+        let mut nodes = lock(&self.nodes);
+        for node in nodes.iter_mut() {
             let Some(status) = node.process.as_mut().and_then(|process| process.try_wait().ok()?) else {
                 continue;
             };
-            (node.process, any) = (None, true);
+            node.process = None;
             self.record_exit(node.id, status);
         }
-        any
+        nodes.iter().any(|node| node.process.is_none())
     }
 
     fn record_exit(&self, id: u64, status: ExitStatus) {
-        use std::os::unix::process::ExitStatusExt;
         let text = format!("node {id} exited ({status}); see {}", self.log(id).display());
         let note = Note { at: self.recorder.now(), text };
         // A taken port, the user's own `kill` and the OOM killer are not the node's fault.

@@ -109,7 +109,7 @@ impl Target {
         }
     }
 
-    /// Records the own nodes that have exited by themselves, and returns whether there were any.
+    /// Records the own nodes that have exited by themselves, and returns whether any of them is not running.
     pub(super) fn reap(&self) -> bool {
         matches!(self, Self::Own(children) if children.reap())
     }

@@ -22,7 +22,7 @@ const STEPS_PER_DEATH: u32 = 10;
 struct Process {
     state: watch::Sender<Broker>,
     /// A task per node. Aborting them closes the connections.
-    connections: JoinSet<()>,
+    connections: JoinSet<Session>,
 }
 
 pub(super) struct Brokers {
@@ -33,11 +33,19 @@ pub(super) struct Brokers {
     /// Every address that was used, for the cleanup.
     pub(super) started: Vec<Broker>,
     epoch: u64,
+    silence: CancellationToken,
 }
 
 impl Brokers {
     pub(super) fn start(shared: Arc<Shared>, random: StdRng) -> Self {
-        let mut brokers = Self { shared, random, groups: Vec::new(), started: Vec::new(), epoch: 0 };
+        let mut brokers = Self {
+            shared,
+            random,
+            groups: Vec::new(),
+            started: Vec::new(),
+            epoch: 0,
+            silence: CancellationToken::new(),
+        };
         for group in 0..GROUPS {
             let group = format!("{}-{group}", brokers.shared.name);
             let pair = [0, 1].map(|id| {
@@ -56,10 +64,14 @@ impl Brokers {
         route_of(&brokers)
     }
 
-    pub(super) async fn stop(&mut self) {
+    /// Stops registering, and returns the connections, which are still open.
+    pub(super) async fn silence(&mut self) -> Vec<Session> {
+        self.silence.cancel();
+        let mut sessions = Vec::new();
         for process in self.groups.iter_mut().flatten() {
-            process.connections.shutdown().await;
+            sessions.extend(std::mem::take(&mut process.connections).join_all().await);
         }
+        sessions
     }
 
     /// An address that no real broker has: `.invalid` never resolves.
@@ -81,7 +93,12 @@ impl Brokers {
         }
         let state = watch::Sender::new(broker);
         let sessions = (1..=self.shared.addresses.len()).map(|node| Session::new(self.shared.clone(), node));
-        Process { connections: sessions.map(|session| register(session, state.subscribe())).collect(), state }
+        Process {
+            connections: sessions
+                .map(|session| register(session, state.subscribe(), self.silence.clone()))
+                .collect(),
+            state,
+        }
     }
 
     /// Changes the brokers until `stop`. All of them are alive when it returns.
@@ -142,9 +159,13 @@ impl Brokers {
 }
 
 /// Keeps a broker registered at one node.
-async fn register(mut session: Session, mut state: watch::Receiver<Broker>) {
+async fn register(
+    mut session: Session,
+    mut state: watch::Receiver<Broker>,
+    silence: CancellationToken,
+) -> Session {
     let mut acknowledged: Option<Broker> = None;
-    loop {
+    while !silence.is_cancelled() {
         let broker = state.borrow_and_update().clone();
         let incremental =
             acknowledged.is_some_and(|last| last.epoch == broker.epoch && last.queues < broker.queues);
@@ -155,4 +176,5 @@ async fn register(mut session: Session, mut state: watch::Receiver<Broker>) {
         }
         acknowledged = op.is_ok().then_some(broker);
     }
+    session
 }

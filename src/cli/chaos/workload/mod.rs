@@ -8,6 +8,7 @@ pub(super) use session::BROKER_TIMEOUT;
 
 use super::history::{Record, Request, Route};
 use super::recorder::Recorder;
+use crate::wire::RemotingCommand;
 use crate::wire::codes::request;
 use brokers::Brokers;
 use futures_util::future::join_all;
@@ -94,15 +95,18 @@ impl Workload {
     /// Stops all clients and brokers.
     pub(super) async fn stop(&mut self) {
         self.clients.shutdown().await;
-        self.brokers.stop().await;
+        self.brokers.silence().await;
     }
 
-    /// Removes the run's brokers, topics and keys at every node, since Java's nameservers share nothing. Returns whether
-    /// that succeeded everywhere.
-    pub(super) async fn remove_data(&self) -> bool {
+    /// Stops, and removes the run's brokers, topics and keys at every node, since Java's nameservers share nothing. Returns
+    /// whether that succeeded everywhere.
+    pub(super) async fn remove_data(&mut self) -> bool {
+        self.clients.shutdown().await;
+        // Brokers that all disconnect at once would trigger the cluster's mass eviction guard, so they unregister first.
+        let _connections = self.brokers.silence().await;
         let mut is_removed = true;
         for mut session in self.sessions() {
-            // The second attempt is for a request that overlapped the removal of a disconnected broker.
+            // A request can fail because it overlaps another change of its broker.
             is_removed &=
                 self.remove_at(&mut session).await.is_some() || self.remove_at(&mut session).await.is_some();
         }
@@ -124,9 +128,7 @@ impl Workload {
                 .then_some(())?;
         }
         for key in self.keys.all() {
-            let fields = |command: crate::wire::RemotingCommand| {
-                command.with("namespace", &shared.name).with("key", &key)
-            };
+            let fields = |command: RemotingCommand| command.with("namespace", &shared.name).with("key", &key);
             session.send(request::DELETE_KV_CONFIG, fields).await.then_some(())?;
         }
         Some(())

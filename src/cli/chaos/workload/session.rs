@@ -140,7 +140,7 @@ pub(super) struct Session {
     connection: u64,
 }
 
-/// Records its operation when dropped, so that a request whose task is aborted is in the history as unknown.
+/// Records its operation when dropped, so that a request whose task is aborted is in the history too.
 struct Pending<'a> {
     recorder: &'a Recorder,
     op: Op,
@@ -163,7 +163,7 @@ impl Session {
             self.connection = shared.connections.fetch_add(1, Relaxed) + 1;
         }
         let (start, node, connection) = (shared.recorder.now(), self.node, self.connection);
-        let outcome = Outcome::NotSent;
+        let outcome = Outcome::Abandoned;
         let op = Op {
             start,
             end: start,
@@ -181,9 +181,9 @@ impl Session {
             Some(client) => Ok(client),
             None => Client::connect(&shared.addresses[node - 1], TIMEOUT).await,
         };
+        let unanswered = if connected.is_ok() { Outcome::Unknown } else { Outcome::NotSent };
         let exchange = async {
             let mut client = connected?;
-            op.outcome = Outcome::Unknown;
             let command = shared.encode(&mut client, &op.request);
             client.call(&command).await.map(|answer| (client, answer))
         };
@@ -193,9 +193,7 @@ impl Session {
                 interpret(shared, op, &answer);
             }
             Err(failure) => {
-                if started.elapsed() >= TIMEOUT {
-                    op.outcome = Outcome::TimedOut;
-                }
+                op.outcome = if started.elapsed() >= TIMEOUT { Outcome::TimedOut } else { unanswered };
                 op.error = Some(failure.message);
             }
         }

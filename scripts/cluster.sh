@@ -4,6 +4,9 @@
 #   scripts/cluster.sh start N        only node N
 #   scripts/cluster.sh stop [N]       end them gracefully
 #   scripts/cluster.sh kill N         kill -9 node N; fails if it is not running
+#   scripts/cluster.sh pause N        freeze node N with SIGSTOP; for kill and pause, N may be 'leader'
+#   scripts/cluster.sh resume [N]     let paused nodes run again
+#   scripts/cluster.sh chaos [FLAGS]  run `raft-namesrv chaos` against this cluster
 #   scripts/cluster.sh status         what each node says about itself
 #   scripts/cluster.sh leader         the number of the leader
 #   scripts/cluster.sh addresses      the nodes' addresses, joined with ';'
@@ -50,12 +53,16 @@ pid_of() {
 
 start_node() {
   local node=$1
-  pid_of "$node" >/dev/null && return
+  if pid_of "$node" >/dev/null; then
+    resume_node "$node"
+    return
+  fi
   mkdir -p "$DIR"
   # shellcheck disable=SC2086  # NODE_ARGS is a list of words
   nohup "$BIN" serve --node-id "$node" --data "$DIR/$node" --listen "$(address "$node")" --members "$(members)" \
     --http-listen "$(http_address "$node")" -DhttpTrustLoopback=true ${NODE_ARGS:-} >>"$DIR/$node.log" 2>&1 </dev/null &
   echo $! >"$DIR/$node.pid"
+  echo "started node $node (pid $!) at $(address "$node"), log in $DIR/$node.log"
 }
 
 # Waits until these nodes are ready. Status 3: one has ended, since somebody has one of its ports.
@@ -88,8 +95,28 @@ ready() { "$BIN" probe --http "$(http_address "$1")"; }
 stop_node() {
   local node=$1 signal=$2 pid
   pid=$(pid_of "$node") || return 0
+  # A paused node cannot handle SIGTERM.
+  [ "$signal" = KILL ] || resume_node "$node"
   kill -s "$signal" "$pid"
   wait_until 10 gone "$pid" || die "node $node (pid $pid) does not end"
+  echo "stopped node $node (pid $pid) with SIG$signal"
+}
+
+is_paused() { grep -qs '^State:.T' "/proc/$1/status"; }
+
+pause_node() {
+  local pid
+  pid=$(pid_of "$1")
+  kill -s STOP "$pid"
+  wait_until 10 is_paused "$pid" || die "node $1 (pid $pid) does not pause"
+  echo "paused node $1 (pid $pid)"
+}
+
+resume_node() {
+  local pid
+  pid=$(pid_of "$1") && is_paused "$pid" || return 0
+  kill -s CONT "$pid"
+  echo "resumed node $1 (pid $pid)"
 }
 
 # Nodes that are down make `status` fail; it prints the others nevertheless.
@@ -107,6 +134,18 @@ node_number() {
   if ! [[ "${1:-}" =~ ^[1-9][0-9]*$ ]] || [ "$1" -gt "$NODES" ]; then die "which node? 1 to $NODES"; fi
 }
 
+# The number of the running node that N or 'leader' names.
+running_node() {
+  local node=$1
+  if [ "$node" = leader ]; then
+    binary
+    node=$(leader) || die "no node is the leader; see '$0 status'"
+  fi
+  node_number "$node"
+  pid_of "$node" >/dev/null || die "node $node is not running in $DIR; is DIR the same as at its start?"
+  echo "$node"
+}
+
 case "${1:-}" in
   -h | --help) usage ;;
   start)
@@ -120,6 +159,7 @@ case "${1:-}" in
     for node in $nodes; do start_node "$node"; done
     # shellcheck disable=SC2086  # a list
     await_ready $nodes
+    echo "ready: node ${nodes//$'\n'/, }"
     ;;
   stop)
     if [ $# -gt 1 ]; then
@@ -131,9 +171,31 @@ case "${1:-}" in
     fi
     ;;
   kill)
-    node_number "${2:-}"
-    pid_of "$2" >/dev/null || die "node $2 is not running in $DIR; is DIR the same as at its start?"
-    stop_node "$2" KILL
+    node=$(running_node "${2:-}")
+    stop_node "$node" KILL
+    ;;
+  pause)
+    node=$(running_node "${2:-}")
+    pause_node "$node"
+    ;;
+  resume)
+    if [ $# -gt 1 ]; then
+      node=$(running_node "$2")
+      resume_node "$node"
+    else
+      each resume_node
+    fi
+    ;;
+  chaos)
+    binary
+    shift
+    for node in $(seq "$NODES"); do running_node "$node" >/dev/null; done
+    export DIR HOST BASE_PORT NODES
+    commands=()
+    for pair in stop=kill start=start pause=pause resume=resume; do
+      commands+=("--${pair%=*}-command" "$(printf %q "$repository/scripts/cluster.sh") ${pair#*=} \$CHAOS_NODE")
+    done
+    exec "$BIN" chaos --addr "$(addresses)" "${commands[@]}" "$@"
     ;;
   status)
     binary

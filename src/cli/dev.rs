@@ -5,6 +5,7 @@ use super::output::{self, shell_word};
 use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::logging::LOG_VARIABLE;
 use crate::node::{NodeConfig, fit_open_files, raise_open_files};
+use futures_util::future::{join_all, select_all};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -33,12 +34,23 @@ pub(crate) struct Args {
 /// How long the nodes may take to be ready, before it is said which are not.
 const READY_WAIT: Duration = Duration::from_secs(15);
 
+/// A restart that is requested right after a kill can arrive before the node's exit, and then waits this long for it.
+const EXIT_WAIT: Duration = Duration::from_secs(2);
+
 struct NodeProcess {
     id: u16,
     address: String,
     http_address: String,
     command_line: String,
     child: Child,
+    pid_file: PathBuf,
+}
+
+impl Drop for NodeProcess {
+    /// A stale pid could belong to another process later.
+    fn drop(&mut self) {
+        drop(std::fs::remove_file(&self.pid_file));
+    }
 }
 
 /// Starts the nodes, prints what to try, and ends them at Ctrl-C or SIGTERM.
@@ -48,6 +60,8 @@ struct NodeProcess {
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let program = std::env::current_exe()
         .map_err(|e| Failure::refused(format!("cannot find this program to start nodes: {e}")))?;
+    let restart = signal(SignalKind::user_defined1())
+        .map_err(|e| Failure::refused(format!("cannot handle SIGUSR1: {e}")))?;
     let mut nodes = Vec::new();
     let stop = stop_signal();
     tokio::pin!(stop);
@@ -61,8 +75,12 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         stop_all(nodes).await;
         return booted.unwrap_or(Ok(()));
     }
+    // Not earlier: a second `dev` on the same data fails to boot, and must leave the files of the first alone.
+    nodes.iter_mut().for_each(|node| write_pid_file(node, &args.data));
     introduce(&program, &nodes, &args.data)?;
-    watch(nodes, stop).await
+    let result = watch(&program, args, &mut nodes, restart, stop).await;
+    stop_all(nodes).await;
+    result
 }
 
 /// Ctrl-C, SIGTERM, or the end of the terminal: no node is left behind.
@@ -149,7 +167,15 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
         .kill_on_drop(true)
         .spawn()
         .map_err(|e| Failure::refused(format!("cannot start node {id} ({command_line}): {e}")))?;
-    Ok(NodeProcess { id, address, http_address, command_line, child })
+    Ok(NodeProcess { id, address, http_address, command_line, child, pid_file: PathBuf::new() })
+}
+
+/// Writes `node-N.pid`, for the commands with which `chaos` controls the node.
+fn write_pid_file(node: &mut NodeProcess, data: &Path) {
+    node.pid_file = data.join(format!("node-{}.pid", node.id));
+    if let Some(Err(error)) = node.child.id().map(|pid| std::fs::write(&node.pid_file, format!("{pid}\n"))) {
+        output::warning(&format!("cannot write {}: {error}", node.pid_file.display()));
+    }
 }
 
 /// Lowers `connectionsMax` to what the open-file limit allows. Each node would warn about that, and here it does not matter.
@@ -169,6 +195,9 @@ fn introduce(program: &Path, nodes: &[NodeProcess], data: &Path) -> Result<(), F
     output::table(["NODE", "PID", "ADDRESS", "HTTP"], rows.collect())?;
     let all = nodes.iter().map(|node| node.address.as_str()).collect::<Vec<_>>().join(";");
     let program = shell_word(&program.to_string_lossy());
+    let directory = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
+    let kill = format!("kill -9 $(cat {}/node-$CHAOS_NODE.pid)", shell_word(&directory.to_string_lossy()));
+    let (kill, restart) = (shell_word(&kill), format!("kill -USR1 {}", std::process::id()));
     output::text(&format!(
         "\nFor brokers and clients: NAMESRV_ADDR='{all}'\nData: {}\n\nTry, in another terminal:\n\n  \
          # each node: its role, its newest revision, whether it is ready\n  \
@@ -176,49 +205,76 @@ fn introduce(program: &Path, nodes: &[NodeProcess], data: &Path) -> Result<(), F
          # four simulated brokers with 100 topics; they leave when you stop it\n  \
          {program} play -n '{all}' --brokers 4 --topics 100\n  \
          # where a topic lives, asked at each node and compared\n  \
-         {program} route play-topic-0 -n '{all}'\n\n\
-         Kill a node with `kill -9 PID` and look again. With {LOG_VARIABLE}=info the nodes print their logs.\n\
+         {program} route play-topic-0 -n '{all}'\n  \
+         # kill and restart nodes under load, and check the history\n  \
+         {program} chaos -n '{all}' --stop-command {kill} --start-command '{restart}'\n\n\
+         Kill a node with `kill -9 PID` and look again; `{restart}` restarts it.\n\
+         With {LOG_VARIABLE}=info the nodes print their logs.\n\
          Ctrl-C stops all nodes.",
         data.display()
     ))?;
     Ok(())
 }
 
-/// Reports nodes that end by themselves, until asked to stop.
-async fn watch(nodes: Vec<NodeProcess>, stop_signal: impl Future<Output = ()>) -> Result<(), Failure> {
-    let (stop, _) = tokio::sync::broadcast::channel::<()>(1);
-    let mut running = JoinSet::new();
-    for node in nodes {
-        let mut stop = stop.subscribe();
-        running.spawn(async move {
-            let mut node = node;
-            tokio::select! {
-                status = node.child.wait() => report_end(&node, status),
-                _ = stop.recv() => stop_node(node).await,
+/// Reports nodes that end by themselves and restarts them at SIGUSR1, until asked to stop.
+async fn watch(
+    program: &Path,
+    args: &Args,
+    nodes: &mut Vec<NodeProcess>,
+    mut restart: tokio::signal::unix::Signal,
+    stop: impl Future<Output = ()>,
+) -> Result<(), Failure> {
+    tokio::pin!(stop);
+    let mut early_request: Option<Instant> = None;
+    while !nodes.is_empty() {
+        let exits = select_all(nodes.iter_mut().map(|node| Box::pin(node.child.wait())));
+        let exit = tokio::select! {
+            biased;
+            () = &mut stop => return Ok(()),
+            (status, index, _) = exits => Some((status, index)),
+            _ = restart.recv() => None,
+        };
+        if let Some((status, index)) = exit {
+            report_end(&nodes.remove(index), status, !nodes.is_empty());
+            if early_request.take().is_some_and(|at| at.elapsed() < EXIT_WAIT) {
+                restart_missing(program, args, nodes)?;
             }
-        });
+        } else {
+            early_request = (nodes.len() == usize::from(args.nodes)).then(Instant::now);
+            restart_missing(program, args, nodes)?;
+        }
     }
-    let all_ended = async { while running.join_next().await.is_some() {} };
-    tokio::select! {
-        () = stop_signal => {}
-        () = all_ended => return Err(Failure::refused("all nodes have ended".to_owned())),
+    Err(Failure::refused("all nodes have ended".to_owned()))
+}
+
+fn restart_missing(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) -> Result<(), Failure> {
+    for id in 1..=args.nodes {
+        if nodes.iter().any(|node| node.id == id) {
+            continue;
+        }
+        let mut node = start(program, args, id, &members(args))?;
+        if let Some(mut stdout) = node.child.stdout.take() {
+            tokio::spawn(async move { tokio::io::copy(&mut stdout, &mut tokio::io::sink()).await });
+        }
+        write_pid_file(&mut node, &args.data);
+        drop(output::line(&format!("node {id} restarted with pid {}", node.child.id().unwrap_or(0))));
+        nodes.push(node);
     }
-    drop(stop.send(()));
-    while running.join_next().await.is_some() {}
     Ok(())
 }
 
-fn report_end(node: &NodeProcess, status: std::io::Result<ExitStatus>) {
+fn report_end(node: &NodeProcess, status: std::io::Result<ExitStatus>, can_restart: bool) {
     let how = status.map_or_else(|e| e.to_string(), |s| s.to_string());
-    let text = format!("node {} ended: {how}. Start it again with:\n  {}", node.id, node.command_line);
+    let by_signal = can_restart.then(|| format!(" `kill -USR1 {}`, or on its own with", std::process::id()));
+    let by_signal = by_signal.unwrap_or_default();
+    let text =
+        format!("node {} ended: {how}. Start it again with{by_signal}:\n  {}", node.id, node.command_line);
     // A closed stdout is no reason to end the other nodes.
     drop(output::text(&text));
 }
 
 async fn stop_all(nodes: Vec<NodeProcess>) {
-    for node in nodes {
-        stop_node(node).await;
-    }
+    join_all(nodes.into_iter().map(stop_node)).await;
 }
 
 async fn stop_node(mut node: NodeProcess) {

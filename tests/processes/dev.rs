@@ -1,17 +1,19 @@
 //! `dev`: the one command that the README begins with.
 
+use crate::chaos::assert_no_violation;
 use crate::process::{
     PATIENCE, failure_of, follow, program, program_by, run, send_sigterm, stdout_of, until,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
 /// A cluster started by `dev`; ended when dropped.
 struct Dev {
     child: Child,
     port: u16,
+    data: PathBuf,
     /// What it printed, to its last sentence.
     printed: Vec<String>,
 }
@@ -20,7 +22,7 @@ impl Dev {
     /// Gives nothing when it could not start, as when one of its ports is taken.
     fn try_start(data: &Path, attempt: u32) -> Option<Self> {
         let port = port(attempt);
-        let mut dev = Self { child: spawn(data, port), port, printed: Vec::new() };
+        let mut dev = Self { child: spawn(data, port), port, data: data.to_owned(), printed: Vec::new() };
         let lines = follow(dev.child.stdout.take().unwrap());
         while !dev.printed.last().is_some_and(|line| line.ends_with("Ctrl-C stops all nodes.")) {
             dev.printed.push(lines.recv_timeout(PATIENCE).ok()?);
@@ -71,7 +73,7 @@ fn spawn(data: &Path, port: u16) -> Child {
 }
 
 /// How many processes have this directory, or one in it, among their arguments.
-fn processes_with(data: &Path) -> usize {
+pub(crate) fn processes_with(data: &Path) -> usize {
     let data = data.as_os_str().as_bytes();
     let has = |process: std::io::Result<std::fs::DirEntry>| {
         let line = std::fs::read(process.ok()?.path().join("cmdline")).ok()?;
@@ -133,6 +135,14 @@ fn three_nodes_serve_the_printed_commands_work_and_no_process_is_left() {
             && status["nodes"][1]["status"]["ready"] == true
             && status["nodes"][2]["error"].is_string()
     });
+    until("dev has noticed the exit", || !dev.data.join("node-3.pid").exists());
+    kill_process(Pid::from_child(&dev.child), Signal::USR1).unwrap();
+    until("the node is back", || run(&["kv", "get", "NS", "key", "-n", last]).status.success());
+
+    let out = dir.path().join("chaos");
+    let chaos =
+        format!("{} --yes --seconds 2 --faults kill-leader --out {}", dev.command("chaos"), out.display());
+    assert_no_violation(&shell(&chaos));
     assert_eq!(dev.terminate(), Some(0));
     assert_eq!(processes_with(dir.path()), 0);
 }

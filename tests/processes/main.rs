@@ -12,6 +12,7 @@ mod backup;
 mod bench;
 mod binary;
 mod budgets;
+mod chaos;
 mod client;
 mod client_port;
 mod cluster_status;

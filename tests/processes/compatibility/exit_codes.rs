@@ -3,6 +3,7 @@
 use super::list::{List, Names};
 use super::{run, start};
 use crate::binary;
+use crate::chaos::{empty_history, stale_read_history};
 use crate::process::{program_by, until};
 use std::path::Path;
 
@@ -33,6 +34,8 @@ fn exit_codes_are_kept() {
             ),
         ),
         ("cluster-unhealthy", format!("status -n {at}")),
+        ("chaos-violation", format!("chaos check {}", stale_read_history(dir.path()))),
+        ("chaos-inconclusive", format!("chaos check {}", empty_history(dir.path()))),
     ] {
         add(situation, run(&line).status.code().unwrap());
     }

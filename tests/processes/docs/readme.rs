@@ -2,6 +2,7 @@
 
 use super::root;
 use super::transcript::{Host, Transcript};
+use crate::chaos::assert_no_violation;
 use crate::operator::until_prints;
 use crate::process::{PATIENCE, follow, until};
 use std::net::{TcpListener, UdpSocket};
@@ -55,15 +56,25 @@ fn tour_starts_kills_and_queries_nodes() {
     page.replace("$!", &play.0.id().to_string());
     page.run("raft-namesrv status", "healthy; the failure of one voter is tolerated");
 
-    page.run("scripts/cluster.sh kill", "");
+    page.run("scripts/cluster.sh kill", "with SIGKILL");
     page.run_until("raft-namesrv status", 5, "not healthy; writes stop if a voter fails");
     page.run("scripts/cluster.sh start", "");
+    page.run("scripts/cluster.sh pause", "paused node");
+    page.run("scripts/cluster.sh resume", "resumed node");
 
     page.run("scripts/query.sh", "the same as");
     page.run("raft-namesrv route", "play-broker-1");
     page.run("kill", "");
     until("play exits", || play.0.try_wait().unwrap().is_some());
     page.run("scripts/cluster.sh stop", "");
+}
+
+#[test]
+fn chaos_finds_no_violation() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut page = Transcript::section("README.md", "Run chaos", dir.path());
+    let command = page.next("raft-namesrv chaos").command.replace("--seconds 60", "--seconds 3 --seed 1");
+    assert_no_violation(&page.shell(&command).output().unwrap());
 }
 
 #[test]

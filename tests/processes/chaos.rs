@@ -1,0 +1,187 @@
+//! `chaos`. A busy machine may make a run inconclusive, but never a violation.
+
+use crate::dev::processes_with;
+use crate::process::{Node, PATIENCE, exit_status, failure_of, follow, program, run, status, until};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use std::path::Path;
+use std::process::{Child, Output, Stdio};
+use std::sync::mpsc::Receiver;
+
+const VIOLATION: i32 = 6;
+const INCONCLUSIVE: i32 = 7;
+const MARKUP: &str = "<script>alert(1)</script>";
+
+#[track_caller]
+pub(crate) fn assert_no_violation(output: &Output) {
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(matches!(output.status.code(), Some(0 | INCONCLUSIVE)), "{}\n{stdout}\n{stderr}", output.status);
+}
+
+fn write_history(path: &Path, records: &[Value]) -> String {
+    let run = json!({ "run": {
+        "format": 1, "seed": 1, "command": MARKUP, "addresses": ["a:1"], "wantsFaults": false, "brokerTimeout": 1,
+    }});
+    std::fs::write(path, [run].iter().chain(records).map(|record| format!("{record}\n")).collect::<String>())
+        .unwrap();
+    path.to_str().unwrap().to_owned()
+}
+
+pub(crate) fn empty_history(dir: &Path) -> String {
+    write_history(&dir.join("empty.jsonl"), &[])
+}
+
+pub(crate) fn stale_read_history(dir: &Path) -> String {
+    let op = |start: u64, request: Value| json!({ "op": { "start": start, "end": start + 1, "node": 1, "connection": start, "request": request, "outcome": "ok" }});
+    let records = [
+        op(10, json!({ "write": { "key": MARKUP, "value": "a" } })),
+        op(20, json!({ "read": { "key": MARKUP, "linearizable": true } })),
+        json!({ "fault": { "kind": MARKUP, "start": 0, "end": 30, "impacts": [] } }),
+    ];
+    write_history(&dir.join("stale.jsonl"), &records)
+}
+
+/// A run that lasts until it is interrupted.
+struct Run {
+    child: Child,
+    lines: Receiver<String>,
+}
+
+impl Run {
+    fn start(faults: &str, out: &Path) -> Self {
+        let mut command = program();
+        command.args(["chaos", "--seconds", "600", "--seed", "1", "--faults", faults, "--out"]).arg(out);
+        let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+        Self { lines: follow(child.stdout.take().unwrap()), child }
+    }
+
+    fn await_line(&self, text: &str) -> String {
+        std::iter::repeat_with(|| self.lines.recv_timeout(2 * PATIENCE).unwrap())
+            .find(|line| line.contains(text))
+            .unwrap()
+    }
+
+    fn interrupt(&self) {
+        kill_process(Pid::from_child(&self.child), Signal::INT).unwrap();
+    }
+
+    /// Returns the exit code.
+    fn finish(&mut self) -> i32 {
+        self.interrupt();
+        let printed = self.lines.iter().collect::<Vec<_>>().join("\n");
+        let code = exit_status(&mut self.child).code();
+        assert!(matches!(code, Some(0 | INCONCLUSIVE)), "{code:?}\n{printed}");
+        code.unwrap()
+    }
+}
+
+impl Drop for Run {
+    /// SIGKILL would leave the nodes behind.
+    fn drop(&mut self) {
+        if matches!(self.child.try_wait(), Ok(None)) {
+            self.interrupt();
+            drop(self.child.wait());
+        }
+    }
+}
+
+#[test]
+fn interrupt_heals_checks_and_cleans_up() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut chaos = Run::start("pause", dir.path());
+    chaos.await_line("paused");
+    let code = chaos.finish();
+    assert_eq!(processes_with(dir.path()), 0);
+    assert_eq!(dir.path().join("data").exists(), code != 0);
+    assert!(std::fs::read_to_string(dir.path().join("report.html")).unwrap().contains("<title>paused"));
+
+    let history = dir.path().join("history.jsonl");
+    assert_eq!(run(&["chaos", "check", history.to_str().unwrap()]).status.code(), Some(code));
+    let (code, stderr) = failure_of(&["chaos", "--out", dir.path().to_str().unwrap()]);
+    assert!(code == 1 && stderr.contains("Choose another --out"), "{stderr}");
+}
+
+/// The proxies read the peer handshake, so this also fails if they no longer understand it.
+#[test]
+fn partitioned_leader_is_deposed() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut chaos = Run::start("partition-leader", dir.path());
+    let victim = || chaos.await_line("cut off").split("node ").nth(1).unwrap().to_owned();
+    let first = victim();
+    until("another node has become the leader", || victim() != first);
+    chaos.finish();
+}
+
+#[test]
+fn attached_run_needs_confirmation_and_removes_its_data() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("node"), &[]);
+    let (at, out) = (node.at(), dir.path().join("out"));
+    let arguments =
+        ["chaos", "-n", &at, "--seconds", "1", "--faults", "none", "--out", out.to_str().unwrap()];
+    let (code, stderr) = failure_of(&arguments);
+    assert!(code == 1 && stderr.contains("Pass --yes") && !out.exists(), "{stderr}");
+
+    let output = run(&[&arguments[..], &["--yes"]].concat());
+    assert_no_violation(&output);
+    if !String::from_utf8_lossy(&output.stderr).contains("could not remove") {
+        let stdout = String::from_utf8(output.stdout).unwrap();
+        let name = stdout.split(' ').find(|word| word.starts_with("chaos-")).unwrap();
+        assert!(!String::from_utf8(run(&["kv", "list", name, "-n", &at]).stdout).unwrap().contains("key-"));
+        until("the brokers are gone", || status(&node)["counts"]["brokers"] == 0);
+        assert!(!status(&node)["alerts"].to_string().contains("eviction guard"));
+    }
+}
+
+#[test]
+fn separate_nameservers_are_caught_disagreeing() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = ["a", "b"].map(|name| Node::start(&dir.path().join(name), &[]));
+    let addresses = format!("{},{}", nodes[0].at(), nodes[1].at());
+    let mut attempts = 0..;
+    until("a run has seen them disagree", || {
+        let out = dir.path().join(attempts.next().unwrap().to_string());
+        let arguments = ["chaos", "-n", &addresses, "--seconds", "1", "--faults", "none", "--yes", "--out"];
+        run(&[&arguments[..], &[out.to_str().unwrap()]].concat()).status.code() == Some(VIOLATION)
+    });
+}
+
+#[test]
+fn faults_that_an_attached_cluster_cannot_have_are_refused() {
+    for (faults, advice) in
+        [("mix", "--faults none"), ("pause", "--pause-command"), ("partition", "Leave out --addr")]
+    {
+        let (code, stderr) = failure_of(&["chaos", "-n", "127.0.0.1:0", "--faults", faults]);
+        assert!(code == 2 && stderr.contains(advice), "{stderr}");
+    }
+}
+
+#[test]
+fn violation_is_shown_with_its_proof_and_text_stays_text() {
+    let dir = tempfile::tempdir().unwrap();
+    let page = dir.path().join("report.html");
+    let output =
+        run(&["chaos", "check", &stale_read_history(dir.path()), "--report", page.to_str().unwrap()]);
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(VIOLATION), "{stdout}");
+    for text in
+        [format!("put {MARKUP}=a -> ok"), format!("get {MARKUP} -> not found"), format!("Repeat:  {MARKUP}")]
+    {
+        assert!(stdout.contains(&text), "{stdout}");
+    }
+    let page = std::fs::read_to_string(page).unwrap();
+    assert!(page.contains("&lt;script&gt;") && !page.contains("<script"), "{page}");
+}
+
+#[test]
+fn truncated_history_is_inconclusive_and_other_files_are_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = empty_history(dir.path());
+    let header = std::fs::read_to_string(&path).unwrap();
+    for (text, expected) in
+        [(format!("{header}{{\"op\":{{"), INCONCLUSIVE), (format!("{header}text\n"), 1), (String::new(), 1)]
+    {
+        std::fs::write(&path, &text).unwrap();
+        assert_eq!(run(&["chaos", "check", &path]).status.code(), Some(expected), "{text}");
+    }
+}

@@ -82,8 +82,7 @@ impl Nemesis<'_> {
                 remaining.shuffle(&mut random);
             }
             let Some(kind) = remaining.pop() else { return self.stop.cancelled().await };
-            self.wait(millis(&mut random, QUIET_MILLIS)).await;
-            let injected = match self.recovered().await {
+            let injected = match self.rest(millis(&mut random, QUIET_MILLIS)).await {
                 Ok(Some(leader)) => self.inject(kind, leader, &mut random).await,
                 Ok(None) => return,
                 Err(why) => Err(why),
@@ -97,6 +96,13 @@ impl Nemesis<'_> {
 
     async fn wait(&self, duration: Duration) {
         self.stop.run_until_cancelled(sleep(duration)).await;
+    }
+
+    /// Lets the recovered cluster work for a while, and returns its leader at the end of that.
+    async fn rest(&self, duration: Duration) -> Result<Option<Slot>, String> {
+        self.recovered().await?;
+        self.wait(duration).await;
+        self.recovered().await
     }
 
     /// Waits until all nodes are ready, and returns the leader; `None` if the run ends first.

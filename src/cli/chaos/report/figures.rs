@@ -13,7 +13,7 @@ pub(super) struct Figures {
     /// The longest time in which no node acknowledged a write.
     pub(super) write_outage: Micros,
     pub(super) failed_lookups: usize,
-    /// The longest time from a broker's death to the last lookup that showed it at an untouched node.
+    /// The longest time from a broker's death to the last linearizable lookup that showed it.
     pub(super) dead_broker: Option<Micros>,
 }
 
@@ -33,7 +33,8 @@ pub(super) fn by_kind(history: &History) -> BTreeMap<&str, Figures> {
     acknowledged.extend(history.ops.iter().filter(|op| op.is_write()).map(|op| op.end).max());
     acknowledged.sort_unstable();
     for pair in acknowledged.windows(2) {
-        let figures = kinds.entry(kind_at(pair[1])).or_default();
+        // The ends of an outage can reach into the neighboring faults.
+        let figures = kinds.entry(kind_at(pair[0].midpoint(pair[1]))).or_default();
         figures.write_outage = figures.write_outage.max(pair[1] - pair[0]);
     }
     for op in failed_lookups_at_healthy_nodes(history) {
@@ -54,7 +55,7 @@ fn stay(history: &History, death: &BrokerEvent) -> Micros {
     let shows = |op: &&Op| {
         let group = history.route(op).and_then(|route| route.get(&dead.group));
         group.is_some_and(|group| group.brokers.values().any(|address| *address == dead.address))
-            && history.impacts(op.node, op.start, op.end).next().is_none()
+            && op.is_linearizable_read()
     };
     let later = &history.ops[history.ops.partition_point(|op| op.start < death.at)..];
     later.iter().take_while(|op| op.end < restart).filter(shows).last().map_or(0, |op| op.start - death.at)

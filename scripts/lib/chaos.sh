@@ -19,7 +19,7 @@ another_leader() {
 
 chaos_cleanup() {
   end_all TERM
-  nodes stop || true
+  nodes stop >/dev/null || true
   if [ "$checks_failed" -gt 0 ]; then
     echo "data and logs are in $work"
   else

@@ -6,7 +6,7 @@ work=$(mktemp -d)
 cleanup() {
   # The JVMs have nothing to save.
   end_all KILL
-  [ "$nameserver" = java ] || nodes stop
+  [ "$nameserver" = java ] || nodes stop >/dev/null
   if [ "$keep" = yes ]; then echo "logs are in $work"; else rm -rf "$work"; fi
 }
 trap cleanup EXIT

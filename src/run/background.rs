@@ -5,13 +5,14 @@ use crate::admin::{self, drain, member_status};
 use crate::event_log;
 use crate::min_broker_id;
 use crate::node::{NodeConfig, RunningNode};
+use futures_util::future::join_all;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
 /// Tasks that end when this is dropped.
 pub(super) struct BackgroundTasks {
-    _tasks: Vec<AbortOnDropHandle<()>>,
+    tasks: Vec<AbortOnDropHandle<()>>,
 }
 
 impl BackgroundTasks {
@@ -50,7 +51,13 @@ impl BackgroundTasks {
         if let Some(http) = http {
             tasks.push(tokio::spawn(admin::serve(http, running.clone(), config.clone())));
         }
-        Self { _tasks: tasks.into_iter().map(AbortOnDropHandle::new).collect() }
+        Self { tasks: tasks.into_iter().map(AbortOnDropHandle::new).collect() }
+    }
+
+    /// Aborts the tasks, and waits until they are dropped. One of them owns the HTTP port.
+    pub(super) async fn stop(&mut self) {
+        self.tasks.iter().for_each(AbortOnDropHandle::abort);
+        join_all(self.tasks.drain(..)).await;
     }
 }
 

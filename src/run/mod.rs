@@ -61,7 +61,7 @@ pub async fn run(
 /// runtime they use, the directory lock last.
 struct Started {
     serving: AbortOnDropHandle<()>,
-    _background: BackgroundTasks,
+    background: BackgroundTasks,
     running: RunningNode,
     peers: Arc<TcpPeers>,
     _consensus: ConsensusRuntime,
@@ -80,7 +80,7 @@ impl Started {
     fn end(self, failure: Option<String>) -> BoxFuture<'static, Result<(), RunError>> {
         Box::pin(async move {
             // Moved as a whole, so that a cancelled stop keeps the drop order.
-            let node = self;
+            let mut node = self;
             node.running.server.set_drained(true);
             if failure.is_none() {
                 leave(&node.running).await;
@@ -88,6 +88,9 @@ impl Started {
             node.serving.abort();
             stop(&node.running, &node.directory).await;
             node.peers.close();
+            // An aborted task still holds its port until the runtime drops it.
+            drop((&mut node.serving).await);
+            node.background.stop().await;
             failure.map_or(Ok(()), |why| Err(RunError::Failed(why)))
         })
     }
@@ -140,7 +143,7 @@ async fn start(mut config: NodeConfig, listeners: Listeners) -> Result<Started, 
     let background = BackgroundTasks::start(&running, &config, listeners.http, questions);
     let (server, clients) = (running.server.clone(), listeners.clients);
     let serving = AbortOnDropHandle::new(tokio::spawn(async move { server.run(clients, expired).await }));
-    Ok(Started { serving, _background: background, running, peers, _consensus: consensus, directory })
+    Ok(Started { serving, background, running, peers, _consensus: consensus, directory })
 }
 
 /// Reads the files, and gives the RocketMQ port its part.

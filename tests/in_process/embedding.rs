@@ -76,6 +76,15 @@ async fn a_stopped_or_dropped_node_releases_its_directory_despite_a_watch() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_ports_are_free_as_soon_as_a_node_has_stopped() {
+    let mut cluster = LocalCluster::start(1).await.unwrap();
+    for _ in 0..30 {
+        cluster.restart(1).await.unwrap();
+    }
+    cluster.shutdown().await.unwrap();
+}
+
 #[tokio::test]
 async fn invalid_settings_are_reported_before_anything_is_created() {
     let dir = tempfile::tempdir().unwrap();

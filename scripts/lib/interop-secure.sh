@@ -110,9 +110,9 @@ check_forgeries() {
   rm "$work/client/conf/tools.yml"
   check '  and unsigned' refused 'CODE: 16 .*username cannot be null' topicRoute -t FlowGo
   CLIENT_SECRET=a-wrong-secret go_client produce FlowGo 1 >/dev/null 2>&1 || true
-  check 'a Go client with a wrong secret is refused' prints 'client\? .* 105 +FlowGo .*check signature failed' refusals
+  check 'a Go client with a wrong secret is refused' prints 'client\? .* 105 +FlowGo .*signature does not match' refusals
   check "a recorded look-up of that client passes again, but not for another topic or as a deletion" prints '^0 16 16$' \
     python3 "$interop/replay_signed.py" "${address[0]}" "$work/go-client" FlowGo
-  check 'a broker with a wrong secret is refused' eventually 60 prints 'broker\? .* 103 +broker-forged .*check signature failed' refusals
+  check 'a broker with a wrong secret is refused' eventually 60 prints 'broker\? .* 103 +broker-forged .*signature does not match' refusals
   check '  which is not in the table' prints 'nothing is known' over_http why broker-forged
 }

@@ -37,7 +37,7 @@
 //!   that all client connections may hold together.
 //! - `text`: files and values as people save and type them.
 //! - `printable`: text of others as a log or a terminal may show it. `recent_log` and `logging`: the log of a node.
-//! - `peer_channels`: which messages between nodes take which channel.
+//! - `peer_messages`: which messages between nodes take which channel.
 //! - [`wire`]: bytes ⇄ [`wire::RemotingCommand`].
 //! - [`credentials`]: certificates, keys and tokens. [`access`]: who may send which request, and the audit log.
 //! - [`protocol`]: [`wire::RemotingCommand`] ⇄ [`protocol::Request`] and [`protocol::Reply`], and their JSON bodies.
@@ -72,6 +72,7 @@ pub mod counter;
 pub mod credentials;
 mod data_directory;
 mod embed;
+mod error_code;
 pub mod event_log;
 pub mod handlers;
 pub mod liveness;
@@ -79,7 +80,7 @@ pub mod liveness;
 mod logging;
 pub mod min_broker_id;
 pub mod node;
-mod peer_channels;
+mod peer_messages;
 mod printable;
 pub mod protocol;
 mod recent_log;

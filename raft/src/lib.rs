@@ -11,16 +11,16 @@
 //! | [`node`] | the public handle; builds the components and starts their tasks |
 //! | [`offline`] | the state in the files of a stopped node; the first state of a restored cluster |
 //! | [`rpc_handlers`] | requests from other nodes |
-//! | [`observer`] | watches openraft's metrics and notifies the other components |
 //! | [`health`] | status, disk watch, state check, truncated tail |
 //! | [`membership`] | bootstrap, changes of the members, leadership transfer |
 //! | [`proposals`] | a command's way into the log, the request to the leader, read barriers |
 //! | [`snapshots`] | when snapshots are made and installed, and the log is purged |
-//! | [`leader`] | the leader, its lease, the contact with it; whether this node has caught up, and keeps up |
+//! | [`monitor`] | the node's state: leader, lease, contact, catch-up and lag |
 //! | [`consensus`] | the adapters between openraft and this project |
 //! | [`peer`] | the peer protocol: streams, handshake, frames, messages, channels, the peer port |
 //! | [`local`] | this node's identity, members, alerts, tasks |
 //! | [`api`] | the public types |
+//! | [`util`] | general utilities: a clock, offloading, log limits |
 
 #![forbid(unsafe_code)]
 
@@ -30,19 +30,22 @@ mod api;
 pub mod checks;
 mod consensus;
 mod health;
-mod leader;
 mod local;
 mod membership;
+mod monitor;
 mod node;
-mod observer;
 mod offline;
 mod peer;
 mod proposals;
 mod rpc_handlers;
 mod snapshots;
+#[doc(hidden)]
+pub mod util;
 
 pub use api::*;
-pub use local::{SlowLog, WarnLimit, WarnLimits, background, niceness, set_niceness};
+pub use monitor::state::{CONTACT_TIMEOUT, NodeState};
 pub use node::{Node, Parts};
 pub use offline::{NewCluster, StoredState};
 pub use peer::{BoxedStream, NetworkFuture, PeerNetwork, PeerStream, TcpPeers, server_name};
+#[doc(hidden)]
+pub use util::{Histogram, SlowLog, WarnLimit, WarnLimits, background, niceness, set_niceness};

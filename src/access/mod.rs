@@ -21,17 +21,42 @@ use storage::RouteInfo;
 use storage::command::Name;
 use storage::user::Role;
 
-/// The remark of RocketMQ's brokers for a request without a signature.
-pub(crate) const UNSIGNED: &str = "username cannot be null.";
+/// RocketMQ's remark for a request without a signature.
+const UNSIGNED: &str = "username cannot be null.";
+/// RocketMQ's remark for a wrong signature.
 const WRONG_SIGNATURE: &str = "check signature failed.";
 
-/// A remark as operators should read it. RocketMQ's wording is kept for the wire only.
-pub(crate) fn explained(remark: &str) -> &str {
-    match remark {
-        UNSIGNED => "the request is not signed",
-        WRONG_SIGNATURE => "the signature does not match the user's secret",
-        other => other,
+/// Why a request is not authorized. `Display` is for operators.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Denial {
+    #[error("the request is not signed")]
+    Unsigned,
+    #[error("the signature does not match the user's secret")]
+    WrongSignature,
+    #[error("User:{0} is not found.")]
+    UnknownUser(String),
+    #[error("User:{user} has no permission for request code {code}: it needs the role {needed}.")]
+    InsufficientRole { user: Name, code: i32, needed: Role },
+    #[error("{peer} has no permission for request code {code}: it is not in writeNetworks.")]
+    NotInWriteNetworks { peer: IpAddr, code: i32 },
+}
+
+impl Denial {
+    /// The remark on the wire, worded as by a broker of RocketMQ 5.3 and later.
+    pub(crate) fn remark(&self) -> String {
+        match self {
+            Self::Unsigned => UNSIGNED.to_owned(),
+            Self::WrongSignature => WRONG_SIGNATURE.to_owned(),
+            other => other.to_string(),
+        }
     }
+}
+
+/// Translates RocketMQ's cryptic remarks for display.
+pub(crate) fn explained(remark: &str) -> String {
+    let known =
+        [Denial::Unsigned, Denial::WrongSignature].into_iter().find(|denial| denial.remark() == remark);
+    known.map_or_else(|| remark.to_owned(), |denial| denial.to_string())
 }
 
 /// What becomes of a request that lacks a signature or a role, once there are users.
@@ -66,19 +91,14 @@ pub struct AccessRules {
 pub(crate) struct Checked<'t> {
     /// The user whose signature it has.
     pub(crate) user: Option<&'t Name>,
-    /// [`Verdict::Refused`] or [`Verdict::WouldBeRefused`], with the remark.
-    pub(crate) objection: Option<(Verdict, String)>,
+    /// [`Verdict::Refused`] or [`Verdict::WouldBeRefused`], with the reason.
+    pub(crate) objection: Option<(Verdict, Denial)>,
 }
 
 impl AccessRules {
     /// Whether signatures count now.
-    pub(crate) fn checks_users(&self, table: &RouteInfo) -> bool {
+    fn checks_users(&self, table: &RouteInfo) -> bool {
         self.mode != AclMode::Off && table.user_count() > 0
-    }
-
-    /// Whether what clients read needs no signature now.
-    pub(crate) fn are_reads_open(&self, table: &RouteInfo) -> bool {
-        self.open_reads || !self.checks_users(table)
     }
 
     /// Whether a new connection counts as one that may write, before it has sent anything.
@@ -99,33 +119,28 @@ impl AccessRules {
     ) -> Checked<'t> {
         let (code, needed) = (command.code, role_for(command.code));
         if writes(code) && !self.write_networks.is_empty() && !self.write_networks.contains(peer) {
-            let remark =
-                format!("{peer} has no permission for request code {code}: it is not in writeNetworks.");
-            return Checked { user: None, objection: Some((Verdict::Refused, remark)) };
+            let denial = Denial::NotInWriteNetworks { peer, code };
+            return Checked { user: None, objection: Some((Verdict::Refused, denial)) };
         }
-        if !self.checks_users(table) || (needed == Role::Client && self.are_reads_open(table)) {
+        if !self.checks_users(table) || (needed == Role::Client && self.open_reads) {
             return Checked::default();
         }
-        let (user, remark) = match authenticate(command, table) {
+        let (user, denial) = match authenticate(command, table) {
             Ok((user, role)) if role >= needed => return Checked { user: Some(user), objection: None },
-            Ok((user, _)) => (
-                Some(user),
-                format!("User:{user} has no permission for request code {code}: it needs the role {needed}."),
-            ),
-            Err(remark) => (None, remark),
+            Ok((user, _)) => (Some(user), Denial::InsufficientRole { user: user.clone(), code, needed }),
+            Err(denial) => (None, denial),
         };
         let verdict = if self.mode == AclMode::Enforce { Verdict::Refused } else { Verdict::WouldBeRefused };
-        Checked { user, objection: Some((verdict, remark)) }
+        Checked { user, objection: Some((verdict, denial)) }
     }
 }
 
-/// The remarks are those of a broker of RocketMQ 5.3 and later.
-fn authenticate<'t>(command: &RemotingCommand, table: &'t RouteInfo) -> Result<(&'t Name, Role), String> {
-    let key = command.field(signature::ACCESS_KEY).filter(|key| !key.is_empty()).ok_or(UNSIGNED)?;
+fn authenticate<'t>(command: &RemotingCommand, table: &'t RouteInfo) -> Result<(&'t Name, Role), Denial> {
+    let key = command.field(signature::ACCESS_KEY).filter(|key| !key.is_empty()).ok_or(Denial::Unsigned)?;
     let (name, user) =
-        table.user(key).ok_or_else(|| format!("User:{} is not found.", audit::shortened(key)))?;
+        table.user(key).ok_or_else(|| Denial::UnknownUser(audit::shortened(key).to_string()))?;
     if !user.secrets.iter().any(|secret| signature::verify(command, secret)) {
-        return Err(WRONG_SIGNATURE.to_owned());
+        return Err(Denial::WrongSignature);
     }
     Ok((name, user.role))
 }

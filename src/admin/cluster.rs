@@ -2,6 +2,7 @@
 
 use super::api::{AcknowledgeRequest, AlertView, ClusterView, NodeView, StatusView};
 use super::authorize::Operator;
+use super::error::ApiError;
 use super::member_status;
 use crate::node::RunningNode;
 use axum::extract::{Query, State};
@@ -61,8 +62,8 @@ pub(super) async fn acknowledge(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
     Json(request): Json<AcknowledgeRequest>,
-) -> Result<Json<AcknowledgeRequest>, (StatusCode, String)> {
-    check(&request).map_err(|why| (StatusCode::BAD_REQUEST, why + "\n"))?;
+) -> Result<Json<AcknowledgeRequest>, ApiError> {
+    check(&request).map_err(|why| ApiError::refused(StatusCode::BAD_REQUEST, why))?;
     let (key, seconds, origin) = (request.key.as_str(), request.seconds, operator.origin(&running.node));
     let until_unix_ms = (seconds > 0).then_some(origin.unix_ms + seconds * 1000);
     tracing::info!(peer = %origin.peer, key, seconds, "asked to acknowledge an alert");
@@ -71,7 +72,7 @@ pub(super) async fn acknowledge(
         change: Change::AcknowledgeAlert(AcknowledgeAlert { key: key.into(), until_unix_ms }),
     };
     let proposed = running.node.propose(command, Instant::now() + PROPOSAL_MAX).await;
-    proposed.map_err(|error| (StatusCode::CONFLICT, format!("{error}\n")))?;
+    proposed.map_err(|error| ApiError::of_write(&error, &running.node))?;
     Ok(Json(request))
 }
 

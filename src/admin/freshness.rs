@@ -1,6 +1,7 @@
 //! What the JSON API does when this node's tables may be stale.
 
 use super::api::Readiness;
+use super::error::ApiError;
 use crate::node::RunningNode;
 use crate::service::Ready;
 use axum::extract::State;
@@ -27,16 +28,16 @@ pub(super) struct Freshness {
 
 impl Freshness {
     /// The tables, or the response that refuses them. Those of a node that is not ready may be empty.
-    pub(super) async fn table(&self, running: &RunningNode) -> Result<Arc<RouteInfo>, (StatusCode, String)> {
-        let unavailable = |why| (StatusCode::SERVICE_UNAVAILABLE, why);
+    pub(super) async fn table(&self, running: &RunningNode) -> Result<Arc<RouteInfo>, ApiError> {
         let ready = *running.service.ready().borrow();
         if !self.stale && matches!(ready, Ready::No | Ready::Behind) {
-            return Err(unavailable(format!("this node is not ready: {}\n", Readiness::of(running).reason)));
+            let message = format!("this node is not ready: {}", Readiness::of(running).reason);
+            return Err(ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, message));
         }
         if self.linearizable {
             running.node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(|error| {
-                unavailable(format!(
-                    "this node may lack acknowledged changes (`--stale` accepts that): {error}\n"
+                ApiError::of_read(&error).with_message(format!(
+                    "this node may lack acknowledged changes (`--stale` accepts that): {error}"
                 ))
             })?;
         }

@@ -4,7 +4,7 @@
 use super::api::StatusView;
 use super::lists::Lookup;
 use crate::node::RunningNode;
-use crate::peer_channels;
+use crate::peer_messages::{MessageKind, SLOW_QUERY_CHANNEL, status_query};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -14,12 +14,6 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-/// A question with its channel. No message of liveness begins with a letter.
-const STATUS: (&[u8], u8) = (b"status", peer_channels::QUESTIONS);
-/// Hashing takes long, and a channel carries one question at a time.
-const STATUS_WITH_HASH: (&[u8], u8) = (b"status with hash", peer_channels::SLOW_QUESTIONS);
-/// A [`Lookup`] is a JSON object. It shares the channel of what may take long.
-const LOOKUP: (&[u8], u8) = (b"{", peer_channels::SLOW_QUESTIONS);
 /// Questions that this node answers at one time.
 const QUESTIONS_MAX: usize = 8;
 
@@ -30,7 +24,7 @@ pub(super) async fn ask(
     with_hash: bool,
     deadline: Instant,
 ) -> Result<StatusView, String> {
-    let (question, channel) = if with_hash { STATUS_WITH_HASH } else { STATUS };
+    let (channel, question) = status_query(with_hash);
     let answer = running.node.message(id, channel, Bytes::from_static(question), deadline).await;
     let answer = answer.map_err(|error| error.reason)?;
     serde_json::from_slice(&answer)
@@ -45,7 +39,7 @@ pub(super) async fn look_up(
     deadline: Instant,
 ) -> Result<Value, String> {
     let question = serde_json::to_vec(lookup).map_err(|error| error.to_string())?;
-    let answer = running.node.message(id, LOOKUP.1, question.into(), deadline).await;
+    let answer = running.node.message(id, SLOW_QUERY_CHANNEL, question.into(), deadline).await;
     serde_json::from_slice(&answer.map_err(|error| error.reason)?)
         .map_err(|_| "it stops, or runs an older build".to_owned())
 }
@@ -58,11 +52,16 @@ pub(super) async fn look_up_here(running: &RunningNode, lookup: Lookup) -> Resul
 
 /// `None` for a question that this build does not understand.
 async fn answer_to(running: &RunningNode, message: &[u8]) -> Option<Vec<u8>> {
-    if message.starts_with(LOOKUP.0) {
-        let lookup = serde_json::from_slice(message).ok()?;
-        return serde_json::to_vec(&look_up_here(running, lookup).await.ok()?).ok();
+    match MessageKind::of(message) {
+        MessageKind::Status { with_hash } => {
+            serde_json::to_vec(&StatusView::of(running, with_hash).await).ok()
+        }
+        MessageKind::Lookup => {
+            let lookup = serde_json::from_slice(message).ok()?;
+            serde_json::to_vec(&look_up_here(running, lookup).await.ok()?).ok()
+        }
+        MessageKind::Liveness => None,
     }
-    serde_json::to_vec(&StatusView::of(running, message == STATUS_WITH_HASH.0).await).ok()
 }
 
 struct Question {
@@ -73,21 +72,21 @@ struct Question {
 /// The questions of other nodes. They leave the thread of consensus this way.
 pub(crate) struct Questions(mpsc::Receiver<Question>);
 
-/// Takes the questions out of the messages of other nodes, and gives all else to `others`.
-pub(crate) fn beside(others: Arc<dyn PeerMessages>) -> (Arc<dyn PeerMessages>, Questions) {
+/// Returns the handler that routes peer messages by their kind, and the queue of those that this module answers.
+pub(crate) fn dispatcher(liveness: Arc<dyn PeerMessages>) -> (Arc<dyn PeerMessages>, Questions) {
     let (questions, asked) = mpsc::channel(QUESTIONS_MAX);
-    (Arc::new(Dispatch { others, questions }), Questions(asked))
+    (Arc::new(Dispatch { liveness, questions }), Questions(asked))
 }
 
 struct Dispatch {
-    others: Arc<dyn PeerMessages>,
+    liveness: Arc<dyn PeerMessages>,
     questions: mpsc::Sender<Question>,
 }
 
 impl PeerMessages for Dispatch {
     fn handle(&self, from: NodeId, message: Bytes) -> BoxFuture<'_, Bytes> {
-        if message != STATUS.0 && message != STATUS_WITH_HASH.0 && !message.starts_with(LOOKUP.0) {
-            return self.others.handle(from, message);
+        if MessageKind::of(&message) == MessageKind::Liveness {
+            return self.liveness.handle(from, message);
         }
         Box::pin(async move {
             let (answer, answered) = oneshot::channel();

@@ -12,6 +12,7 @@ mod backup;
 mod browse;
 mod cluster;
 pub(crate) mod drain;
+mod error;
 mod freshness;
 pub mod history;
 mod lists;

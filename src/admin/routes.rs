@@ -1,6 +1,7 @@
 //! The paths of the HTTP port and their handlers.
 
 use super::api::{self, MemberChangeRequest, MemberView, Readiness, StatusView};
+use super::error::ApiError;
 use super::freshness::Freshness;
 use super::history::HistoryView;
 use super::metrics::{self, NodeMetrics};
@@ -183,7 +184,9 @@ async fn members(
     match running.node.change_members(change, Instant::now() + MEMBERS_TIMEOUT).await {
         Ok(()) => Json(running.node.status().members.iter().map(MemberView::new).collect::<Vec<_>>())
             .into_response(),
-        Err(error) => conflict(&error, "the members were not changed", "the members may have been changed"),
+        Err(error) => {
+            conflict(&running, &error, "the members were not changed", "the members may have been changed")
+        }
     }
 }
 
@@ -205,16 +208,19 @@ async fn transfer(
     tracing::info!(%peer, to = request.to, "asked to transfer leadership");
     match running.node.transfer(request.to, Instant::now() + TRANSFER_TIMEOUT).await {
         Ok(leader) => Json(TransferResponse { leader }).into_response(),
-        Err(error) => {
-            conflict(&error, "leadership was not transferred", "leadership may have been transferred")
-        }
+        Err(error) => conflict(
+            &running,
+            &error,
+            "leadership was not transferred",
+            "leadership may have been transferred",
+        ),
     }
 }
 
-fn conflict(error: &ProposeError, if_refused: &str, if_unknown: &str) -> Response {
+fn conflict(running: &RunningNode, error: &ProposeError, if_refused: &str, if_unknown: &str) -> Response {
     let text = match error {
-        ProposeError::Refused(why) => format!("{if_refused}: {why}\n"),
-        ProposeError::Unknown(why) => format!("{if_unknown}: {why}\n"),
+        ProposeError::Refused(why) => format!("{if_refused}: {why}"),
+        ProposeError::Unknown(why) => format!("{if_unknown}: {why}"),
     };
-    (StatusCode::CONFLICT, text).into_response()
+    ApiError::of_write(error, &running.node).with_message(text).into_response()
 }

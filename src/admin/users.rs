@@ -2,6 +2,7 @@
 
 use super::api::{UserChangeRequest, UserView};
 use super::authorize::Operator;
+use super::error::ApiError;
 use super::freshness::Freshness;
 use crate::credentials::secrets::{SecretFile, USER_SECRET_BYTES_MIN};
 use crate::node::RunningNode;
@@ -36,25 +37,29 @@ pub(super) async fn change(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
     Json(request): Json<UserChangeRequest>,
-) -> Result<Json<Vec<UserView>>, (StatusCode, String)> {
-    let set = parse(request).map_err(|why| (StatusCode::BAD_REQUEST, why + "\n"))?;
-    carry_out(&running, operator, set).await.map_err(|why| (StatusCode::CONFLICT, why + "\n"))?;
+) -> Result<Json<Vec<UserView>>, ApiError> {
+    let set = parse(request).map_err(|why| ApiError::refused(StatusCode::BAD_REQUEST, why))?;
+    propose(&running, operator, set).await?;
     Ok(views(&running.node.table()))
 }
 
-async fn carry_out(running: &RunningNode, operator: Operator, set: SetUser) -> Result<(), String> {
+async fn propose(running: &RunningNode, operator: Operator, set: SetUser) -> Result<(), ApiError> {
     let (node, key, deletes) = (&running.node, set.access_key.clone(), set.user.is_none());
     let command = Command { origin: operator.origin(node), change: Change::SetUser(set) };
-    let done = node.propose(command, Instant::now() + CHANGE_MAX).await.map_err(|error| error.to_string())?;
+    let done = node
+        .propose(command, Instant::now() + CHANGE_MAX)
+        .await
+        .map_err(|error| ApiError::of_write(&error, node))?;
+    let conflict = |message| Err(ApiError::refused(StatusCode::CONFLICT, message));
     if !deletes || done.outcome == (Outcome::Done { changed: true }) {
         Ok(())
     } else if node.table().user(&key).is_some() {
-        Err(format!(
+        conflict(format!(
             "{key} is the last user, and without any the port is open to all: add another first, or use --force"
         ))
     } else {
         // A misspelt name must not look like a revocation.
-        Err(format!("there is no user {key}"))
+        conflict(format!("there is no user {key}"))
     }
 }
 

@@ -1,9 +1,11 @@
 //! A client of any nameserver, ours or Java's: one connection, one request at a time.
 
+use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
 use super::target::HTTP_SCHEME;
-use super::{Failure, advice, identity};
+use super::{Failure, identity};
 use crate::access::{explained, is_change};
 use crate::client::{Connection, within};
+use crate::error_code::{ErrorCode, REPLY_FIELD};
 use crate::protocol::{ADDRESSES_ONLY, ReadMode, properties, remarks};
 use crate::wire::RemotingCommand;
 use crate::wire::codes::{request, result};
@@ -25,17 +27,17 @@ impl Client {
     /// No connection in time.
     pub(crate) async fn connect(address: &str, timeout: Duration) -> Result<Self, Failure> {
         Self::check(address)?;
-        let (why, advice) =
+        let (why, cause) =
             match tokio::time::timeout(timeout, Connection::open(address, identity::get())).await {
                 Ok(Ok(connection)) => return Ok(Self { address: address.to_owned(), connection, timeout }),
                 Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
-                    (error.to_string(), advice::IS_IT_READY)
+                    (error.to_string(), Cause::PortClosed)
                 }
-                Ok(Err(error)) => (error.to_string(), advice::IS_IT_RUNNING),
-                Err(_) => (format!("no answer in {} ms", timeout.as_millis()), advice::IS_IT_RUNNING),
+                Ok(Err(error)) => (error.to_string(), Cause::Unreachable),
+                Err(_) => (format!("no answer in {} ms", timeout.as_millis()), Cause::Unreachable),
             };
         let failure = Failure::refused(format!("cannot connect to {address}: {why}"));
-        Err(failure.with(Some(advice)))
+        Err(failure.with(Some(cause)))
     }
 
     /// Refuses an address that `--http` gave.
@@ -63,12 +65,12 @@ impl Client {
             Err(why) => why,
         };
         if let Some(port) = self.connection.other_port {
-            return Err(
-                Failure::refused(format!("{} is {port}", self.address)).with(Some(advice::WHICH_PORT))
-            );
+            return Err(Failure::refused(format!("{} is {port}", self.address)).with(Some(Cause::WrongPort)));
         }
-        let outcome = if is_change(command.code) { advice::OUTCOME_UNKNOWN } else { "" };
-        Err(self.broke(why + outcome).with(Some(advice::IS_IT_RUNNING)))
+        if is_change(command.code) {
+            return Err(self.broke(why + MAY_HAVE_BEEN_APPLIED).with(Some(Cause::OutcomeUnknown)));
+        }
+        Err(self.broke(why).with(Some(Cause::Unreachable)))
     }
 
     /// As [`Client::call`]; an answer other than success is an error with its code and remark.
@@ -84,12 +86,19 @@ impl Client {
         if answer.code == result::SUCCESS {
             return Ok(answer);
         }
+        let cause = if answer.code == result::NO_PERMISSION && !identity::get().has_user() {
+            Some(Cause::SignatureRequired)
+        } else {
+            answer.field(REPLY_FIELD).and_then(ErrorCode::decode).and_then(Cause::of)
+        };
         let remark = answer.remark.unwrap_or_default();
         let why = match remark.trim() {
-            remarks::DISABLED => "topic listing is off (enableAllTopicList or enableTopicList is false)",
+            remarks::DISABLED => {
+                "topic listing is off (enableAllTopicList or enableTopicList is false)".to_owned()
+            }
             other => explained(other),
         };
-        Err(self.broke(format!("code {}: {why}", answer.code)).with(advice::about(&remark)))
+        Err(self.broke(format!("code {}: {why}", answer.code)).with(cause))
     }
 
     /// Sends a one-way request.

@@ -1,8 +1,9 @@
 //! Finds a node's HTTP port, and sends the requests of commands to it.
 
+use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
 use super::client::Client;
 use super::target::{HTTP_SCHEME, Target};
-use super::{Failure, advice, identity, output};
+use super::{Failure, identity, output};
 use crate::admin::api::{ClusterView, StatusView};
 use crate::client::http::{Answer, collect, connect, request};
 use crate::client::within;
@@ -39,15 +40,22 @@ pub(crate) async fn send(
         collect(response).await
     };
     within(timeout, exchange).await.map_err(|why| {
-        let outcome = if is_change && is_sent.load(Ordering::Relaxed) { advice::OUTCOME_UNKNOWN } else { "" };
-        Failure::refused(format!("{address}: {why}{outcome}"))
+        if is_change && is_sent.load(Ordering::Relaxed) {
+            return Failure::refused(format!("{address}: {why}{MAY_HAVE_BEEN_APPLIED}"))
+                .with(Some(Cause::OutcomeUnknown));
+        }
+        Failure::refused(format!("{address}: {why}"))
     })
 }
 
 impl Answer {
     /// The failure for a status other than 200.
     pub(crate) fn failure(&self, address: &str) -> Failure {
-        Failure::refused(self.describe(address)).with(advice::about(&self.body))
+        let cause = match self.status {
+            StatusCode::UNAUTHORIZED => Some(Cause::TokenRequired),
+            _ => self.error_code.and_then(Cause::of),
+        };
+        Failure { http_status: Some(self.status), ..Failure::refused(self.describe(address)).with(cause) }
     }
 }
 
@@ -97,7 +105,7 @@ pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, 
             {
                 Ok(found)
             }
-            _ => Err(failure.with(Some(advice::IS_IT_READY))),
+            _ => Err(failure.with(Some(Cause::PortClosed))),
         },
     }
 }
@@ -134,7 +142,7 @@ async fn by_settings(
     let found = select_ok(attempts).await.map(|(found, _)| found);
     found.map_err(|why| {
         Failure::refused(format!("cannot find the HTTP port of {address}: {why}"))
-            .with(Some(advice::WHERE_IS_HTTP))
+            .with(Some(Cause::HttpPortNotFound))
     })
 }
 
@@ -219,7 +227,7 @@ pub(crate) async fn api_at<T: DeserializeOwned>(
     timeout: Duration,
 ) -> Result<T, Failure> {
     let answer = send(http, method, path, body, timeout).await;
-    let answer = answer.map_err(|failure| failure.with(Some(advice::IS_IT_READY)))?;
+    let answer = answer.map_err(|failure| failure.with(Some(Cause::PortClosed)))?;
     if answer.status != StatusCode::OK {
         return Err(answer.failure(http));
     }
@@ -244,7 +252,7 @@ pub(crate) async fn download(
         request(connect(&http, identity).await?, identity, &http, Method::GET, path, String::new()).await
     };
     let asked = within(timeout, asked).await;
-    let (mut response, _connection) = asked.map_err(|why| failed(why).with(Some(advice::IS_IT_READY)))?;
+    let (mut response, _connection) = asked.map_err(|why| failed(why).with(Some(Cause::PortClosed)))?;
     if response.status() != StatusCode::OK {
         return Err(within(timeout, collect(response)).await.map_err(failed)?.failure(&http));
     }

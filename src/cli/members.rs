@@ -5,9 +5,9 @@ use super::{Failure, output, output::Format, target::Target};
 use crate::admin::api::{MemberChangeRequest, MemberView};
 use crate::config::{parse_member, parse_node_id};
 use clap::Subcommand;
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use indicatif::ProgressBar;
-use raft::{Member, MemberChange, NodeId};
+use raft::{Member, NodeId};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -102,7 +102,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let progress = ProgressBar::new_spinner().with_message("changing the members");
     progress.enable_steady_tick(Duration::from_millis(250));
     let changed = match args.action {
-        Action::Promote { wait: true, .. } => request_until_caught_up(body, target).await,
+        Action::Promote { id, wait: true, .. } => promote_when_caught_up(id, body, target).await,
         _ => request(body, target).await,
     };
     progress.finish_and_clear();
@@ -110,22 +110,40 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     print(&address, members, target).await
 }
 
-/// Repeats a promotion while the learner is behind. Waiting cures no other refusal.
-async fn request_until_caught_up(
+/// Retries a promotion while the learner is behind. Waiting cures no other failure.
+async fn promote_when_caught_up(
+    id: NodeId,
     body: String,
     target: &Target,
 ) -> Result<(String, Vec<MemberView>), Failure> {
     let deadline = Instant::now() + target.timeout_or(CHANGE_TIMEOUT);
     loop {
-        match request(body.clone(), target).await {
-            Err(failure)
-                if failure.message.contains(MemberChange::NOT_CAUGHT_UP) && Instant::now() < deadline =>
-            {
-                tokio::time::sleep(PROMOTE_PAUSE).await;
+        // The learner may fall behind or catch up at any moment, so look before and after the attempt.
+        let was_behind = is_lagging_learner(id, target).await;
+        let failure = match request(body.clone(), target).await {
+            Err(failure) if failure.http_status == Some(StatusCode::CONFLICT) && failure.cause.is_none() => {
+                failure
             }
             result => return result,
+        };
+        if Instant::now() >= deadline || !(was_behind || is_lagging_learner(id, target).await) {
+            return Err(failure);
         }
+        tokio::time::sleep(PROMOTE_PAUSE).await;
     }
+}
+
+/// Whether the leader reports `id` as a learner that lacks committed entries.
+async fn is_lagging_learner(id: NodeId, target: &Target) -> bool {
+    let Ok(member) = http::any_member(target).await else { return false };
+    let timeout = target.timeout().min(SURVEY_TIMEOUT);
+    let Ok(cluster) = http::cluster_at(&member.http, false, timeout).await else { return false };
+    let mut leaders =
+        cluster.nodes.into_iter().filter_map(|node| node.status).filter(|status| status.leading);
+    leaders.any(|leader| {
+        let mut learners = leader.members.iter().filter(|member| !member.voter);
+        learners.any(|learner| learner.id == id && learner.matched_index < leader.committed_index)
+    })
 }
 
 /// Sends a change to a node that answers: any node forwards it to the leader. Returns its HTTP address, and the members.

@@ -1,10 +1,10 @@
 //! The command line: one file per sub-command. It checks what was typed and turns it into typed options.
 //! `serve` hands them to [`crate::run()`]; those of `data` work on files; all others are clients of running nodes.
 
-mod advice;
 mod alerts;
 mod bench;
 mod brokers;
+mod cause;
 mod chaos;
 pub(crate) mod client;
 mod data;
@@ -12,6 +12,7 @@ mod debug;
 mod dev;
 mod docs;
 mod drain;
+mod failure;
 mod http;
 mod identity;
 mod invocation;
@@ -35,9 +36,9 @@ mod watch;
 mod why;
 
 use crate::logging::{self, LogFormat};
-use crate::node::RunError;
 use crate::printable::{Keep, printable};
 use clap::{CommandFactory, Parser, Subcommand};
+pub(crate) use failure::Failure;
 use invocation::Refusal;
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -115,80 +116,6 @@ enum Command {
     Man(man::Args),
 }
 
-/// Why a command ends without success.
-#[derive(Debug)]
-pub(crate) struct Failure {
-    /// For stderr: what the command attempted, on what, and why that failed.
-    pub(crate) message: String,
-    exit_code: u8,
-    /// What an operator can do about it.
-    advice: Option<&'static str>,
-    /// The failure of a node is the last line of its log.
-    log_format: LogFormat,
-}
-
-impl Failure {
-    /// Refused data or settings, or an answer that is not what was asked for: exit code 1.
-    pub(crate) fn refused(message: String) -> Self {
-        Self { message, exit_code: 1, advice: None, log_format: LogFormat::Text }
-    }
-
-    /// Wrong arguments: exit code 2.
-    pub(crate) fn arguments(message: String) -> Self {
-        Self { message, exit_code: 2, advice: None, log_format: LogFormat::Text }
-    }
-
-    /// Cannot listen: exit code 3.
-    pub(crate) fn listen(message: String) -> Self {
-        Self { message, exit_code: 3, advice: None, log_format: LogFormat::Text }
-    }
-
-    /// Raft or the disk is dead: exit code 4.
-    pub(crate) fn dead(message: String) -> Self {
-        Self { message, exit_code: 4, advice: None, log_format: LogFormat::Text }
-    }
-
-    /// The cluster answers, and has an alert: exit code 5.
-    pub(crate) fn unhealthy(message: String) -> Self {
-        Self { exit_code: 5, ..Self::refused(message) }
-    }
-
-    /// Whether an address gave no answer at all.
-    pub(crate) fn is_unanswered(&self) -> bool {
-        self.advice.is_some_and(|advice| advice::UNANSWERED.contains(&advice))
-    }
-
-    /// The same with advice, unless it has some.
-    pub(crate) fn with(mut self, advice: Option<&'static str>) -> Self {
-        self.advice = self.advice.or(advice);
-        self
-    }
-}
-
-impl From<RunError> for Failure {
-    fn from(error: RunError) -> Self {
-        let text = error.to_string();
-        match error {
-            RunError::Refused(_) => Self::refused(text),
-            RunError::Listen(_) => Self::listen(text),
-            RunError::Failed(_) => Self::dead(text),
-        }
-    }
-}
-
-impl From<io::Error> for Failure {
-    /// For printing only: every other failure says what was attempted.
-    fn from(error: io::Error) -> Self {
-        let exit_code = if error.kind() == io::ErrorKind::BrokenPipe { 0 } else { 1 };
-        Self {
-            message: format!("cannot print: {error}"),
-            exit_code,
-            advice: None,
-            log_format: LogFormat::Text,
-        }
-    }
-}
-
 /// Parses the command line and runs it.
 #[must_use]
 pub fn main() -> ExitCode {
@@ -196,7 +123,7 @@ pub fn main() -> ExitCode {
         Ok(command) => command,
         Err(Refusal::Usage(error)) => {
             if error.use_stderr() {
-                output::failure_as_json(error.to_string().trim(), None, 2);
+                output::failure_as_json(&Failure::arguments(error.to_string().trim().to_owned()));
             }
             error.exit()
         }
@@ -253,8 +180,8 @@ async fn run(command: Command) -> Result<(), Failure> {
 
 fn end(failure: &Failure) -> ExitCode {
     if failure.exit_code != 0 {
-        output::failure_as_json(&failure.message, failure.advice, failure.exit_code);
-        let advice = failure.advice.map_or_else(String::new, |advice| format!("\n  {advice}"));
+        output::failure_as_json(failure);
+        let advice = failure.advice().map_or_else(String::new, |advice| format!("\n  {advice}"));
         let text = format!("raft-namesrv: {}{advice}\n", failure.message);
         let text = match failure.log_format {
             LogFormat::Text => printable(&text, Keep::LineBreaks).into_owned(),

@@ -1,5 +1,6 @@
 //! What commands print: tables for people, JSON for scripts. A closed pipe ends a command quietly, with exit code 0.
 
+use super::Failure;
 use crate::printable::{Keep, printable, printable_json};
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
@@ -69,10 +70,15 @@ pub(crate) fn json_line<T: Serialize>(value: &T) -> io::Result<()> {
 
 /// With `--json` a failure is a document too, unless the command has printed one. The flag is looked for here, since the
 /// failure may be that the command line does not parse.
-pub(crate) fn failure_as_json(message: &str, advice: Option<&str>, exit_code: u8) {
+pub(crate) fn failure_as_json(failure: &Failure) {
     let is_wanted = std::env::args_os().take_while(|word| word != "--").any(|word| word == "--json");
     if is_wanted && !HAS_DOCUMENT.load(Ordering::Relaxed) {
-        let document = serde_json::json!({ "error": message, "advice": advice, "exitCode": exit_code });
+        let document = serde_json::json!({
+            "error": failure.message,
+            "code": failure.code(),
+            "advice": failure.advice(),
+            "exitCode": failure.exit_code,
+        });
         drop(write(&printable_json(&document.to_string())));
     }
 }

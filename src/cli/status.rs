@@ -115,7 +115,9 @@ fn ready(status: &StatusView) -> String {
     match (status.ready, status.stale) {
         (true, false) => "yes".to_owned(),
         (true, true) => "yes, without a leader".to_owned(),
-        (false, _) => format!("no: {}", cell(status.not_ready_because.split([':', ',']).next())),
+        (false, _) => {
+            status.not_ready_code.as_ref().map_or_else(|| "no".to_owned(), |code| format!("no: {code}"))
+        }
     }
 }
 
@@ -149,10 +151,10 @@ mod tests {
             version: "1.0".into(),
             cluster_version: 1,
             known_version: 2,
-            not_ready_because: "does not keep up: 4 entries".into(),
+            not_ready_code: Some("lagging".into()),
             ..StatusView::default()
         });
-        let expected = "b:1|2|voter|3|5|4|1.50 GiB|10 min|1.0 (1, knows 2)|no: does not keep up";
+        let expected = "b:1|2|voter|3|5|4|1.50 GiB|10 min|1.0 (1, knows 2)|no: lagging";
         assert_eq!(row(&node, Some(9)).join("|"), expected);
     }
 }

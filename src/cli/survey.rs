@@ -1,8 +1,9 @@
 //! Finds out how a cluster is, for `status` and `alerts`: each named node asks all members, and the answers are merged.
 
+use super::Failure;
+use super::cause::Cause;
 use super::http::{self, Located};
 use super::target::{HTTP_SCHEME, Target, one_of, pass_over};
-use super::{Failure, advice};
 use crate::admin::api::{AlertView, ClusterView, NodeView, StatusView};
 use futures_util::future::join_all;
 use hyper::Method;
@@ -64,8 +65,8 @@ impl Survey {
         if keys.is_empty() {
             return Ok(());
         }
-        let advice = if keys.contains(&AlertView::NO_QUORUM) { advice::NO_LEADER } else { advice::ALERTS };
-        Err(Failure::unhealthy(format!("the cluster is not healthy: {}", keys.join(", "))).with(Some(advice)))
+        let cause = if keys.contains(&AlertView::NO_QUORUM) { Cause::NoLeader } else { Cause::Alerts };
+        Err(Failure::unhealthy(format!("the cluster is not healthy: {}", keys.join(", "))).with(Some(cause)))
     }
 }
 

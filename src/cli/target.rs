@@ -182,9 +182,9 @@ pub(crate) fn pass_over<'a>(failures: impl IntoIterator<Item = &'a Failure>) {
 /// Several failures as one.
 pub(crate) fn one_of(failures: Vec<Failure>) -> Failure {
     let exit_code = failures.iter().map(|failure| failure.exit_code).max().unwrap_or(1);
-    let advice = failures.iter().find_map(|failure| failure.advice);
+    let cause = failures.iter().find_map(|failure| failure.cause);
     let messages: Vec<String> = failures.into_iter().map(|failure| failure.message).collect();
-    Failure { exit_code, advice, ..Failure::refused(messages.join("\n")) }
+    Failure { exit_code, cause, ..Failure::refused(messages.join("\n")) }
 }
 
 #[cfg(test)]

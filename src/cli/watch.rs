@@ -1,8 +1,10 @@
 //! `watch`: prints changes as they happen, and resumes at the next address when a node fails.
 
+use super::cause::Cause;
 use super::target::{Target, one_of};
 use super::{Failure, http, output, output::Format, route, why};
-use crate::admin::watch::{PROGRESS_INTERVAL, START_OVER, WatchEvent};
+use crate::admin::watch::{PROGRESS_INTERVAL, WatchEvent};
+use hyper::StatusCode;
 use serde_json::Value;
 use std::io;
 use std::time::Duration;
@@ -41,8 +43,12 @@ async fn follow(args: &Args) -> Failure {
         Watch { args, from: args.from, cluster_id: None, route: None, connected: false, closed: false };
     let (addresses, mut failures) = (args.target.addresses(), Vec::new());
     for address in addresses.iter().cycle() {
-        let failure = watch.read(address).await;
-        if watch.closed || failure.message.contains(START_OVER) {
+        let mut failure = watch.read(address).await;
+        // The revision is from another cluster, or is compacted.
+        if matches!(failure.http_status, Some(StatusCode::CONFLICT | StatusCode::GONE)) {
+            failure.cause = Some(Cause::WatchGap);
+        }
+        if watch.closed || failure.cause == Some(Cause::WatchGap) {
             return failure;
         }
         if watch.cluster_id.is_none() {
@@ -92,9 +98,10 @@ impl Watch<'_> {
                     match serde_json::from_slice(data)
                         .map_err(|e| failed(&format!("unexpected event: {e}")))?
                     {
-                        WatchEvent::Compacted { message } | WatchEvent::Unavailable { message } => {
-                            return Err(failed(&message));
+                        WatchEvent::Compacted { message } => {
+                            return Err(failed(&message).with(Some(Cause::WatchGap)));
                         }
+                        WatchEvent::Unavailable { message } => return Err(failed(&message)),
                         event => self.take(&event).inspect_err(|_| self.closed = true)?,
                     }
                 }

@@ -3,6 +3,7 @@
 use super::{Error, Identity};
 use crate::admin::authorize::needs_token;
 use crate::credentials::tls;
+use crate::error_code::{ErrorCode, HTTP_HEADER};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
@@ -17,6 +18,7 @@ const ANSWER_BYTES_MAX: usize = 256 << 20;
 pub(crate) struct Answer {
     /// HTTP status.
     pub(crate) status: StatusCode,
+    pub(crate) error_code: Option<ErrorCode>,
     /// Body as text.
     pub(crate) body: String,
 }
@@ -67,6 +69,8 @@ pub(crate) async fn request(
 /// Reads the whole answer.
 pub(crate) async fn collect(response: Response<Incoming>) -> Result<Answer, Error> {
     let status = response.status();
+    let error_code =
+        response.headers().get(HTTP_HEADER).and_then(|code| ErrorCode::decode(code.to_str().ok()?));
     let bytes = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await?.to_bytes();
-    Ok(Answer { status, body: String::from_utf8_lossy(&bytes).into_owned() })
+    Ok(Answer { status, error_code, body: String::from_utf8_lossy(&bytes).into_owned() })
 }

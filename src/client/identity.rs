@@ -46,6 +46,10 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
+    pub(crate) fn has_user(&self) -> bool {
+        self.user.is_some()
+    }
+
     /// The request with the user's signature, if there is a user.
     pub(crate) fn sign<'c>(&self, command: &'c RemotingCommand) -> Cow<'c, RemotingCommand> {
         match &self.user {

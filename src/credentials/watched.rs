@@ -4,7 +4,7 @@ use super::certificates::{Certificates, Role};
 use super::files::Reader;
 use super::options::CredentialOptions;
 use arc_swap::ArcSwap;
-use raft::Alert;
+use raft::{Alert, AlertKey};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -107,6 +107,6 @@ impl Watched {
     pub(super) fn alert(&self, now: Duration) -> Option<Alert> {
         let state = self.state.load();
         let expiry = || state.in_use.expiry_warning(now).map(|what| format!("{what}; replace it"));
-        Some(Alert { key: format!("credentials {}", self.name), text: state.error.clone().or_else(expiry)? })
+        Some(Alert::new(&AlertKey::Credentials(self.name.to_owned()), state.error.clone().or_else(expiry)?))
     }
 }

@@ -1,8 +1,9 @@
 //! Replies to the outcome of a command and to errors of consensus: the one place that knows both sides.
 
+use crate::error_code::{ErrorCode, REPLY_FIELD};
 use crate::protocol::{Reply, Request, remarks};
 use crate::wire::codes::result;
-use raft::{ProposeError, ReadError};
+use raft::{Node, ProposeError, ReadError};
 use storage::Outcome;
 
 /// The shape of the reply to a command that was carried out.
@@ -48,10 +49,15 @@ pub fn of_propose_error(error: &ProposeError) -> Reply {
     Reply::error(error.to_string())
 }
 
+/// Like [`of_propose_error`], with the error's code.
+pub(crate) fn of_failed_write(error: &ProposeError, node: &Node) -> Reply {
+    of_propose_error(error).with(REPLY_FIELD, ErrorCode::of_write(error, node).as_str())
+}
+
 /// The reply to a read that cannot be done in the requested mode.
 #[must_use]
 pub fn of_read_error(error: &ReadError) -> Reply {
-    Reply::error(error.to_string())
+    Reply::error(error.to_string()).with(REPLY_FIELD, ErrorCode::of_read(error).as_str())
 }
 
 /// The reply to a look-up of what a node lacks that may lack something.

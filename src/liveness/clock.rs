@@ -1,17 +1,16 @@
 //! The in-service clock: by it every idle time is measured.
 
+use raft::util::RunningClock;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// What a new clock shows: moments before this process began have a place, too.
 const BEGIN: Duration = Duration::from_secs(24 * 3600);
-/// A tick that is later than this was held up: the process did not run, and the excess is left out.
-pub(super) const LATENESS_MAX: Duration = Duration::from_millis(200);
 /// After a pause of this length peers may have closed their connections and opened new ones: a Java client waits three
 /// seconds for an answer.
 const LONG_PAUSE: Duration = Duration::from_secs(3);
 /// Contact with a leader or with a majority lasts this long after its last proof.
-pub(super) const CONTACT_FOR: Duration = Duration::from_secs(1);
+pub(super) const CONTACT_FOR: Duration = raft::CONTACT_TIMEOUT;
 /// After a cut, TCP delivers what a peer sent before it this late: it sends again at growing intervals.
 const LATE_AFTER_CUT: Duration = Duration::from_secs(10);
 /// After a pause, this node reads what waits in its sockets this late.
@@ -44,7 +43,7 @@ impl Now {
 /// calls means that the process was stopped, starved or suspended and could hear no broker.
 #[derive(Debug)]
 pub(super) struct InServiceClock {
-    last: Instant,
+    clock: RunningClock,
     pub(super) now: Now,
     /// Running time of the last proof that a leader with a quorum is reached.
     leader_contact: Option<Duration>,
@@ -62,7 +61,7 @@ pub(super) struct InServiceClock {
 impl InServiceClock {
     pub(super) fn new(now: Instant) -> Self {
         Self {
-            last: now,
+            clock: RunningClock::new(now),
             now: Now { running: BEGIN, in_service: BEGIN },
             leader_contact: None,
             majority_contact: None,
@@ -75,14 +74,13 @@ impl InServiceClock {
 
     /// What it shows at `now`. Never goes back, also when `now` was read before another caller's.
     pub(super) fn advance(&mut self, now: Instant) -> Now {
-        let gap = now.saturating_duration_since(self.last);
-        self.last = self.last.max(now);
+        let elapsed = self.clock.advance(now);
         let before = self.now.running;
-        self.now.running += gap.min(LATENESS_MAX);
+        self.now.running += elapsed.running;
         let in_service_until = self.leader_contact.map_or(Duration::ZERO, |at| at + CONTACT_FOR);
         self.now.in_service += self.now.running.min(in_service_until).saturating_sub(before);
-        self.pauses += u64::from(gap > LATENESS_MAX);
-        if std::mem::replace(&mut self.read, true) && gap >= LONG_PAUSE {
+        self.pauses += u64::from(elapsed.total > elapsed.running);
+        if std::mem::replace(&mut self.read, true) && elapsed.total >= LONG_PAUSE {
             self.distrust_disconnects_for(LATE_AFTER_PAUSE);
             self.backlog_until = self.now.running + LATE_AFTER_PAUSE;
         }

@@ -7,7 +7,7 @@ use super::tracker::{LeaderTable, Tracker};
 use super::{
     ClosedBy, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength, Totals,
 };
-use crate::peer_channels::{LIVENESS, QUESTIONS};
+use crate::peer_messages::{LIVENESS_CHANNEL, QUERY_CHANNEL};
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -169,7 +169,7 @@ impl Liveness {
         if let Some(node) = self.driver.node.load_full()
             && let Some(leader) = self.driver.with(|tracker| tracker.reporter.leader)
             && let Some(Reply::IdleTimes(idle)) =
-                call(&node, leader, QUESTIONS, &Message::IdleTimes, deadline).await
+                call(&node, leader, QUERY_CHANNEL, &Message::IdleTimes, deadline).await
         {
             return idle.into_iter().collect();
         }
@@ -307,7 +307,7 @@ impl Driver {
     }
 
     async fn send(&self, node: &Node, to: NodeId, message: Message) {
-        let mut reply = call(node, to, LIVENESS, &message, Instant::now() + MESSAGE_WITHIN).await;
+        let mut reply = call(node, to, LIVENESS_CHANNEL, &message, Instant::now() + MESSAGE_WITHIN).await;
         // The leader has counted this node in its quorum.
         if let Some(Reply::Report(answer)) = &mut reply {
             answer.leader.take_if(|leader| leader.term < node.stored_term());

@@ -14,3 +14,4 @@ pub use error::RunError;
 pub use listeners::Listeners;
 pub use open_files::{fit_open_files, raise_open_files};
 pub use running::RunningNode;
+pub(crate) use running::guard_alert;

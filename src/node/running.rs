@@ -1,16 +1,19 @@
 //! The handles of a node's parts while it runs.
 
 use super::Advertised;
+use crate::access::AclMode;
 use crate::credentials::Credentials;
 use crate::event_log::ConflictCounters;
-use crate::liveness::Liveness;
+use crate::liveness::{GuardStatus, Liveness};
 use crate::min_broker_id::NoticeCounters;
-use crate::server::Server;
-use crate::service::Service;
+use crate::server::{Listening, Server};
+use crate::service::{Conditions, NotReady, Service};
+use raft::{Alert, AlertKey};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use storage::command::MemberAddresses;
+use storage::runtime::{Runtime, SystemRuntime};
 use storage::snapshots::Snapshots;
 use tokio::sync::{Mutex, watch};
 
@@ -33,6 +36,8 @@ pub struct RunningNode {
     pub(crate) snapshots: Arc<dyn Snapshots>,
     /// Held while it gives its leadership away, so that it chooses one successor.
     pub(crate) resigning: Arc<Mutex<()>>,
+    /// Whether it runs as a Kubernetes pod.
+    pub(crate) is_pod: bool,
     /// The settings of this node, as `serve -p` prints them.
     pub shown_settings: Arc<BTreeMap<&'static str, String>>,
     /// Consensus.
@@ -50,6 +55,34 @@ pub struct RunningNode {
 }
 
 impl RunningNode {
+    /// Collects the conditions that readiness depends on, and returns the verdict.
+    pub(crate) fn readiness(&self) -> Result<(), NotReady> {
+        let listening = self.server.listening().borrow().clone();
+        let members = self.node.status().members.into_iter();
+        self.service.readiness(&Conditions {
+            is_drained: self.server.is_drained(),
+            is_adopting: self.service.adoption().is_waiting(),
+            is_port_closed: listening != Listening::Yes,
+            listen_error: if let Listening::Failed(error) = listening { Some(error) } else { None },
+            pod_uptime: self.is_pod.then(|| self.service.uptime()),
+            voters: members.filter(|known| known.voter).map(|known| known.member).collect(),
+        })
+    }
+
+    /// Returns all alerts of this node.
+    pub(crate) fn alerts(&self) -> Vec<Alert> {
+        let mut alerts = self.node.alerts();
+        alerts.extend(self.credentials.alerts(SystemRuntime.unix_ms()));
+        alerts.extend(guard_alert(self.liveness.totals().guard));
+        alerts.extend(self.service.adoption().alert().map(|text| Alert::new(&AlertKey::Adoption, text)));
+        let is_enforcing = self.server.access().mode == AclMode::Enforce;
+        if is_enforcing && self.node.table().user_count() == 0 && self.node.is_current() {
+            let text = "aclMode=enforce has no effect without users. Add one with `raft-namesrv users put`";
+            alerts.push(Alert::new(&AlertKey::NoUsers, text.to_owned()));
+        }
+        alerts
+    }
+
     /// Where clients and operators reach this node.
     #[must_use]
     pub fn addresses(&self) -> MemberAddresses {
@@ -57,4 +90,16 @@ impl RunningNode {
         let recorded = status.members.iter().find(|known| known.member.id == status.node_id);
         self.advertised.or_else(self.address, self.http_address, recorded.map(|known| &*known.member.address))
     }
+}
+
+/// The alert that the mass eviction guard is holding brokers.
+pub(crate) fn guard_alert(guard: GuardStatus) -> Option<Alert> {
+    let active_for = guard.active_for.filter(|_| guard.held > 0)?;
+    let text = format!(
+        "the mass eviction guard has kept {} brokers that appear dead for {} s. Check the network between them and the \
+         nodes, or set massEvictionGuard=false to remove them",
+        guard.held,
+        active_for.as_secs()
+    );
+    Some(Alert::new(&AlertKey::EvictionGuard, text))
 }

@@ -11,6 +11,7 @@ mod settings_mismatch;
 pub(crate) use launch::Launch;
 
 use crate::admin::{drain, member_status};
+use crate::config::POD_NAME_KEY;
 use crate::credentials::{Credentials, TlsMode};
 use crate::data_directory::{self, DataDirectory};
 use crate::liveness::{self, Liveness};
@@ -108,7 +109,7 @@ async fn start(mut config: NodeConfig, listeners: Listeners) -> Result<Started, 
     config.settings.show(DIRECTORY_ID_KEY, &format!("{:032x}", directory.id));
     let parts = Liveness::new(config.liveness.clone(), Arc::clone(&runtime));
     let liveness::Parts { liveness, messages, expired } = parts;
-    let (messages, questions) = member_status::beside(messages);
+    let (messages, questions) = member_status::dispatcher(messages);
     let consensus = ConsensusRuntime::start()?;
     let peers = consensus.run(async { adopt(listeners.peers).map(TcpPeers::new).map(Arc::new) }).await??;
     let parts = raft_parts(&directory, Arc::clone(&runtime), Arc::clone(&peers), messages);
@@ -135,6 +136,7 @@ async fn start(mut config: NodeConfig, listeners: Listeners) -> Result<Started, 
         server: Server::new(Arc::clone(&service), config.server.clone()),
         service,
         liveness,
+        is_pod: config.shown_settings.get(POD_NAME_KEY).is_some_and(|name| !name.is_empty()),
         shown_settings: Arc::new(config.shown_settings.clone()),
         notices: Arc::default(),
         conflicts: Arc::default(),

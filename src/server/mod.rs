@@ -16,8 +16,6 @@ mod message;
 mod options;
 mod port;
 mod registry;
-mod repeated_heartbeat;
-mod repeated_lookup;
 mod response_times;
 mod shared;
 mod socket;

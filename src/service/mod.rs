@@ -23,6 +23,7 @@ mod session;
 pub use adoption::Adoption;
 pub use options::ServiceOptions;
 pub(crate) use progress::{Progress, Work};
+pub(crate) use readiness::{Conditions, NotReady};
 pub use readiness::{PortState, ReadinessOptions, Ready};
 pub use registration::RegistrationCounters;
 pub(crate) use sender::Source;
@@ -34,20 +35,20 @@ use crate::counter::Counter;
 use crate::handlers::{self, NodeSettings, Plan, ReplyShape, replies};
 use crate::liveness::{ClosedBy, Liveness, SessionId, SessionsFull, Strength};
 use crate::protocol::registration::RegistrationHeader;
-use crate::protocol::{GetRoute, ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
+use crate::protocol::{ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
 use crate::route_cache::RouteCache;
 use crate::wire::RemotingCommand;
 use broker_key::is_too_long;
 use proposer::Proposer;
 use raft::Node;
 use reader::{DelayedRead, Reader};
-use readiness::Readiness;
+use readiness::ReadGate;
 use registration::{Arrival, Registrar};
 use revision::{revision_of, with_revision};
 use sender::Sender;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Change;
@@ -68,7 +69,8 @@ pub struct Service {
     node: Node,
     liveness: Liveness,
     options: ServiceOptions,
-    readiness: Arc<Readiness>,
+    gate: Arc<ReadGate>,
+    is_stopping: AtomicBool,
     reader: Arc<Reader>,
     proposer: Arc<Proposer>,
     registrar: Arc<Registrar>,
@@ -91,7 +93,7 @@ impl Service {
         settings: NodeSettings,
         options: ServiceOptions,
     ) -> Self {
-        let readiness = Arc::new(Readiness::default());
+        let gate = Arc::new(ReadGate::default());
         let audit = Arc::new(AuditLog::new(Arc::clone(&runtime)));
         let proposer = Arc::new(Proposer::new(node.clone(), options.node_id, runtime));
         let registrations = Arc::new(RegistrationCounters::default());
@@ -109,7 +111,7 @@ impl Service {
             node: node.clone(),
             liveness: liveness.clone(),
             settings,
-            readiness: Arc::clone(&readiness),
+            gate: Arc::clone(&gate),
             adoption: Adoption::new(options.adopting),
             routes: RouteCache::new(options.route_cache_bytes),
             budgets: Arc::clone(&budgets),
@@ -121,7 +123,8 @@ impl Service {
             node,
             liveness,
             options,
-            readiness,
+            gate,
+            is_stopping: AtomicBool::new(false),
             reader: Arc::new(reader),
             proposer,
             registrar: Arc::new(registrar),
@@ -134,24 +137,30 @@ impl Service {
 
     /// Keeps [`Service::ready`] up to date; runs as long as the service.
     pub async fn follow(&self) {
-        self.readiness.follow(&self.node, &self.options.readiness).await;
+        self.gate.follow(&self.node, &self.options.readiness).await;
     }
 
     /// Whether this node answers look-ups, as it changes.
     #[must_use]
     pub fn ready(&self) -> watch::Receiver<Ready> {
-        self.readiness.watch()
+        self.gate.ready.subscribe()
     }
 
     /// What the RocketMQ port should do, as it changes. Without a delay: an election may come between.
     #[must_use]
     pub fn port(&self) -> watch::Receiver<PortState> {
-        self.readiness.port()
+        self.gate.port.subscribe()
+    }
+
+    /// Decides whether this node is ready now.
+    pub(crate) fn readiness(&self, conditions: &Conditions) -> Result<(), NotReady> {
+        let state = self.node.state().borrow().clone();
+        readiness::decide(&state, conditions, &self.options.readiness, Instant::now())
     }
 
     /// The node stops: from now on writes are refused. Look-ups go on as long as consensus does.
     pub fn stop(&self) {
-        self.readiness.stop();
+        self.is_stopping.store(true, Ordering::Relaxed);
     }
 
     /// What the connections of clients hold together.
@@ -194,19 +203,6 @@ impl Service {
         }
     }
 
-    /// Reports a BROKER_HEARTBEAT to liveness.
-    pub(crate) fn heartbeat(
-        &self,
-        session: SessionId,
-        broker: &BrokerKey,
-        is_registered: bool,
-    ) -> Result<(), SessionsFull> {
-        if !is_registered {
-            self.heartbeats_unknown.add_one();
-        }
-        self.liveness.heartbeat(session, broker, Strength::Weak)
-    }
-
     /// Begins a request, and finishes it if the tables of this node suffice.
     pub(crate) fn begin(&self, source: Source<'_>, command: RemotingCommand, table: &RouteInfo) -> Progress {
         let request = match Request::parse(&command) {
@@ -244,7 +240,7 @@ impl Service {
                 let read = DelayedRead { session, command, mode, options, deadline, large };
                 Progress::Concurrent(Box::pin(Arc::clone(&self.reader).read_later(read)))
             }
-            Plan::Propose(..) | Plan::Register(_) if self.readiness.is_stopping() => {
+            Plan::Propose(..) | Plan::Register(_) if self.is_stopping.load(Ordering::Relaxed) => {
                 Progress::Done(Reply::error("the node is stopping"))
             }
             Plan::Propose(change, shape) => self.write(sender(), change, shape, options),
@@ -269,26 +265,17 @@ impl Service {
         }
     }
 
-    /// Answers a lookup without read options. `None`: it needs more than the tables of this node, see [`Service::begin`].
-    pub(crate) fn look_up(&self, ask: GetRoute<'_>, table: &RouteInfo) -> Option<Reply> {
-        let request = Request::GetRoute(ask);
-        let is_plain = self.options.read_mode == ReadMode::Local
-            && !self.adoption().is_waiting()
-            && !self.reader.is_large(&request, table)
-            && handlers::member_query(&request).is_none();
-        is_plain.then(|| self.reader.read_now(&request, ReadOptions::default(), table).ok())?
-    }
-
     fn write(&self, sender: Sender, change: Change, shape: ReplyShape, options: ReadOptions) -> Progress {
         let deadline = Instant::now() + self.options.request_deadline;
         let proposer = Arc::clone(&self.proposer);
+        let node = self.node.clone();
         let write = async move {
             let reply = match proposer.propose(&sender, change, deadline).await {
                 Ok(done) => {
                     let reply = replies::of_outcome(&done.outcome, shape);
                     with_revision(reply, options, Some(done.position.index))
                 }
-                Err(error) => replies::of_propose_error(&error),
+                Err(error) => replies::of_failed_write(&error, &node),
             };
             proposer.record_answer(&sender);
             Progress::Done(reply)
@@ -333,9 +320,9 @@ impl Service {
             return Ok(());
         }
         session.record_heartbeat();
-        match request {
-            Request::BrokerHeartbeat(_) => self.heartbeat(session.id, &broker, table.live(&broker).is_some()),
-            _ => self.liveness.heartbeat(session.id, &broker, Strength::Weak),
+        if matches!(request, Request::BrokerHeartbeat(_)) && table.live(&broker).is_none() {
+            self.heartbeats_unknown.add_one();
         }
+        self.liveness.heartbeat(session.id, &broker, Strength::Weak)
     }
 }

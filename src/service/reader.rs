@@ -2,7 +2,7 @@
 
 use super::adoption::Adoption;
 use super::progress::Progress;
-use super::readiness::{Readiness, Ready};
+use super::readiness::ReadGate;
 use super::repairs::Repairs;
 use super::revision::{revision_of, with_revision};
 use super::session::Session;
@@ -13,6 +13,7 @@ use crate::protocol::{ReadMode, ReadOptions, Reply, Request};
 use crate::route_cache::RouteCache;
 use crate::wire::RemotingCommand;
 use raft::Node;
+use raft::util::{Cost, Priority, offload};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -20,17 +21,12 @@ use storage::RouteInfo;
 use storage::route_info::BrokerKey;
 use tokio::time::{Instant, timeout_at};
 
-/// Topics from which on a read of the whole table leaves the connections' threads.
-const LARGE_TABLE_TOPICS: usize = 4_000;
-/// A reply of more bytes takes too long to encode on a connection's thread.
-const LARGE_REPLY_BYTES: usize = 256 << 10;
-
 /// Carries reads out.
 pub(super) struct Reader {
     pub(super) node: Node,
     pub(super) liveness: Liveness,
     pub(super) settings: NodeSettings,
-    pub(super) readiness: Arc<Readiness>,
+    pub(super) gate: Arc<ReadGate>,
     pub(super) adoption: Adoption,
     pub(super) routes: RouteCache,
     pub(super) budgets: Arc<Budgets>,
@@ -57,11 +53,11 @@ impl Reader {
         let has_large_replies = self.has_large_replies.load(Ordering::Relaxed);
         match request {
             Request::GetRoute(ask) => {
-                has_large_replies && handlers::route_bytes(ask, table, str::len) > LARGE_REPLY_BYTES
+                has_large_replies && Cost::copy(handlers::route_bytes(ask, table, str::len)).is_high()
             }
             _ => {
                 handlers::reads_whole_table(request)
-                    && (has_large_replies || table.topics().len() > LARGE_TABLE_TOPICS)
+                    && (has_large_replies || Cost::rows(table.topics().len()).is_high())
             }
         }
     }
@@ -94,7 +90,7 @@ impl Reader {
         table: &RouteInfo,
         is_newest: bool,
     ) -> Reply {
-        if self.readiness.get() == Ready::No || self.adoption.refuses(request) {
+        if !self.gate.may_read() || self.adoption.refuses(request) {
             return replies::unavailable(request, replies::not_ready());
         }
         let waits_for_service = table.settings().need_wait_for_service;
@@ -106,7 +102,7 @@ impl Reader {
             broker_not_registered: self.needs_registration(request, table),
         };
         let reply = handlers::read(request, context);
-        if reply.body.len() > LARGE_REPLY_BYTES {
+        if Cost::copy(reply.body.len()).is_high() {
             self.has_large_replies.store(true, Ordering::Relaxed);
         }
         // Clients forget the route of a topic that does not exist; what this node lacks may well exist.
@@ -158,7 +154,7 @@ impl Reader {
         };
         let (deadline, read) = (read.deadline, Arc::new(read));
         let (of, reader) = (Arc::clone(&read), Arc::clone(&self));
-        let bytes_max = beside(move || {
+        let bytes_max = off_thread(move || {
             let request = Request::parse(&of.command);
             request.map(|request| handlers::reply_bytes_max(&request, &reader.node.table()))
         });
@@ -169,7 +165,7 @@ impl Reader {
         let Some(mut charge) = self.budgets.replies.charge_by(deadline, bytes_max).await else {
             return Reply::busy();
         };
-        let answer = beside(move || {
+        let answer = off_thread(move || {
             let answer = |request| self.answer(&request, read.options, &self.node.table(), read.is_newest());
             Request::parse(&read.command).map_or_else(|refused| refused, answer)
         });
@@ -198,7 +194,6 @@ pub(super) fn charged(mut reply: Reply, budgets: &Budgets) -> Reply {
     reply
 }
 
-/// Runs work beside the connections' threads.
-async fn beside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Reply> {
-    tokio::task::spawn_blocking(work).await.map_err(|_| Reply::error("the read was given up"))
+async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Reply> {
+    offload(Cost::HIGH, Priority::Normal, work).await.map_err(|_| Reply::error("the read was aborted"))
 }

@@ -1,44 +1,24 @@
-//! Decides whether this node may answer look-ups from its tables.
+//! Whether this node is ready. [`decide`] has all the rules; reads, the RocketMQ port, `/readyz`, the status and the
+//! metrics use its verdict. Its main input, [`NodeState`], is defined in `raft/src/monitor/state.rs`.
 
-use raft::{Node, Phase, Status};
+use raft::util::RunningClock;
+use raft::{Lag, Member, Node, NodeId, NodeState, Phase};
+use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
-/// Whether this node answers look-ups.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Ready {
-    /// No: code 1 "name server not ready".
-    #[default]
-    No,
-    /// Only what is in its table, and clients should go to another node: it hears the leader, but does not keep up.
-    Behind,
-    /// Yes, though it knows no leader: responses may be stale.
-    Stale,
-    /// Yes.
-    Yes,
-}
+/// How long a restarted pod waits for a leader before it counts as ready without one.
+const POD_RECOVERY_WAIT: Duration = Duration::from_secs(30);
 
-/// What the RocketMQ port does. A client stays with a connection that works, whatever the responses say, and asks the next
-/// node only when the port refuses it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PortState {
-    /// It takes connections.
-    Open,
-    /// It takes none, and keeps those of brokers: their heartbeats count as before.
-    KeepsBrokers,
-    /// It takes none and keeps none.
-    Closed,
-}
-
-/// When this node answers look-ups.
+/// The settings that affect readiness.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadinessOptions {
-    /// A restarted voter that finds no leader for this long answers from the state that its log proves committed,
-    /// marked stale. `None`: it waits for a leader.
+    /// A restarted voter that finds no leader for this long serves the state that its log proves committed, marked stale.
+    /// `None`: it waits for a leader.
     pub recovery_wait: Option<Duration>,
-    /// A node that has had no leader for longer stops answering. `None`: it goes on.
+    /// A node whose tables may be older than this stops serving. `None`: no limit.
     pub staleness_max: Option<Duration>,
 }
 
@@ -48,122 +28,249 @@ impl Default for ReadinessOptions {
     }
 }
 
-/// Between two checks while not ready.
-const CHECK_SOON: Duration = Duration::from_millis(10);
-/// Between two checks otherwise.
-const CHECK: Duration = Duration::from_millis(200);
-
-/// The readiness as of the last check.
-#[derive(Debug)]
-pub(super) struct Readiness {
-    stopping: AtomicBool,
-    /// The value of [`Readiness::get`]: a look-up must not take a lock.
-    may_read: AtomicBool,
-    now: watch::Sender<Ready>,
-    port: watch::Sender<PortState>,
+/// The inputs of [`decide`] that do not come from consensus. The default has no objection.
+#[derive(Debug, Default)]
+pub(crate) struct Conditions {
+    pub(crate) is_drained: bool,
+    /// The node is waiting for the brokers of the nameservers that it replaces.
+    pub(crate) is_adopting: bool,
+    pub(crate) is_port_closed: bool,
+    /// Why the RocketMQ port cannot be opened.
+    pub(crate) listen_error: Option<String>,
+    /// The uptime, if the node runs as a Kubernetes pod.
+    pub(crate) pod_uptime: Option<Duration>,
+    /// Only for the message.
+    pub(crate) voters: Vec<Member>,
 }
 
-impl Default for Readiness {
-    fn default() -> Self {
-        Self {
-            stopping: AtomicBool::new(false),
-            may_read: AtomicBool::new(false),
-            now: watch::Sender::new(Ready::No),
-            port: watch::Sender::new(PortState::Closed),
+/// Why a node is not ready.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum NotReady {
+    // The tables must not be served.
+    Diverged,
+    NoCluster,
+    Removed,
+    Stopping,
+    NoLeader { revision: u64, voters: Vec<Member> },
+    CatchingUp { revision: u64, leader: NodeId, lag: Lag },
+    TooStale,
+    // Hits may be served, but another node knows more.
+    Lagging(Lag),
+    DiskFull(Lag),
+    // The tables are fine, but clients should not be sent here.
+    Drained,
+    ListenFailed(String),
+    Adopting,
+    OpeningPort,
+    PodNotVoter,
+}
+
+/// Decides whether a node is ready. A ready node without `state.leader` serves stale responses.
+pub(crate) fn decide(
+    state: &NodeState,
+    conditions: &Conditions,
+    options: &ReadinessOptions,
+    now: Instant,
+) -> Result<(), NotReady> {
+    let lag = &state.lag;
+    let recovering = || {
+        let revision = state.applied.unwrap_or(0);
+        match state.leader {
+            Some(leader) => NotReady::CatchingUp { revision, leader, lag: lag.clone() },
+            None => NotReady::NoLeader { revision, voters: conditions.voters.clone() },
         }
-    }
-}
+    };
 
-impl Readiness {
-    /// `No` or `Yes`, where `Yes` includes `Stale` and `Behind`. Takes no lock.
-    pub(super) fn get(&self) -> Ready {
-        if self.may_read.load(Ordering::Relaxed) { Ready::Yes } else { Ready::No }
+    if state.is_diverged {
+        return Err(NotReady::Diverged);
     }
-
-    pub(super) fn watch(&self) -> watch::Receiver<Ready> {
-        self.now.subscribe()
-    }
-
-    pub(super) fn port(&self) -> watch::Receiver<PortState> {
-        self.port.subscribe()
-    }
-
-    pub(super) fn stop(&self) {
-        self.stopping.store(true, Ordering::Relaxed);
-    }
-
-    pub(super) fn is_stopping(&self) -> bool {
-        self.stopping.load(Ordering::Relaxed)
-    }
-
-    fn set(&self, ready: Ready) {
-        self.may_read.store(ready != Ready::No, Ordering::Relaxed);
-        self.now.send_if_modified(|now| std::mem::replace(now, ready) != ready);
-    }
-
-    /// Checks the status of the node again and again, until the task is dropped.
-    pub(super) async fn follow(&self, node: &Node, options: &ReadinessOptions) {
-        let mut leadership = node.leadership();
-        let (mut recovering_since, mut current_at) = (Instant::now(), Instant::now());
-        loop {
-            let mut status = node.status();
-            // A leader without a quorum keeps sending heartbeats now and then. They do not make this node's table fresher.
-            if node.is_current() || status.lag.disk_full {
-                current_at = Instant::now();
-            }
-            status.since_leader_contact =
-                status.since_leader_contact.map(|since| since.max(current_at.elapsed()));
-            if status.phase != Phase::Recovering || status.leadership.leader.is_some() {
-                recovering_since = Instant::now();
-            }
-            let ready = decide(&status, recovering_since.elapsed(), options);
-            self.set(ready);
-            let port = port_state(ready, status.leadership.leader.is_some());
-            self.port.send_if_modified(|now| std::mem::replace(now, port) != port);
-            let pause = if ready == Ready::Yes { CHECK } else { CHECK_SOON };
-            // The channel is closed when the node has ended; the sleep then paces the loop.
-            let _ = tokio::time::timeout(pause, leadership.changed()).await;
-            if leadership.has_changed().is_err() {
-                tokio::time::sleep(pause).await;
-            }
-        }
-    }
-}
-
-/// A node that is behind sends its clients on while there is a leader, for then another node knows more. Without one all
-/// nodes may be like this, and hits are all that clients have.
-fn port_state(ready: Ready, has_leader: bool) -> PortState {
-    match ready {
-        Ready::No => PortState::Closed,
-        Ready::Behind if has_leader => PortState::KeepsBrokers,
-        Ready::Behind | Ready::Stale | Ready::Yes => PortState::Open,
-    }
-}
-
-/// Decides. `without_leader`: how long the node has been recovering without a known leader.
-fn decide(status: &Status, without_leader: Duration, options: &ReadinessOptions) -> Ready {
-    let has_leader = status.leadership.leader.is_some();
-    match status.phase {
-        _ if status.diverged.contains(&status.node_id) => Ready::No,
-        Phase::Waiting | Phase::Removed | Phase::Stopping => Ready::No,
-        Phase::Recovered => {
-            let lag = &status.lag;
-            let of_lag = if lag.is_behind { lag.age } else { Duration::ZERO };
-            let too_old = options
-                .staleness_max
-                .is_some_and(|max| status.since_leader_contact.is_none_or(|since| since.max(of_lag) > max));
-            match (too_old, lag.is_behind || lag.disk_full) {
-                (true, _) => Ready::No,
-                (false, true) => Ready::Behind,
-                (false, false) if has_leader => Ready::Yes,
-                (false, false) => Ready::Stale,
-            }
-        }
+    match state.phase {
+        Phase::Waiting => return Err(NotReady::NoCluster),
+        Phase::Removed => return Err(NotReady::Removed),
+        Phase::Stopping => return Err(NotReady::Stopping),
         Phase::Recovering => {
-            let is_voter = status.members.iter().any(|m| m.member.id == status.node_id && m.voter);
-            let waited = options.recovery_wait.is_some_and(|wait| without_leader >= wait);
-            let has_state = status.applied.is_some();
-            if is_voter && waited && has_state && !has_leader { Ready::Stale } else { Ready::No }
+            // If the majority is down, this voter's committed state may be all that clients have.
+            let has_waited = options.recovery_wait.is_some_and(|wait| state.leaderless_for >= wait);
+            if !(state.leader.is_none() && has_waited && state.is_voter && state.applied.is_some()) {
+                return Err(recovering());
+            }
+        }
+        Phase::Recovered => {
+            let since_fresh = state.fresh_at.map_or(Duration::MAX, |at| now.saturating_duration_since(at));
+            let staleness = if lag.is_behind { since_fresh.max(lag.age) } else { since_fresh };
+            if options.staleness_max.is_some_and(|max| staleness > max) {
+                return Err(NotReady::TooStale);
+            }
+            if lag.disk_full {
+                return Err(NotReady::DiskFull(lag.clone()));
+            }
+            if lag.is_behind {
+                return Err(NotReady::Lagging(lag.clone()));
+            }
+        }
+    }
+
+    if conditions.is_drained {
+        return Err(NotReady::Drained);
+    }
+    if let Some(error) = &conditions.listen_error {
+        return Err(NotReady::ListenFailed(error.clone()));
+    }
+    if conditions.is_adopting {
+        return Err(NotReady::Adopting);
+    }
+    if conditions.is_port_closed {
+        return Err(NotReady::OpeningPort);
+    }
+    // Kubernetes evicts or updates the next pod once this one is ready, so a pod must be part of the quorum by then.
+    match conditions.pod_uptime {
+        Some(_) if !state.is_voter => Err(NotReady::PodNotVoter),
+        Some(uptime) if state.phase == Phase::Recovering && uptime < POD_RECOVERY_WAIT => Err(recovering()),
+        _ => Ok(()),
+    }
+}
+
+/// What reads may return: the verdict of [`decide`] without [`Conditions`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Ready {
+    /// Nothing. Reads fail with code 1, "name server not ready".
+    #[default]
+    No,
+    /// Only hits, because the node does not keep up with the leader.
+    Behind,
+    /// Only hits, which may be stale, because the node has no leader.
+    Stale,
+    /// Everything.
+    Yes,
+}
+
+impl Ready {
+    pub(crate) fn of(state: &NodeState, options: &ReadinessOptions, now: Instant) -> Self {
+        match decide(state, &Conditions::default(), options, now) {
+            Ok(()) if state.leader.is_some() => Self::Yes,
+            Ok(()) => Self::Stale,
+            Err(NotReady::Lagging(_) | NotReady::DiskFull(_)) => Self::Behind,
+            Err(_) => Self::No,
+        }
+    }
+}
+
+/// What the RocketMQ port does. A client keeps any connection that works, whatever the responses say, and tries the next
+/// node only when its connection is refused. A drain closes the port too, regardless of this.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum PortState {
+    /// It accepts connections.
+    Open,
+    /// It accepts none, but keeps those of brokers, whose heartbeats still count.
+    KeepsBrokers,
+    /// It accepts none and keeps none.
+    #[default]
+    Closed,
+}
+
+impl PortState {
+    fn of(ready: Ready, has_leader: bool) -> Self {
+        match ready {
+            Ready::No => Self::Closed,
+            // With a leader, another node knows more. Without one, all nodes may be behind.
+            Ready::Behind if has_leader => Self::KeepsBrokers,
+            Ready::Behind | Ready::Stale | Ready::Yes => Self::Open,
+        }
+    }
+}
+
+/// Publishes [`Ready`] and [`PortState`].
+#[derive(Debug, Default)]
+pub(super) struct ReadGate {
+    /// Whether `ready` is not [`Ready::No`]. Lookups must not take a lock.
+    may_read: AtomicBool,
+    pub(super) ready: watch::Sender<Ready>,
+    pub(super) port: watch::Sender<PortState>,
+}
+
+impl ReadGate {
+    pub(super) fn may_read(&self) -> bool {
+        self.may_read.load(Ordering::Relaxed)
+    }
+
+    /// Follows the node's state until the future is dropped.
+    pub(super) async fn follow(&self, node: &Node, options: &ReadinessOptions) {
+        let mut states = node.state();
+        loop {
+            let state = states.borrow_and_update().clone();
+            let ready = Ready::of(&state, options, Instant::now());
+            let port = PortState::of(ready, state.leader.is_some());
+            self.may_read.store(ready != Ready::No, Ordering::Relaxed);
+            self.ready.send_if_modified(|now| std::mem::replace(now, ready) != ready);
+            self.port.send_if_modified(|now| std::mem::replace(now, port) != port);
+            // The staleness limit must apply even if the consensus thread is stuck.
+            if let Ok(Err(_closed)) = timeout(RunningClock::GAP_MAX, states.changed()).await {
+                sleep(RunningClock::GAP_MAX).await;
+            }
+        }
+    }
+}
+
+impl NotReady {
+    /// The stable name in JSON.
+    pub(crate) fn code(&self) -> &'static str {
+        match self {
+            Self::Diverged => "diverged",
+            Self::NoCluster => "no-cluster",
+            Self::Removed => "removed",
+            Self::Stopping => "stopping",
+            Self::NoLeader { .. } => "no-leader",
+            Self::CatchingUp { .. } => "catching-up",
+            Self::TooStale => "too-stale",
+            Self::Lagging(_) => "lagging",
+            Self::DiskFull(_) => "disk-full",
+            Self::Drained => "drained",
+            Self::ListenFailed(_) => "listen-failed",
+            Self::Adopting => "adopting",
+            Self::OpeningPort => "opening-port",
+            Self::PodNotVoter => "not-a-voter",
+        }
+    }
+}
+
+impl fmt::Display for NotReady {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let behind =
+            |lag: &Lag| format!("{} entries behind the leader for {} s", lag.entries, lag.age.as_secs());
+        match self {
+            Self::Diverged => f.write_str("diverged: its tables differ from the cluster's. Replace the node"),
+            Self::NoCluster => {
+                f.write_str("waiting for the cluster to bootstrap, or for this node to be added")
+            }
+            Self::Removed => f.write_str("no longer a member"),
+            Self::Stopping => f.write_str("stopping"),
+            Self::NoLeader { revision, voters } => {
+                let voters: Vec<_> =
+                    voters.iter().map(|voter| format!("{}={}", voter.id, voter.address)).collect();
+                let voters = if voters.is_empty() { "not known yet".to_owned() } else { voters.join(", ") };
+                write!(
+                    f,
+                    "waiting for a leader at revision {revision}; needs a majority of the voters ({voters})"
+                )
+            }
+            Self::CatchingUp { revision, leader, lag } => write!(
+                f,
+                "catching up: at revision {revision}, while the leader, node {leader}, has committed {}",
+                revision + lag.entries
+            ),
+            Self::TooStale => f.write_str("out of date for longer than stalenessMaxMillis"),
+            Self::Lagging(lag) => write!(f, "lagging: {}", behind(lag)),
+            Self::DiskFull(Lag { entries: 0, .. }) => {
+                f.write_str("the disk is full, so no entries are accepted")
+            }
+            Self::DiskFull(lag) => write!(f, "the disk is full, so no entries are accepted: {}", behind(lag)),
+            Self::Drained => {
+                f.write_str("drained: accepts no clients until a restart or `raft-namesrv drain --undo`")
+            }
+            Self::ListenFailed(error) => f.write_str(error),
+            Self::Adopting => f.write_str("waiting for the old nameservers' brokers"),
+            Self::OpeningPort => f.write_str("opening the RocketMQ port"),
+            Self::PodNotVoter => f.write_str("still a learner: a pod is ready only as a voter"),
         }
     }
 }

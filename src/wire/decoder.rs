@@ -1,5 +1,6 @@
 //! Decodes the bytes of a connection into commands.
 
+use super::header_cache::HeaderCache;
 use super::{RemotingCommand, Serialization, header_binary, header_json, proxy};
 use bytes::{Buf, BytesMut};
 use std::net::SocketAddr;
@@ -57,6 +58,7 @@ pub struct Decoder {
     frame_max_bytes: usize,
     stage: Stage,
     proxied: Option<SocketAddr>,
+    cache: HeaderCache,
 }
 
 /// What follows the PROXY header, or stands at the start of a connection that has none.
@@ -83,7 +85,7 @@ impl Decoder {
     /// A decoder for a new connection of a server. Largest frame with its length field: `frame_max_bytes`.
     #[must_use]
     pub fn new(frame_max_bytes: usize) -> Self {
-        Self { frame_max_bytes, stage: Stage::Detect, proxied: None }
+        Self { frame_max_bytes, stage: Stage::Detect, proxied: None, cache: HeaderCache::default() }
     }
 
     /// A decoder for the responses that a client reads: no PROXY header, no detection.
@@ -122,7 +124,12 @@ impl Decoder {
         }
         let Some(length) = self.frame_length(buf)? else { return Ok(None) };
         let Some((serialization, header_length)) = mark(buf, length)? else { return Ok(None) };
-        let Some(rest) = buf.get(LENGTH_BYTES + MARK_BYTES..LENGTH_BYTES + length) else { return Ok(None) };
+        let Some(frame) = buf.get(..LENGTH_BYTES + length) else { return Ok(None) };
+        if let Some(command) = self.cache.get(frame) {
+            buf.advance(frame.len());
+            return Ok(Some(command));
+        }
+        let rest = frame.get(LENGTH_BYTES + MARK_BYTES..).unwrap_or_default();
         let (header, body) = rest.split_at_checked(header_length).unwrap_or((rest, &[]));
         let body_length = body.len();
         let decoded = match serialization {
@@ -130,6 +137,7 @@ impl Decoder {
             Serialization::RocketMq => header_binary::decode(header),
         };
         let mut command = decoded.map_err(|reason| WireError::Header { serialization, reason })?;
+        self.cache.insert(frame, &command);
         buf.advance(LENGTH_BYTES + MARK_BYTES + header_length);
         if body_length > 0 {
             command.body = buf.split_to(body_length).freeze();

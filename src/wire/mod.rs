@@ -6,7 +6,7 @@
 //! ```
 //!
 //! - [`Decoder`] decodes the bytes of a connection into commands; it checks the limits first.
-//! - [`Repeat`] recognises a frame that repeats an earlier one, [`Template`] one that differs in the value of one field.
+//! - [`Template`] matches a header that differs from an earlier one in one field. The decoder caches one.
 //! - [`encode()`] appends a command to a buffer.
 //! - Memory grows with the bytes that were received, never with a claimed length.
 
@@ -15,9 +15,11 @@ mod decoder;
 mod encode;
 mod ext_fields;
 mod header_binary;
+mod header_cache;
 mod header_json;
 pub mod json;
 mod proxy;
+#[allow(deprecated)]
 mod repeat;
 mod template;
 
@@ -27,6 +29,8 @@ pub use command::{FLAG_ONEWAY, FLAG_RESPONSE, Head, Language, RemotingCommand, S
 pub use decoder::{Decoder, TLS_HANDSHAKE, Transport, WireError};
 pub use encode::{encode, encode_head};
 pub use ext_fields::ExtFields;
+#[doc(hidden)]
+#[allow(deprecated)]
 pub use repeat::Repeat;
 pub use template::{Filled, Template};
 

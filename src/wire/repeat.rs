@@ -16,6 +16,7 @@ const DIGITS_MAX: usize = 9;
 
 /// A frame as it was received. Another frame repeats it when they differ in nothing but the digits of the opaque.
 #[derive(Debug)]
+#[deprecated(note = "the server does not use it; `Decoder` caches headers by itself")]
 pub struct Repeat {
     frame: Box<[u8]>,
     opaque: Range<usize>,

@@ -106,4 +106,4 @@ fn json_header(frame: &[u8]) -> Option<&[u8]> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -1,35 +1,230 @@
-//! What an operator must know while it lasts.
+//! Alerts: conditions that an operator must know about while they last.
+
+use super::NodeId;
+use std::fmt;
 
 /// An alert of this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alert {
-    /// The same as long as the cause is. It ends with a node's id when the alert is about another node.
+    /// The encoded [`AlertKey`].
     pub key: String,
     /// What is wrong, and what to do.
     pub text: String,
 }
 
 impl Alert {
-    /// Key: this node has no leader with a majority.
+    /// The encoding of [`AlertKey::NoLeader`].
     pub const NO_LEADER: &str = "no leader";
-    /// Key: this node leads, and members do not answer it.
+    /// The encoding of [`AlertKey::Unreached`].
     pub const UNREACHED: &str = "unreached";
-    /// Key: the tables near their limit.
+    /// The encoding of [`AlertKey::StateLimit`].
     pub const STATE_LIMIT: &str = "state limit";
-    /// Key: a change of voters is half done.
+    /// The encoding of [`AlertKey::Joint`].
     pub const JOINT: &str = "joint configuration";
-    /// Key: this node's data directory is not the one that the membership names.
+    /// The encoding of [`AlertKey::OwnDirectory`].
     pub const OWN_DIRECTORY: &str = "directory";
-    /// Key: this node's data directory may not take part in Raft any more.
+    /// The encoding of [`AlertKey::Fenced`].
     pub const OUTDATED: &str = "outdated directory";
-    /// Key, before an id: a process has another data directory than the member that it says it is.
+    /// The encoding of [`AlertKey::DirectoryOf`], without the node ID.
     pub const DIRECTORY_OF: &str = "directory of node";
-    /// Key, before an id: a process runs on a copy of a member's data directory.
+    /// The encoding of [`AlertKey::IncarnationOf`], without the node ID.
     pub const START_OF: &str = "start of node";
-    /// Key, before an id: the tables of that node differ from those of this one.
+    /// The encoding of [`AlertKey::StateOf`], without the node ID.
     pub const STATE_OF: &str = "state of";
 
-    pub(crate) fn new(key: &str, text: String) -> Self {
-        Self { key: key.to_owned(), text }
+    /// Creates an alert.
+    #[must_use]
+    pub fn new(key: &AlertKey, text: String) -> Self {
+        Self { key: key.to_string(), text }
+    }
+}
+
+/// The cause of an alert.
+///
+/// `Display` and [`AlertKey::decode`] are its encoding in a node's status. Nodes of different releases exchange that, and
+/// operators acknowledge alerts by it, so the encoding never changes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum AlertKey {
+    /// This node has no leader with a majority.
+    NoLeader,
+    /// This node leads, and some members do not respond.
+    Unreached,
+    /// Votes took longer than an election timeout to sync.
+    SlowDisks,
+    /// The tables are close to their size limit.
+    StateLimit,
+    /// A change of voters is incomplete.
+    Joint,
+    /// This node is waiting for a cluster.
+    Bootstrap,
+    /// The cluster ID cannot be saved.
+    ClusterId,
+    /// This build does not support the version of what the leader sends.
+    ClusterVersion,
+    /// The initial settings cannot be committed.
+    InitialCommands,
+    /// Peers cannot reach this node at its configured address.
+    OwnAddress,
+    /// The disk hangs.
+    Disk,
+    /// The disk is nearly full.
+    DiskSpace,
+    /// A snapshot cannot be written.
+    Snapshot,
+    /// An unfinished write was truncated from the log at startup.
+    TruncatedTail,
+    /// This node's data directory is not the one in the membership.
+    OwnDirectory,
+    /// This node's data directory may no longer take part in Raft.
+    Fenced,
+    /// The mass eviction guard is holding brokers.
+    EvictionGuard,
+    /// Brokers of the nameservers being replaced are missing.
+    Adoption,
+    /// `aclMode=enforce` has no effect, because there are no users.
+    NoUsers,
+    /// The credentials with this name failed to reload, or expire soon.
+    Credentials(String),
+    /// The handshake with this peer fails.
+    Peer(NodeId),
+    /// This peer speaks another version of the peer protocol.
+    VersionOf(NodeId),
+    /// This peer knows another process with this node's ID.
+    RefusedBy(NodeId),
+    /// A process claims this ID, but has another data directory.
+    DirectoryOf(NodeId),
+    /// A process runs on a copy of this member's data directory.
+    IncarnationOf(NodeId),
+    /// The tables of this node differ from another's.
+    StateOf(NodeId),
+    /// A key from a newer release.
+    Unknown(String),
+}
+
+const CREDENTIALS: &str = "credentials";
+
+impl AlertKey {
+    /// The keys that are raised for a process that was rejected as member `id`.
+    pub(crate) fn identity_of(id: NodeId) -> [Self; 2] {
+        [Self::DirectoryOf(id), Self::IncarnationOf(id)]
+    }
+
+    /// The kind of alert, without the node or the credentials that it is about.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Self::NoLeader => Alert::NO_LEADER,
+            Self::Unreached => Alert::UNREACHED,
+            Self::SlowDisks => "slow disks",
+            Self::StateLimit => Alert::STATE_LIMIT,
+            Self::Joint => Alert::JOINT,
+            Self::Bootstrap => "bootstrap",
+            Self::ClusterId => "cluster id",
+            Self::ClusterVersion => "cluster version",
+            Self::InitialCommands => "initial commands",
+            Self::OwnAddress => "own address",
+            Self::Disk => "disk",
+            Self::DiskSpace => "disk space",
+            Self::Snapshot => "snapshot",
+            Self::TruncatedTail => "truncated tail",
+            Self::OwnDirectory => Alert::OWN_DIRECTORY,
+            Self::Fenced => Alert::OUTDATED,
+            Self::EvictionGuard => "eviction guard",
+            Self::Adoption => "adoption",
+            Self::NoUsers => "no users",
+            Self::Credentials(_) => CREDENTIALS,
+            Self::Peer(_) => "node",
+            Self::VersionOf(_) => "version of node",
+            Self::RefusedBy(_) => "refused by node",
+            Self::DirectoryOf(_) => Alert::DIRECTORY_OF,
+            Self::IncarnationOf(_) => Alert::START_OF,
+            Self::StateOf(_) => Alert::STATE_OF,
+            Self::Unknown(key) => key,
+        }
+    }
+
+    /// The node that the key names.
+    #[must_use]
+    pub fn node(&self) -> Option<NodeId> {
+        match self {
+            Self::Peer(id)
+            | Self::VersionOf(id)
+            | Self::RefusedBy(id)
+            | Self::DirectoryOf(id)
+            | Self::IncarnationOf(id)
+            | Self::StateOf(id) => Some(*id),
+            _ => None,
+        }
+    }
+
+    /// Decodes a key from a node's status.
+    #[must_use]
+    pub fn decode(encoded: &str) -> Self {
+        let argument = encoded.rsplit(' ').next().unwrap_or_default();
+        let credentials = encoded.get(CREDENTIALS.len() + 1..).unwrap_or_default();
+        let mut candidates = Self::all(argument.parse().unwrap_or_default(), credentials).into_iter();
+        candidates.find(|key| key.to_string() == encoded).unwrap_or_else(|| Self::Unknown(encoded.to_owned()))
+    }
+
+    fn all(id: NodeId, credentials: &str) -> [Self; 26] {
+        [
+            Self::NoLeader,
+            Self::Unreached,
+            Self::SlowDisks,
+            Self::StateLimit,
+            Self::Joint,
+            Self::Bootstrap,
+            Self::ClusterId,
+            Self::ClusterVersion,
+            Self::InitialCommands,
+            Self::OwnAddress,
+            Self::Disk,
+            Self::DiskSpace,
+            Self::Snapshot,
+            Self::TruncatedTail,
+            Self::OwnDirectory,
+            Self::Fenced,
+            Self::EvictionGuard,
+            Self::Adoption,
+            Self::NoUsers,
+            Self::Credentials(credentials.to_owned()),
+            Self::Peer(id),
+            Self::VersionOf(id),
+            Self::RefusedBy(id),
+            Self::DirectoryOf(id),
+            Self::IncarnationOf(id),
+            Self::StateOf(id),
+        ]
+    }
+}
+
+impl fmt::Display for AlertKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self, self.node()) {
+            (Self::Credentials(name), _) => write!(f, "{CREDENTIALS} {name}"),
+            (_, Some(id)) => write!(f, "{} {id}", self.name()),
+            (_, None) => f.write_str(self.name()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_encoding_is_stable_and_round_trips() {
+        let keys = AlertKey::all(7, "peer secret");
+        let encoded = keys.each_ref().map(AlertKey::to_string);
+        assert_eq!(
+            encoded.join(","),
+            "no leader,unreached,slow disks,state limit,joint configuration,bootstrap,cluster id,cluster version,\
+             initial commands,own address,disk,disk space,snapshot,truncated tail,directory,outdated directory,\
+             eviction guard,adoption,no users,credentials peer secret,node 7,version of node 7,refused by node 7,\
+             directory of node 7,start of node 7,state of 7"
+        );
+        assert_eq!(encoded.map(|key| AlertKey::decode(&key)), keys);
+        assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));
     }
 }

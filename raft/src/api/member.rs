@@ -33,6 +33,6 @@ pub enum MemberChange {
 }
 
 impl MemberChange {
-    /// These words are in the reason for which the leader refuses to promote a learner that is behind.
+    /// Part of the message with which the leader refuses to promote a lagging learner. Commands of release 0.1.0 retry on it.
     pub const NOT_CAUGHT_UP: &str = "has not caught up yet";
 }

@@ -1,7 +1,7 @@
 //! What consensus has measured since the node started.
 
-use super::histogram::Histogram;
 use super::proposal::{ProposeError, Proposed};
+use crate::util::Histogram;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tokio::time::Instant;
 

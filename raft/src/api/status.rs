@@ -88,6 +88,13 @@ pub struct Lag {
     pub disk_full: bool,
 }
 
+impl Lag {
+    /// Whether the node appends and applies what the leader sends.
+    pub(crate) fn keeps_up(&self) -> bool {
+        !self.is_behind && !self.disk_full
+    }
+}
+
 /// A member as this node knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberStatus {

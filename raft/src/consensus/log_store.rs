@@ -3,7 +3,8 @@
 use super::conversions::{entry, raft_entry};
 use super::types::{RaftEntry, RaftLogId, RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
 use crate::api::Metrics;
-use crate::local::{SlowLog, VoteLatency, blocking};
+use crate::local::VoteLatency;
+use crate::util::{SlowLog, blocking};
 use futures_util::Stream;
 use futures_util::stream;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};

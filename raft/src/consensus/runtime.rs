@@ -1,6 +1,7 @@
 //! openraft's runtime: tokio's tasks and timers, with random numbers of the node's [`Runtime`].
 
-use crate::local::{VOTE_TIMEOUT, blocking};
+use crate::local::VOTE_TIMEOUT;
+use crate::util::blocking;
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::{TokioInstant, TokioMpsc, TokioMutex, TokioOneshot, TokioRuntime, TokioWatch};
 use std::convert::Infallible;

@@ -8,7 +8,7 @@ use super::types::{
     raft_log_id,
 };
 use crate::api::Metrics;
-use crate::local::{SlowLog, background, blocking};
+use crate::util::{Cost, Priority, SlowLog, background, blocking, offload};
 use futures_util::{Stream, TryStreamExt};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
@@ -23,9 +23,6 @@ use tokio::time::Instant;
 const SLICE_BYTES: usize = 256 << 10;
 /// And of at most so many entries.
 const SLICE_ENTRIES: usize = 512;
-/// A slice of no more bytes, whose commands look at no more rows of the tables, is applied at once.
-const INLINE_BYTES_MAX: usize = 16 << 10;
-const INLINE_ROWS_MAX: usize = 1_000;
 
 static APPLIES: SlowLog = SlowLog::new("apply");
 
@@ -78,10 +75,10 @@ impl StateMachine {
         let begun = Instant::now();
         let (bytes, known, publisher) = (slice.bytes, self.known, Arc::clone(&self.publisher));
         let own = Arc::clone(&self.own_entries);
-        let decode =
-            move || slice.entries.into_iter().map(|entry| Decoded::new(entry, known, &own)).collect();
-        let entries: Vec<Decoded> =
-            if bytes > INLINE_BYTES_MAX { blocking(decode).await? } else { decode()? };
+        let decode = move || -> io::Result<Vec<Decoded>> {
+            slice.entries.into_iter().map(|entry| Decoded::new(entry, known, &own)).collect()
+        };
+        let entries = offload(Cost::parse(bytes), Priority::Normal, decode).await??;
         let (table, decoded) = (&self.tables.table, Instant::now());
         let commands = entries.iter().flat_map(|entry| entry.commands.iter());
         let rows: usize = commands.map(|command| table.rows_touched(&command.change)).sum();
@@ -90,8 +87,7 @@ impl StateMachine {
             entries.into_iter().for_each(|entry| tables.apply(entry, &publisher));
             tables
         };
-        let takes_long = bytes > INLINE_BYTES_MAX || rows > INLINE_ROWS_MAX;
-        self.tables = if takes_long { blocking(move || Ok(apply())).await? } else { apply() };
+        self.tables = offload(Cost::parse(bytes) + Cost::rows(rows), Priority::Normal, apply).await?;
         self.metrics.apply.record(begun.elapsed());
         APPLIES.note(format_args!("{bytes} bytes, {rows} rows"), &[("decode", begun), ("apply", decoded)]);
         Ok(())

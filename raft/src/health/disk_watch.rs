@@ -1,9 +1,10 @@
 //! A disk that hangs or fills up: this node refuses commands, transfers leadership, and in the end exits.
 
+use crate::api::AlertKey;
 use crate::consensus::raft::{Raft, committed, matched};
-use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
 use crate::membership::transfer::LeadershipTransfer;
+use crate::monitor::Monitor;
 use crate::peer::peers::Peers;
 use std::io;
 use std::sync::Arc;
@@ -27,10 +28,6 @@ const SILENT_TIMEOUTS: u32 = 3;
 const TRANSFER_MAX: Duration = Duration::from_secs(1);
 /// Between two attempts to transfer leadership since the disk is nearly full.
 const LOW_PAUSE: Duration = Duration::from_secs(10);
-/// Alert key of a disk that hangs.
-const HUNG: &str = "disk";
-/// Alert key of a disk that fills up.
-const SPACE: &str = "disk space";
 
 /// Starts the watchdog on a thread of its own: a disk that hangs may hold up the whole runtime.
 pub(crate) fn watchdog(local: &LocalNode) -> io::Result<Watchdog> {
@@ -43,7 +40,7 @@ pub(crate) fn watchdog(local: &LocalNode) -> io::Result<Watchdog> {
 pub(crate) struct DiskWatch {
     local: Arc<LocalNode>,
     raft: Raft,
-    leadership: Arc<Leadership>,
+    monitor: Arc<Monitor>,
     transfer: Arc<LeadershipTransfer>,
     peers: Arc<Peers>,
     slow: bool,
@@ -61,14 +58,14 @@ impl DiskWatch {
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
-        leadership: Arc<Leadership>,
+        monitor: Arc<Monitor>,
         transfer: Arc<LeadershipTransfer>,
         peers: Arc<Peers>,
     ) -> Self {
         Self {
             local,
             raft,
-            leadership,
+            monitor,
             transfer,
             peers,
             slow: false,
@@ -113,11 +110,11 @@ impl DiskWatch {
             true => {
                 let text =
                     "this node's disk does not answer a write: commands that need it wait or are refused";
-                self.local.alerts.set(HUNG, text.into());
+                self.local.alerts.raise(AlertKey::Disk, text.into());
             }
-            false => self.local.alerts.clear(HUNG),
+            false => self.local.alerts.clear(&AlertKey::Disk),
         }
-        let leads = self.leadership.state().leader == Some(self.local.id());
+        let leads = self.monitor.leadership().leader == Some(self.local.id());
         let should_yield = self.others_write_on() && slow;
         let was_hung = self.local.disk.set_hung(should_yield);
         if should_yield && !was_hung {
@@ -157,7 +154,7 @@ impl DiskWatch {
 
     /// Stops the heartbeats of a leader that should be replaced and could not transfer its leadership.
     fn stop_heartbeats_if(&mut self, should_yield: bool) {
-        let silent_after = SILENT_TIMEOUTS * self.leadership.election_timeout_max();
+        let silent_after = SILENT_TIMEOUTS * self.monitor.election_timeout_max();
         let is_due = should_yield && self.hung_since.is_some_and(|at| at.elapsed() > silent_after);
         if is_due && !self.silent {
             tracing::warn!("the disk hangs and no other node leads: this leader stops its heartbeats");
@@ -173,7 +170,7 @@ impl DiskWatch {
     async fn watch_space(&mut self) {
         let text = match self.local.disk.space() {
             SpaceLevel::Ok => {
-                self.local.alerts.clear(SPACE);
+                self.local.alerts.clear(&AlertKey::DiskSpace);
                 self.low_since = None;
                 return;
             }
@@ -185,12 +182,12 @@ impl DiskWatch {
                  space on it"
             }
         };
-        self.local.alerts.set(SPACE, text.into());
+        self.local.alerts.raise(AlertKey::DiskSpace, text.into());
         if self.low_since.is_some_and(|since| since.elapsed() < LOW_PAUSE) {
             return;
         }
         self.low_since = Some(Instant::now());
-        if self.leadership.state().leading {
+        if self.monitor.leadership().leading {
             self.transfer_leadership().await;
         }
     }

@@ -3,8 +3,8 @@
 
 use crate::api::{Member, MemberStatus, NodeId};
 use crate::consensus::raft::{Raft, answered};
-use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -19,14 +19,14 @@ const UNREACHED_MIN: Duration = Duration::from_secs(2);
 pub(crate) struct MemberWatch {
     local: Arc<LocalNode>,
     raft: Raft,
-    leadership: Arc<Leadership>,
+    monitor: Arc<Monitor>,
     unreached: Mutex<Unreached>,
 }
 
 impl MemberWatch {
     /// All members are reached.
-    pub(crate) fn new(local: Arc<LocalNode>, raft: Raft, leadership: Arc<Leadership>) -> Self {
-        Self { local, raft, leadership, unreached: Mutex::default() }
+    pub(crate) fn new(local: Arc<LocalNode>, raft: Raft, monitor: Arc<Monitor>) -> Self {
+        Self { local, raft, monitor, unreached: Mutex::default() }
     }
 
     /// The alert about members that this node, the leader, has not reached for a while.
@@ -45,12 +45,12 @@ impl MemberWatch {
             }
             let mut unreached = self.unreached.lock().unwrap_or_else(PoisonError::into_inner);
             // A leader whose disk hangs sends no heartbeats in the end, and cannot blame the others for it.
-            if !self.leadership.state().leading || self.local.disk.is_hung() {
+            if !self.monitor.leadership().leading || self.local.disk.is_hung() {
                 *unreached = Unreached::default();
                 continue;
             }
             // A connection may be open to a process that hangs, so only an answer counts.
-            let (answered, recent) = (answered(&self.raft), self.leadership.recent());
+            let (answered, recent) = (answered(&self.raft), self.monitor.peer_timeout());
             let is_reached = |id| answered.get(&id).is_some_and(|since| *since < recent);
             let members = self.local.members.snapshot();
             let others = members.effective.nodes.iter().filter(|(id, _)| **id != self.local.id());

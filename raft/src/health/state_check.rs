@@ -1,16 +1,17 @@
 //! Equal logs must produce equal tables. The leader compares state hashes after its election, whenever a member has
 //! restarted, and periodically. A node that disagrees with a majority of the voters is fenced.
 
-use crate::api::{Alert, NodeId};
+use crate::api::{AlertKey, NodeId};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::{Raft, answering, matched};
-use crate::leader::leadership::Leadership;
-use crate::local::{LocalNode, blocking};
+use crate::local::LocalNode;
 use crate::membership::transfer::LeadershipTransfer;
+use crate::monitor::Monitor;
 use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
 use crate::peer::peers::Peers;
+use crate::util::blocking;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ pub(crate) struct StateCheck {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) raft: Raft,
     pub(crate) applied: Arc<AppliedStatePublisher>,
-    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) monitor: Arc<Monitor>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) transfer: Arc<LeadershipTransfer>,
 }
@@ -47,10 +48,6 @@ struct Compared {
 }
 
 /// Alert key.
-fn alert(id: NodeId) -> String {
-    format!("{} {id}", Alert::STATE_OF)
-}
-
 impl StateCheck {
     /// Runs until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
@@ -62,7 +59,7 @@ impl StateCheck {
         loop {
             let applied = self.applied.applied();
             sleep(POLL_INTERVAL).await;
-            match self.leadership.lease() {
+            match self.monitor.lease() {
                 None => compared.clear(),
                 // It would send its tables to others as a snapshot. A failed transfer is tried again.
                 Some(_) if self.local.is_diverged() => {
@@ -75,7 +72,7 @@ impl StateCheck {
 
     /// The other members that answer and have this entry, each with its process.
     fn members_at(&self, entry: Option<LogId>) -> BTreeMap<NodeId, Option<u64>> {
-        let answering = answering(&self.raft, self.leadership.recent());
+        let answering = answering(&self.raft, self.monitor.peer_timeout());
         let is_ready = |(id, last): &(NodeId, Option<LogId>)| {
             *id != self.local.id() && answering.contains(id) && last.is_some() && *last >= entry
         };
@@ -156,8 +153,8 @@ impl StateCheck {
     /// An alarm: the tables of another node differ from this node's.
     pub(crate) fn record_divergence(&self, id: NodeId, index: u64) {
         tracing::error!("the tables of node {id} and node {} differ at index {index}", self.local.id());
-        self.local.alerts.set(
-            &alert(id),
+        self.local.alerts.raise(
+            AlertKey::StateOf(id),
             format!(
                 "the tables of node {id} differ from this node's at index {index}: keep both data directories, \
                  and replace the node that disagrees with the majority"
@@ -169,7 +166,7 @@ impl StateCheck {
     /// Ends the alarm about a node that agrees again, or is no member any more.
     pub(crate) fn forget(&self, id: NodeId) {
         self.local.differing().remove(&id);
-        self.local.alerts.clear(&alert(id));
+        self.local.alerts.clear(&AlertKey::StateOf(id));
     }
 
     /// The same for the leader, which compares the states anew, and tells again which differ.

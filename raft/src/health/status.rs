@@ -2,28 +2,20 @@
 
 use super::member_watch::MemberWatch;
 use super::state_check::StateCheck;
-use crate::api::{Alert, LeaderState, Member, MemberStatus, Phase, Status};
+use crate::api::{Alert, AlertKey, LeaderState, Member, MemberStatus, Status};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::{Raft, committed, matched};
-use crate::leader::lag::LagWatch;
-use crate::leader::leadership::Leadership;
-use crate::leader::recovery::Recovery;
 use crate::local::LocalNode;
+use crate::monitor::Monitor;
+use crate::monitor::state::NodeState;
 use crate::peer::peers::Peers;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::LogId;
 use storage::snapshots::Snapshots;
-use tokio::time::Instant;
-
-/// An operator learns of a lost leader after so many of the longest election timeouts: an election alone is no alert.
-const ALERT_ELECTIONS: u32 = 8;
 
 /// An operator learns that the tables near their limit from so many percent on.
 const ALERT_STATE_PERCENT: usize = 80;
-
-/// Alert key.
-const SLOW_DISKS: &str = "slow disks";
 
 /// Reports on this node.
 pub(crate) struct StatusReporter {
@@ -31,14 +23,10 @@ pub(crate) struct StatusReporter {
     pub(crate) raft: Raft,
     pub(crate) applied: Arc<AppliedStatePublisher>,
     pub(crate) snapshots: Arc<dyn Snapshots>,
-    pub(crate) leadership: Arc<Leadership>,
-    pub(crate) recovery: Arc<Recovery>,
-    pub(crate) lag: Arc<LagWatch>,
+    pub(crate) monitor: Arc<Monitor>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) state_check: Arc<StateCheck>,
     pub(crate) member_watch: Arc<MemberWatch>,
-    /// When this node began.
-    pub(crate) begun: Instant,
 }
 
 impl StatusReporter {
@@ -47,17 +35,18 @@ impl StatusReporter {
         let me = self.local.id();
         let log = self.local.log.state();
         let snapshot = self.snapshots.latest();
-        let since_leader_contact = self.leadership.since_contact();
-        let state = self.leadership.state();
+        let since_leader_contact = self.monitor.since_contact();
+        let state = self.monitor.leadership();
         // As an operator understands it: of recent contact, and with its majority.
-        let is_recent = since_leader_contact.is_some_and(|since| since < self.leadership.recent());
+        let is_recent = since_leader_contact.is_some_and(|since| since < self.monitor.peer_timeout());
         let leader = state.leader.filter(|_| is_recent);
+        let NodeState { phase, lag, .. } = self.monitor.state();
         let members = self.members();
         Status {
             node_id: me,
             cluster_id: self.local.directory.cluster_id(),
             directory_id: self.local.directory_id,
-            phase: self.recovery.phase(),
+            phase,
             leadership: LeaderState { leader, leading: state.leading && leader == Some(me), ..state },
             since_leader_contact,
             last: log.last,
@@ -65,7 +54,7 @@ impl StatusReporter {
             applied: self.applied.applied(),
             cluster_version: self.applied.table().cluster_version(),
             known_version: self.local.options.known_version,
-            lag: self.lag.lag(),
+            lag,
             purged: log.purged,
             snapshot: snapshot.as_ref().map(|meta| meta.last),
             log_bytes: log.bytes,
@@ -81,34 +70,22 @@ impl StatusReporter {
         }
     }
 
-    /// The alerts, and the loss of the leader or of other members.
+    /// Returns the alerts that components have raised, and those that follow from the node's state.
     pub(crate) fn alerts(&self) -> Vec<Alert> {
-        let (since_contact, members) = (self.leadership.since_contact(), self.members());
         let mut alerts = self.local.alerts.all();
-        let of_size = size_alert(self.applied.table().state_bytes(), self.local.options.state_bytes_max);
-        alerts.extend(of_size.map(|text| Alert::new(Alert::STATE_LIMIT, text)));
-        let patience = ALERT_ELECTIONS * self.leadership.election_timeout_max();
-        // A node that is no member waits for no leader.
-        let expects_one = matches!(self.recovery.phase(), Phase::Recovering | Phase::Recovered);
-        let since = since_contact.unwrap_or_else(|| self.begun.elapsed());
-        if expects_one && since > patience {
-            let unreached: Vec<String> = members
-                .iter()
-                .filter(|status| status.voter && !status.reachable)
-                .map(|status| format!("node {} ({})", status.member.id, status.member.address))
-                .collect();
-            let seconds = since.as_secs();
-            let text = format!(
-                "no leader with a majority was heard for {seconds} s, so writes are refused; voters not reached: {}",
-                if unreached.is_empty() { "none".to_owned() } else { unreached.join(", ") }
-            );
-            alerts.push(Alert::new(Alert::NO_LEADER, text));
+        let size = size_alert(self.applied.table().state_bytes(), self.local.options.state_bytes_max);
+        alerts.extend(size.map(|text| Alert::new(&AlertKey::StateLimit, text)));
+        let state = self.monitor.state();
+        let members = self.members();
+        let missing = if state.is_quorum_lost {
+            Some(Alert::new(&AlertKey::NoLeader, no_leader_alert(state.leaderless_for, &members)))
         } else {
-            alerts.extend(self.member_watch.alert(&members).map(|text| Alert::new(Alert::UNREACHED, text)));
-        }
-        // One slow vote is no incident. It is reported when the leader or a voter is missing, as it delays failover.
-        if alerts.iter().any(|alert| [Alert::NO_LEADER, Alert::UNREACHED].contains(&&*alert.key)) {
-            alerts.extend(self.slow_disks(&members).map(|text| Alert::new(SLOW_DISKS, text)));
+            self.member_watch.alert(&members).map(|text| Alert::new(&AlertKey::Unreached, text))
+        };
+        if let Some(missing) = missing {
+            alerts.push(missing);
+            // A slow vote alone is no incident. It matters when a node is missing, because it delays failover.
+            alerts.extend(self.slow_disks(&members).map(|text| Alert::new(&AlertKey::SlowDisks, text)));
         }
         alerts
     }
@@ -138,7 +115,7 @@ impl StatusReporter {
         let matched = matched(&self.raft);
         let matched_of = |id: u64| -> Option<LogId> {
             if id == self.local.id() {
-                return self.local.log.state().last.filter(|_| self.leadership.state().leading);
+                return self.local.log.state().last.filter(|_| self.monitor.leadership().leading);
             }
             matched.iter().find(|(member, _)| *member == id).and_then(|(_, at)| *at)
         };
@@ -161,6 +138,19 @@ impl StatusReporter {
         statuses.sort_by_key(|status| (!status.voter, status.member.id));
         statuses
     }
+}
+
+fn no_leader_alert(leaderless_for: Duration, members: &[MemberStatus]) -> String {
+    let unreached: Vec<String> = members
+        .iter()
+        .filter(|status| status.voter && !status.reachable)
+        .map(|status| format!("node {} ({})", status.member.id, status.member.address))
+        .collect();
+    format!(
+        "no leader with a majority was heard for {} s, so writes are refused; voters not reached: {}",
+        leaderless_for.as_secs(),
+        if unreached.is_empty() { "none".to_owned() } else { unreached.join(", ") }
+    )
 }
 
 /// The alert about tables that are too large, or soon will be.

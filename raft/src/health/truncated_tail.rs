@@ -1,18 +1,17 @@
 //! A log whose unfinished tail was truncated at the start of this node: an alert until the node has caught up with the
 //! leader. The other nodes learn of it in handshakes.
 
-use crate::local::{LocalNode, blocking};
+use crate::api::AlertKey;
+use crate::local::LocalNode;
+use crate::util::blocking;
 use std::sync::Arc;
-
-/// Alert key.
-const ALERT: &str = "truncated tail";
 
 /// Raises the alert, when the tail was truncated now, or earlier and the node has not caught up since.
 pub(crate) fn report(local: &LocalNode) {
     let Some(tail) = local.directory.truncated_tail() else { return };
     let last = tail.last.map_or_else(|| "the beginning".to_owned(), |last| format!("entry {last}"));
-    local.alerts.set(
-        ALERT,
+    local.alerts.raise(
+        AlertKey::TruncatedTail,
         format!(
             "the log ended in a write that was never finished: {} bytes after {last} were cut off (copy: {}); this \
              node catches up with the leader",
@@ -36,6 +35,6 @@ pub(crate) fn forget(local: &Arc<LocalNode>) {
                  file cannot be written: {e}"
             ),
         }
-        node.alerts.clear(ALERT);
+        node.alerts.clear(&AlertKey::TruncatedTail);
     });
 }

@@ -1,10 +1,12 @@
 //! This node's identity, and what it stands on.
 
 use super::{Alerts, DiskState, Lifecycle, MemberView, Start, Starts, VoteLatency};
-use crate::api::{Alert, Directory, Member, Metrics, NodeId, Options, check_peer_address};
+use crate::api::{AlertKey, Directory, Member, Metrics, NodeId, Options, check_peer_address};
+use crate::util::WarnLimits;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use storage::limits::ALERT_BYTES_MAX;
 use storage::log::Log;
 use storage::runtime::Runtime;
 
@@ -23,6 +25,7 @@ pub(crate) struct LocalNode {
     pub(crate) starts: Starts,
     /// How long this node took to sync its last vote.
     pub(crate) vote_sync: Arc<VoteLatency>,
+    warnings: WarnLimits,
     diverged: AtomicBool,
     differing: Mutex<BTreeSet<NodeId>>,
 }
@@ -31,7 +34,8 @@ impl LocalNode {
     /// This node as its directory leaves it.
     pub(crate) fn new(
         options: Options,
-        (directory_id, directory): (u128, Arc<dyn Directory>),
+        directory_id: u128,
+        directory: Arc<dyn Directory>,
         log: Arc<dyn Log>,
         runtime: Arc<dyn Runtime>,
     ) -> Self {
@@ -51,8 +55,17 @@ impl LocalNode {
             lifecycle,
             starts,
             vote_sync: Arc::default(),
+            warnings: WarnLimits::default(),
             diverged: AtomicBool::new(false),
             differing: Mutex::default(),
+        }
+    }
+
+    /// Logs a warning that peers can cause at will, rate-limited per `kind`. Long text is truncated.
+    pub(crate) fn warn(&self, kind: &str, mut text: String) {
+        if self.warnings.allow(&kind.into()).is_some() {
+            text.truncate(text.floor_char_boundary(ALERT_BYTES_MAX));
+            tracing::warn!("{text}");
         }
     }
 
@@ -64,7 +77,7 @@ impl LocalNode {
             "node {id} has diverged from the cluster and stopped serving: {evidence}. Keep a copy of its data directory, \
              which may hold writes that the others lack, and replace the node (`raft-namesrv docs replace-a-node`)"
         );
-        self.alerts.set(&format!("{} {id}", Alert::STATE_OF), text);
+        self.alerts.raise(AlertKey::StateOf(id), text);
     }
 
     /// See [`LocalNode::mark_diverged`].

@@ -3,10 +3,10 @@
 
 use super::addresses::AddressProof;
 use super::changes::MemberChanges;
+use crate::api::{AlertKey, Phase};
 use crate::api::{Member, MemberChange, ProposeError};
-use crate::leader::leadership::Leadership;
-use crate::leader::recovery::Recovery;
 use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Dial, Reply, Request, WireMemberChange};
@@ -21,14 +21,11 @@ const LOOK_PAUSE: Duration = Duration::from_millis(500);
 const REFUSED_PAUSE: Duration = Duration::from_secs(5);
 /// For a node's answer.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// Alert key.
-const ALERT: &str = "own address";
 
 /// Announces this node's address once after its start.
 pub(crate) struct AddressAnnouncement {
     pub(crate) local: Arc<LocalNode>,
-    pub(crate) leadership: Arc<Leadership>,
-    pub(crate) recovery: Arc<Recovery>,
+    pub(crate) monitor: Arc<Monitor>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) changes: Arc<MemberChanges>,
     pub(crate) addresses: Arc<AddressProof>,
@@ -49,8 +46,9 @@ impl AddressAnnouncement {
             sleep(LOOK_PAUSE).await;
             // Only a hint: some networks lead no node back to itself, so the other nodes decide.
             let wrong_port = self.wrong_port(&address).await;
-            if let Some(text) = wrong_port.clone().filter(|_| !self.recovery.is_recovered()) {
-                self.local.alerts.set_while_repeated(ALERT, text);
+            if let Some(text) = wrong_port.clone().filter(|_| self.monitor.state().phase != Phase::Recovered)
+            {
+                self.local.alerts.raise_expiring(AlertKey::OwnAddress, text);
             }
             let contact = self.local.members.load().contact(me).cloned();
             let Some(contact) = contact.filter(|known| known.directory_id == self.local.directory_id) else {
@@ -59,19 +57,19 @@ impl AddressAnnouncement {
             let recorded = Dial { id: me, address: contact.address, directory_id: contact.directory_id };
             // Where it listens is a guess, and often an IP address: it replaces no name that works.
             if recorded.address == address || (!listed && self.addresses.dial(&recorded).await.is_ok()) {
-                if self.recovery.is_recovered() {
-                    self.local.alerts.clear(ALERT);
+                if self.monitor.state().phase == Phase::Recovered {
+                    self.local.alerts.clear(&AlertKey::OwnAddress);
                     return;
                 }
                 continue;
             }
             match self.ask(&address).await {
                 Ok(()) => {
-                    self.local.alerts.clear(ALERT);
+                    self.local.alerts.clear(&AlertKey::OwnAddress);
                     return;
                 }
-                Err(Some(reason)) if listed => self.local.alerts.set_while_repeated(
-                    ALERT,
+                Err(Some(reason)) if listed => self.local.alerts.raise_expiring(
+                    AlertKey::OwnAddress,
                     wrong_port.unwrap_or_else(|| {
                         format!("cannot record this node's address: {reason}. Correct its --members, or the network")
                     }),
@@ -98,13 +96,13 @@ impl AddressAnnouncement {
     /// Asks the leader. `None`: it was not found.
     async fn ask(&self, address: &str) -> Result<(), Option<String>> {
         let me = Member { id: self.local.id(), address: address.to_owned() };
-        if self.leadership.leader_to_ask().is_none() {
+        if self.monitor.leader().is_none() {
             return self.ask_all(me).await;
         }
         let changed = self.changes.change(MemberChange::UpdateAddress(me), Instant::now() + ANSWER_MAX).await;
         changed.map_err(|e| match e {
             ProposeError::Refused(reason) | ProposeError::Unknown(reason) => {
-                self.leadership.leader_to_ask().map(|_| reason)
+                self.monitor.leader().map(|_| reason)
             }
         })
     }

@@ -5,16 +5,15 @@
 //! directory of each. An empty node that learns of an existing cluster writes nothing: a member must add it.
 
 use super::addresses::{AddressProof, at_address};
-use crate::api::{Alert, Member, NodeId};
+use crate::api::{AlertKey, Member, NodeId};
 use crate::consensus::raft::Raft;
-use crate::leader::leadership::Leadership;
-use crate::leader::recovery::Recovery;
-use crate::local::{Contact, LocalNode, blocking};
-use crate::peer::authorize::{identity_keys, node_key};
+use crate::local::{Contact, LocalNode};
+use crate::monitor::Monitor;
 use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{BootstrapInfo, Dial, Reply, Request};
 use crate::peer::peers::Peers;
+use crate::util::blocking;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,15 +31,12 @@ const RECHECK_PAUSE: Duration = Duration::from_millis(500);
 /// An obstacle becomes an alert when it has lasted this long: nodes start one after the other, and for a moment those
 /// that are members already meet those that do not know it yet.
 const ALERT_AFTER: Duration = Duration::from_secs(2);
-/// Alert key.
-const ALERT: &str = "bootstrap";
 
 /// Bootstraps the cluster.
 pub(crate) struct Bootstrap {
     local: Arc<LocalNode>,
     raft: Raft,
-    leadership: Arc<Leadership>,
-    recovery: Arc<Recovery>,
+    monitor: Arc<Monitor>,
     peers: Arc<Peers>,
     addresses: Arc<AddressProof>,
     /// Hash of the initial commands of a new cluster.
@@ -59,13 +55,12 @@ impl Bootstrap {
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
-        leadership: Arc<Leadership>,
-        recovery: Arc<Recovery>,
+        monitor: Arc<Monitor>,
         peers: Arc<Peers>,
         addresses: Arc<AddressProof>,
         fingerprint: u128,
     ) -> Self {
-        Self { local, raft, leadership, recovery, peers, addresses, fingerprint }
+        Self { local, raft, monitor, peers, addresses, fingerprint }
     }
 
     /// Waits for the bootstrap, or carries it out; then, until the node stops, looks for a lost cluster.
@@ -76,7 +71,7 @@ impl Bootstrap {
             () = self.wait_until_initialized() => {}
             () = stop.cancelled() => return,
         }
-        self.local.alerts.clear(ALERT);
+        self.local.alerts.clear(&AlertKey::Bootstrap);
         tokio::select! {
             biased;
             () = self.ask_when_lost() => {}
@@ -92,7 +87,7 @@ impl Bootstrap {
         members.sort();
         BootstrapInfo {
             cluster_id: self.local.directory.cluster_id(),
-            initialized: self.recovery.is_initialized(),
+            initialized: self.monitor.is_initialized(),
             members,
             fingerprint: self.fingerprint,
         }
@@ -102,17 +97,18 @@ impl Bootstrap {
         let me = self.local.id();
         let is_listed = self.local.options.members.iter().any(|m| m.id == me);
         let mut obstacle_since = None;
-        while !self.recovery.is_initialized() {
+        while !self.monitor.is_initialized() {
             if !is_listed {
-                self.local
-                    .alerts
-                    .set(ALERT, format!("node {me} waits for a cluster: {}", how_to_join(&self.local)));
+                self.local.alerts.raise(
+                    AlertKey::Bootstrap,
+                    format!("node {me} waits for a cluster: {}", how_to_join(&self.local)),
+                );
             }
             match self.round().await {
                 Ok(None) => {
                     obstacle_since = None;
                     if is_listed {
-                        self.local.alerts.clear(ALERT);
+                        self.local.alerts.clear(&AlertKey::Bootstrap);
                     }
                 }
                 Ok(Some(members)) => {
@@ -120,11 +116,13 @@ impl Bootstrap {
                     self.initialize(members).await;
                 }
                 // The cluster exists, and that alert says what to do.
-                Err(_) if self.local.alerts.is_raised(Alert::OWN_DIRECTORY) => self.local.alerts.clear(ALERT),
+                Err(_) if self.local.alerts.is_raised(&AlertKey::OwnDirectory) => {
+                    self.local.alerts.clear(&AlertKey::Bootstrap)
+                }
                 Err(why) => {
                     let since = *obstacle_since.get_or_insert_with(Instant::now);
                     if since.elapsed() >= ALERT_AFTER {
-                        self.local.alerts.set(ALERT, why);
+                        self.local.alerts.raise(AlertKey::Bootstrap, why);
                     }
                 }
             }
@@ -215,7 +213,9 @@ impl Bootstrap {
         let cluster_id = match self.cluster_id().await {
             Ok(cluster_id) => cluster_id,
             Err(e) => {
-                self.local.alerts.set(ALERT, format!("the cluster's id cannot be saved: {e}"));
+                self.local
+                    .alerts
+                    .raise(AlertKey::Bootstrap, format!("the cluster's id cannot be saved: {e}"));
                 return;
             }
         };
@@ -224,7 +224,9 @@ impl Bootstrap {
                 tracing::info!("cluster {cluster_id:032x} is bootstrapped, members {}", listed(&self.info()))
             }
             Err(e) => {
-                self.local.alerts.set(ALERT, format!("the first membership cannot be written: {e}"));
+                self.local
+                    .alerts
+                    .raise(AlertKey::Bootstrap, format!("the first membership cannot be written: {e}"));
             }
         }
     }
@@ -248,7 +250,10 @@ impl Bootstrap {
             sleep(RECHECK_PAUSE).await;
             let previous = std::mem::replace(&mut checked, self.local.options.credentials.load_full());
             let has_alert = |id| {
-                identity_keys(id).iter().chain([&node_key(id)]).any(|key| self.local.alerts.is_raised(key))
+                AlertKey::identity_of(id)
+                    .iter()
+                    .chain([&AlertKey::Peer(id)])
+                    .any(|key| self.local.alerts.is_raised(key))
             };
             let members = self.local.members.snapshot();
             let others = members.effective.nodes.keys().copied().filter(|id| *id != self.local.id());
@@ -261,7 +266,7 @@ impl Bootstrap {
     async fn ask_when_lost(&self) {
         loop {
             sleep(CONTACT_PAUSE).await;
-            if self.leadership.since_contact().is_some_and(|since| since < CONTACT_PAUSE) {
+            if self.monitor.since_contact().is_some_and(|since| since < CONTACT_PAUSE) {
                 continue;
             }
             for other in self.local.other_nodes() {

@@ -9,8 +9,8 @@ use crate::api::{MemberChange, NodeId, ProposeError, check_peer_address};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::{Raft, newest_membership};
 use crate::consensus::types::Types;
-use crate::leader::leadership::Leadership;
 use crate::local::{Contact, LocalNode};
+use crate::monitor::Monitor;
 use crate::peer::message::{Dial, Reply, Request, WireMemberChange};
 use crate::peer::peers::Peers;
 use crate::proposals::leader_client::LeaderClient;
@@ -76,7 +76,7 @@ enum Asked {
 pub(crate) struct MemberChanges {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) raft: Raft,
-    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) monitor: Arc<Monitor>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) leader: Arc<LeaderClient>,
     pub(crate) addresses: Arc<AddressProof>,
@@ -128,9 +128,7 @@ impl MemberChanges {
             let outcome = self.ask(change, deadline).await;
             let outcome = match outcome {
                 // An election takes long: what the lost leader has begun is not refused by that.
-                ProposalOutcome::Refused(why)
-                    if asked == Asked::Again && self.leadership.leader_to_ask().is_none() =>
-                {
+                ProposalOutcome::Refused(why) if asked == Asked::Again && self.monitor.leader().is_none() => {
                     ProposalOutcome::Unknown(why)
                 }
                 outcome => outcome,
@@ -211,13 +209,13 @@ impl MemberChanges {
         deadline: Instant,
     ) -> ProposalOutcome<()> {
         let not_leader = || ProposalOutcome::NotLeader("this node does not lead".into());
-        if !self.leadership.state().leading {
+        if !self.monitor.leadership().leading {
             return not_leader();
         }
         let Ok(_turn) = timeout_at(deadline, self.turn.lock()).await else {
             return ProposalOutcome::Refused("another change of members takes its time".into());
         };
-        if !self.leadership.state().leading {
+        if !self.monitor.leadership().leading {
             return not_leader();
         }
         self.wait_until_seen(deadline.min(Instant::now() + VISIBLE_MAX)).await;

@@ -1,10 +1,10 @@
 //! A change of voters has two steps: a joint configuration, then the new one. When the leader dies or its time is over
 //! between them, no change follows that would end the joint configuration, and a majority of both sets is needed for ever.
 
-use crate::api::Alert;
+use crate::api::AlertKey;
 use crate::consensus::raft::Raft;
-use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use std::collections::BTreeSet;
@@ -21,13 +21,13 @@ const STEP_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct JointEnd {
     local: Arc<LocalNode>,
     raft: Raft,
-    leadership: Arc<Leadership>,
+    monitor: Arc<Monitor>,
 }
 
 impl JointEnd {
     /// For this node.
-    pub(crate) fn new(local: Arc<LocalNode>, raft: Raft, leadership: Arc<Leadership>) -> Self {
-        Self { local, raft, leadership }
+    pub(crate) fn new(local: Arc<LocalNode>, raft: Raft, monitor: Arc<Monitor>) -> Self {
+        Self { local, raft, monitor }
     }
 
     /// Looks until the node stops.
@@ -43,7 +43,7 @@ impl JointEnd {
             let joint = self.joint();
             match joint.filter(|_| joint == seen) {
                 Some(index) => self.left_at(index).await,
-                None => self.local.alerts.clear(Alert::JOINT),
+                None => self.local.alerts.clear(&AlertKey::Joint),
             }
             seen = joint;
         }
@@ -55,8 +55,8 @@ impl JointEnd {
             "a change of voters (entry {index}) is half done: until the leader ends it, a majority of the old voters and one \
              of the new ones are needed. Start the voters that are down"
         );
-        self.local.alerts.set(Alert::JOINT, text);
-        if self.leadership.lease().is_some() {
+        self.local.alerts.raise(AlertKey::Joint, text);
+        if self.monitor.lease().is_some() {
             self.end().await;
         }
     }

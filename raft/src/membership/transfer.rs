@@ -3,8 +3,8 @@
 use super::to_its_end;
 use crate::api::{NodeId, ProposeError};
 use crate::consensus::raft::{Raft, matched};
-use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use crate::peer::message::{Reply, Request};
 use crate::peer::peers::Peers;
 use crate::proposals::leader_client::LeaderClient;
@@ -22,7 +22,7 @@ const EQUAL_PAUSE: Duration = Duration::from_millis(5);
 pub(crate) struct LeadershipTransfer {
     local: Arc<LocalNode>,
     raft: Raft,
-    leadership: Arc<Leadership>,
+    monitor: Arc<Monitor>,
     peers: Arc<Peers>,
     leader: Arc<LeaderClient>,
 }
@@ -32,11 +32,11 @@ impl LeadershipTransfer {
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
-        leadership: Arc<Leadership>,
+        monitor: Arc<Monitor>,
         peers: Arc<Peers>,
         leader: Arc<LeaderClient>,
     ) -> Self {
-        Self { local, raft, leadership, peers, leader }
+        Self { local, raft, monitor, peers, leader }
     }
 
     /// Transfers leadership to a voter, through the leader wherever it is, and waits until the voter leads. `to`: `None`
@@ -67,7 +67,7 @@ impl LeadershipTransfer {
 
     async fn carry_out(&self, to: Option<NodeId>, deadline: Instant) -> ProposalOutcome<NodeId> {
         let me = self.local.id();
-        let before = self.leadership.state();
+        let before = self.monitor.leadership();
         if before.leader != Some(me) {
             return ProposalOutcome::NotLeader("this node does not lead".into());
         }
@@ -80,16 +80,16 @@ impl LeadershipTransfer {
                 None => "there is no other voter that is reached".into(),
             });
         };
-        self.leadership.begin_transfer(before.term);
+        self.monitor.begin_transfer(before.term);
         let by = deadline.min(Instant::now() + EQUAL_MAX);
         if !self.wait_until_equal(successor, by).await {
-            self.leadership.cancel_transfer();
+            self.monitor.cancel_transfer();
             return ProposalOutcome::Refused(format!("the log of node {successor} does not catch up"));
         }
         if let Err(e) = self.raft.trigger().transfer_leader(successor).await {
             return ProposalOutcome::Refused(e.to_string());
         }
-        let mut changes = self.leadership.subscribe();
+        let mut changes = self.monitor.subscribe_leadership();
         let elected = changes.wait_for(|now| now.term > before.term && now.leader.is_some());
         match timeout_at(deadline, elected).await {
             Ok(Ok(now)) => match now.leader {

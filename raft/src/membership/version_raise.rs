@@ -4,8 +4,8 @@ use super::changes::MemberChanges;
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::Batch;
-use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use crate::peer::peers::Peers;
 use crate::proposals::entry;
 use openraft::impls::OneshotResponder;
@@ -23,7 +23,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(25);
 pub(crate) struct VersionRaise {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) raft: Raft,
-    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) monitor: Arc<Monitor>,
     pub(crate) applied: Arc<AppliedStatePublisher>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) changes: Arc<MemberChanges>,
@@ -51,7 +51,7 @@ impl VersionRaise {
 
     /// The term in which this node leads, and the version that all members know now, if it is later than the cluster's.
     fn due(&self) -> Option<(u64, ClusterVersion)> {
-        let term = self.leadership.term_to_propose_in()?;
+        let term = self.monitor.term_to_propose_in()?;
         // The first entry of commands of a cluster holds its initial commands.
         if !self.applied.has_initial_commands() || self.local.disk.refuses_appends().is_some() {
             return None;
@@ -80,7 +80,7 @@ impl VersionRaise {
         }
         // Until it is decided, changes of members wait for the turn: a node that knows less must not join before it. A later
         // leader that finds the entry in its log has applied it before it changes members.
-        let mut leadership = self.leadership.subscribe();
+        let mut leadership = self.monitor.subscribe_leadership();
         let done = tokio::select! {
             biased;
             done = done => done,

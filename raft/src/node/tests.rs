@@ -3,7 +3,8 @@
 //! A received snapshot against a log that does not rest: openraft has an open fault there, a purge can overtake the apply,
 //! and its core panics. The installer waits until the log rests.
 
-use super::assemble::assemble;
+use super::assemble::{self, Assembled};
+use super::observer::Observer;
 use super::{Node, Parts};
 use crate::api::{Directory, Member, NodeId, Options, PeerMessages, Phase, SnapshotPolicy, Timing};
 use crate::consensus::applied_state::AppliedState;
@@ -13,7 +14,6 @@ use crate::consensus::types::{
 use crate::consensus::{conversions, snapshot};
 use crate::health::state_check::StateCheck;
 use crate::local::{Contact, Members};
-use crate::observer::RaftObserver;
 use crate::peer::message::{Reply, Request};
 use crate::peer::{BoxedStream, NetworkFuture, PeerNetwork};
 use crate::rpc_handlers::raft::RaftRpc;
@@ -74,7 +74,7 @@ struct Follower {
     node: Node,
     log: Arc<MemoryLog>,
     rpc: Arc<RaftRpc>,
-    observer: Arc<RaftObserver>,
+    observer: Arc<Observer>,
     state_check: Arc<StateCheck>,
 }
 
@@ -101,10 +101,9 @@ async fn follower() -> Follower {
         directory: Arc::new(Nowhere),
         messages: Arc::new(Nowhere),
     };
-    let (node, tasks) = assemble(options, parts).await.unwrap();
-    let (rpc, observer) = (Arc::clone(&tasks.rpc.raft), Arc::clone(&tasks.observer));
-    let state_check = Arc::clone(&tasks.state_check);
-    tasks.start().await;
+    let Assembled { node, observer, rpc } = assemble::start(options, parts).await.unwrap();
+    let rpc = Arc::clone(&rpc.raft);
+    let state_check = Arc::clone(&observer.state_check);
     Follower { node, log, rpc, observer, state_check }
 }
 
@@ -176,7 +175,7 @@ async fn log_in_motion() -> Follower {
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_waits_until_the_log_rests() {
     let Follower { node, log, rpc, .. } = log_in_motion().await;
-    let (meta, staged) = received(&node.owners.status.snapshots);
+    let (meta, staged) = received(&node.inner.status.snapshots);
     let installer = Arc::clone(&rpc.installer);
     let install = tokio::spawn(async move { installer.install(LEADER, meta, staged).await });
     sleep(50 * PAUSE).await;
@@ -188,11 +187,11 @@ async fn a_snapshot_waits_until_the_log_rests() {
     assert!(node.status().since_leader_contact.unwrap() < Duration::from_secs(1));
     sleep(20 * PAUSE).await;
     assert!(!install.is_finished());
-    assert_eq!(node.owners.applied.applied().unwrap().index, 4);
+    assert_eq!(node.inner.applied.applied().unwrap().index, 4);
     log.hang(false);
     let vote = timeout(Duration::from_secs(5), install).await.unwrap().unwrap().unwrap();
     assert_eq!(vote, raft_vote(LEADER));
-    assert_eq!(node.owners.applied.applied().unwrap().index, 30);
+    assert_eq!(node.inner.applied.applied().unwrap().index, 30);
     assert!(matches!(rpc.handle(append(31..40, Some(39))).await, Reply::Append(_)));
     node.wait_applied(39, Instant::now() + Duration::from_secs(5)).await.unwrap();
     assert!(timeout(Duration::from_millis(10), node.died()).await.is_err());

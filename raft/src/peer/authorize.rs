@@ -3,7 +3,7 @@
 
 use super::handshake::{ChannelKind, Hello, PROTOCOL, Refusal};
 use super::node_info::NodeInfo;
-use crate::api::{Alert, NodeId};
+use crate::api::{AlertKey, NodeId};
 use crate::local::LocalNode;
 
 /// Whether this node, which states `me`, talks to the caller. `None`: yes.
@@ -19,7 +19,7 @@ pub(crate) fn authorize(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Opti
         && mine != theirs
     {
         let text = format!("node {} of another cluster, {theirs:032x}, is refused", caller.node_id);
-        local.alerts.log("other cluster", text);
+        local.warn("other cluster", text);
         return Some(Refusal::OtherCluster(mine));
     }
     if hello.target_directory.is_some_and(|id| id != me.directory_id) {
@@ -41,8 +41,8 @@ fn authorize_member(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Option<R
     let members = local.members.load();
     match members.contact(caller.node_id) {
         Some(known) if known.directory_id != caller.directory_id => {
-            local.alerts.set_while_repeated(
-                &caller_key(caller.node_id),
+            local.alerts.raise_expiring(
+                AlertKey::DirectoryOf(caller.node_id),
                 other_caller(caller.node_id, &known.address),
             );
             Some(Refusal::CallerDirectory)
@@ -76,7 +76,7 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
             format!("{address}, the address of node {target}, leads to node {other}: correct the address")
         }
         Refusal::OtherDirectory => {
-            return local.alerts.set_while_repeated(&caller_key(target), wiped(target, address));
+            return local.alerts.raise_expiring(AlertKey::DirectoryOf(target), wiped(target, address));
         }
         Refusal::OtherCluster(cluster) => {
             format!("node {target} at {address} belongs to another cluster, {cluster:032x}")
@@ -92,7 +92,7 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
         }
         Refusal::OtherVersion(theirs) => {
             let text = other_version(me, target, address, *theirs);
-            return local.alerts.set_while_repeated(&version_key(target), text);
+            return local.alerts.raise_expiring(AlertKey::VersionOf(target), text);
         }
         Refusal::CallerName => format!(
             "node {target} at {address} refuses the certificate of node {me}: it must name the host that node {target} has \
@@ -100,13 +100,13 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
         ),
         Refusal::NoCluster | Refusal::CallerUnknown => return,
     };
-    local.alerts.set_while_repeated(&node_key(target), text);
+    local.alerts.raise_expiring(AlertKey::Peer(target), text);
 }
 
 /// Logs that this node refused a caller of another version of the peer protocol.
 pub(crate) fn log_other_version(local: &LocalNode, hello: &Hello, from: &str) {
     let text = other_version(local.id(), hello.info.node_id, from, hello.protocol);
-    local.alerts.log("callers of other versions", text);
+    local.warn("callers of other versions", text);
 }
 
 fn other_version(me: NodeId, peer: NodeId, address: &str, theirs: u16) -> String {
@@ -127,22 +127,7 @@ pub(crate) fn log_truncated_tail(local: &LocalNode, peer: &NodeInfo) {
         "node {id} truncated the unfinished tail of its log at its start and is catching up; if it was killed or lost \
          power, nothing acknowledged is lost unless its disk lies about syncs"
     );
-    local.alerts.log(&format!("truncated tail of node {id}"), text);
-}
-
-/// Alert key of what is wrong with a peer that this node connects to.
-pub(crate) fn node_key(id: NodeId) -> String {
-    format!("node {id}")
-}
-
-/// Alert key of a process that is not the member that it says it is.
-fn caller_key(id: NodeId) -> String {
-    format!("{} {id}", Alert::DIRECTORY_OF)
-}
-
-/// Alert keys of a process that was refused as that member.
-pub(crate) fn identity_keys(id: NodeId) -> [String; 2] {
-    [caller_key(id), format!("{} {id}", Alert::START_OF)]
+    local.warn(&format!("truncated tail of node {id}"), text);
 }
 
 /// A peer knows this node with another data directory. If this node's own membership names the directory that it has,
@@ -152,10 +137,11 @@ fn own_directory(local: &LocalNode, peer: &str) {
     if local.members.load().contact(me).is_some_and(|known| known.directory_id == local.directory_id) {
         let text =
             format!("{peer} knows this node, {me}, with another data directory than the membership says");
-        return local.alerts.log(Alert::OWN_DIRECTORY, text);
+        local.alerts.clear(&AlertKey::OwnDirectory);
+        return local.warn("own directory", text);
     }
-    local.alerts.set_while_repeated(
-        Alert::OWN_DIRECTORY,
+    local.alerts.raise_expiring(
+        AlertKey::OwnDirectory,
         format!(
             "this node, {me}, started with an empty or wrong data directory: {peer} knows it with another one. Check \
              --data. If the disk is lost, {}",
@@ -171,12 +157,6 @@ fn other_caller(id: NodeId, address: &str) -> String {
          disk of node {id} is lost, {}",
         replacement(id, address)
     )
-}
-
-/// Alert key: a peer speaks another version of the peer protocol. It ends with the next attempt to connect that fails
-/// in another way, or succeeds.
-pub(crate) fn version_key(id: NodeId) -> String {
-    format!("version of node {id}")
 }
 
 fn wiped(id: NodeId, address: &str) -> String {

@@ -7,7 +7,9 @@ use super::node_info::NodeInfo;
 use super::start_check::{PeerProcess, exchange_with_client};
 use super::stream::BoxedStream;
 use super::tls::{self, CallerCertificate};
-use crate::local::{LocalNode, blocking};
+use crate::api::AlertKey;
+use crate::local::LocalNode;
+use crate::util::blocking;
 use std::io;
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -67,14 +69,14 @@ pub(super) async fn shake_hands(
             return None;
         }
         Ok(Err(HandshakeError::Secret)) => {
-            local.alerts.log(
+            local.warn(
                 "unauthenticated peers",
                 format!("{from} is refused: it does not know the peer secret, or uses another"),
             );
             return None;
         }
         Ok(Err(e @ (HandshakeError::Tls(_) | HandshakeError::Intercepted))) => {
-            local.alerts.log("unauthenticated peers", format!("{from} is refused at the peer port: {e}"));
+            local.warn("unauthenticated peers", format!("{from} is refused at the peer port: {e}"));
             return None;
         }
         Ok(Err(e)) => {
@@ -85,7 +87,7 @@ pub(super) async fn shake_hands(
     };
     log_truncated_tail(local, &info);
     if let Err(e) = join_cluster(local, &info, &wanted).await {
-        local.alerts.set_while_repeated("cluster id", format!("the cluster's id cannot be saved: {e}"));
+        local.alerts.raise_expiring(AlertKey::ClusterId, format!("the cluster's id cannot be saved: {e}"));
         return None;
     }
     let PeerProcess { id, ended } = process;

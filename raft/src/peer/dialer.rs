@@ -1,12 +1,12 @@
 //! Connects to a node: tries the addresses that lead to it, each with a handshake of its own.
 
-use super::authorize::{log_truncated_tail, node_key, refused_by_peer, version_key};
+use super::authorize::{log_truncated_tail, refused_by_peer};
 use super::connection::Connection;
 use super::connector::{ADDRESSES_MAX, Connector, Shaken, Target, broken};
 use super::handshake::{ChannelKind, HandshakeError, Refusal};
 use super::node_info::NodeInfo;
 use super::start_check::exchange_with_server;
-use crate::api::NodeId;
+use crate::api::{AlertKey, NodeId};
 use crate::local::LocalNode;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -69,8 +69,8 @@ impl Dialer {
         for name in names {
             match self.try_name(Target { id: target, channel, directory }, &name).await {
                 Ok(connection) => {
-                    local.alerts.clear(&version_key(target));
-                    local.alerts.clear(&node_key(target));
+                    local.alerts.clear(&AlertKey::VersionOf(target));
+                    local.alerts.clear(&AlertKey::Peer(target));
                     log_truncated_tail(local, &connection.info);
                     return Ok(connection);
                 }
@@ -153,7 +153,7 @@ impl Dialer {
         // A node that is killed during a handshake hangs up just like one with another secret. Then it refuses connections.
         let is_down = |failed: &Failed| matches!(&failed.error, HandshakeError::Broken(e) if e.kind() == ErrorKind::ConnectionRefused);
         if failed.iter().all(is_down) {
-            local.alerts.clear(&node_key(target));
+            local.alerts.clear(&AlertKey::Peer(target));
         }
         for Failed { at, error } in failed {
             match error {
@@ -163,21 +163,21 @@ impl Dialer {
                     other_version |= matches!(refusal, Refusal::OtherVersion(_));
                     refused_by_peer(local, target, at, refusal);
                 }
-                HandshakeError::Secret => local.alerts.set_while_repeated(
-                    &node_key(target),
+                HandshakeError::Secret => local.alerts.raise_expiring(
+                    AlertKey::Peer(target),
                     format!(
                         "node {target} at {at} rejects this node's peer secret; it must be the same on all nodes"
                     ),
                 ),
-                HandshakeError::Tls(_) => local.alerts.set_while_repeated(
-                    &node_key(target),
+                HandshakeError::Tls(_) => local.alerts.raise_expiring(
+                    AlertKey::Peer(target),
                     format!(
                         "check that this node and node {target} at {at} both have certificates, and trust \
                          each other's: {error}"
                     ),
                 ),
-                HandshakeError::Intercepted => local.alerts.set_while_repeated(
-                    &node_key(target),
+                HandshakeError::Intercepted => local.alerts.raise_expiring(
+                    AlertKey::Peer(target),
                     format!("check the network to node {target} at {at}: {error}"),
                 ),
                 // The rules of starts have reported refusals of a process.
@@ -187,7 +187,7 @@ impl Dialer {
             }
         }
         if !other_version {
-            local.alerts.clear(&version_key(target));
+            local.alerts.clear(&AlertKey::VersionOf(target));
         }
     }
 

@@ -9,7 +9,8 @@ use super::message::{self, Reply, Request};
 use super::places::{Place, Places, UNPROVEN_MAX, UNPROVEN_PER_ADDRESS_MAX};
 use super::stream::{BoxedStream, PeerNetwork};
 use crate::api::CONCURRENT_CHANNEL;
-use crate::local::{LocalNode, background};
+use crate::local::LocalNode;
+use crate::util::{Cost, Priority, offload};
 use std::future::{Future, ready};
 use std::io;
 use std::pin::Pin;
@@ -22,8 +23,6 @@ use tokio::time::{Instant, interval_at, sleep};
 
 /// Requests of one connection that are handled at once.
 const CONCURRENT_MAX: usize = 256;
-/// A call of no more bytes is decoded at once.
-const INLINE_BYTES_MAX: usize = 64 << 10;
 /// While a reply takes its time, the peer gets a sign of it at this interval.
 const WORKING_INTERVAL: Duration = Duration::from_secs(1);
 /// After a failed accept (no file descriptors left, say).
@@ -57,7 +56,7 @@ pub(crate) async fn run(local: Arc<LocalNode>, network: Arc<dyn PeerNetwork>, ha
         let (stream, from) = match accepted {
             Ok(accepted) => accepted,
             Err(e) => {
-                local.alerts.log("accept", format!("cannot take a connection on the peer port: {e}"));
+                local.warn("accept", format!("cannot take a connection on the peer port: {e}"));
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             }
@@ -68,7 +67,7 @@ pub(crate) async fn run(local: Arc<LocalNode>, network: Arc<dyn PeerNetwork>, ha
                 "{UNPROVEN_MAX} connections to the peer port, or {UNPROVEN_PER_ADDRESS_MAX} of one address, have not \
                  finished their handshake: the oldest is closed for one from {from}. Let only nodes reach this port"
             );
-            local.alerts.log("unproven connections", text);
+            local.warn("unproven connections", text);
         }
         let (local, handler, connector) = (Arc::clone(&local), Arc::clone(&handler), connector.clone());
         let tasks = local.lifecycle.tasks.clone();
@@ -144,10 +143,7 @@ async fn next_frame<R: AsyncRead + Unpin>(reader: &mut R) -> io::Result<Frame> {
 /// The request in a frame. A large one, a registration of thousands of topics, is decoded beside this thread, which
 /// heartbeats and votes need.
 async fn decode(body: Vec<u8>) -> io::Result<Request> {
-    if body.len() <= INLINE_BYTES_MAX {
-        return message::decode_request(&body);
-    }
-    background(move || message::decode_request(&body)).await?
+    offload(Cost::parse(body.len()), Priority::Low, move || message::decode_request(&body)).await?
 }
 
 fn unreadable(e: &io::Error) -> Reply {

@@ -4,7 +4,6 @@
 //! was known still answers, two run, and the new one is on a copy. A name may stand for several addresses, so all of them
 //! are asked; what does not answer proves nothing.
 
-use super::authorize::identity_keys;
 use super::connector::{ADDRESSES_MAX, Connector, HANDSHAKE_MAX, Shaken, Target, broken};
 use super::handshake::{ChannelKind, HandshakeError};
 use super::node_info::NodeInfo;
@@ -13,6 +12,7 @@ use super::start_rules::{
     both_count, is_checked, refuse, refuse_outdated, refused_by_peer, save_seen, state,
 };
 use super::stream::BoxedStream;
+use crate::api::AlertKey;
 use crate::local::{LocalNode, StartRefusal, StatedStart};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
@@ -140,7 +140,7 @@ async fn check(
         Ok(ended) => {
             save_seen(local, stated.node_id);
             // The member was restarted with the right data. If a refused process still runs, it raises them again.
-            identity_keys(stated.node_id).iter().for_each(|key| local.alerts.clear(key));
+            AlertKey::identity_of(stated.node_id).iter().for_each(|key| local.alerts.clear(key));
             Ok(PeerProcess { id, ended })
         }
         Err(refusal) => Err(refuse(local, stated.node_id, refusal, &place.text())),

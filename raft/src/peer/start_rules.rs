@@ -3,8 +3,9 @@
 use super::authorize::{is_member, replacement};
 use super::node_info::{COUNTS_STARTS, NodeInfo};
 use super::start_exchange::Stated;
-use crate::api::{Alert, NodeId};
-use crate::local::{LocalNode, StartRefusal, blocking};
+use crate::api::{AlertKey, NodeId};
+use crate::local::{LocalNode, StartRefusal};
+use crate::util::blocking;
 use std::io;
 use std::sync::Arc;
 use storage::marker::{Outdated, OutdatedStart, SeenStart};
@@ -63,8 +64,8 @@ pub(crate) fn refused_by_peer(local: &Arc<LocalNode>, peer: NodeId, refusal: Sta
                 save_outdated(local, at);
             }
         }
-        None => local.alerts.set_while_repeated(
-            &format!("refused by node {peer}"),
+        None => local.alerts.raise_expiring(
+            AlertKey::RefusedBy(peer),
             format!(
                 "node {peer} refuses this process of node {0}: {refusal}. If the other one is node {0}, stop this process and \
                  delete its data directory. If the other one runs on a copy, stop both. {1}",
@@ -105,7 +106,7 @@ fn report_outdated(local: &LocalNode, why: Outdated) {
              never used before"
         ),
     };
-    local.alerts.set(Alert::OUTDATED, text);
+    local.alerts.raise(AlertKey::Fenced, text);
 }
 
 /// Tells the operator of a process that this node refuses. `place`: where it is.
@@ -129,7 +130,7 @@ pub(crate) fn refuse(local: &LocalNode, id: NodeId, refusal: StartRefusal, place
             replace(id, &address)
         ),
     };
-    local.alerts.set_while_repeated(&format!("{} {id}", Alert::START_OF), text);
+    local.alerts.raise_expiring(AlertKey::IncarnationOf(id), text);
     refusal
 }
 

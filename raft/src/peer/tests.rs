@@ -1,6 +1,5 @@
 //! Nodes that speak different versions of the peer protocol: both ends say so.
 
-use super::authorize::version_key;
 use super::callers::shake_hands;
 use super::connector::Connector;
 use super::dialer::Dialer;
@@ -151,5 +150,5 @@ async fn the_alert_about_a_peer_of_a_later_version_ends_when_the_peer_is_gone() 
     assert!(alert.contains("Run a newer release of raft-namesrv on node 1"), "{alert}");
     *network.gone.lock().unwrap() = true;
     assert!(call().await.is_some());
-    assert!(local.alerts.texts().is_empty(), "{}", version_key(2));
+    assert!(local.alerts.texts().is_empty());
 }

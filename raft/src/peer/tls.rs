@@ -80,7 +80,7 @@ pub(super) fn after_proof<'a>(
     if peer.capabilities & ENCRYPTS == 0 {
         let text =
             format!("upgrade node {}: its build does not encrypt connections between nodes", peer.node_id);
-        local.alerts.log("unencrypted peers", text);
+        local.warn("unencrypted peers", text);
         return None;
     }
     Some(tls)

@@ -17,14 +17,15 @@ use super::in_flight::{InFlight, ProposedEntry, finish_in_order, not_leader, not
 use super::linger::linger;
 use super::outcome::ProposalOutcome;
 use super::queue::{Queue, QueuedCommand};
-use crate::api::Proposed;
+use crate::api::{AlertKey, Proposed};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::own_entries::OwnEntries;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::{Batch, Types};
-use crate::leader::leadership::Leadership;
-use crate::local::{LocalNode, blocking};
+use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use crate::peer::peers::Peers;
+use crate::util::{Cost, Priority, offload};
 use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
 use openraft::vote::leader_id_std::CommittedLeaderId;
@@ -35,9 +36,6 @@ use tokio::time::{Instant, sleep};
 
 /// Entries that may be in flight at once.
 const IN_FLIGHT_MAX: usize = 2;
-/// Commands of no more bytes, which look at no more rows of the tables, are compared with them at once.
-const INLINE_BYTES_MAX: usize = 64 << 10;
-const INLINE_ROWS_MAX: usize = 2_000;
 /// Before the initial commands of a cluster are proposed again.
 const INITIAL_COMMANDS_PAUSE: Duration = Duration::from_millis(100);
 
@@ -45,7 +43,7 @@ const INITIAL_COMMANDS_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Batcher {
     local: Arc<LocalNode>,
     raft: Raft,
-    leadership: Arc<Leadership>,
+    monitor: Arc<Monitor>,
     applied: Arc<AppliedStatePublisher>,
     own_entries: Arc<OwnEntries>,
     peers: Arc<Peers>,
@@ -60,7 +58,7 @@ impl Batcher {
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
-        leadership: Arc<Leadership>,
+        monitor: Arc<Monitor>,
         applied: Arc<AppliedStatePublisher>,
         own_entries: Arc<OwnEntries>,
         peers: Arc<Peers>,
@@ -74,7 +72,7 @@ impl Batcher {
             in_flight,
             local,
             raft,
-            leadership,
+            monitor,
             applied,
             own_entries,
             peers,
@@ -96,7 +94,7 @@ impl Batcher {
 
     /// `proposed`: gets the entries, in the order of the log.
     async fn propose_queued(&mut self, proposed: &mpsc::UnboundedSender<ProposedEntry>) {
-        let mut leadership = self.leadership.subscribe();
+        let mut leadership = self.monitor.subscribe_leadership();
         loop {
             let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else { return };
             self.propose_initial_commands().await;
@@ -116,13 +114,13 @@ impl Batcher {
     /// ones in its options, must find that this cluster has had its own.
     async fn propose_initial_commands(&self) {
         loop {
-            let leadership = self.leadership.state();
+            let leadership = self.monitor.leadership();
             if !leadership.leading || self.applied.has_initial_commands() {
                 return;
             }
             if let Err(reason) = self.write_initial_commands(leadership.term).await {
                 let text = format!("the new cluster's initial commands are not written yet: {reason}");
-                self.local.alerts.set_while_repeated("initial commands", text);
+                self.local.alerts.raise_expiring(AlertKey::InitialCommands, text);
                 sleep(INITIAL_COMMANDS_PAUSE).await;
             }
         }
@@ -134,7 +132,7 @@ impl Batcher {
         let (responder, done) = OneshotResponder::new_pair();
         let write = self.raft.write(Batch(bytes)).responder(responder);
         write.with_leader(CommittedLeaderId::new(term)).await.map_err(|e| e.to_string())?;
-        let mut leadership = self.leadership.subscribe();
+        let mut leadership = self.monitor.subscribe_leadership();
         let written = tokio::select! {
             biased;
             written = done => written,
@@ -153,7 +151,7 @@ impl Batcher {
         permit: OwnedSemaphorePermit,
         proposed: &mpsc::UnboundedSender<ProposedEntry>,
     ) {
-        let Some(term) = self.leadership.term_to_propose_in() else {
+        let Some(term) = self.monitor.term_to_propose_in() else {
             return batch.into_iter().for_each(|queued| notify(queued.waiter, not_leader()));
         };
         if let Some(reason) = self.local.disk.refuses_appends() {
@@ -181,14 +179,12 @@ impl Batcher {
     /// An entry of what must go into one; what takes long is compared with the tables beside this thread.
     async fn draft(&self, batch: Vec<QueuedCommand>, term: u64) -> Option<Draft> {
         let table = self.applied.table();
-        let sizes = batch
-            .iter()
-            .map(|queued| (queued.encoded.bytes(), table.rows_touched(&queued.encoded.command.change)));
-        let (bytes, rows) = sizes.fold((0, 0), |all, one| (all.0 + one.0, all.1 + one.1));
-        let takes_long = bytes > INLINE_BYTES_MAX || rows > INLINE_ROWS_MAX;
+        let cost = |QueuedCommand { encoded, .. }: &QueuedCommand| {
+            Cost::parse(encoded.bytes()) + Cost::rows(table.rows_touched(&encoded.command.change))
+        };
+        let cost = batch.iter().map(cost).sum();
         let drafter = Arc::clone(&self.drafter);
-        let draft = move || drafter.draft(batch, term);
-        let draft = if takes_long { blocking(move || Ok(draft())).await } else { Ok(draft()) };
+        let draft = offload(cost, Priority::Normal, move || drafter.draft(batch, term)).await;
         // The waiters of a draft that was given up see their ends.
         draft.inspect_err(|e| tracing::error!("commands cannot be proposed: {e}")).ok()?
     }

@@ -1,18 +1,15 @@
 //! A command is encoded once, at the node that was asked. These bytes are measured, hashed, forwarded and put into the entry.
 
-use crate::local::{background, blocking};
+use crate::util::{Cost, Priority, offload};
 use bytes::Bytes;
 use storage::Command;
 use storage::command::Origin;
 use storage::format::{self, FormatError};
-use storage::limits::{ALONE_BYTES, COMMAND_BYTES_MAX};
+use storage::limits::COMMAND_BYTES_MAX;
 use twox_hash::XxHash3_128;
 
 /// A command's origin without the address of the peer, encoded, bytes.
 const ORIGIN_BYTES: usize = 32;
-/// A command of no more parts is encoded at once; one of no more bytes is decoded at once.
-const INLINE_PARTS_MAX: usize = 500;
-const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// A command with the bytes of its change. Errors are reasons to refuse it.
 #[derive(Clone)]
@@ -34,7 +31,8 @@ impl EncodedCommand {
 
     /// The same; a large command is encoded beside the caller's thread.
     pub(crate) async fn encode(command: Command) -> Result<Self, String> {
-        beside_if(command.change.parts() > INLINE_PARTS_MAX, move || Self::new(command)).await
+        let cost = Cost::rows(command.change.parts());
+        offload(cost, Priority::Low, move || Self::new(command)).await.map_err(|e| e.to_string())?
     }
 
     /// A command that another node has encoded and forwarded.
@@ -43,22 +41,20 @@ impl EncodedCommand {
         if origin_bytes(&origin) + bytes.len().saturating_sub(1) > COMMAND_BYTES_MAX {
             return Err(too_large());
         }
-        let is_large = bytes.len() > INLINE_BYTES_MAX;
+        let cost = Cost::parse(bytes.len());
         let decode = move || {
             let change = format::decode("command", &bytes).map_err(|e| e.to_string())?;
             Ok(Self { command: Command { origin, change }, change: bytes })
         };
-        beside_if(is_large, decode).await
+        offload(cost, Priority::Low, decode).await.map_err(|e| e.to_string())?
     }
 
     /// A hash of its change: equal changes have equal hashes. A large one is hashed beside the caller's thread.
     pub(super) async fn hash(&self, seed: u64) -> Result<u128, String> {
-        if self.change.len() <= ALONE_BYTES {
-            return Ok(XxHash3_128::oneshot_with_seed(seed, &self.change));
-        }
         let change = self.change.clone();
-        // Not at low priority: the command holds room that others wait for.
-        blocking(move || Ok(XxHash3_128::oneshot_with_seed(seed, &change))).await.map_err(|e| e.to_string())
+        let hash = move || XxHash3_128::oneshot_with_seed(seed, &change);
+        // Not at low priority: the command holds capacity that others are waiting for.
+        offload(Cost::copy(self.change.len()), Priority::Normal, hash).await.map_err(|e| e.to_string())
     }
 
     /// Its size in an entry, at most.
@@ -73,13 +69,6 @@ fn origin_bytes(origin: &Origin) -> usize {
 
 fn too_large() -> String {
     format!("the command is too large: of its bytes at most {COMMAND_BYTES_MAX} are taken")
-}
-
-async fn beside_if(
-    is_large: bool,
-    work: impl FnOnce() -> Result<EncodedCommand, String> + Send + 'static,
-) -> Result<EncodedCommand, String> {
-    if is_large { background(work).await.map_err(|e| e.to_string())? } else { work() }
 }
 
 #[cfg(test)]

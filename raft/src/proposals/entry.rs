@@ -1,9 +1,9 @@
 //! Commands as the bytes of a log entry.
 
-use crate::local::blocking;
+use crate::util::{Cost, Priority, offload};
 use bytes::Bytes;
 use std::io;
-use storage::limits::{ALONE_BYTES, ENTRY_BYTES_MAX};
+use storage::limits::ENTRY_BYTES_MAX;
 use storage::{Command, entry};
 
 /// The bytes of an entry with these commands.
@@ -16,12 +16,12 @@ pub(crate) fn encode(commands: &[Command]) -> io::Result<Bytes> {
 
 /// The same for commands whose changes are encoded already; large ones beside the caller's thread.
 pub(super) async fn join(commands: Vec<Command>, changes: Vec<Bytes>) -> io::Result<(Bytes, Vec<Command>)> {
-    let is_large = changes.iter().map(Bytes::len).sum::<usize>() > ALONE_BYTES;
+    let cost = Cost::copy(changes.iter().map(Bytes::len).sum());
     let join = move || {
         let bytes = entry::join(&commands, &changes).map_err(io::Error::other)?;
         Ok((check(bytes, &commands)?, commands))
     };
-    if is_large { blocking(join).await } else { join() }
+    offload(cost, Priority::Normal, join).await?
 }
 
 /// To ensure correctness: what is appended can be applied. The bytes are decoded, by the limits of all later readers,

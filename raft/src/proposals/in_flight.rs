@@ -5,7 +5,7 @@ use super::queue::{Drafted, Waiter};
 use crate::api::{Metrics, Proposed};
 use crate::consensus::own_entries::OwnEntry;
 use crate::consensus::types::{EntryOutcomes, Types};
-use crate::local::blocking;
+use crate::util::{Cost, blocking};
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
@@ -13,7 +13,6 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::command::Name;
-use storage::limits::ALONE_BYTES;
 use storage::removed::RemovedBrokers;
 use storage::{Change, Position};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -163,7 +162,7 @@ pub(crate) async fn finish_in_order(
         }
         let outcomes = outcomes(result, hashes.len());
         in_flight.finish(hashes.into_iter().zip(outcomes));
-        if own.bytes() > ALONE_BYTES {
+        if Cost::copy(own.bytes()).is_high() {
             // Freeing the names of thousands of topics takes milliseconds, and heartbeats share this thread. The permit
             // goes with the entry, so that entries cannot pile up there.
             let free = move || {

@@ -3,8 +3,8 @@
 use super::outcome::ProposalOutcome;
 use super::wire;
 use crate::api::NodeId;
-use crate::leader::leadership::{LEADER_PAUSE, Leadership};
 use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
+/// How often to retry while there is no leader.
+const LEADER_PAUSE: Duration = Duration::from_millis(20);
 /// A reply that its leader had sent before another node led arrives within this.
 const REPLY_ON_ITS_WAY: Duration = Duration::from_millis(100);
 /// Nearly all replies come sooner, and their requests need not watch the leader.
@@ -22,14 +24,14 @@ const WATCH_AFTER: Duration = Duration::from_millis(50);
 /// Asks the leader, wherever it is.
 pub(crate) struct LeaderClient {
     local: Arc<LocalNode>,
-    leadership: Arc<Leadership>,
+    monitor: Arc<Monitor>,
     peers: Arc<Peers>,
 }
 
 impl LeaderClient {
     /// A client of whichever node leads.
-    pub(crate) fn new(local: Arc<LocalNode>, leadership: Arc<Leadership>, peers: Arc<Peers>) -> Self {
-        Self { local, leadership, peers }
+    pub(crate) fn new(local: Arc<LocalNode>, monitor: Arc<Monitor>, peers: Arc<Peers>) -> Self {
+        Self { local, monitor, peers }
     }
 
     /// Asks until an outcome is final: not [`ProposalOutcome::NotLeader`]. Without a leader by the deadline, once none has
@@ -57,7 +59,7 @@ impl LeaderClient {
             if Instant::now() >= deadline {
                 return ProposalOutcome::Refused(why);
             }
-            if let Some(leader) = self.leadership.leader_to_ask() {
+            if let Some(leader) = self.monitor.leader() {
                 let asked = pin!(async {
                     if leader == self.local.id() {
                         here().await
@@ -85,7 +87,7 @@ impl LeaderClient {
             tokio::select! {
                 biased;
                 () = self.pause(deadline) => {}
-                () = self.leadership.leaderless() => return ProposalOutcome::Refused(why),
+                () = self.monitor.leaderless() => return ProposalOutcome::Refused(why),
             }
         }
     }
@@ -96,8 +98,8 @@ impl LeaderClient {
         let watch = async {
             tokio::select! {
                 biased;
-                () = self.leadership.replaced(leader) => sleep(REPLY_ON_ITS_WAY).await,
-                () = self.leadership.leaderless() => {}
+                () = self.monitor.replaced(leader) => sleep(REPLY_ON_ITS_WAY).await,
+                () = self.monitor.leaderless() => {}
             }
         };
         Box::pin(watch).await;
@@ -105,7 +107,7 @@ impl LeaderClient {
 
     /// Waits until the leader changes, a moment, or the deadline.
     pub(crate) async fn pause(&self, deadline: Instant) {
-        let mut leadership = self.leadership.subscribe();
+        let mut leadership = self.monitor.subscribe_leadership();
         let pause = async {
             tokio::select! {
                 biased;

@@ -12,11 +12,9 @@
 //! - [`outcome`]: what comes of a request to the leader; [`wire`] turns it into a reply and back.
 //! - [`leader_client`]: asks the leader, wherever it is, until the deadline.
 //! - [`read_barrier`]: read indexes; [`witness`] is the cheap way to one.
-//! - [`catch_up`]: asks the leader how far a node that starts must catch up.
 
 mod admission;
 pub(crate) mod batcher;
-pub(crate) mod catch_up;
 mod draft;
 pub(crate) mod encoded;
 pub(crate) mod entry;

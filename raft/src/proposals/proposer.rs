@@ -8,9 +8,10 @@ use super::queue::{Drafted, QUEUE_MAX, QueuedCommand};
 use super::read_barrier::{ReadBarrier, not_confirmed};
 use crate::api::{ProposeError, Proposed};
 use crate::consensus::applied_state::AppliedStatePublisher;
-use crate::leader::lag::LagWatch;
-use crate::local::{LocalNode, SlowLog};
+use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use crate::peer::message::{Reply, Request};
+use crate::util::SlowLog;
 use std::sync::Arc;
 use storage::command::Origin;
 use storage::deliberate_bug::Bug;
@@ -28,7 +29,7 @@ static AT_LEADER: SlowLog = SlowLog::new("commit");
 pub(crate) struct Proposer {
     local: Arc<LocalNode>,
     applied: Arc<AppliedStatePublisher>,
-    lag: Arc<LagWatch>,
+    monitor: Arc<Monitor>,
     leader: Arc<LeaderClient>,
     read_barrier: Arc<ReadBarrier>,
     /// To the batcher.
@@ -43,13 +44,22 @@ impl Proposer {
     pub(crate) fn new(
         local: Arc<LocalNode>,
         applied: Arc<AppliedStatePublisher>,
-        lag: Arc<LagWatch>,
+        monitor: Arc<Monitor>,
         leader: Arc<LeaderClient>,
         read_barrier: Arc<ReadBarrier>,
         queue: mpsc::Sender<QueuedCommand>,
     ) -> Self {
         let hash_seed = local.runtime.random_u64();
-        Self { local, applied, lag, leader, read_barrier, queue, admission: Admission::default(), hash_seed }
+        Self {
+            local,
+            applied,
+            monitor,
+            leader,
+            read_barrier,
+            queue,
+            admission: Admission::default(),
+            hash_seed,
+        }
     }
 
     /// Carries a command out through the leader, and waits until this node has applied it.
@@ -183,7 +193,7 @@ impl Proposer {
     /// Waits until this node's table has all that was committed before the call, and returns that index.
     async fn apply_read_index(&self, deadline: Instant) -> Result<u64, ProposalOutcome<Proposed>> {
         let index = self.read_barrier.confirm_leadership(deadline).await.ok_or_else(not_confirmed)?;
-        let applied = self.lag.wait_applied(index, deadline).await;
+        let applied = self.monitor.wait_applied(index, deadline).await;
         applied.map(|()| index).map_err(|e| ProposalOutcome::Refused(e.to_string()))
     }
 
@@ -211,7 +221,7 @@ impl Proposer {
         deadline: Instant,
     ) -> ProposalOutcome<Proposed> {
         let ProposalOutcome::Done(proposed) = outcome else { return outcome };
-        match self.lag.wait_applied(proposed.position.index, deadline).await {
+        match self.monitor.wait_applied(proposed.position.index, deadline).await {
             Ok(()) => ProposalOutcome::Done(proposed),
             Err(e) => ProposalOutcome::Unknown(format!("committed, but: {e}")),
         }

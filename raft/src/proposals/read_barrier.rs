@@ -5,8 +5,8 @@ use super::outcome::ProposalOutcome;
 use super::witness::Witness;
 use crate::api::{NodeId, ReadError};
 use crate::consensus::raft::Raft;
-use crate::leader::lag::LagWatch;
 use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use crate::peer::message::{Reply, Request};
 use openraft::{LinearizerOption, ReadPolicy};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(crate) struct ReadBarrier {
     local: Arc<LocalNode>,
     raft: Raft,
     witness: Witness,
-    lag: Arc<LagWatch>,
+    monitor: Arc<Monitor>,
     leader: Arc<LeaderClient>,
     rounds_started: AtomicU64,
     /// The last successful round. Locked while the next one runs.
@@ -48,17 +48,17 @@ impl ReadBarrier {
         local: Arc<LocalNode>,
         raft: Raft,
         witness: Witness,
-        lag: Arc<LagWatch>,
+        monitor: Arc<Monitor>,
         leader: Arc<LeaderClient>,
     ) -> Self {
         let (rounds_started, last_round) = (AtomicU64::new(0), Mutex::new(None));
-        Self { local, raft, witness, lag, leader, rounds_started, last_round }
+        Self { local, raft, witness, monitor, leader, rounds_started, last_round }
     }
 
     /// Asks the leader for an index, and waits until this node has applied it.
     pub(crate) async fn wait(&self, deadline: Instant) -> Result<u64, ReadError> {
         let index = self.index(deadline).await?;
-        self.lag.wait_applied(index, deadline).await?;
+        self.monitor.wait_applied(index, deadline).await?;
         Ok(index)
     }
 
@@ -92,7 +92,7 @@ impl ReadBarrier {
 
     /// See [`Node::read_index_with`](crate::Node::read_index_with).
     pub(crate) fn read_index_with(&self, voter: NodeId) -> Option<(u64, u64)> {
-        self.witness.term_with(voter).map(|term| (term, self.lag.known_commit()))
+        self.witness.term_with(voter).map(|term| (term, self.monitor.known_commit()))
     }
 
     /// [`ReadBarrier::confirm_leadership`] as the outcome of a request to the leader.
@@ -118,7 +118,7 @@ impl ReadBarrier {
         let paused_until =
             last.as_ref().and_then(|round| round.witness_paused_until).filter(|at| *at > started);
         let (index, witness_paused_until) = if paused_until.is_none() && self.witness.confirms().await {
-            (self.lag.known_commit(), None)
+            (self.monitor.known_commit(), None)
         } else {
             (self.ask_all_voters(deadline).await?, paused_until.or(Some(started + WITNESS_PAUSE)))
         };

@@ -5,8 +5,8 @@
 
 use crate::api::NodeId;
 use crate::consensus::raft::{Raft, answering, is_quorum};
-use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
@@ -22,20 +22,20 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(100);
 pub(crate) struct Witness {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) raft: Raft,
-    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) monitor: Arc<Monitor>,
     pub(crate) peers: Arc<Peers>,
 }
 
 impl Witness {
     /// The term that this node leads, if it and `voter` are a quorum. The voter's term remains to be checked.
     pub(super) fn term_with(&self, voter: NodeId) -> Option<u64> {
-        let term = self.leadership.term_to_propose_in()?;
+        let term = self.monitor.term_to_propose_in()?;
         (self.local.stored_term() == term && is_quorum(&self.raft, [self.local.id(), voter])).then_some(term)
     }
 
     /// Whether one voter confirms that this node leads. `false` proves nothing.
     pub(super) async fn confirms(&self) -> bool {
-        let voters = answering(&self.raft, self.leadership.election_timeout_max()).into_iter();
+        let voters = answering(&self.raft, self.monitor.election_timeout_max()).into_iter();
         let voters = voters.filter(|id| *id != self.local.id() && self.term_with(*id).is_some());
         let Some(peer) = voters.map(|id| self.peers.peer(id)).max_by_key(|peer| peer.pace.is_near()) else {
             return false;

@@ -70,9 +70,6 @@ impl ConnectionHandler for PeerConnection {
     }
 }
 
-/// Alert key: this node does not know the version of what the leader sends.
-const CLUSTER_VERSION: &str = "cluster version";
-
 fn wrong_channel() -> Reply {
     Reply::Unavailable("asked on the wrong channel".into())
 }

@@ -1,14 +1,13 @@
 //! Handlers of Raft's own requests: votes, appends and heartbeats, leadership transfer.
 
-use super::{CLUSTER_VERSION, unavailable, wrong_channel};
-use crate::api::Alert;
+use super::{unavailable, wrong_channel};
+use crate::api::AlertKey;
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::conversions;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::{Types, raft_log_id, raft_vote};
-use crate::leader::lag::LagWatch;
-use crate::leader::leadership::Leadership;
 use crate::local::LocalNode;
+use crate::monitor::Monitor;
 use crate::peer::message::{Append, Reply, Request, VoteRequest};
 use crate::snapshots::installer::SnapshotInstaller;
 use openraft::errors::RaftError;
@@ -23,8 +22,7 @@ pub(crate) struct RaftRpc {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) raft: Raft,
     pub(crate) applied: Arc<AppliedStatePublisher>,
-    pub(crate) leadership: Arc<Leadership>,
-    pub(crate) lag: Arc<LagWatch>,
+    pub(crate) monitor: Arc<Monitor>,
     pub(crate) installer: Arc<SnapshotInstaller>,
 }
 
@@ -69,7 +67,7 @@ impl RaftRpc {
             return Reply::Unavailable(format!("the node has diverged: {evidence}"));
         }
         if let Some(committed) = append.committed {
-            self.lag.received(committed.index);
+            self.monitor.record_commit(committed.index);
         }
         if append.entries.is_empty() {
             return self.heartbeat(append).await;
@@ -95,7 +93,7 @@ impl RaftRpc {
         let reason = not_known(id, needed, self.local.options.known_version);
         let me = self.local.id();
         let text = format!("node {me}, this one, follows the leader no further: {reason}");
-        self.local.alerts.set_while_repeated(CLUSTER_VERSION, text);
+        self.local.alerts.raise_expiring(AlertKey::ClusterVersion, text);
         Reply::Unavailable(reason)
     }
 
@@ -146,9 +144,9 @@ impl RaftRpc {
 
     /// Notes that openraft accepted a message of the leader of a term.
     fn record_contact(&self, term: u64) {
-        self.leadership.record_contact(term);
+        self.monitor.record_contact(term);
         // A message that was on its way must not undo a removal that this node has seen committed.
         self.local.members.set_removed(self.local.members.is_former(self.local.id()));
-        self.local.alerts.clear(Alert::OWN_DIRECTORY);
+        self.local.alerts.clear(&AlertKey::OwnDirectory);
     }
 }

@@ -1,12 +1,14 @@
 //! Handlers of a snapshot that comes in parts.
 
-use super::{CLUSTER_VERSION, unavailable, wrong_channel};
+use super::{unavailable, wrong_channel};
+use crate::api::AlertKey;
 use crate::consensus::types::{raft_vote, vote};
-use crate::local::{LocalNode, blocking};
+use crate::local::LocalNode;
 use crate::peer::message::{Reply, Request};
 use crate::peer::node_info::NodeInfo;
 use crate::snapshots::installer::SnapshotInstaller;
 use crate::snapshots::receiving::Receiving;
+use crate::util::blocking;
 use std::io;
 use std::sync::Arc;
 use storage::Vote;
@@ -48,7 +50,7 @@ impl SnapshotRpc {
                 if is_not_known(&e) {
                     let me = self.local.id();
                     let text = format!("node {me}, this one, follows the leader no further: {e}");
-                    self.local.alerts.set_while_repeated(CLUSTER_VERSION, text);
+                    self.local.alerts.raise_expiring(AlertKey::ClusterVersion, text);
                 }
                 unavailable(e)
             }

@@ -1,12 +1,14 @@
 //! When snapshots are made and the log is purged. openraft's own policy is off: it does not count bytes, and a snapshot
 //! that cannot be written would end its core.
 
+use crate::api::AlertKey;
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::log_store::LogStore;
 use crate::consensus::raft::{Raft, matched};
 use crate::consensus::snapshot;
-use crate::local::{LocalNode, blocking};
+use crate::local::LocalNode;
 use crate::peer::peers::Peers;
+use crate::util::blocking;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::LogId;
@@ -19,8 +21,6 @@ use tokio::time::{Instant, sleep};
 const LOOK_PAUSE: Duration = Duration::from_millis(200);
 /// After a snapshot that could not be written.
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
-/// Alert key.
-const ALERT: &str = "snapshot";
 
 /// Makes snapshots, and purges the log behind them.
 pub(crate) struct SnapshotDriver {
@@ -91,7 +91,7 @@ impl SnapshotDriver {
         let newest = self.snapshots.latest().map(|meta| meta.last);
         if newest >= Some(applied) {
             // Perhaps one of the leader's, after an own one could not be written.
-            self.local.alerts.clear(ALERT);
+            self.local.alerts.clear(&AlertKey::Snapshot);
             return false;
         }
         // The bootstrap is not complete, or the last attempt has failed just now.
@@ -119,7 +119,7 @@ impl SnapshotDriver {
             Ok((meta, bytes)) => {
                 let took_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
                 tracing::info!(revision = meta.last.index, bytes, took_ms, "made a snapshot");
-                self.local.alerts.clear(ALERT);
+                self.local.alerts.clear(&AlertKey::Snapshot);
                 self.last.log_bytes = log_bytes;
                 self.last.bytes = bytes;
                 self.last.made = Instant::now();
@@ -129,9 +129,10 @@ impl SnapshotDriver {
                 }
             }
             Err(e) => {
-                self.local
-                    .alerts
-                    .set(ALERT, format!("this node cannot write a snapshot, and its log grows: {e}"));
+                self.local.alerts.raise(
+                    AlertKey::Snapshot,
+                    format!("this node cannot write a snapshot, and its log grows: {e}"),
+                );
                 self.last.retry_at = Instant::now() + RETRY_PAUSE;
             }
         }

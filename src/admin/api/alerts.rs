@@ -1,14 +1,16 @@
 //! The alerts of a cluster: each cause once, however many nodes report it. `docs/runbooks/alerts.md` has the keys.
 
 use super::node::NodeView;
-use super::status::{ADOPTION, EVICTION_GUARD, NO_USERS, StatusView};
-use raft::Alert;
-use serde::{Deserialize, Serialize};
+use super::status::StatusView;
+use raft::{AlertKey, NodeId};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::json;
+use std::fmt;
 
 const STATE_MISMATCH: &str = "state-mismatch";
 
 /// An alert of the cluster.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AlertView {
     /// Names the cause; ends with a node's id if it concerns one node.
@@ -16,8 +18,67 @@ pub struct AlertView {
     /// What is wrong, and what to do.
     pub text: String,
     /// While an operator has acknowledged it: the seconds that are left of that.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged_for_seconds: Option<u64>,
+}
+
+impl Serialize for AlertView {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let ClusterKey { code, node } = ClusterKey::decode(&self.key);
+        let mut object = serde_json::Map::new();
+        object.insert("key".into(), json!(self.key));
+        object.insert("code".into(), json!(code));
+        object.insert("node".into(), json!(node));
+        object.insert("text".into(), json!(self.text));
+        if let Some(seconds) = self.acknowledged_for_seconds {
+            object.insert("acknowledgedForSeconds".into(), json!(seconds));
+        }
+        object.serialize(serializer)
+    }
+}
+
+/// The key of a cluster alert, encoded as `code` or `code-node`. All nodes that report one cause have the same key.
+#[derive(Debug, PartialEq)]
+pub(super) struct ClusterKey {
+    pub(super) code: String,
+    node: Option<NodeId>,
+}
+
+impl ClusterKey {
+    pub(super) fn of_node_alert(key: &AlertKey, reporter: NodeId) -> Self {
+        let node = Some(key.node().unwrap_or(reporter));
+        let (code, node) = match key {
+            AlertKey::StateLimit
+            | AlertKey::Joint
+            | AlertKey::Unreached
+            | AlertKey::EvictionGuard
+            | AlertKey::Adoption
+            | AlertKey::NoUsers => (key.name().to_owned(), None),
+            AlertKey::StateOf(_) => (STATE_MISMATCH.to_owned(), None),
+            AlertKey::OwnDirectory
+            | AlertKey::Fenced
+            | AlertKey::DirectoryOf(_)
+            | AlertKey::IncarnationOf(_) => ("identity".to_owned(), node),
+            AlertKey::Credentials(_) => (key.to_string(), node),
+            _ => (key.name().to_owned(), node),
+        };
+        Self { code: code.replace(' ', "-"), node }
+    }
+
+    fn decode(key: &str) -> Self {
+        match key.rsplit_once('-').and_then(|(code, node)| Some((code, node.parse().ok()?))) {
+            Some((code, node)) => Self { code: code.to_owned(), node: Some(node) },
+            None => Self { code: key.to_owned(), node: None },
+        }
+    }
+}
+
+impl fmt::Display for ClusterKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.node {
+            Some(node) => write!(f, "{}-{node}", self.code),
+            None => f.write_str(&self.code),
+        }
+    }
 }
 
 /// `POST /api/v1/alerts`: acknowledges an alert.
@@ -56,9 +117,12 @@ pub(super) fn find(nodes: &[NodeView]) -> Vec<AlertView> {
     for status in statuses() {
         let id = status.node_id;
         let said = |key, text: &str| AlertView::new(key, format!("node {id} reports: {text}"));
-        let repeats = |key: &str| is_explained && [Alert::NO_LEADER, Alert::UNREACHED].contains(&key);
-        let own = status.alerts.iter().filter(|alert| !repeats(&alert.key));
-        alerts.extend(own.map(|alert| said(cluster_key(&alert.key, id), &alert.text)));
+        for alert in &status.alerts {
+            let key = AlertKey::decode(&alert.key);
+            if !(is_explained && matches!(key, AlertKey::NoLeader | AlertKey::Unreached)) {
+                alerts.push(said(ClusterKey::of_node_alert(&key, id).to_string(), &alert.text));
+            }
+        }
         // Builds of the first cluster version give one text, without keys.
         if status.known_version == 1 && status.alerts.is_empty() && !status.alert.is_empty() {
             alerts.push(said(format!("node-{id}"), &status.alert));
@@ -100,22 +164,6 @@ fn of_condition(node: &NodeView, has_leader: bool) -> Option<AlertView> {
         Some(_) => return None,
     };
     Some(AlertView::new(format!("{key}-{id}"), text))
-}
-
-/// The key of a node's alert in the cluster: the same for all nodes that report one cause.
-fn cluster_key(key: &str, reporter: u64) -> String {
-    let about_another = key.rsplit_once(' ').and_then(|(kind, id)| Some((kind, id.parse().ok()?)));
-    let key = match about_another.unwrap_or((key, reporter)) {
-        (Alert::STATE_LIMIT | Alert::JOINT | Alert::UNREACHED | EVICTION_GUARD | ADOPTION | NO_USERS, _) => {
-            key.to_owned()
-        }
-        (Alert::STATE_OF, _) => STATE_MISMATCH.to_owned(),
-        (Alert::OWN_DIRECTORY | Alert::OUTDATED | Alert::DIRECTORY_OF | Alert::START_OF, id) => {
-            format!("identity {id}")
-        }
-        (kind, id) => format!("{kind} {id}"),
-    };
-    key.replace(' ', "-")
 }
 
 fn other_state(a: &StatusView, b: &StatusView) -> Option<AlertView> {

@@ -96,6 +96,16 @@ mod tests {
     }
 
     #[test]
+    fn json_has_the_code_and_the_node_of_an_alert() {
+        let json = |key: &str| serde_json::json!(AlertView::new(key, String::new()));
+        let parts = |key| (json(key)["code"].clone(), json(key)["node"].as_u64());
+        assert_eq!(parts("disk-space-12"), ("disk-space".into(), Some(12)));
+        assert_eq!(parts("no-quorum"), ("no-quorum".into(), None));
+        let of_node = NodeAlert { key: "start of node 2".into(), text: String::new() };
+        assert_eq!(serde_json::json!(of_node)["code"], "identity");
+    }
+
+    #[test]
     fn a_voter_that_lags_or_is_cut_off_costs_tolerance_and_a_drained_one_does_not() {
         let one = |change: fn(&mut StatusView)| {
             of(|s| {

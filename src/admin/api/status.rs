@@ -1,20 +1,17 @@
 //! The status of a node.
 
+use super::alerts::ClusterKey;
 use super::members::MemberView;
 use super::readiness::Readiness;
 use crate::access::AclMode;
 use crate::liveness::GuardStatus;
-use crate::node::RunningNode;
-use raft::{Phase, Status};
-use serde::{Deserialize, Serialize};
+use crate::node::{RunningNode, guard_alert};
+use raft::{Alert, AlertKey, Phase, Status};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::json;
 use std::collections::BTreeMap;
 use storage::runtime::{Runtime, SystemRuntime};
 use storage::{ClusterVersion, RouteInfo};
-
-/// Alert key: brokers of the old nameservers are missing.
-pub(super) const ADOPTION: &str = "adoption";
-/// Alert key: `aclMode=enforce` has no effect.
-pub(super) const NO_USERS: &str = "no users";
 
 /// `GET /api/v1/status`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -41,6 +38,9 @@ pub struct StatusView {
     pub ready: bool,
     /// Why not; empty when it does.
     pub not_ready_because: String,
+    /// The same reason as a stable code. `None` if it is ready, or runs a release without codes.
+    #[serde(default)]
+    pub not_ready_code: Option<String>,
     /// Whether it answers without a leader, so that responses may be stale.
     pub stale: bool,
     /// Current term.
@@ -114,7 +114,7 @@ pub struct StatusView {
 }
 
 /// An alert as one node has it.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 pub struct NodeAlert {
     /// See [`raft::Alert::key`].
     pub key: String,
@@ -122,8 +122,12 @@ pub struct NodeAlert {
     pub text: String,
 }
 
-/// Alert key: the mass eviction guard keeps brokers.
-pub(super) const EVICTION_GUARD: &str = "eviction guard";
+impl Serialize for NodeAlert {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let code = ClusterKey::of_node_alert(&AlertKey::decode(&self.key), 0).code;
+        json!({ "key": self.key, "code": code, "text": self.text }).serialize(serializer)
+    }
+}
 
 /// What a node that does not say it has and knows.
 fn first_version() -> u8 {
@@ -152,23 +156,14 @@ impl StatusView {
         let (guard, addresses, now) =
             (running.liveness.totals().guard, running.addresses(), SystemRuntime.unix_ms());
         let acl_mode = running.server.access().mode;
-        let alerts = running.node.alerts().into_iter().chain(running.credentials.alerts(now));
-        let alerts = alerts.map(|raft::Alert { key, text }| NodeAlert { key, text });
-        let is_open = acl_mode == AclMode::Enforce && table.user_count() == 0 && running.node.is_current();
-        let of_users = is_open.then(|| NodeAlert {
-            key: NO_USERS.to_owned(),
-            text: "add a user (`raft-namesrv users put`): aclMode=enforce refuses nothing without one"
-                .to_owned(),
-        });
-        let of_guard = guard_alert(guard).map(|text| NodeAlert { key: EVICTION_GUARD.to_owned(), text });
-        let of_adoption =
-            running.service.adoption().alert().map(|text| NodeAlert { key: ADOPTION.to_owned(), text });
+        let verdict = running.readiness();
         let acknowledged = table
             .acknowledged_alerts()
             .filter_map(|(key, until)| Some((key.to_string(), until.checked_sub(now)? / 1000)))
             .collect();
         let mut view = Self {
-            alerts: alerts.chain(of_guard).chain(of_adoption).chain(of_users).collect(),
+            alerts: running.alerts().into_iter().map(|Alert { key, text }| NodeAlert { key, text }).collect(),
+            not_ready_code: verdict.as_ref().err().map(|reason| reason.code().to_owned()),
             acl_mode: Some(acl_mode),
             certificates_not_after: running.credentials.certificate_ends().collect(),
             acknowledged,
@@ -180,7 +175,7 @@ impl StatusView {
                 .snapshots
                 .latest()
                 .map(|meta| now.saturating_sub(meta.unix_ms) / 1000),
-            ..Self::new(&running.node.status(), &Readiness::of(running), guard, &table)
+            ..Self::new(&running.node.status(), &Readiness::new(running, &verdict), guard, &table)
         };
         if with_hash {
             let hash = tokio::task::spawn_blocking(move || table.state_hash().total).await;
@@ -229,21 +224,9 @@ impl StatusView {
     }
 }
 
-/// The alert of the mass eviction guard, while it keeps brokers.
-fn guard_alert(guard: GuardStatus) -> Option<String> {
-    guard.active_for.filter(|_| guard.held > 0).map(|time| {
-        format!(
-            "the mass eviction guard has kept {} brokers, which seem to be gone, for {} s now: is the network between \
-             them and all nodes down? massEvictionGuard=false lets them go",
-            guard.held,
-            time.as_secs()
-        )
-    })
-}
-
 /// The alert of consensus, and that of the guard.
 fn alert(of_consensus: &str, guard: GuardStatus) -> String {
-    match guard_alert(guard) {
+    match guard_alert(guard).map(|alert| alert.text) {
         Some(of_guard) if of_consensus.is_empty() => of_guard,
         Some(of_guard) => format!("{of_consensus}; {of_guard}"),
         None => of_consensus.to_owned(),

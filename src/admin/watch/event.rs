@@ -4,8 +4,8 @@ use crate::admin::history::RecordView;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Part of each message after which no node can resume a watch.
-pub(crate) const START_OVER: &str = "read the state again and watch from its revision";
+/// The advice when no node can resume a watch.
+pub(super) const START_OVER: &str = "read the state again and watch from its revision";
 
 /// The data of one server-sent event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

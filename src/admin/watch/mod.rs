@@ -4,7 +4,8 @@
 mod cursor;
 mod event;
 
-pub(crate) use event::{START_OVER, WatchEvent};
+use event::START_OVER;
+pub(crate) use event::WatchEvent;
 
 use super::places::Running;
 use axum::body::Body;

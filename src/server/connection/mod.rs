@@ -11,8 +11,6 @@ mod requests;
 
 use super::admission::ConnectionPermit;
 use super::message::{CloseReason, Response, ToConnection};
-use super::repeated_heartbeat::RepeatedHeartbeat;
-use super::repeated_lookup::RepeatedLookup;
 use super::shared::Shared;
 use super::socket::ClientStream;
 use super::worker::{PeerWait, Task};
@@ -59,8 +57,6 @@ struct Connection<S> {
     opened_at: u64,
     /// Whether a request came that only brokers send.
     of_broker: bool,
-    heartbeat: RepeatedHeartbeat,
-    lookup: RepeatedLookup,
     /// Whether there may be a whole frame that is not decoded.
     undecoded: bool,
     /// When the frame began of which a part is there; `None` while the server does not read it on.
@@ -95,8 +91,6 @@ pub(super) fn serve<S: ClientStream>(
             opened_at: shared.service.revision(),
             worker: None,
             of_broker: false,
-            heartbeat: RepeatedHeartbeat::default(),
-            lookup: RepeatedLookup::default(),
             undecoded: false,
             frame_begun: None,
             frame_revision: None,

@@ -1,7 +1,7 @@
 //! The requests of a connection: decodes them, answers look-ups at once, and hands the rest to the worker.
 
 use super::Connection;
-use crate::access::{AclMode, AuditedRequest, Checked, UNSIGNED, Verdict, explained, writes};
+use crate::access::{AclMode, AuditedRequest, Checked, Denial, Verdict, writes};
 use crate::handlers::is_from_broker;
 use crate::protocol::{Reply, asks_only_for_addresses};
 use crate::server::audited_change::AuditedChange;
@@ -12,8 +12,7 @@ use crate::server::socket::ClientStream;
 use crate::server::worker::{self, RequestContext, Task};
 use crate::service::{Progress, Session, Source};
 use crate::wire::codes::{request, result};
-use crate::wire::{RemotingCommand, Repeat, WireError};
-use bytes::Buf;
+use crate::wire::{RemotingCommand, WireError};
 use std::sync::Arc;
 use storage::RouteInfo;
 use storage::command::Name;
@@ -37,9 +36,7 @@ impl<S: ClientStream> Connection<S> {
         // One clone of the table per buffer: all connections share the reference count.
         let (mut table, mut taken) = (None, false);
         while self.may_take_more() {
-            let is_repeated =
-                self.take_repeated_lookup(&mut table, run) || self.take_repeated_heartbeat(&mut table);
-            if !is_repeated && !self.take_frame(&mut table, run)? {
+            if !self.take_frame(&mut table, run)? {
                 self.undecoded = false;
                 break;
             }
@@ -62,8 +59,6 @@ impl<S: ClientStream> Connection<S> {
         run: &mut ResponseRun,
     ) -> Result<bool, WireError> {
         let inbound = &mut self.stream.inbound.buffer;
-        let may_repeat = self.of_broker || self.lookup.wants_frames();
-        let frame: Option<Box<[u8]>> = Repeat::front(inbound).filter(|_| may_repeat).map(Into::into);
         let before = inbound.len();
         let Some(mut command) = self.decoder.next(inbound)? else { return Ok(false) };
         let bytes = before - inbound.len();
@@ -74,15 +69,7 @@ impl<S: ClientStream> Connection<S> {
         let table = table.get_or_insert_with(|| self.shared.service.table());
         self.shared.counters.requests.add_one(command.code);
         match self.authorize(&command, table) {
-            Ok(user) => {
-                if let Some(frame) = frame {
-                    self.lookup.remember(&frame, &command);
-                    if self.of_broker {
-                        self.heartbeat.remember(&frame, &command);
-                    }
-                }
-                self.begin(command, user, bytes, table, run);
-            }
+            Ok(user) => self.begin(command, user, bytes, table, run),
             Err(refusal) => self.answer(command.code, opaque_of(&command), &refusal, run),
         }
         Ok(true)
@@ -109,42 +96,6 @@ impl<S: ClientStream> Connection<S> {
         }
     }
 
-    /// Answers a look-up that is like the first one, without decoding it. One that needs a signature, a span or more than
-    /// the tables of this node is left to the decoder.
-    fn take_repeated_lookup(&mut self, table: &mut Option<Arc<RouteInfo>>, run: &mut ResponseRun) -> bool {
-        let inbound = &mut self.stream.inbound.buffer;
-        let frame =
-            Repeat::front(inbound).filter(|frame| self.decoder.front_bytes(inbound) == Some(frame.len()));
-        let Some(frame) = frame else { return false };
-        let Some((opaque, ask)) = self.lookup.read(frame) else { return false };
-        let table = table.get_or_insert_with(|| self.shared.service.table());
-        if !self.shared.options.access.are_reads_open(table) || logs_requests() {
-            return false;
-        }
-        let Some(reply) = self.shared.service.look_up(ask, table) else { return false };
-        inbound.advance(frame.len());
-        self.shared.counters.requests.add_one(request::GET_ROUTEINFO_BY_TOPIC);
-        self.answer(request::GET_ROUTEINFO_BY_TOPIC, Some(opaque), &reply, run);
-        true
-    }
-
-    /// Takes a heartbeat that repeats the last one, without decoding it.
-    fn take_repeated_heartbeat(&mut self, table: &mut Option<Arc<RouteInfo>>) -> bool {
-        let Some(bytes) = self.heartbeat.matches(&self.stream.inbound.buffer) else { return false };
-        let table = table.get_or_insert_with(|| self.shared.service.table());
-        // Its user may have been deleted since.
-        if self.shared.options.access.checks_users(table) {
-            return false;
-        }
-        self.shared.counters.requests.add_one(request::BROKER_HEARTBEAT);
-        // It is oneway: a refusal is counted and gets no response.
-        if let Some((broker, is_registered)) = self.heartbeat.broker(table) {
-            let _ = self.shared.service.heartbeat(self.id, broker, is_registered);
-        }
-        self.stream.inbound.buffer.advance(bytes);
-        true
-    }
-
     /// Gives the user whose signature a request has, or the reply that refuses it.
     fn authorize<'t>(
         &mut self,
@@ -152,7 +103,7 @@ impl<S: ClientStream> Connection<S> {
         table: &'t RouteInfo,
     ) -> Result<Option<&'t Name>, Reply> {
         let Checked { user, objection } = self.shared.options.access.check(command, self.peer.ip(), table);
-        let Some((verdict, remark)) = objection else {
+        let Some((verdict, denial)) = objection else {
             if user.is_some() && writes(command.code) {
                 self.stream.inbound.of_writer = true;
                 self.shared.writers.add(self.peer.ip());
@@ -160,12 +111,12 @@ impl<S: ClientStream> Connection<S> {
             return Ok(user);
         };
         // Otherwise `why --refused` would add a record each time it lists them.
-        if !asks_only_for_addresses(command) || remark != UNSIGNED {
+        if !asks_only_for_addresses(command) || denial != Denial::Unsigned {
             let request = AuditedRequest::of(command, &self.session().peer, user);
-            self.shared.service.audit.record(request, verdict, result::NO_PERMISSION, explained(&remark));
+            self.shared.service.audit.record(request, verdict, result::NO_PERMISSION, &denial.to_string());
         }
         if verdict == Verdict::Refused {
-            Err(Reply::refused(result::NO_PERMISSION, remark))
+            Err(Reply::refused(result::NO_PERMISSION, denial.remark()))
         } else {
             Ok(user)
         }

@@ -1,107 +1,124 @@
 use super::*;
-use raft::{Lag, LeaderState, Member, MemberStatus};
-use storage::LogId;
 
-fn status(phase: Phase, leader: Option<u64>, voter: bool) -> Status {
-    let member = Member { id: 1, address: "127.0.0.1:1".into() };
-    Status {
-        cluster_version: storage::ClusterVersion::FIRST,
-        known_version: storage::ClusterVersion::FIRST,
-        node_id: 1,
-        cluster_id: Some(1),
-        directory_id: 1,
-        phase,
-        leadership: LeaderState { term: 1, leader, leading: false },
-        since_leader_contact: leader.map(|_| Duration::ZERO),
-        members: vec![MemberStatus {
-            member,
-            directory_id: 0,
-            voter,
-            reachable: true,
-            known_version: None,
-            matched: None,
-        }],
-        last: None,
-        committed: None,
-        applied: Some(LogId { term: 1, index: 1 }),
-        lag: Lag::default(),
-        purged: None,
-        snapshot: None,
-        log_bytes: 0,
-        state_hash: None,
-        diverged: Vec::new(),
-        alerts: String::new(),
-    }
+fn seconds(n: u64) -> Duration {
+    Duration::from_secs(n)
 }
 
-const LONG: Duration = Duration::from_secs(31);
+fn voter(phase: Phase, leader: Option<NodeId>) -> NodeState {
+    let mut state = NodeState::default();
+    state.phase = phase;
+    state.leader = leader;
+    state.is_voter = true;
+    state.applied = Some(1);
+    state.fresh_at = Some(Instant::now());
+    state
+}
+
+fn ready(state: &NodeState) -> Ready {
+    Ready::of(state, &ReadinessOptions::default(), Instant::now())
+}
+
+fn code(state: &NodeState, conditions: &Conditions) -> &'static str {
+    let verdict = decide(state, conditions, &ReadinessOptions::default(), Instant::now());
+    verdict.map_or_else(|reason| reason.code(), |()| "ready")
+}
+
+fn bounded(max: Duration) -> ReadinessOptions {
+    ReadinessOptions { staleness_max: Some(max), ..ReadinessOptions::default() }
+}
 
 #[test]
-fn only_a_recovered_member_answers_at_once() {
-    let options = ReadinessOptions::default();
-    for phase in [Phase::Waiting, Phase::Recovering, Phase::Removed, Phase::Stopping] {
-        assert_eq!(decide(&status(phase, Some(2), true), LONG, &options), Ready::No, "{phase:?}");
-    }
-    assert_eq!(decide(&status(Phase::Recovered, Some(2), true), LONG, &options), Ready::Yes);
+fn only_a_recovered_member_serves_at_once() {
+    let phases = [Phase::Waiting, Phase::Recovering, Phase::Removed, Phase::Stopping, Phase::Recovered];
+    let codes = phases.map(|phase| code(&voter(phase, Some(2)), &Conditions::default()));
+    assert_eq!(codes, ["no-cluster", "catching-up", "removed", "stopping", "ready"]);
+    let mut diverged = voter(Phase::Recovered, Some(2));
+    diverged.is_diverged = true;
+    assert_eq!(ready(&diverged), Ready::No);
 }
 
 #[test]
 fn a_voter_without_a_leader_waits_and_then_serves_its_committed_state() {
-    let options = ReadinessOptions::default();
-    let recovering = status(Phase::Recovering, None, true);
-    assert_eq!(decide(&recovering, Duration::from_secs(2), &options), Ready::No);
-    assert_eq!(decide(&recovering, Duration::from_secs(4), &options), Ready::Stale);
-    assert_eq!(decide(&recovering, LONG, &options), Ready::Stale);
-    let learner = status(Phase::Recovering, None, false);
-    assert_eq!(
-        decide(&learner, LONG, &options),
-        Ready::No,
-        "a joining node has no committed state of its own"
-    );
-    let empty = Status { applied: None, ..recovering.clone() };
-    assert_eq!(decide(&empty, LONG, &options), Ready::No);
-    let never = ReadinessOptions { recovery_wait: None, ..options };
-    assert_eq!(decide(&recovering, LONG, &never), Ready::No);
+    let mut state = voter(Phase::Recovering, None);
+    state.leaderless_for = seconds(2);
+    assert_eq!(ready(&state), Ready::No);
+    state.leaderless_for = seconds(4);
+    assert_eq!(ready(&state), Ready::Stale);
+
+    let never = ReadinessOptions { recovery_wait: None, staleness_max: None };
+    assert_eq!(Ready::of(&state, &never, Instant::now()), Ready::No);
+    let mut learner = state.clone();
+    learner.is_voter = false;
+    assert_eq!(ready(&learner), Ready::No, "a joining node has no committed state of its own");
+    state.applied = None;
+    assert_eq!(ready(&state), Ready::No);
 }
 
 #[test]
-fn a_node_that_hears_its_leader_and_does_not_keep_up_is_behind() {
-    let options = ReadinessOptions::default();
-    let mut behind = status(Phase::Recovered, Some(2), true);
-    behind.lag = Lag { entries: 1, age: Duration::from_secs(2), ..Lag::default() };
-    assert_eq!(decide(&behind, Duration::ZERO, &options), Ready::Yes, "for a moment");
-    behind.lag = Lag { age: Duration::from_secs(60), is_behind: true, ..behind.lag };
-    assert_eq!(decide(&behind, Duration::ZERO, &options), Ready::Behind);
-    let bounded = ReadinessOptions { staleness_max: Some(Duration::from_secs(59)), ..options.clone() };
-    assert_eq!(decide(&behind, Duration::ZERO, &bounded), Ready::No);
-    let mut full = status(Phase::Recovered, Some(2), true);
-    full.lag.disk_full = true;
-    assert_eq!(decide(&full, Duration::ZERO, &options), Ready::Behind);
-    full.leadership.leader = None;
-    assert_eq!(decide(&full, Duration::ZERO, &options), Ready::Behind, "another node may know more");
+fn a_lagging_node_serves_hits_up_to_the_staleness_limit() {
+    let mut state = voter(Phase::Recovered, Some(2));
+    state.lag = Lag { entries: 7, age: seconds(2), ..Lag::default() };
+    assert_eq!(ready(&state), Ready::Yes);
+    state.lag = Lag { age: seconds(60), is_behind: true, ..state.lag };
+    assert_eq!(ready(&state), Ready::Behind);
+    assert_eq!(Ready::of(&state, &bounded(seconds(59)), Instant::now()), Ready::No);
+    assert_eq!(NotReady::Lagging(state.lag).to_string(), "lagging: 7 entries behind the leader for 60 s");
 }
 
 #[test]
-fn a_running_node_goes_on_without_a_leader_up_to_the_staleness_that_was_set() {
-    let mut lost = status(Phase::Recovered, None, true);
-    lost.since_leader_contact = Some(Duration::from_secs(60));
-    assert_eq!(decide(&lost, Duration::ZERO, &ReadinessOptions::default()), Ready::Stale);
-    let bounded =
-        ReadinessOptions { staleness_max: Some(Duration::from_secs(59)), ..ReadinessOptions::default() };
-    assert_eq!(decide(&lost, Duration::ZERO, &bounded), Ready::No);
-    lost.since_leader_contact = Some(Duration::from_secs(58));
-    assert_eq!(decide(&lost, Duration::ZERO, &bounded), Ready::Stale);
+fn a_node_with_a_full_disk_is_behind_with_or_without_a_leader() {
+    for leader in [Some(2), None] {
+        let mut state = voter(Phase::Recovered, leader);
+        state.lag.disk_full = true;
+        assert_eq!((ready(&state), code(&state, &Conditions::default())), (Ready::Behind, "disk-full"));
+    }
+}
+
+#[test]
+fn a_node_without_a_leader_serves_up_to_the_staleness_limit() {
+    let state = voter(Phase::Recovered, None);
+    let after = |n| state.fresh_at.unwrap() + seconds(n);
+    assert_eq!(Ready::of(&state, &ReadinessOptions::default(), after(60)), Ready::Stale);
+    assert_eq!(Ready::of(&state, &bounded(seconds(59)), after(58)), Ready::Stale);
+    assert_eq!(Ready::of(&state, &bounded(seconds(59)), after(60)), Ready::No);
+}
+
+#[test]
+fn drain_adoption_and_a_closed_port_make_a_healthy_node_unready() {
+    let state = voter(Phase::Recovered, Some(2));
+    let mut conditions = Conditions { is_port_closed: true, ..Conditions::default() };
+    assert_eq!(code(&state, &conditions), "opening-port");
+    conditions.is_adopting = true;
+    assert_eq!(code(&state, &conditions), "adopting");
+    conditions.listen_error = Some("in use".into());
+    assert_eq!(code(&state, &conditions), "listen-failed");
+    conditions.is_drained = true;
+    assert_eq!(code(&state, &conditions), "drained");
+}
+
+#[test]
+fn a_pod_is_ready_only_as_a_voter_and_waits_longer_for_a_leader() {
+    let pod = |uptime| Conditions { pod_uptime: Some(seconds(uptime)), ..Conditions::default() };
+    let mut learner = voter(Phase::Recovered, Some(2));
+    learner.is_voter = false;
+    assert_eq!(code(&learner, &pod(60)), "not-a-voter");
+    let mut restarted = voter(Phase::Recovering, None);
+    restarted.leaderless_for = seconds(4);
+    assert_eq!([code(&restarted, &pod(29)), code(&restarted, &pod(30))], ["no-leader", "ready"]);
 }
 
 #[test]
 fn the_port_is_open_unless_another_node_knows_more() {
     for (ready, with_leader, without) in [
         (Ready::Yes, PortState::Open, PortState::Open),
-        // While a majority is lost, hits are all that clients have.
         (Ready::Stale, PortState::Open, PortState::Open),
         (Ready::Behind, PortState::KeepsBrokers, PortState::Open),
         (Ready::No, PortState::Closed, PortState::Closed),
     ] {
-        assert_eq!((port_state(ready, true), port_state(ready, false)), (with_leader, without), "{ready:?}");
+        assert_eq!(
+            (PortState::of(ready, true), PortState::of(ready, false)),
+            (with_leader, without),
+            "{ready:?}"
+        );
     }
 }

@@ -4,7 +4,7 @@
 //! so what one node has found out holds at all, whichever node leads by now. Without an answer a node parses the body.
 
 use super::digest_cache::DigestCache;
-use crate::peer_channels;
+use crate::peer_messages::DIGEST_CHANNEL;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use raft::{Node, NodeId, PeerMessages};
@@ -51,10 +51,7 @@ struct DigestQuestions {
 
 /// The node answers questions from now on.
 pub(super) fn answer_at(node: &Arc<Node>, cache: Arc<DigestCache>) {
-    node.answer_channel(
-        peer_channels::DIGESTS,
-        Arc::new(DigestQuestions { node: Arc::downgrade(node), cache }),
-    );
+    node.answer_channel(DIGEST_CHANNEL, Arc::new(DigestQuestions { node: Arc::downgrade(node), cache }));
 }
 
 impl PeerMessages for DigestQuestions {
@@ -97,8 +94,7 @@ pub(super) async fn ask(
     let (question, began) = (Question { digest, broker: broker.clone() }, Instant::now());
     while Instant::now() < deadline {
         let (leader, question) = (node.other_leader()?, format::encode("digest question", &question).ok()?);
-        let answer =
-            node.message(leader, peer_channels::DIGESTS, question.into(), Instant::now() + ANSWER_WITHIN);
+        let answer = node.message(leader, DIGEST_CHANNEL, question.into(), Instant::now() + ANSWER_WITHIN);
         match format::decode("digest answer", &answer.await.ok()?).ok()? {
             Answer::Unchanged(version) | Answer::Applied(version) => return Some(version),
             Answer::Unknown => return None,

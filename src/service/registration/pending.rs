@@ -259,7 +259,7 @@ impl PendingRegistration {
         let proposed = self.registrar.proposer.propose(&self.sender, change, self.deadline).await;
         proposed.map(|done| (done.outcome, done.position)).map_err(|error| {
             self.registrar.counters.no_leader.add_one();
-            replies::of_propose_error(&error)
+            replies::of_failed_write(&error, &self.registrar.node)
         })
     }
 

@@ -10,6 +10,7 @@ use crate::protocol::registration::{RegistrationHeader, inflated_bytes};
 use crate::protocol::{Reply, remarks};
 use crate::service::broker_key::is_too_long;
 use bytes::Bytes;
+use raft::util::{Cost, Priority, offload};
 use std::sync::{Arc, OnceLock};
 use storage::Position;
 use storage::command::Name;
@@ -17,14 +18,10 @@ use storage::limits::BROKER_KEY_BYTES_MAX;
 use storage::route_info::{BrokerKey, RegistrationCheck};
 use tokio::time::Instant;
 
-/// Bodies from this size on are parsed beside the connections' threads, bytes.
-const LARGE_BODY_BYTES: usize = 32 << 10;
-/// From this size on that holds even when most topics are known, bytes.
-const HUGE_BODY_BYTES: usize = 512 << 10;
 /// About as many topics as a body has that is not large.
 const FEW_TOPICS: usize = 200;
-/// A compressed body may be a thousand times larger inside.
-const LARGE_COMPRESSED_BYTES: usize = 512;
+/// How much a compressed body is assumed to grow when it is inflated. Topic tables are very repetitive.
+const COMPRESSION_RATIO: usize = 64;
 
 /// Header and body of a registration.
 pub(super) struct ReceivedRegistration {
@@ -111,7 +108,7 @@ impl ReceivedRegistration {
         }
         let (header, body, limits) = (Arc::clone(&self.header), self.body.clone(), registrar.limits);
         let bytes = if header.compressed {
-            self.compute(registrar, true, move || inflated_bytes(&header, &body, limits)).await??
+            compute(self.parse_cost(), move || inflated_bytes(&header, &body, limits)).await??
         } else {
             body.len() as u64
         };
@@ -136,22 +133,33 @@ impl ReceivedRegistration {
 
     /// Whether the body is, or may be once it is inflated, more than a few topics.
     pub(super) fn is_large(&self) -> bool {
-        self.body.len() >= if self.header.compressed { LARGE_COMPRESSED_BYTES } else { LARGE_BODY_BYTES }
+        self.parse_cost().is_high()
+    }
+
+    fn parse_cost(&self) -> Cost {
+        let ratio = if self.header.compressed { COMPRESSION_RATIO } else { 1 };
+        Cost::parse(self.body.len().saturating_mul(ratio))
+    }
+
+    /// The cost of comparing the parsed topics with the table.
+    fn compare_cost(&self, parsed: &ParsedRegistration) -> Cost {
+        if parsed.is_whole() { self.parse_cost() } else { Cost::rows(parsed.registration().topics.len()) }
     }
 
     /// Parses it, but skips the topics that the table is known to have.
     pub(super) async fn parse(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
         let (header, body, limits) = (Arc::clone(&self.header), self.body.clone(), registrar.limits);
         let known = self.known_topics(registrar);
-        let costly = known.is_none() || body.len() >= HUGE_BODY_BYTES;
+        // Known topics are only hashed.
+        let cost = if known.is_some() { Cost::copy(body.len()) } else { self.parse_cost() };
         let parse = move || ParsedRegistration::new(&header, &body, known, limits);
-        self.compute(registrar, costly, parse).await?
+        compute(cost, parse).await?
     }
 
     pub(super) async fn parse_whole(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
         let (header, body, limits) = (Arc::clone(&self.header), self.body.clone(), registrar.limits);
         let parse = move || ParsedRegistration::new(&header, &body, None, limits);
-        self.compute(registrar, true, parse).await?
+        compute(self.parse_cost(), parse).await?
     }
 
     /// Compares it with the table, and remembers its digest if it changes nothing. Parses it whole if need be.
@@ -162,8 +170,9 @@ impl ReceivedRegistration {
         deadline: Instant,
     ) -> Result<Comparison, Reply> {
         loop {
-            let (table, sent, whole) = (registrar.table(), Arc::clone(parsed), parsed.is_whole());
-            let compared = self.compute(registrar, whole, move || sent.compare(&table)).await?;
+            let table = registrar.table();
+            let sent = Arc::clone(parsed);
+            let compared = compute(self.compare_cost(parsed), move || sent.compare(&table)).await?;
             let Some(mut comparison) = compared else {
                 self.charge(registrar, deadline).await?;
                 *parsed = Arc::new(self.parse_whole(registrar).await?);
@@ -185,23 +194,17 @@ impl ReceivedRegistration {
         position: Position,
         parsed: &Arc<ParsedRegistration>,
     ) {
-        let (table, sent, whole) = (registrar.table(), Arc::clone(parsed), parsed.is_whole());
-        let topics = self.compute(registrar, whole, move || sent.known_topics_at(&table, position)).await;
+        let table = registrar.table();
+        let sent = Arc::clone(parsed);
+        let topics = compute(self.compare_cost(parsed), move || sent.known_topics_at(&table, position)).await;
         let (table, topics) = (registrar.table(), topics.ok().flatten());
         registrar.digests.insert(&table, &self.header.key, self.digest(), position, topics);
     }
+}
 
-    /// Runs work on the body. Costly work on a large body runs beside the connections' threads, a few at one time.
-    async fn compute<T: Send + 'static>(
-        &self,
-        registrar: &Registrar,
-        costly: bool,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Reply> {
-        if !costly || !self.is_large() {
-            return Ok(work());
-        }
-        let _permit = registrar.parsing.acquire().await;
-        raft::background(work).await.map_err(|_| Reply::error("the registration was given up"))
-    }
+async fn compute<T: Send + 'static>(
+    cost: Cost,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Reply> {
+    offload(cost, Priority::Low, work).await.map_err(|_| Reply::error("the registration was aborted"))
 }

@@ -15,16 +15,13 @@ use crate::service::repairs::Repairs;
 use raft::Node;
 use std::sync::Arc;
 use storage::RouteInfo;
-use tokio::sync::Semaphore;
 
-/// The state that outlives one registration: digests, permits, counters, and the way to Raft and to liveness.
+/// The state that outlives one registration: digests, counters, and the way to Raft and to liveness.
 pub(in crate::service) struct Registrar {
     pub(super) node: Arc<Node>,
     pub(super) liveness: Liveness,
     pub(super) proposer: Arc<Proposer>,
     pub(super) limits: RegistrationLimits,
-    /// One permit per registration that may be parsed at one time.
-    pub(super) parsing: Semaphore,
     pub(super) budgets: Arc<Budgets>,
     pub(super) digests: Arc<DigestCache>,
     pub(in crate::service) repairs: Arc<Repairs>,
@@ -45,7 +42,6 @@ impl Registrar {
         counters: Arc<RegistrationCounters>,
         audit: Arc<AuditLog>,
     ) -> Self {
-        let threads = std::thread::available_parallelism().map_or(2, usize::from);
         let (node, digests) = (Arc::new(node), Arc::new(DigestCache::default()));
         leader_digests::answer_at(&node, Arc::clone(&digests));
         Self {
@@ -53,7 +49,6 @@ impl Registrar {
             liveness,
             proposer,
             limits,
-            parsing: Semaphore::new(threads.max(2)),
             budgets,
             digests,
             repairs: Arc::default(),

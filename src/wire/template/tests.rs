@@ -4,12 +4,12 @@ use bytes::BytesMut;
 use proptest::prelude::*;
 
 /// Look-ups with `@` for the topic and `#` for the opaque: as Java's client writes them, and as Go's.
-const HEADERS: [&str; 2] = [
+pub(crate) const HEADERS: [&str; 2] = [
     r#"{"code":105,"extFields":{"topic":@},"flag":0,"language":"JAVA","opaque":#,"version":475}"#,
     r#"{"code":105,"language":"GO","version":317,"opaque":#,"flag":0,"remark":"","extFields":{"topic":@}}"#,
 ];
 
-fn frame(header: &str, topic: &[u8], opaque: &str) -> Vec<u8> {
+pub(crate) fn frame(header: &str, topic: &[u8], opaque: &str) -> Vec<u8> {
     let parts: Vec<_> = header.split('@').map(|part| part.replace('#', opaque).into_bytes()).collect();
     let header = parts.join(topic);
     let length = u32::try_from(header.len()).unwrap();
@@ -20,7 +20,7 @@ fn template(header: &str) -> Option<Template> {
     Template::of(&frame(header, b"\"first\"", "7"), "topic")
 }
 
-fn decoded(frame: &[u8]) -> Option<RemotingCommand> {
+pub(crate) fn decoded(frame: &[u8]) -> Option<RemotingCommand> {
     Decoder::for_client().next(&mut BytesMut::from(frame)).ok().flatten()
 }
 

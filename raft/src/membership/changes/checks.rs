@@ -108,7 +108,7 @@ impl MemberChanges {
 
     /// The other members that answer this node, the leader, now.
     pub(super) fn answering(&self) -> BTreeSet<NodeId> {
-        let mut members = answering(&self.raft, self.leadership.recent());
+        let mut members = answering(&self.raft, self.monitor.peer_timeout());
         // A connection that ended tells of a process that ended before a missing answer does.
         members.retain(|id| self.peers.is_reachable(*id));
         members

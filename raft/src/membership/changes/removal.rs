@@ -123,7 +123,7 @@ impl MemberChanges {
 
     /// One whose new node answers, if this node leads and changes no members now.
     fn unfinished_replacement(&self) -> Option<WireMemberChange> {
-        self.leadership.lease().and(self.turn.try_lock().ok().map(drop))?;
+        self.monitor.lease().and(self.turn.try_lock().ok().map(drop))?;
         let members = self.local.members.load();
         self.applied.table().retired_nodes().find_map(|RetireNode { node: old, successor }| {
             let id = successor.filter(|_| old != self.local.id() && members.contact(old).is_some())?;

@@ -216,7 +216,7 @@ proptest! {
     #[test]
     fn every_command_goes_all_the_way(
         large in prop::sample::select(ALL.to_vec()),
-        bytes in prop::sample::select(vec![0, 4 << 10, ALONE_BYTES, 1 << 20]),
+        bytes in prop::sample::select(vec![0, 4 << 10, storage::limits::ALONE_BYTES, 1 << 20]),
         content in content(),
     ) {
         goes_all_the_way(command(large, bytes, content));

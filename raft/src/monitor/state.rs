@@ -1,0 +1,287 @@
+//! What a node knows about itself, as a pure state machine: [`Tracker::step`] turns [`Inputs`] into a [`NodeState`].
+//!
+//! A node is *current* when its tables hold everything that was acknowledged until a moment ago. That takes three things:
+//!
+//! 1. **Contact.** It has heard a leader within [`CONTACT_TIMEOUT`]. A longer silence starts a new *contact epoch*.
+//! 2. **Catch-up.** It has applied a read index that it requested in this epoch. A message from the leader is not enough:
+//!    it may have waited in a socket while this process was paused. The first catch-up after a start ends *recovery*.
+//! 3. **No lag.** It appends and applies what the leader sends.
+
+use super::backlog::Backlog;
+use crate::api::{Lag, NodeId, Phase};
+use crate::util::RunningClock;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Contact is lost after this long without a leader. From then on, requests that need one fail fast.
+pub const CONTACT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The quorum counts as lost after this many election timeouts without a leader. An election takes fewer.
+const QUORUM_LOST_TIMEOUTS: u32 = 8;
+/// A node is behind once a committed entry has waited this long to be applied.
+const BEHIND_AFTER: Duration = Duration::from_secs(3);
+/// A node that is behind has caught up once no entry has waited this long.
+const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(1);
+
+/// What a node knows about itself. Readiness, status, alerts and metrics all derive from it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NodeState {
+    /// Where the node is in its life cycle.
+    pub phase: Phase,
+    /// Whether the membership lists it as a voter.
+    pub is_voter: bool,
+    /// Whether its tables are known to differ from the cluster's.
+    pub is_diverged: bool,
+    /// The index of the last applied entry.
+    pub applied: Option<u64>,
+    /// A leader that can take requests now.
+    pub leader: Option<NodeId>,
+    /// Running time without such a leader.
+    pub leaderless_for: Duration,
+    /// Whether this member has had no leader for longer than an election takes.
+    pub is_quorum_lost: bool,
+    /// When it last heard a leader, or led with a lease.
+    pub last_contact: Option<Instant>,
+    /// When it last had contact and was current. Heartbeats of a leader without a quorum do not advance this.
+    pub fresh_at: Option<Instant>,
+    /// It is current until then, unless a later state says otherwise.
+    pub current_until: Option<Instant>,
+    /// How far it is behind the leader.
+    pub lag: Lag,
+}
+
+impl Default for NodeState {
+    fn default() -> Self {
+        Self {
+            phase: Phase::Waiting,
+            is_voter: false,
+            is_diverged: false,
+            applied: None,
+            leader: None,
+            leaderless_for: Duration::ZERO,
+            is_quorum_lost: false,
+            last_contact: None,
+            fresh_at: None,
+            current_until: None,
+            lag: Lag::default(),
+        }
+    }
+}
+
+/// The facts that one step looks at.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Inputs {
+    pub(crate) is_stopping: bool,
+    pub(crate) is_removed: bool,
+    /// The node has a log or a snapshot.
+    pub(crate) is_initialized: bool,
+    pub(crate) is_member: bool,
+    pub(crate) is_voter: bool,
+    pub(crate) is_diverged: bool,
+    pub(crate) is_disk_full: bool,
+    /// The cluster's initial settings are applied. Responses before that would be wrong.
+    pub(crate) has_initial_commands: bool,
+    /// A leader that can take requests now.
+    pub(crate) leader: Option<NodeId>,
+    /// When a message of another leader was last accepted.
+    pub(crate) heard_at: Option<Instant>,
+    /// If this node leads with a lease: when a quorum last acknowledged it.
+    pub(crate) lease_acked_at: Option<Instant>,
+    pub(crate) committed: u64,
+    pub(crate) applied: Option<u64>,
+    /// The response to [`Tracker::wants_read_index`], if it arrived since the last step.
+    pub(crate) read_index: Option<ReadIndex>,
+}
+
+/// A read index, with the contact epoch in which it was requested.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ReadIndex {
+    pub(crate) index: u64,
+    pub(crate) epoch: u64,
+}
+
+/// A transition that the driver logs or acts on.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Event {
+    Recovered,
+    LeaderLost(NodeId),
+    LeaderBack(NodeId),
+    QuorumLost(Duration),
+    QuorumBack(NodeId, Duration),
+}
+
+/// Derives [`NodeState`] from inputs. It reads no clock and does no I/O.
+pub(crate) struct Tracker {
+    /// The longest election timeout.
+    election_timeout: Duration,
+    clock: RunningClock,
+    state: NodeState,
+    /// The last proof of a leader. On the leader that is its quorum's acknowledgment, however long its lease is.
+    proven_at: Option<Instant>,
+    epoch: u64,
+    /// The last epoch in which this node caught up; `None` until it has recovered.
+    caught_up_in: Option<u64>,
+    /// The read index that it is catching up with.
+    target: Option<ReadIndex>,
+    backlog: Backlog,
+    /// The last leader that it was in contact with.
+    last_leader: Option<NodeId>,
+    /// The loss of that leader was reported.
+    is_leader_lost: bool,
+}
+
+impl Tracker {
+    pub(crate) fn new(election_timeout: Duration, now: Instant) -> Self {
+        Self {
+            election_timeout,
+            clock: RunningClock::new(now),
+            state: NodeState::default(),
+            proven_at: None,
+            epoch: 0,
+            caught_up_in: None,
+            target: None,
+            backlog: Backlog::default(),
+            last_leader: None,
+            is_leader_lost: false,
+        }
+    }
+
+    pub(crate) fn state(&self) -> &NodeState {
+        &self.state
+    }
+
+    /// The epoch for which the driver should request a read index, if this node needs one.
+    pub(crate) fn wants_read_index(&self) -> Option<u64> {
+        let is_wanted = self.state.leader.is_some() && self.target.is_none() && !self.is_caught_up();
+        is_wanted.then_some(self.epoch)
+    }
+
+    /// Whether the node is waiting for entries to be applied, so that each of them deserves a step.
+    pub(crate) fn is_catching_up(&self) -> bool {
+        self.caught_up_in.is_none() || self.target.is_some()
+    }
+
+    /// Advances the state. Call it at least every [`RunningClock::TICK`].
+    pub(crate) fn step(&mut self, inputs: &Inputs, now: Instant) -> Vec<Event> {
+        let ran = self.clock.advance(now).running;
+        let mut events = Vec::new();
+        self.state.is_voter = inputs.is_voter;
+        self.state.is_diverged = inputs.is_diverged;
+        self.state.applied = inputs.applied;
+        self.track_contact(inputs, now);
+        events.extend(self.track_catch_up(inputs));
+        self.track_lag(inputs, ran);
+        events.extend(self.track_leader(inputs, ran, now));
+        self.state.phase = self.phase(inputs);
+        self.track_freshness(now);
+        events
+    }
+
+    fn track_contact(&mut self, inputs: &Inputs, now: Instant) {
+        let proven_at = inputs.heard_at.max(inputs.lease_acked_at);
+        if proven_at.is_some_and(|at| self.proven_at.is_none_or(|before| at >= before + CONTACT_TIMEOUT)) {
+            self.epoch += 1;
+        }
+        self.proven_at = self.proven_at.max(proven_at);
+        let contact = inputs.lease_acked_at.map(|_| now).or(inputs.heard_at);
+        self.state.last_contact = self.state.last_contact.max(contact);
+    }
+
+    fn track_catch_up(&mut self, inputs: &Inputs) -> Option<Event> {
+        let is_recovering = self.caught_up_in.is_none();
+        // Recovery may take long, so it keeps its target even if contact is lost meanwhile.
+        self.target = inputs.read_index.or(self.target).filter(|to| is_recovering || to.epoch == self.epoch);
+        let reached = self.target.filter(|target| inputs.applied >= Some(target.index));
+        // A new leader has applied all that earlier leaders committed.
+        let is_new_leader = is_recovering && inputs.lease_acked_at.is_some();
+        let epoch = if is_new_leader { self.epoch } else { reached?.epoch };
+        if !inputs.has_initial_commands {
+            return None;
+        }
+        self.caught_up_in = Some(epoch);
+        self.target = None;
+        is_recovering.then_some(Event::Recovered)
+    }
+
+    fn is_caught_up(&self) -> bool {
+        self.caught_up_in == Some(self.epoch)
+    }
+
+    fn track_lag(&mut self, inputs: &Inputs, ran: Duration) {
+        let lag = &mut self.state.lag;
+        let applied = inputs.applied.unwrap_or(0);
+        lag.entries = inputs.committed.saturating_sub(applied);
+        // A recovering node has much to apply, and is not ready anyway.
+        if self.caught_up_in.is_none() {
+            return;
+        }
+        // Without a leader nothing is committed, and this node's tables are as good as any.
+        let has_leader = inputs.leader.is_some();
+        lag.age = self.backlog.age(if has_leader { ran } else { Duration::ZERO }, inputs.committed, applied);
+        lag.is_behind = lag.age >= if lag.is_behind { CAUGHT_UP_WITHIN } else { BEHIND_AFTER };
+        // A leader with a full disk misses no entries: it refuses to create them.
+        let follows = if has_leader { inputs.lease_acked_at.is_none() } else { lag.disk_full };
+        lag.disk_full = follows && inputs.is_disk_full;
+    }
+
+    fn track_leader(&mut self, inputs: &Inputs, ran: Duration, now: Instant) -> Option<Event> {
+        let state = &mut self.state;
+        // The time spent waiting for a cluster is no outage.
+        let has_just_joined = state.phase == Phase::Waiting && inputs.is_initialized;
+        let outage = state.leaderless_for + ran;
+        state.leader = inputs.leader;
+        state.leaderless_for =
+            if inputs.leader.is_some() || has_just_joined { Duration::ZERO } else { outage };
+        if !inputs.is_member || inputs.is_removed || inputs.is_stopping {
+            state.is_quorum_lost = false;
+            return None;
+        }
+
+        if state.last_contact.is_some_and(|at| now < at + self.election_timeout) {
+            // Recent contact without a leader means that an election or a transfer is in progress.
+            let leader = inputs.leader?;
+            let is_same = self.last_leader.replace(leader) == Some(leader);
+            let was_lost = std::mem::take(&mut self.is_leader_lost);
+            if std::mem::take(&mut state.is_quorum_lost) {
+                return Some(Event::QuorumBack(leader, outage));
+            }
+            // A new leader is logged anyway.
+            return (was_lost && is_same).then_some(Event::LeaderBack(leader));
+        }
+        if !std::mem::replace(&mut self.is_leader_lost, true) {
+            return self.last_leader.map(Event::LeaderLost);
+        }
+        if state.is_quorum_lost || state.leaderless_for < QUORUM_LOST_TIMEOUTS * self.election_timeout {
+            return None;
+        }
+        state.is_quorum_lost = true;
+        Some(Event::QuorumLost(outage))
+    }
+
+    fn phase(&self, inputs: &Inputs) -> Phase {
+        if inputs.is_stopping {
+            Phase::Stopping
+        } else if inputs.is_removed {
+            Phase::Removed
+        } else if !inputs.is_initialized {
+            Phase::Waiting
+        } else if self.caught_up_in.is_none() {
+            Phase::Recovering
+        } else {
+            Phase::Recovered
+        }
+    }
+
+    fn track_freshness(&mut self, now: Instant) {
+        let is_current = self.is_caught_up() && self.state.lag.keeps_up() && !self.state.is_diverged;
+        let state = &mut self.state;
+        state.current_until = self.proven_at.filter(|_| is_current).map(|at| at + CONTACT_TIMEOUT);
+        // With a full disk, `lag.age` tells how old the tables are.
+        if state.current_until > Some(now) || state.lag.disk_full {
+            state.fresh_at = state.last_contact;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,15 @@
+//! General utilities that know nothing of Raft. The server crate uses them too.
+
+mod clock;
+mod histogram;
+mod niceness;
+mod offload;
+mod slow_log;
+mod warn_limit;
+
+pub use clock::RunningClock;
+pub use histogram::Histogram;
+pub use niceness::{niceness, set_niceness};
+pub use offload::{Cost, Priority, background, blocking, offload};
+pub use slow_log::SlowLog;
+pub use warn_limit::{WarnLimit, WarnLimits};

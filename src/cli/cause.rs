@@ -1,0 +1,87 @@
+//! The causes of failure that commands decide on, report in JSON, and give advice about.
+
+use crate::error_code::ErrorCode;
+
+/// Follows the message when a change was sent and no response came.
+pub(crate) const MAY_HAVE_BEEN_APPLIED: &str = "; the change may have been applied";
+
+/// Why a command failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    /// The address does not respond.
+    Unreachable,
+    /// The port refuses connections, so the node is down or not ready.
+    PortClosed,
+    /// The node serves RocketMQ, but its HTTP port cannot be found.
+    HttpPortNotFound,
+    /// The port speaks another protocol.
+    WrongPort,
+    /// The cluster has unacknowledged alerts.
+    Alerts,
+    NoLeader,
+    OutcomeUnknown,
+    TokenRequired,
+    SignatureRequired,
+    /// No node can resume a watch without missing changes.
+    WatchGap,
+}
+
+impl Cause {
+    pub(crate) fn of(code: ErrorCode) -> Option<Self> {
+        match code {
+            ErrorCode::NoLeader => Some(Self::NoLeader),
+            ErrorCode::OutcomeUnknown => Some(Self::OutcomeUnknown),
+            ErrorCode::Refused => None,
+        }
+    }
+
+    /// Whether the address gave no response at all.
+    pub(crate) fn is_unanswered(self) -> bool {
+        matches!(self, Self::Unreachable | Self::PortClosed | Self::HttpPortNotFound | Self::WrongPort)
+    }
+
+    /// The stable name in JSON.
+    pub(crate) fn code(self) -> &'static str {
+        match self {
+            Self::Unreachable => "unreachable",
+            Self::PortClosed => "port-closed",
+            Self::HttpPortNotFound => "http-port-not-found",
+            Self::WrongPort => "wrong-port",
+            Self::Alerts => "alerts",
+            Self::NoLeader => ErrorCode::NoLeader.as_str(),
+            Self::OutcomeUnknown => ErrorCode::OutcomeUnknown.as_str(),
+            Self::TokenRequired => "token-required",
+            Self::SignatureRequired => "signature-required",
+            Self::WatchGap => "watch-gap",
+        }
+    }
+
+    /// What an operator can do, printed below the message.
+    pub(crate) fn advice(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Unreachable => "is it running? --addr or NAMESRV_ADDR names the nameservers",
+            Self::PortClosed => {
+                "is it running? --addr or NAMESRV_ADDR names the nameservers. A node that is not ready closes its \
+                 RocketMQ port; `raft-namesrv probe --http HOST:PORT` says why"
+            }
+            Self::HttpPortNotFound => {
+                "name its HTTP port with --http, or set advertiseHttpAddress at the node. That port is on loopback \
+                 unless httpListen says otherwise"
+            }
+            Self::WrongPort => {
+                "--addr needs the RocketMQ port (by default 9876), and --http the HTTP port (10076)"
+            }
+            Self::Alerts => "`raft-namesrv docs alerts` says what to do about each alert",
+            Self::NoLeader => {
+                "is a majority running? Check `raft-namesrv status`, and see `raft-namesrv docs lost-quorum`"
+            }
+            Self::TokenRequired => {
+                "pass one with --token-file. To create one, run `raft-namesrv token NAME --add-to DATA/http-tokens` (or \
+                 its httpTokenFile) on the node's host; it works at once. The node's log says why it refused"
+            }
+            Self::SignatureRequired => "sign with --access-key and --secret-key-file",
+            // Their messages say what to do.
+            Self::OutcomeUnknown | Self::WatchGap => return None,
+        })
+    }
+}

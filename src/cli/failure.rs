@@ -1,0 +1,94 @@
+//! The error type of all commands.
+
+use super::cause::Cause;
+use crate::logging::LogFormat;
+use crate::node::RunError;
+use hyper::StatusCode;
+use std::io;
+
+/// A failed command.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    /// What the command attempted, on what, and why that failed. For people only.
+    pub(crate) message: String,
+    pub(super) exit_code: u8,
+    pub(super) cause: Option<Cause>,
+    /// The status, if the failure is an HTTP response.
+    pub(super) http_status: Option<StatusCode>,
+    /// A node's failure is the last line of its log, so it uses the log's format.
+    pub(super) log_format: LogFormat,
+}
+
+impl Failure {
+    fn new(exit_code: u8, message: String) -> Self {
+        Self { message, exit_code, cause: None, http_status: None, log_format: LogFormat::Text }
+    }
+
+    /// Invalid data or settings, or an unexpected response.
+    pub(crate) fn refused(message: String) -> Self {
+        Self::new(1, message)
+    }
+
+    /// Invalid arguments.
+    pub(crate) fn arguments(message: String) -> Self {
+        Self::new(2, message)
+    }
+
+    /// A port cannot be bound.
+    pub(crate) fn listen(message: String) -> Self {
+        Self::new(3, message)
+    }
+
+    /// Raft or the disk has failed.
+    pub(crate) fn dead(message: String) -> Self {
+        Self::new(4, message)
+    }
+
+    /// The cluster responds, but has an alert.
+    pub(crate) fn unhealthy(message: String) -> Self {
+        Self::new(5, message)
+    }
+
+    /// Sets the cause, unless a more specific one is already set.
+    pub(crate) fn with(mut self, cause: Option<Cause>) -> Self {
+        self.cause = self.cause.or(cause);
+        self
+    }
+
+    /// Whether the address gave no response at all.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        self.cause.is_some_and(Cause::is_unanswered)
+    }
+
+    pub(super) fn advice(&self) -> Option<&'static str> {
+        self.cause?.advice()
+    }
+
+    /// The stable name in JSON.
+    pub(super) fn code(&self) -> &'static str {
+        match self.cause {
+            Some(cause) => cause.code(),
+            None if self.exit_code == 2 => "usage",
+            None => "failed",
+        }
+    }
+}
+
+impl From<RunError> for Failure {
+    fn from(error: RunError) -> Self {
+        let text = error.to_string();
+        match error {
+            RunError::Refused(_) => Self::refused(text),
+            RunError::Listen(_) => Self::listen(text),
+            RunError::Failed(_) => Self::dead(text),
+        }
+    }
+}
+
+impl From<io::Error> for Failure {
+    /// Only for errors from printing. All others must say what was attempted.
+    fn from(error: io::Error) -> Self {
+        let exit_code = if error.kind() == io::ErrorKind::BrokenPipe { 0 } else { 1 };
+        Self::new(exit_code, format!("cannot print: {error}"))
+    }
+}

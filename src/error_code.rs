@@ -1,0 +1,49 @@
+//! Stable codes for failed writes and reads, so that programs need not look at messages.
+
+use raft::{Node, ProposeError, ReadError};
+
+/// The header of an HTTP response that carries the code.
+pub(crate) const HTTP_HEADER: &str = "x-error-code";
+/// The field of a RocketMQ response that carries the code. Java's clients ignore it.
+pub(crate) const REPLY_FIELD: &str = "__ERROR_CODE";
+
+/// Why consensus failed a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ErrorCode {
+    /// Nothing was changed, and this node has no leader.
+    NoLeader,
+    /// Nothing was changed, for another reason.
+    Refused,
+    /// The change may have been applied, or may still be.
+    OutcomeUnknown,
+}
+
+impl ErrorCode {
+    pub(crate) fn of_write(error: &ProposeError, node: &Node) -> Self {
+        match error {
+            ProposeError::Unknown(_) => Self::OutcomeUnknown,
+            ProposeError::Refused(_) if node.state().borrow().leader.is_none() => Self::NoLeader,
+            ProposeError::Refused(_) => Self::Refused,
+        }
+    }
+
+    pub(crate) fn of_read(error: &ReadError) -> Self {
+        match error {
+            ReadError::NoLeader => Self::NoLeader,
+            ReadError::Behind { .. } | ReadError::Stopping => Self::Refused,
+        }
+    }
+
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::NoLeader => "no-leader",
+            Self::Refused => "refused",
+            Self::OutcomeUnknown => "outcome-unknown",
+        }
+    }
+
+    /// Returns `None` for a code from a newer release.
+    pub(crate) fn decode(code: &str) -> Option<Self> {
+        [Self::NoLeader, Self::Refused, Self::OutcomeUnknown].into_iter().find(|known| known.as_str() == code)
+    }
+}

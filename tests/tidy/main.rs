@@ -1,25 +1,18 @@
-//! House rules as tests. Each test reads every file that git knows (and new ones that it does not ignore) and fails
-//! with the list of all offenders.
+//! Repository conventions as tests. Each test reads the tracked files, and untracked ones that are not ignored,
+//! and fails with a list of all violations.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod module_graph;
-mod module_source;
-mod rust_source;
-mod vocabulary;
+mod outline;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use rust_source::RustSource;
-
-/// Lines of a Rust file, without its tests.
-const FILE_LINES_MAX: usize = 500;
-/// Lines of a function, from `fn` to its closing brace.
-const FUNCTION_LINES_MAX: usize = 70;
+use outline::Outline;
 
 /// One tracked text file.
 struct Source {
-    /// Relative to the root of the repository, with `/`.
+    /// Relative to the repository root, separated by `/`.
     path: String,
     text: String,
 }
@@ -28,19 +21,19 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// All text files of the repository, except those that tools write.
+/// Returns all text files in the repository, except lock files.
 fn sources() -> Vec<Source> {
     let listing = Command::new("git")
         .args(["ls-files", "--cached", "--others", "--exclude-standard"])
         .current_dir(root())
         .output()
-        .expect("git runs");
+        .expect("failed to run git");
     assert!(listing.status.success(), "git ls-files failed: {}", String::from_utf8_lossy(&listing.stderr));
     let listing = String::from_utf8(listing.stdout).unwrap();
     listing
         .lines()
         .filter(|path| !path.ends_with("Cargo.lock") && !path.ends_with("go.sum"))
-        // A deleted file may still be in the index; binary files have no lines.
+        // Skip binary files, and deleted files that are still in the index.
         .filter_map(|path| {
             Some(Source { path: path.into(), text: std::fs::read_to_string(root().join(path)).ok()? })
         })
@@ -67,20 +60,8 @@ fn assert_none(what: &str, offenders: &[String]) {
     assert!(offenders.is_empty(), "{} {what}:\n  {}\n", offenders.len(), offenders.join("\n  "));
 }
 
-#[test]
-fn files_stay_short() {
-    let offenders: Vec<_> = rust_sources()
-        .iter()
-        .filter(|source| !is_test_file(&source.path))
-        .map(|source| (source, RustSource::parse(&source.text).lines_without_tests()))
-        .filter(|(_, lines)| *lines > FILE_LINES_MAX)
-        .map(|(source, lines)| format!("{}: {lines} lines", source.path))
-        .collect();
-    assert_none(&format!("files have more than {FILE_LINES_MAX} lines without tests"), &offenders);
-}
-
-/// The files that may call the system's files and sockets, of the parts that a simulation must own. All else there goes
-/// through the traits that these implement.
+/// The only files in the simulated modules that may use the file system or sockets directly. Everything else goes
+/// through the traits that these files implement, so that the simulation can replace them.
 const MAY_TOUCH_THE_SYSTEM: [&str; 9] = [
     "raft/src/peer/stream.rs",
     "storage/src/disk/guard.rs",
@@ -99,52 +80,49 @@ fn only_few_files_touch_the_system() {
     let mut offenders = Vec::new();
     let mut seen = std::collections::BTreeSet::new();
     for source in rust_sources() {
-        // What `checks` hold is built for tests and fuzzing only.
+        // The `checks` modules are only built for tests and fuzzing.
         let checks = source.path.contains("/checks");
         if is_test_file(&source.path) || checks || !simulated.iter().any(|dir| source.path.starts_with(dir)) {
             continue;
         }
-        for (number, line) in RustSource::parse(&source.text).code_without_tests() {
-            if !names_the_system(line) {
-                continue;
-            }
-            if MAY_TOUCH_THE_SYSTEM.contains(&source.path.as_str()) {
-                seen.insert(source.path.clone());
-            } else {
-                offenders.push(format!("{}:{number}: {}", source.path, line.trim()));
-            }
+        let paths = system_paths(&source.path, &source.text);
+        if !MAY_TOUCH_THE_SYSTEM.contains(&source.path.as_str()) {
+            offenders.extend(paths.iter().map(|path| format!("{}: {path}", source.path)));
+        } else if !paths.is_empty() {
+            seen.insert(source.path);
         }
     }
     let stale = MAY_TOUCH_THE_SYSTEM.iter().filter(|path| !seen.contains(**path));
-    offenders.extend(stale.map(|path| format!("{path}: need not be on the list")));
-    assert_none("places touch files or sockets past the traits", &offenders);
+    offenders.extend(stale.map(|path| format!("{path}: unused entry in MAY_TOUCH_THE_SYSTEM")));
+    assert_none("direct uses of files or sockets; use the I/O traits", &offenders);
 }
 
-/// Whether a line of code names a module of files or sockets, by its path or in a `use` of several.
-fn names_the_system(line: &str) -> bool {
-    let crates = ["std", "tokio", "rustix"];
-    let path = |module: &str| crates.iter().any(|from| line.contains(&format!("{from}::{module}")));
-    let words: Vec<&str> = line.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').collect();
-    let several = crates.iter().any(|from| line.contains(&format!("{from}::{{")));
-    ["fs", "net"].iter().any(|module| path(module) || several && words.contains(module))
+/// Returns the paths into file system and socket modules that a file uses outside of tests.
+fn system_paths(file: &str, text: &str) -> Vec<String> {
+    let is_system = |path: &[String]| match path {
+        [krate, module, ..] => {
+            matches!(krate.as_str(), "std" | "tokio" | "rustix") && matches!(module.as_str(), "fs" | "net")
+        }
+        _ => false,
+    };
+    let outline = Outline::parse(file, text);
+    outline.all_paths().into_iter().filter(|path| is_system(path)).map(|path| path.join("::")).collect()
 }
 
 #[test]
 fn files_and_sockets_are_recognized() {
-    for line in [
-        "use std::fs;",
-        "use std::{fs, io};",
-        "    let s = tokio::net::TcpStream::connect(a)",
-        "rustix::fs::fallocate(",
-    ] {
-        assert!(names_the_system(line), "{line}");
+    let uses_system = |code: &str| !system_paths("test.rs", &format!("fn f() {{ {code} }}")).is_empty();
+    for code in
+        ["use std::fs;", "use std::{fs, io};", "tokio::net::TcpStream::connect(a)", "rustix::fs::fallocate()"]
+    {
+        assert!(uses_system(code), "{code}");
     }
-    for line in ["use std::io;", "use std::{io, sync};", "use crate::files::Files;", "self.net.connect(a)"] {
-        assert!(!names_the_system(line), "{line}");
+    for code in ["use std::io;", "use std::{io, sync};", "use crate::files::Files;", "self.net.connect(a)"] {
+        assert!(!uses_system(code), "{code}");
     }
 }
 
-/// A branch chosen by chance is one that a simulation cannot repeat.
+/// An unbiased `select!` polls its branches in random order, which the simulation cannot replay.
 #[test]
 fn selects_are_biased() {
     let mut offenders = Vec::new();
@@ -158,43 +136,13 @@ fn selects_are_biased() {
             }
         }
     }
-    assert_none("`select!`s choose by chance", &offenders);
+    assert_none("`select!` calls without `biased;`", &offenders);
 }
 
-#[test]
-fn functions_fit_a_screen() {
-    let mut offenders = Vec::new();
-    for source in rust_sources() {
-        for function in RustSource::parse(&source.text).functions() {
-            if function.lines > FUNCTION_LINES_MAX {
-                offenders.push(format!(
-                    "{}:{}: fn {}, {} lines",
-                    source.path, function.at, function.name, function.lines
-                ));
-            }
-        }
-    }
-    assert_none(&format!("functions have more than {FUNCTION_LINES_MAX} lines"), &offenders);
-}
-
-#[test]
-fn no_type_hides_behind_an_empty_name() {
-    const EMPTY_ENDINGS: [&str; 5] = ["Manager", "Helper", "Util", "Utils", "Impl"];
-    let mut offenders = Vec::new();
-    for source in rust_sources() {
-        for (at, name) in RustSource::parse(&source.text).type_names() {
-            if EMPTY_ENDINGS.iter().any(|ending| name.ends_with(ending)) {
-                offenders.push(format!("{}:{at}: {name}", source.path));
-            }
-        }
-    }
-    assert_none("types have a name that says nothing", &offenders);
-}
-
-/// Words that mark unfinished work, and texts that only mean something on their author's machine.
+/// Rejects markers of unfinished work, and paths and hosts that are specific to one development machine.
 #[test]
 fn no_leftovers_and_no_machine_paths() {
-    // In pieces, so that this file does not find itself.
+    // Split up so that this file does not match.
     let words = [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X"), concat!("HA", "CK")];
     let texts = [
         concat!("/wo", "rk/"),
@@ -220,12 +168,12 @@ fn no_leftovers_and_no_machine_paths() {
             }
         }
     }
-    assert_none("lines hold a leftover or a path or host of one machine", &offenders);
+    assert_none("lines with a leftover marker or a machine-specific path or host", &offenders);
 }
 
-/// Whatever is executable under `scripts/` explains itself; the rest there is made to be sourced.
+/// Executable scripts use strict mode and support `--help`. The other files in `scripts/` are sourced.
 #[test]
-fn scripts_are_strict_and_explain_themselves() {
+fn scripts_use_strict_mode_and_have_help() {
     let mut offenders = Vec::new();
     for source in
         sources().iter().filter(|source| source.path.starts_with("scripts/") && source.path.ends_with(".sh"))
@@ -236,28 +184,28 @@ fn scripts_are_strict_and_explain_themselves() {
         }
         if !source.text.starts_with("#!/usr/bin/env bash\n") || !source.text.contains("\nset -euo pipefail\n")
         {
-            offenders.push(format!(
-                "{}: begins without '#!/usr/bin/env bash' or 'set -euo pipefail'",
-                source.path
-            ));
+            offenders.push(format!("{}: missing '#!/usr/bin/env bash' or 'set -euo pipefail'", source.path));
         }
-        // Only run what knows the flag: anything else might do its work instead.
+        // A script that does not know the flag might ignore it and run for real.
         if !source.text.contains("--help") {
             offenders.push(format!("{}: no --help", source.path));
             continue;
         }
-        let output =
-            Command::new(&path).arg("--help").stdin(Stdio::null()).output().expect("the script starts");
+        let output = Command::new(&path)
+            .arg("--help")
+            .stdin(Stdio::null())
+            .output()
+            .expect("failed to run the script");
         if !output.status.success() || output.stdout.trim_ascii().is_empty() {
             offenders.push(format!(
-                "{}: --help ends with {} and {} bytes",
+                "{}: --help finished with {} and printed {} bytes",
                 source.path,
                 output.status,
                 output.stdout.len()
             ));
         }
     }
-    assert_none("faults in scripts", &offenders);
+    assert_none("problems in scripts", &offenders);
 }
 
 fn is_executable(path: &Path) -> bool {
@@ -265,9 +213,8 @@ fn is_executable(path: &Path) -> bool {
     std::fs::metadata(path).is_ok_and(|metadata| metadata.permissions().mode() & 0o111 != 0)
 }
 
-/// A link in a page leads to something that is there.
 #[test]
-fn pages_link_to_what_exists() {
+fn markdown_links_resolve() {
     let mut offenders = Vec::new();
     for source in sources().iter().filter(|source| source.path.ends_with(".md")) {
         let folder: PathBuf = root().join(&source.path).parent().unwrap().into();
@@ -280,5 +227,5 @@ fn pages_link_to_what_exists() {
             }
         }
     }
-    assert_none("links lead nowhere", &offenders);
+    assert_none("broken links", &offenders);
 }

@@ -1,22 +1,21 @@
-//! Which module of a crate uses which. The children of a module, each with all that is below it, must form a graph
-//! without circles, so that a reader can take the modules one after the other.
+//! Checks that sibling modules do not depend on each other in a cycle, so that they can be read in order. A
+//! module's dependencies include those of its descendants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::module_source::{Child, ModuleSource};
+use crate::outline::{Outline, Submodule};
 use crate::{assert_none, root};
 
-/// One module of the tree.
 struct Module {
-    /// Names from the root of the crate; empty for the root.
+    /// The path from the crate root; empty for the root itself.
     path: Vec<String>,
     file: String,
-    source: ModuleSource,
+    outline: Outline,
     children: BTreeMap<String, usize>,
     parent: Option<usize>,
 }
 
-/// What a path leads to.
+/// What a path resolves to.
 #[derive(Clone, Copy)]
 enum Target {
     Module(usize),
@@ -32,19 +31,19 @@ impl Target {
     }
 }
 
-/// Modules of one level that use each other in a circle.
-struct Circle {
-    /// Path of the module whose children they are; `crate` for the root.
+/// Sibling modules that depend on each other.
+struct Cycle {
+    /// The path of their parent; `crate` for the root.
     level: String,
     modules: Vec<String>,
-    /// One line for each pair: which module uses which, and where.
+    /// One line per edge: which module uses which, and where.
     edges: Vec<String>,
 }
 
-/// Where a module names another, as `file:line`.
-type Places = BTreeSet<(String, usize)>;
+/// The references that make up an edge, as (file, path).
+type References = BTreeSet<(String, String)>;
 /// The edges between the children of one module.
-type Level = BTreeMap<(String, String), Places>;
+type Level = BTreeMap<(String, String), References>;
 
 /// The modules of one crate.
 struct ModuleGraph {
@@ -52,59 +51,58 @@ struct ModuleGraph {
 }
 
 impl ModuleGraph {
-    /// Reads a crate from its root file. `read` gives the text of a file, if there is one.
+    /// Reads a crate from its root file. `read` returns the text of a file, or `None` if it does not exist.
     fn read(root: &str, read: &dyn Fn(&str) -> Option<String>) -> Self {
-        let text = read(root).unwrap_or_else(|| panic!("{root} is not there"));
+        let text = read(root).unwrap_or_else(|| panic!("{root} does not exist"));
         let mut graph = Self { modules: Vec::new() };
         let folder = root.rsplit_once('/').map_or("", |(folder, _)| folder).to_owned();
-        graph.add(None, Vec::new(), root, &folder, ModuleSource::parse(&text), read);
+        graph.add(None, Vec::new(), root, &folder, Outline::parse(root, &text), read);
         graph
     }
 
-    /// Adds a module and all below it; the files of its children are in `folder`.
+    /// Adds a module and its descendants. The files of its children are in `folder`.
     fn add(
         &mut self,
         parent: Option<usize>,
         path: Vec<String>,
         file: &str,
         folder: &str,
-        mut source: ModuleSource,
+        mut outline: Outline,
         read: &dyn Fn(&str) -> Option<String>,
     ) -> usize {
-        let declared = std::mem::take(&mut source.children);
+        let declared = std::mem::take(&mut outline.submodules);
         let id = self.modules.len();
         let children = BTreeMap::new();
-        self.modules.push(Module { path: path.clone(), file: file.into(), source, children, parent });
-        for Child { name, body } in declared {
+        self.modules.push(Module { path: path.clone(), file: file.into(), outline, children, parent });
+        for Submodule { name, inline } in declared {
             let mut child_path = path.clone();
             child_path.push(name.clone());
             let child_folder = format!("{folder}/{name}");
-            let (child_file, child_source) = match body {
-                Some(body) => (file.to_owned(), body),
+            let (child_file, child_outline) = match inline {
+                Some(inline) => (file.to_owned(), inline),
                 None => [format!("{folder}/{name}.rs"), format!("{folder}/{name}/mod.rs")]
                     .into_iter()
-                    .find_map(|file| read(&file).map(|text| (file, ModuleSource::parse(&text))))
-                    .unwrap_or_else(|| panic!("{file}: no file of module {name}")),
+                    .find_map(|file| read(&file).map(|text| (file.clone(), Outline::parse(&file, &text))))
+                    .unwrap_or_else(|| panic!("{file}: no file for module {name}")),
             };
-            let child = self.add(Some(id), child_path, &child_file, &child_folder, child_source, read);
+            let child = self.add(Some(id), child_path, &child_file, &child_folder, child_outline, read);
             self.modules[id].children.insert(name, child);
         }
         id
     }
 
-    /// All circles, from the root downwards.
-    fn circles(&self) -> Vec<Circle> {
+    /// Returns all cycles, from the root down.
+    fn cycles(&self) -> Vec<Cycle> {
         let levels = self.levels();
-        levels.iter().flat_map(|(level, edges)| circles_of(level, edges)).collect()
+        levels.iter().flat_map(|(level, edges)| find_cycles(level, edges)).collect()
     }
 
-    /// The edges at each level, by the path of the module whose children they connect.
+    /// Returns the edges between siblings, keyed by the path of their parent.
     fn levels(&self) -> BTreeMap<String, Level> {
         let mut levels: BTreeMap<String, Level> = BTreeMap::new();
         for (from, module) in self.modules.iter().enumerate() {
-            let imports = module.source.imports.iter().map(|import| (&import.path, import.line));
-            let paths = module.source.paths.iter().map(|(path, line)| (path, *line));
-            for (path, line) in imports.chain(paths) {
+            let imports = module.outline.imports.iter().filter(|import| !import.is_hidden_reexport);
+            for path in imports.map(|import| &import.path).chain(&module.outline.paths) {
                 let Some(target) = self.resolve(from, path, 0) else { continue };
                 let target = &self.modules[target.module()];
                 let shared = module.path.iter().zip(&target.path).take_while(|(a, b)| a == b).count();
@@ -112,16 +110,16 @@ impl ModuleGraph {
                     continue;
                 };
                 let level = levels.entry(level_name(&module.path[..shared])).or_default();
-                let places = level.entry((user.clone(), used.clone())).or_default();
-                places.insert((module.file.clone(), line));
+                let references = level.entry((user.clone(), used.clone())).or_default();
+                references.insert((module.file.clone(), path.join("::")));
             }
         }
         levels
     }
 
-    /// What `path` leads to when module `from` names it; none when it leads out of the crate or is a local name.
+    /// Resolves `path` as written in module `from`. Returns `None` for other crates and local names.
     fn resolve(&self, from: usize, path: &[String], depth: usize) -> Option<Target> {
-        // An import may name itself, as `use log::log;` does for another crate's function.
+        // An import from another crate can appear to refer to itself, as in `use log::log;`.
         const DEPTH_MAX: usize = 16;
         if depth > DEPTH_MAX {
             return None;
@@ -131,34 +129,34 @@ impl ModuleGraph {
             "crate" => Target::Module(0),
             "self" => Target::Module(from),
             "super" => Target::Module(self.modules[from].parent?),
-            name => self.known_name(from, name, depth)?,
+            name => self.lookup(from, name, depth)?,
         };
-        while let (Target::Module(module), Some((name, behind))) = (target, rest.split_first()) {
-            rest = behind;
+        while let (Target::Module(module), Some((name, tail))) = (target, rest.split_first()) {
+            rest = tail;
             target = match name.as_str() {
                 "super" => Target::Module(self.modules[module].parent?),
-                // What another crate defines counts as the re-exporting module's.
-                name => self.known_name(module, name, depth).unwrap_or(Target::ItemOf(module)),
+                // An item of another crate is attributed to the module that re-exports it.
+                name => self.lookup(module, name, depth).unwrap_or(Target::ItemOf(module)),
             };
         }
         Some(target)
     }
 
-    /// What `name` is in `module`: a child, an import or an item of its own.
-    fn known_name(&self, module: usize, name: &str, depth: usize) -> Option<Target> {
-        let Module { source, children, .. } = &self.modules[module];
+    /// Looks up `name` among the children, items and imports of `module`.
+    fn lookup(&self, module: usize, name: &str, depth: usize) -> Option<Target> {
+        let Module { outline, children, .. } = &self.modules[module];
         if let Some(child) = children.get(name) {
             return Some(Target::Module(*child));
         }
-        if source.defined.contains(name) {
+        if outline.defined.contains(name) {
             return Some(Target::ItemOf(module));
         }
-        if let Some(import) = source.imports.iter().find(|import| import.name == name) {
+        if let Some(import) = outline.imports.iter().find(|import| import.name == name) {
             return self.resolve(module, &import.path, depth + 1);
         }
-        source.imports.iter().filter(|import| import.name == "*").find_map(|import| {
+        outline.imports.iter().filter(|import| import.name == "*").find_map(|import| {
             match self.resolve(module, &import.path, depth + 1)? {
-                Target::Module(origin) if origin != module => self.known_name(origin, name, depth + 1),
+                Target::Module(origin) if origin != module => self.lookup(origin, name, depth + 1),
                 _ => None,
             }
         })
@@ -169,36 +167,35 @@ fn level_name(path: &[String]) -> String {
     std::iter::once("crate").chain(path.iter().map(String::as_str)).collect::<Vec<_>>().join("::")
 }
 
-/// The sets of modules that reach each other.
-fn circles_of(level: &str, edges: &Level) -> Vec<Circle> {
+/// Returns the strongly connected components of one level.
+fn find_cycles(level: &str, edges: &Level) -> Vec<Cycle> {
     let names: BTreeSet<&str> = edges.keys().flat_map(|(user, used)| [user.as_str(), used]).collect();
     let reached: BTreeMap<&str, BTreeSet<&str>> =
         names.iter().map(|name| (*name, reached_from(name, edges))).collect();
-    let mut circles = Vec::new();
+    let mut cycles = Vec::new();
     let mut seen = BTreeSet::new();
     for name in names {
-        let circle: BTreeSet<&str> =
+        let cycle: BTreeSet<&str> =
             reached[name].iter().copied().filter(|other| reached[other].contains(name)).collect();
-        if circle.is_empty() || !seen.insert(circle.clone()) {
+        if cycle.is_empty() || !seen.insert(cycle.clone()) {
             continue;
         }
-        let within = |(user, used): &(String, String)| {
-            circle.contains(user.as_str()) && circle.contains(used.as_str())
-        };
-        circles.push(Circle {
+        let within =
+            |(user, used): &(String, String)| cycle.contains(user.as_str()) && cycle.contains(used.as_str());
+        cycles.push(Cycle {
             level: level.to_owned(),
-            modules: circle.iter().map(|name| (*name).to_owned()).collect(),
+            modules: cycle.iter().map(|name| (*name).to_owned()).collect(),
             edges: edges
                 .iter()
                 .filter(|(pair, _)| within(pair))
-                .map(|(pair, places)| describe(pair, places))
+                .map(|(pair, references)| describe(pair, references))
                 .collect(),
         });
     }
-    circles
+    cycles
 }
 
-/// All modules that can be reached from `start` by one edge or more.
+/// Returns the modules that are reachable from `start` over at least one edge.
 fn reached_from<'a>(start: &str, edges: &'a Level) -> BTreeSet<&'a str> {
     let mut reached = BTreeSet::new();
     let mut open = vec![start];
@@ -212,48 +209,49 @@ fn reached_from<'a>(start: &str, edges: &'a Level) -> BTreeSet<&'a str> {
     reached
 }
 
-fn describe((user, used): &(String, String), places: &Places) -> String {
-    let places: Vec<String> = places.iter().map(|(file, line)| format!("{file}:{line}")).collect();
-    format!("{user} → {used}: {}", places.join(" "))
+fn describe((user, used): &(String, String), references: &References) -> String {
+    let references: Vec<String> = references.iter().map(|(file, path)| format!("{file} ({path})")).collect();
+    format!("{user} → {used}: {}", references.join(", "))
 }
 
 #[test]
-fn modules_use_each_other_one_way() {
+fn modules_form_no_cycles() {
     let mut offenders = Vec::new();
     for folder in ["src", "raft/src", "storage/src"] {
         let read = |path: &str| std::fs::read_to_string(root().join(path)).ok();
-        for circle in ModuleGraph::read(&format!("{folder}/lib.rs"), &read).circles() {
-            let (level, modules) = (circle.level, circle.modules.join(" "));
-            offenders.push(format!("{folder} {level}: {modules}:\n      {}", circle.edges.join("\n      ")));
+        for cycle in ModuleGraph::read(&format!("{folder}/lib.rs"), &read).cycles() {
+            let level = cycle.level;
+            let modules = cycle.modules.join(" ");
+            offenders.push(format!("{folder} {level}: {modules}:\n      {}", cycle.edges.join("\n      ")));
         }
     }
-    assert_none("circles of modules", &offenders);
+    assert_none("module cycles", &offenders);
 }
 
 #[cfg(test)]
 mod tests {
     use super::ModuleGraph;
 
-    /// The circles of a crate of these files, as `level: modules`.
-    fn circles(files: &[(&str, &str)]) -> Vec<String> {
+    /// Returns the cycles in a crate made of these files, as `level: modules`.
+    fn cycles(files: &[(&str, &str)]) -> Vec<String> {
         let read =
             |path: &str| files.iter().find(|(name, _)| *name == path).map(|(_, text)| (*text).to_owned());
-        let circles = ModuleGraph::read("src/lib.rs", &read).circles();
-        circles.iter().map(|circle| format!("{}: {}", circle.level, circle.modules.join(" "))).collect()
+        let cycles = ModuleGraph::read("src/lib.rs", &read).cycles();
+        cycles.iter().map(|cycle| format!("{}: {}", cycle.level, cycle.modules.join(" "))).collect()
     }
 
     #[test]
-    fn one_way_is_no_circle() {
+    fn one_way_dependency_is_not_a_cycle() {
         let files = [
             ("src/lib.rs", "mod a;\nmod b;\n"),
             ("src/a.rs", "use crate::b::B;\n"),
             ("src/b.rs", "pub struct B;\n"),
         ];
-        assert_eq!(circles(&files), Vec::<String>::new());
+        assert_eq!(cycles(&files), Vec::<String>::new());
     }
 
     #[test]
-    fn modules_that_use_each_other_are_a_circle() {
+    fn indirect_cycle_is_detected() {
         let files = [
             ("src/lib.rs", "mod a;\nmod b;\nmod c;\n"),
             ("src/a/mod.rs", "mod deep;\n"),
@@ -261,33 +259,64 @@ mod tests {
             ("src/b.rs", "use super::c::C;\n"),
             ("src/c.rs", "use crate::{a::deep};\n"),
         ];
-        assert_eq!(circles(&files), ["crate: a b c"]);
+        assert_eq!(cycles(&files), ["crate: a b c"]);
     }
 
     #[test]
-    fn a_re_export_counts_where_the_item_is_defined() {
+    fn reexport_resolves_to_the_defining_module() {
         let files = [
             ("src/lib.rs", "mod a;\nmod b;\nmod c;\npub use c::*;\npub use b::B;\n"),
             ("src/a.rs", "pub struct A;\nuse crate::B;\nuse crate::C;\n"),
             ("src/b.rs", "pub struct B;\nuse crate::a::A;\n"),
             ("src/c.rs", "pub struct C;\n"),
         ];
-        assert_eq!(circles(&files), ["crate: a b"]);
+        assert_eq!(cycles(&files), ["crate: a b"]);
+    }
+
+    /// Returns the cycles in a crate where `b` uses `a`, and `a` also contains `text`.
+    fn cycles_with_back_edge(text: &str) -> Vec<String> {
+        cycles(&[
+            ("src/lib.rs", "pub mod a;\npub mod b;\n"),
+            ("src/a.rs", &format!("pub struct A;\n{text}")),
+            ("src/b.rs", "pub struct B;\nuse crate::a::A;\n"),
+        ])
     }
 
     #[test]
-    fn children_are_compared_with_each_other_only() {
+    fn hidden_reexport_is_not_a_dependency() {
+        for text in
+            ["#[doc(hidden)] pub use crate::b::B;", "#[doc(hidden)] pub mod old { pub use crate::b::*; }"]
+        {
+            assert_eq!(cycles_with_back_edge(text), Vec::<String>::new(), "{text}");
+        }
+    }
+
+    #[test]
+    fn doc_hidden_does_not_mask_a_real_cycle() {
+        for text in [
+            "pub use crate::b::B;",
+            "#[doc(hidden)] use crate::b::B;",
+            "#[doc(hidden)] pub fn f(_: crate::b::B) {}",
+            "#[doc(hidden)] pub use crate::b::B; pub use crate::b::B as Visible;",
+            "#[doc(hidden)] pub use crate::b::B; fn f() { B::new(); }",
+        ] {
+            assert_eq!(cycles_with_back_edge(text), ["crate: a b"], "{text}");
+        }
+    }
+
+    #[test]
+    fn only_siblings_are_compared() {
         let files = [
             ("src/lib.rs", "mod a;\n"),
             ("src/a/mod.rs", "mod b;\nmod c;\npub struct Own;\nuse b::B;\n"),
             ("src/a/b.rs", "pub struct B;\nuse super::Own;\nuse super::c::C;\n"),
             ("src/a/c.rs", "pub struct C;\nfn f() { super::b::g() }\n"),
         ];
-        assert_eq!(circles(&files), ["crate::a: b c"]);
+        assert_eq!(cycles(&files), ["crate::a: b c"]);
     }
 
     #[test]
-    fn an_imported_module_is_followed() {
+    fn paths_through_an_imported_module_are_resolved() {
         let files = [
             ("src/lib.rs", "mod a;\nmod b;\n"),
             ("src/a/mod.rs", "pub mod x;\npub mod y;\n"),
@@ -295,6 +324,6 @@ mod tests {
             ("src/a/y.rs", "use super::x;\n"),
             ("src/b.rs", "use other::a;\nuse log::log;\n"),
         ];
-        assert_eq!(circles(&files), ["crate::a: x y"]);
+        assert_eq!(cycles(&files), ["crate::a: x y"]);
     }
 }

@@ -1,0 +1,263 @@
+//! Extracts the submodules, imports and paths of a module with `syn`, skipping test-only code.
+
+use std::collections::BTreeSet;
+
+use syn::buffer::{Cursor, TokenBuffer};
+use syn::punctuated::Punctuated;
+use syn::visit_mut::{self, VisitMut};
+use syn::{Attribute, Item, Meta, Token, UseTree, Visibility};
+
+/// The segments of a path such as `crate::log::Record`.
+pub(crate) type Path = Vec<String>;
+
+/// One name that a `use` declaration imports.
+pub(crate) struct Import {
+    pub(crate) path: Path,
+    /// The name in the importing module, or `*` for a glob.
+    pub(crate) name: String,
+    /// A `#[doc(hidden)] pub use`, which keeps an old public path working and is not a dependency.
+    pub(crate) is_hidden_reexport: bool,
+}
+
+pub(crate) struct Submodule {
+    pub(crate) name: String,
+    /// `None` if the module is in a separate file.
+    pub(crate) inline: Option<Outline>,
+}
+
+/// The names that one module declares and refers to.
+#[derive(Default)]
+pub(crate) struct Outline {
+    pub(crate) submodules: Vec<Submodule>,
+    pub(crate) imports: Vec<Import>,
+    /// Paths of at least two segments outside of `use` declarations.
+    pub(crate) paths: Vec<Path>,
+    /// The names of the module's top-level items.
+    pub(crate) defined: BTreeSet<String>,
+}
+
+impl Outline {
+    pub(crate) fn parse(file: &str, text: &str) -> Self {
+        let mut syntax = syn::parse_file(text).unwrap_or_else(|error| panic!("cannot parse {file}: {error}"));
+        Collector::collect(&mut syntax.items, Flags::default())
+    }
+
+    /// Returns every path that the module or one of its inline submodules imports or uses.
+    pub(crate) fn all_paths(&self) -> Vec<&Path> {
+        let imported = self.imports.iter().map(|import| &import.path);
+        let inline = self.submodules.iter().filter_map(|submodule| submodule.inline.as_ref());
+        imported.chain(&self.paths).chain(inline.flat_map(Self::all_paths)).collect()
+    }
+}
+
+/// The attributes that apply to the current syntax node, including inherited ones.
+#[derive(Default, Clone, Copy)]
+struct Flags {
+    test_only: bool,
+    doc_hidden: bool,
+}
+
+/// Builds an [`Outline`]. It modifies nothing, but implements `VisitMut` because our proc macros already enable
+/// that feature of `syn`. Enabling `visit` would compile a second copy.
+struct Collector {
+    outline: Outline,
+    flags: Flags,
+}
+
+impl Collector {
+    fn collect(items: &mut [Item], flags: Flags) -> Outline {
+        let mut collector = Self { outline: Outline::default(), flags };
+        for item in items {
+            collector.outline.defined.extend(item_name(item));
+            collector.visit_item_mut(item);
+        }
+        collector.outline
+    }
+
+    fn add_path(&mut self, path: Path) {
+        if path.len() > 1 && !self.flags.test_only {
+            self.outline.paths.push(path);
+        }
+    }
+
+    fn add_imports(&mut self, mut path: Path, tree: &UseTree, is_hidden_reexport: bool) {
+        let (last, alias) = match tree {
+            UseTree::Path(prefix) => {
+                path.push(prefix.ident.to_string());
+                self.add_imports(path, &prefix.tree, is_hidden_reexport);
+                return;
+            }
+            UseTree::Group(group) => {
+                for tree in &group.items {
+                    self.add_imports(path.clone(), tree, is_hidden_reexport);
+                }
+                return;
+            }
+            UseTree::Name(name) => (Some(&name.ident), None),
+            UseTree::Rename(rename) => (Some(&rename.ident), Some(rename.rename.to_string())),
+            UseTree::Glob(_) => (None, Some("*".to_owned())),
+        };
+        // `use a::{self}` imports `a`.
+        path.extend(last.filter(|ident| *ident != "self").map(ToString::to_string));
+        let name = alias.or_else(|| path.last().cloned()).unwrap_or_default();
+        self.outline.imports.push(Import { path, name, is_hidden_reexport });
+    }
+
+    /// Finds paths in the arguments of a macro, which `syn` leaves unparsed.
+    fn scan_tokens(&mut self, mut cursor: Cursor<'_>) {
+        while let Some((_, next)) = cursor.token_tree() {
+            if let Some((inside, ..)) = cursor.any_group() {
+                self.scan_tokens(inside);
+            }
+            let mut path: Path = cursor.ident().iter().map(|(ident, _)| ident.to_string()).collect();
+            cursor = next;
+            while !path.is_empty()
+                && let Some((segment, rest)) = skip_path_separator(cursor).and_then(Cursor::ident)
+            {
+                path.push(segment.to_string());
+                cursor = rest;
+            }
+            self.add_path(path);
+        }
+    }
+}
+
+/// `syn` visits a node's attributes before its contents. These overrides restore the flags when the node ends.
+macro_rules! restore_flags_after {
+    ($($method:ident($node:ty)),* $(,)?) => {$(
+        fn $method(&mut self, node: &mut $node) {
+            let outer = self.flags;
+            visit_mut::$method(self, node);
+            self.flags = outer;
+        }
+    )*};
+}
+
+impl VisitMut for Collector {
+    restore_flags_after! {
+        visit_item_mut(Item),
+        visit_impl_item_mut(syn::ImplItem),
+        visit_trait_item_mut(syn::TraitItem),
+        visit_field_mut(syn::Field),
+        visit_variant_mut(syn::Variant),
+        visit_fn_arg_mut(syn::FnArg),
+        visit_stmt_mut(syn::Stmt),
+        visit_expr_mut(syn::Expr),
+        visit_arm_mut(syn::Arm),
+        visit_field_value_mut(syn::FieldValue),
+        visit_field_pat_mut(syn::FieldPat),
+    }
+
+    fn visit_attribute_mut(&mut self, attribute: &mut Attribute) {
+        let Meta::List(list) = &attribute.meta else { return };
+        if list.path.is_ident("cfg") {
+            self.flags.test_only |= list.parse_args().is_ok_and(|predicate| is_test_only(&predicate));
+        } else if list.path.is_ident("doc") {
+            self.flags.doc_hidden |= list.parse_args::<syn::Ident>().is_ok_and(|word| word == "hidden");
+        } else {
+            self.scan_tokens(TokenBuffer::new2(list.tokens.clone()).begin());
+        }
+    }
+
+    fn visit_item_mod_mut(&mut self, module: &mut syn::ItemMod) {
+        self.visit_attributes_mut(&mut module.attrs);
+        if !self.flags.test_only {
+            let inline = module.content.as_mut().map(|(_, items)| Self::collect(items, self.flags));
+            self.outline.submodules.push(Submodule { name: module.ident.to_string(), inline });
+        }
+    }
+
+    fn visit_item_use_mut(&mut self, item: &mut syn::ItemUse) {
+        self.visit_attributes_mut(&mut item.attrs);
+        if !self.flags.test_only {
+            let is_hidden_reexport = self.flags.doc_hidden && matches!(item.vis, Visibility::Public(_));
+            self.add_imports(Path::new(), &item.tree, is_hidden_reexport);
+        }
+    }
+
+    fn visit_path_mut(&mut self, path: &mut syn::Path) {
+        self.add_path(path.segments.iter().map(|segment| segment.ident.to_string()).collect());
+        visit_mut::visit_path_mut(self, path);
+    }
+
+    fn visit_macro_mut(&mut self, call: &mut syn::Macro) {
+        self.visit_path_mut(&mut call.path);
+        self.scan_tokens(TokenBuffer::new2(call.tokens.clone()).begin());
+    }
+}
+
+fn skip_path_separator(cursor: Cursor<'_>) -> Option<Cursor<'_>> {
+    let (first, cursor) = cursor.punct()?;
+    let (second, cursor) = cursor.punct()?;
+    (first.as_char() == ':' && second.as_char() == ':').then_some(cursor)
+}
+
+fn item_name(item: &Item) -> Option<String> {
+    let ident = match item {
+        Item::Const(item) => &item.ident,
+        Item::Enum(item) => &item.ident,
+        Item::Fn(item) => &item.sig.ident,
+        Item::Static(item) => &item.ident,
+        Item::Struct(item) => &item.ident,
+        Item::Trait(item) => &item.ident,
+        Item::Type(item) => &item.ident,
+        Item::Union(item) => &item.ident,
+        _ => return None,
+    };
+    Some(ident.to_string())
+}
+
+/// Whether a `cfg` predicate holds only in builds for tests, fuzzing or the test kit.
+fn is_test_only(predicate: &Meta) -> bool {
+    match predicate {
+        Meta::Path(name) => name.is_ident("test") || name.is_ident("fuzzing"),
+        Meta::NameValue(_) => *predicate == syn::parse_quote!(feature = "test-kit"),
+        Meta::List(list) => {
+            let operands = list.parse_args_with(Punctuated::<Meta, Token![,]>::parse_terminated).unwrap();
+            (list.path.is_ident("any") && operands.iter().all(is_test_only))
+                || (list.path.is_ident("all") && operands.iter().any(is_test_only))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Outline;
+
+    fn paths(text: &str) -> Vec<String> {
+        Outline::parse("test.rs", text).all_paths().iter().map(|path| path.join("::")).collect()
+    }
+
+    #[test]
+    fn use_trees_are_flattened() {
+        let outline = Outline::parse("test.rs", "use crate::{a::{self, B, c::D as E}, f::*};");
+        let imports: Vec<_> = outline
+            .imports
+            .iter()
+            .map(|import| format!("{}={}", import.name, import.path.join("::")))
+            .collect();
+        assert_eq!(imports, ["a=crate::a", "B=crate::a::B", "E=crate::a::c::D", "*=crate::f"]);
+    }
+
+    #[test]
+    fn paths_in_macro_arguments_are_found() {
+        let text = r#"fn f() { select! { x = (a::b::c(d)) => e::F { g: "h::i" } } }"#;
+        assert_eq!(paths(text), ["a::b::c", "e::F"]);
+    }
+
+    #[test]
+    fn test_only_code_is_skipped() {
+        let text = r#"
+            #[cfg(test)]
+            mod tests { use a::A; }
+            #[cfg(any(test, fuzzing, feature = "test-kit"))]
+            use b::B;
+            #[cfg(feature = "cli")]
+            use c::C;
+            #[cfg(not(test))]
+            use d::D;
+            struct S { #[cfg(test)] e: e::E, f: f::F }
+        "#;
+        assert_eq!(paths(text), ["c::C", "d::D", "f::F"]);
+    }
+}

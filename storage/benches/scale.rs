@@ -1,5 +1,5 @@
-//! What large tables cost: time of registrations, of the edge's check, of a mass removal, of hash and snapshot,
-//! and resident memory. `cargo bench -p storage --bench scale`.
+//! Measures the cost of large tables: resident memory and the time to register, check a registration, remove
+//! many brokers, hash and snapshot. Run with `cargo bench -p storage --bench scale`.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::disallowed_methods)]
 
@@ -22,7 +22,7 @@ fn run(title: &str, topics: usize, brokers: usize, leaving: usize) {
     let mut slowest = Duration::ZERO;
     let started = cpu_time();
     for broker in 0..brokers {
-        // Through bytes, as from the log: no name is shared with another registration.
+        // Round-trip through bytes, as the log does, so that registrations do not share names.
         let bytes = format::encode("entry", &vec![command(registration(broker, topics, 1))]).unwrap();
         let entry: Vec<Command> = format::decode("entry", &bytes).unwrap();
         let shared = table.clone();
@@ -32,7 +32,7 @@ fn run(title: &str, topics: usize, brokers: usize, leaving: usize) {
         drop(shared);
     }
     println!("  all registered in CPU {:?}, slowest apply {slowest:?}", cpu_time() - started);
-    println!("  resident memory {} MiB more than before", resident_mib() - before);
+    println!("  resident memory grew by {} MiB", resident_mib() - before);
 
     let whole = registration(brokers / 2, topics, 1);
     time("check of an unchanged registration", || table.check_registration(&whole));
@@ -57,18 +57,19 @@ fn run(title: &str, topics: usize, brokers: usize, leaving: usize) {
         table.apply_entry(LogId { term: 1, index: 1_000 }, &[removal])
     });
     println!("  {:?}, {} events", applied.outcomes, applied.events.len());
-    time("drop of the table of before", || drop(shared));
+    time("drop of the previous tables", || drop(shared));
     println!("  resident memory {} MiB", resident_mib());
 }
 
-fn time<T>(what: &str, of: impl FnOnce() -> T) -> T {
-    let (started, cpu) = (Instant::now(), cpu_time());
-    let value = of();
+fn time<T>(what: &str, work: impl FnOnce() -> T) -> T {
+    let started = Instant::now();
+    let cpu = cpu_time();
+    let value = work();
     println!("  {what}: {:?}, CPU {:?}", started.elapsed(), cpu_time() - cpu);
     value
 }
 
-/// CPU time of this process: on a busy machine the better measure.
+/// Returns this process's CPU time, which is more reliable than wall time on a busy machine.
 fn cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/self/schedstat").unwrap_or_default();
     let nanos = stat.split_whitespace().next().and_then(|nanos| nanos.parse().ok());
@@ -114,7 +115,7 @@ fn removals(table: &RouteInfo, count: usize) -> Command {
             cause: Cause::Disconnected,
         }
     };
-    // Every other one, so that no list is cut in one piece.
+    // Remove every other broker so that the removed range is not contiguous.
     let brokers = (0..count).map(|n| removal(n * 2)).collect();
     let change = Change::RemoveBrokers(RemoveBrokers { brokers, decided_in_term: Some(1) });
     Command { origin: Origin::default(), change }

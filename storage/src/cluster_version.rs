@@ -1,37 +1,42 @@
-//! The cluster version: which kinds of commands may be in the log, and which records in snapshots.
+//! The cluster version, which determines the commands allowed in the log and the records allowed in
+//! snapshots.
 //!
-//! Each build knows all versions up to [`ClusterVersion::KNOWN`]. Each cluster has one version, as part of its tables; the
-//! leader raises it when all members know a later one. It never goes down. What a version brings is used from that
-//! version on, so no member meets anything that it cannot read. See `docs/design/formats.md`.
+//! A build supports every version up to [`ClusterVersion::KNOWN`]. The cluster's version is part of the
+//! tables. The leader raises it once all members support a newer one, and it never decreases. A feature is
+//! used only after the cluster reaches its version, so no member receives data that it cannot read. See
+//! `docs/design/formats.md`.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A version of the cluster. Also the format number of a log entry: that of the version which all its commands need.
+/// A cluster version. It doubles as the format number of a log entry, which is the highest version that any
+/// of the entry's commands requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterVersion(pub u8);
 
 impl ClusterVersion {
-    /// That of a new cluster, and of a node that announces none.
+    /// The version of a new cluster, also assumed for a node that announces none.
     pub const FIRST: Self = Self(1);
-    /// Brings the published addresses of members, spent node ids, and acknowledged alerts.
+    /// Adds published member addresses, retired node ids and alert acknowledgments.
     pub const SECOND: Self = Self(2);
-    /// Brings users.
+    /// Adds users.
     pub const THIRD: Self = Self(3);
-    /// Brings the body digests of registrations, and commands that are forwarded as they were encoded.
+    /// Adds registration body digests and the forwarding of already encoded commands.
     pub const FOURTH: Self = Self(4);
-    /// The newest that this build knows.
+    /// The highest version that this build supports.
     pub const KNOWN: Self = Self::FOURTH;
 
-    /// The version to raise a cluster to: the newest that all members know. `known`: of each member, learners too; `None`
-    /// for one that is not reached, which keeps the version where it is.
+    /// Returns the highest version that all members support, if it is above `self`.
+    ///
+    /// `known` has one item per member, including learners. An unreachable member is `None` and blocks the
+    /// upgrade.
     #[must_use]
     pub fn raised(self, known: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
         // `None` is less than any version.
         known.into_iter().min().flatten().filter(|lowest| *lowest > self)
     }
 
-    /// What a node needs that knows less than this.
+    /// Returns the advice for the operator of a node that does not support this version.
     #[must_use]
     pub fn build_needed(self) -> String {
         format!("run a build of raft-namesrv that knows version {self}, or a later one")
@@ -56,7 +61,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn the_lowest_member_decides_and_one_that_is_not_reached_keeps_the_version() {
+    fn oldest_or_unreachable_member_holds_back_the_version() {
         let raised = |from, known: &[u8]| {
             let known = known.iter().map(|known| (*known > 0).then_some(ClusterVersion(*known)));
             ClusterVersion(from).raised(known).map(|to| to.0)
@@ -64,14 +69,14 @@ mod tests {
         assert_eq!(raised(1, &[1, 1, 1]), None);
         assert_eq!(raised(1, &[2, 2, 1]), None);
         assert_eq!(raised(1, &[2, 3, 2]), Some(2));
-        assert_eq!(raised(1, &[3, 0, 3]), None, "not reached");
-        assert_eq!(raised(2, &[1, 1, 1]), None, "never down");
+        assert_eq!(raised(1, &[3, 0, 3]), None, "one member is unreachable");
+        assert_eq!(raised(2, &[1, 1, 1]), None, "never decreases");
         assert_eq!(raised(1, &[]), None);
     }
 
     proptest! {
         #[test]
-        fn a_cluster_is_raised_to_what_all_know_and_only_up(
+        fn version_only_rises_to_the_highest_common_one(
             from in 1u8..5,
             known in prop::collection::vec(prop::option::weighted(0.9, 1u8..6), 0..7),
         ) {

@@ -1,7 +1,7 @@
-//! Every change of the cluster's state, as data.
+//! Every change to the cluster state, as data.
 //!
-//! A [`Command`] is what a node proposes and what each node applies. Stored and sent forms are defined in
-//! [`crate::format`]; new variants of [`Change`] go at the end, fields are never reordered.
+//! One node proposes a [`Command`] and every node applies it. [`crate::format`] defines the disk and wire
+//! encoding. Add new [`Change`] variants at the end, and never reorder fields.
 
 use crate::user::User;
 use crate::{ClusterVersion, Position};
@@ -9,31 +9,32 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// A name or address as RocketMQ writes it: topic, broker name, cluster, `ip:port`. Never changed. Up to 23 bytes lie in
-/// the value itself; clones of a longer one share its text.
+/// An immutable RocketMQ name or address: a topic, broker name, cluster or `ip:port`. Up to 23 bytes are
+/// stored inline; clones of a longer name share one allocation.
 pub type Name = smol_str::SmolStr;
 
 /// A change, with its origin.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Command {
-    /// For display and the audit ring only; never decides anything.
+    /// Used only for display and the history. Never affects the outcome.
     pub origin: Origin,
-    /// What is to be changed.
+    /// The change to apply.
     pub change: Change,
 }
 
 /// Which node proposed a command, for which peer, and when. Display only.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Origin {
-    /// The node that proposed it.
+    /// Id of the proposing node.
     pub node: u64,
-    /// Address of the peer whose request it was, as `user@address` if it proved a user; empty when the node itself decided.
+    /// Address of the requesting peer, as `user@address` if it authenticated. Empty if the node acted on its
+    /// own.
     pub peer: Name,
-    /// Wall clock of the proposer, milliseconds since 1970.
+    /// The proposer's wall clock, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
 }
 
-/// What can be changed. One variant per kind of mutation; new ones go at the end, and need a later cluster version
+/// A mutation of the tables. New variants go at the end and require a new cluster version
 /// ([`Change::needs_version`]).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Change {
@@ -53,28 +54,31 @@ pub enum Change {
     DeleteKv(DeleteKv),
     /// UPDATE_NAMESRV_CONFIG (318).
     UpdateSettings(UpdateSettings),
-    /// The mass eviction guard began or ended: every later leader goes on with it.
+    /// Activates or deactivates the mass eviction guard. Replicated so that it survives leader changes.
     SetEvictionGuard(SetEvictionGuard),
-    /// The leader raises the cluster version, since all members know this one.
+    /// Raises the cluster version. The leader proposes this once all members support the new one.
     RaiseClusterVersion(ClusterVersion),
-    /// A member says where clients and operators reach it.
+    /// Publishes the addresses at which clients and operators reach a member.
     PublishAddresses(PublishAddresses),
-    /// An operator knows of an alert.
+    /// Records that an operator acknowledged an alert.
     AcknowledgeAlert(AcknowledgeAlert),
     /// The leader is about to remove or replace a member.
     RetireNode(RetireNode),
     /// An operator adds, changes or deletes a user.
     SetUser(SetUser),
-    /// REGISTER_BROKER with the digest of the request that it was parsed from: no node parses that request again.
+    /// REGISTER_BROKER plus the digest of the original request, so that no node has to parse that request
+    /// again.
     RegisterBrokerWithDigest(Box<Registration>, u128),
-    /// A kind that builds of the first version do not know. Only tests have it; it stays the last.
+    /// A test-only variant that version 1 builds do not support. It must stay last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
 }
 
 impl Change {
-    /// The cluster version from which on this kind of change may be in the log. The only place that says so: a new kind
-    /// needs a later version than all before, and the builds that know it raise [`ClusterVersion::KNOWN`].
+    /// Returns the lowest cluster version whose log may contain this change.
+    ///
+    /// This is the single source of that mapping. A new variant needs a version above all existing ones, and
+    /// the build that adds it raises [`ClusterVersion::KNOWN`].
     #[must_use]
     pub fn needs_version(&self) -> ClusterVersion {
         match self {
@@ -92,14 +96,15 @@ impl Change {
             }
             Self::SetUser(_) => ClusterVersion::THIRD,
             Self::RegisterBrokerWithDigest(..) => ClusterVersion::FOURTH,
-            // A node that does not know the version must not pass this entry.
+            // A node that does not support the version must stop at this entry.
             Self::RaiseClusterVersion(to) => *to,
             #[cfg(any(test, feature = "test-kit"))]
             Self::PutKvOfTheNextVersion(_) => ClusterVersion(2),
         }
     }
 
-    /// Roughly how many parts it has: what encoding it and comparing it with the tables takes.
+    /// Returns the approximate number of elements, a measure of the cost of encoding the change and comparing
+    /// it with the tables.
     #[must_use]
     pub fn parts(&self) -> usize {
         match self {
@@ -115,50 +120,50 @@ impl Change {
     }
 }
 
-/// A broker's version of its topic table. Compared for equality only, but for `state_version`.
+/// The version of a broker's topic table. Only `state_version` is ordered; the rest is compared for equality.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct DataVersion {
-    /// Raised by a controller when the group's master changes.
+    /// Incremented by a controller when the group's master changes.
     pub state_version: i64,
-    /// Milliseconds since 1970 on the broker's clock: an identity, not an order.
+    /// Milliseconds since the Unix epoch on the broker's clock. Identifies a version but does not order it.
     pub timestamp: i64,
-    /// Raised with each change of the table.
+    /// Incremented on every change to the table.
     pub counter: i64,
 }
 
-/// A registration of a broker, whole or as the difference to the applied table.
+/// A broker registration, either full or as a difference from the applied tables.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Registration {
     /// Cluster that the broker belongs to.
     pub cluster: Name,
-    /// Broker name: shared by a master and its slaves.
+    /// Broker name, shared by a master and its slaves.
     pub broker: Name,
-    /// Broker id: 0 is the master. Negative ids exist (DLedger candidates).
+    /// Broker id; 0 is the master. DLedger candidates use negative ids.
     pub id: i64,
     /// `ip:port` that clients connect to.
     pub address: Name,
-    /// `ip:port` that slaves replicate from; as sent, `None` when the header field is absent.
+    /// `ip:port` that slaves replicate from, as sent. `None` if the header field is absent.
     pub ha_address: Option<Name>,
     /// Zone (`__ZONE_NAME`), as sent.
     pub zone: Option<Name>,
-    /// Header `enableActingMaster`; `None` for brokers older than that field.
+    /// Header `enableActingMaster`; `None` for brokers that predate the field.
     pub acting_master: Option<bool>,
     /// Header `heartbeatTimeoutMillis`; `None` means the default of 120 s.
     pub heartbeat_timeout_ms: Option<i64>,
     /// Version of the topic table.
     pub data_version: DataVersion,
-    /// `None` keeps what is known, an empty list removes it.
+    /// Filter servers. `None` keeps the current list; an empty list removes it.
     pub filter_servers: Option<Vec<Name>>,
-    /// Topics: all of the body, or those that apply must look at (see `basis`). Sorted by name, no name twice.
+    /// All topics in the body, or only those that differ (see `basis`). Sorted by name, without duplicates.
     pub topics: Vec<TopicConfig>,
-    /// Whether `topics` is everything or a difference.
+    /// Whether `topics` is the full list or a difference.
     pub basis: Basis,
-    /// Static-topic infos of the body (5.x `topicQueueMappingInfoMap`): topic → info. Sorted by topic.
+    /// Static topic mappings by topic (`topicQueueMappingInfoMap` in 5.x), sorted by topic.
     pub static_infos: Vec<(Name, StaticTopicInfo)>,
 }
 
 impl Registration {
-    /// The whole registration of a master without topics and without any optional part.
+    /// Creates a full registration for a master with no topics and no optional fields.
     #[must_use]
     pub fn of_master(cluster: Name, broker: Name, address: Name) -> Self {
         Self {
@@ -179,19 +184,20 @@ impl Registration {
     }
 }
 
-/// What `Registration::topics` holds.
+/// Whether [`Registration::topics`] is the full list or a difference.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Basis {
     /// Every topic of the body.
     Whole,
-    /// The topics of the body whose queue data differ from, or are missing in, the table at a group version.
+    /// Only the topics whose queue data was different or missing in the tables at a given group version.
     Difference {
-        /// The group version that the difference was computed against. Apply answers `Conflict` on another.
+        /// The group version that the difference was computed against. Apply returns `Conflict` on a
+        /// mismatch.
         group_version: Position,
-        /// How many topics the body had.
+        /// Number of topics in the body.
         topic_count: u32,
-        /// Topics of this broker name in the table that the body lacks, sorted: removed only with
-        /// `deleteTopicWithBrokerRegistration`.
+        /// Sorted topics that the tables list for this broker name but the body does not. They are removed
+        /// only if `deleteTopicWithBrokerRegistration` is set.
         absent: Vec<Name>,
     },
 }
@@ -199,7 +205,7 @@ pub enum Basis {
 /// The part of a broker's topic configuration that a nameserver keeps.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TopicConfig {
-    /// Topic name; not checked in any way, may be empty.
+    /// Topic name. Not validated, and may be empty.
     pub topic: Name,
     /// Queues on this broker.
     pub queues: QueueConfig,
@@ -226,11 +232,11 @@ impl fmt::Display for QueueConfig {
 
 /// Broker id of a master.
 pub const MASTER_ID: i64 = 0;
-/// Timeout of a broker that names none, milliseconds.
+/// Heartbeat timeout for a broker that does not specify one, in milliseconds.
 pub const HEARTBEAT_TIMEOUT_DEFAULT_MS: u64 = 120_000;
-/// Write permission of a queue.
+/// Permission bit: the queue is writable.
 pub const PERM_WRITE: i32 = 1 << 1;
-/// Read permission of a queue.
+/// Permission bit: the queue is readable.
 pub const PERM_READ: i32 = 1 << 2;
 
 /// Mapping of a static topic's logical queues on one broker (5.x).
@@ -238,7 +244,7 @@ pub const PERM_READ: i32 = 1 << 2;
 pub struct StaticTopicInfo {
     /// `topic`, as sent.
     pub topic: Option<Name>,
-    /// `bname`: the broker name under which the info is kept.
+    /// `bname`: the broker name under which the mapping is stored.
     pub broker: Option<Name>,
     /// `totalQueues`.
     pub total_queues: i32,
@@ -255,25 +261,25 @@ pub struct StaticTopicInfo {
 /// Removes several brokers in one entry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RemoveBrokers {
-    /// Which, and why.
+    /// The brokers to remove.
     pub brokers: Vec<Removal>,
-    /// The term in which expiry or disconnect was decided; apply ignores the command in an entry of another
-    /// term. `None` for removals that a request asks for.
+    /// The term in which the leader decided on the expiry or disconnect. Apply ignores the command if its
+    /// entry has a different term. `None` for explicitly requested removals.
     pub decided_in_term: Option<u64>,
 }
 
 /// One broker to remove.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Removal {
-    /// Cluster that the request named; a wrong one does not matter.
+    /// The cluster named in the request. The removal applies even if this is wrong.
     pub cluster: Name,
     /// Broker name.
     pub broker: Name,
-    /// Address.
+    /// The broker's `ip:port`.
     pub address: Name,
-    /// Only this incarnation is removed. `None` until the leader has filled it in (removals that a request asks for).
+    /// Only this incarnation is removed. For a requested removal, `None` until the leader fills it in.
     pub incarnation: Option<Position>,
-    /// Why.
+    /// Reason for the removal.
     pub cause: Cause,
 }
 
@@ -282,30 +288,30 @@ pub struct Removal {
 pub enum Cause {
     /// UNREGISTER_BROKER.
     Asked,
-    /// Its last connection was closed by the peer.
+    /// The peer closed the broker's last connection.
     Disconnected,
-    /// Without a heartbeat for longer than its timeout.
+    /// No heartbeat arrived within the broker's timeout.
     Expired {
-        /// Time since its last heartbeat, milliseconds.
+        /// Time since the last heartbeat, in milliseconds.
         idle_ms: u64,
     },
 }
 
-/// Registers one topic on brokers that are known.
+/// Registers one topic on already registered brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RegisterTopic {
-    /// Topic.
+    /// Topic name.
     pub topic: Name,
-    /// Queues per broker name, in the order of the request.
+    /// Queues per broker name, in request order.
     pub queues: Vec<(Name, QueueConfig)>,
 }
 
 /// Deletes a topic everywhere, or on the brokers of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct DeleteTopic {
-    /// Topic.
+    /// Topic name.
     pub topic: Name,
-    /// Only on brokers of this cluster.
+    /// Restricts the deletion to brokers of this cluster.
     pub cluster: Option<Name>,
 }
 
@@ -314,45 +320,45 @@ pub struct DeleteTopic {
 pub struct SetWritePermission {
     /// Broker name.
     pub broker: Name,
-    /// `true`: perm becomes 6. `false`: perm loses the write bit.
+    /// `true` sets the permission to 6 (read and write); `false` clears the write bit.
     pub writable: bool,
 }
 
 /// Sets a KV entry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PutKv {
-    /// Namespace.
+    /// KV namespace.
     pub namespace: Name,
-    /// Key.
+    /// Key within the namespace.
     pub key: Name,
-    /// Value; a null is kept, reads as not found and is left out of lists.
+    /// The value. A null is stored, but reads as not found and is omitted from listings.
     pub value: Option<Name>,
 }
 
-/// Deletes a KV entry; an emptied namespace stays known.
+/// Deletes a KV entry. The namespace remains even if it becomes empty.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct DeleteKv {
-    /// Namespace.
+    /// KV namespace.
     pub namespace: Name,
-    /// Key.
+    /// Key within the namespace.
     pub key: Name,
 }
 
-/// Changes replicated settings, all of them or none.
+/// Updates replicated settings atomically.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct UpdateSettings {
-    /// Java property names and texts, as sent, black-listed and node settings already taken out.
+    /// Java property names and values as sent, minus blacklisted keys and node settings.
     pub properties: Vec<(Name, Name)>,
 }
 
-/// Switches the mass eviction guard of the whole cluster.
+/// Turns the cluster-wide mass eviction guard on or off.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SetEvictionGuard {
-    /// Whether it holds removals back from now on.
+    /// Whether the guard holds back removals.
     pub active: bool,
 }
 
-/// Where clients and operators reach a member. Its peer address is a part of Raft's membership.
+/// Where clients and operators reach a member. Its peer address is part of the Raft membership instead.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MemberAddresses {
     /// `host:port` of its RocketMQ port.
@@ -364,39 +370,41 @@ pub struct MemberAddresses {
 /// Records the addresses of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PublishAddresses {
-    /// The member.
+    /// The member's node id.
     pub node: u64,
-    /// Its addresses.
+    /// The addresses to publish.
     pub addresses: MemberAddresses,
-    /// Nodes that are no members any more: apply does not know the membership, and forgets their addresses this way.
+    /// Former members whose addresses should be dropped. Listed here because apply cannot see the membership.
     pub former_members: Vec<u64>,
 }
 
-/// Acknowledges an alert for a time, or takes that back.
+/// Acknowledges an alert until a given time, or revokes the acknowledgment.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AcknowledgeAlert {
     /// Key of the alert.
     pub key: Name,
-    /// Until when, milliseconds since 1970; readers compare it with their clock. `None` takes it back.
+    /// Expiry in milliseconds since the Unix epoch, which readers compare with their own clock. `None`
+    /// revokes the acknowledgment.
     pub until_unix_ms: Option<u64>,
 }
 
-/// Spends the id of a member. Raft's membership forgets a node that is removed; this stays.
+/// Permanently retires a member's id. The Raft membership forgets a removed node, but this record stays.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RetireNode {
-    /// The member.
+    /// The member's node id.
     pub node: u64,
-    /// The node that takes its place: by this a later leader finishes the replacement.
+    /// The replacement node, recorded so that a later leader can finish the replacement.
     pub successor: Option<u64>,
 }
 
 /// Adds, changes or deletes a user.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SetUser {
-    /// The name under which the user signs.
+    /// The name that the user signs requests with.
     pub access_key: Name,
     /// `None` deletes the user.
     pub user: Option<User>,
-    /// Whether the last user may go, which opens the port to all. Apply decides that, since deletions may come together.
+    /// Allows deleting the last user, which opens the port to everyone. Apply enforces this because deletions
+    /// can be concurrent.
     pub force: bool,
 }

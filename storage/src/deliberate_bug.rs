@@ -1,22 +1,23 @@
-//! Deliberate bugs, which prove that the simulation catches what it claims to (`docs/design/deliberate-bugs.md`).
+//! Deliberate bugs that prove the simulation catches what it claims to (`docs/design/deliberate-bugs.md`).
 //!
-//! Only the feature `test-kit` has the switch, and only dev-dependencies enable that. Otherwise [`Bug::is_on`] is the
-//! constant `false`. The switch is a function call, so no flag, variable or request can reach it in any build.
+//! They can be enabled only with the `test-kit` feature, which only dev-dependencies turn on. Without it,
+//! [`Bug::is_on`] is the constant `false`. Enabling a bug takes a function call, so no flag, environment
+//! variable or request can do it in any build.
 
 /// A bug that a test can switch on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bug {
     /// The leader acknowledges KV writes as soon as it has proposed them.
     AcknowledgeBeforeQuorum,
-    /// The leader answers that a write changes nothing without confirming that it still leads.
+    /// The leader reports a write as a no-op without confirming its leadership.
     NoOpOnLease,
-    /// The route cache ignores changes of brokers and topics.
+    /// The route cache ignores broker and topic changes.
     StaleRouteCache,
-    /// No registration counts as late.
+    /// Late registrations are not detected.
     LateRegistration,
-    /// A removal applies to whichever process has the broker's address now.
+    /// A removal ignores the incarnation and hits whichever process holds the broker's address.
     RemovalWithoutIncarnation,
-    /// Liveness is not told of closed connections.
+    /// Liveness is not notified of closed connections.
     LostDisconnect,
     /// The log acknowledges votes without a sync.
     SkippedVoteSync,
@@ -29,12 +30,12 @@ thread_local! {
 
 #[cfg(feature = "test-kit")]
 impl Bug {
-    /// Switches it on for the current thread, on which a simulation runs all its nodes.
+    /// Enables the bug on the current thread. A simulation runs all its nodes on one thread.
     pub fn switch_on(self) {
         ON.set(Some(self));
     }
 
-    /// Whether the current thread has switched it on.
+    /// Returns whether the bug is enabled on the current thread.
     #[must_use]
     pub fn is_on(self) -> bool {
         ON.get() == Some(self)
@@ -43,7 +44,7 @@ impl Bug {
 
 #[cfg(not(feature = "test-kit"))]
 impl Bug {
-    /// Never, in this build.
+    /// Always `false` without the `test-kit` feature.
     #[must_use]
     pub const fn is_on(self) -> bool {
         false

@@ -1,4 +1,4 @@
-//! Commands as the bytes of a log entry: behind the cluster version that they need, as format number.
+//! Encodes commands as a log entry. The entry's format number is the cluster version that they require.
 
 use crate::command::Command;
 use crate::format::{self, FormatError};
@@ -7,39 +7,40 @@ use bytes::Bytes;
 
 const WHAT: &str = "log entry";
 
-/// The bytes of an entry with these commands.
+/// Encodes `commands` as a log entry.
 ///
 /// # Errors
-/// They are too many bytes.
+/// Fails if the entry is too large.
 pub fn encode(commands: &[Command]) -> Result<Vec<u8>, FormatError> {
     format::encode_as(needed_by(commands).0, WHAT, &commands)
 }
 
-/// The same bytes as [`encode`] gives, of commands whose changes [`format::encode`] has encoded already.
+/// Like [`encode`], but reuses `changes` that were already encoded with [`format::encode`].
 ///
 /// # Errors
-/// An origin is too many bytes.
+/// Fails if an origin is too large.
 pub fn join(commands: &[Command], changes: &[Bytes]) -> Result<Vec<u8>, FormatError> {
     let mut bytes = format::encode_as(needed_by(commands).0, WHAT, &(commands.len() as u64))?;
     bytes.reserve(changes.iter().map(Bytes::len).sum());
     for (command, change) in commands.iter().zip(changes) {
         for part in [&format::encode(WHAT, &command.origin)?[..], change] {
-            // Without its own format number.
+            // Skip the part's own format number.
             bytes.extend_from_slice(part.get(1..).unwrap_or_default());
         }
     }
     Ok(bytes)
 }
 
-/// The commands of an entry. `known`: the newest cluster version that the reader knows.
+/// Decodes a log entry. `known` is the highest cluster version that the reader supports.
 ///
 /// # Errors
-/// The entry needs a later version ([`FormatError::Version`]), or is damaged.
+/// Fails if the entry requires a newer version ([`FormatError::Version`]) or is corrupt.
 pub fn decode(bytes: &[u8], known: ClusterVersion) -> Result<Vec<Command>, FormatError> {
     let commands: Vec<Command> = format::decode_up_to(known.0, WHAT, bytes)?;
-    let (needed, stated) = (needed_by(&commands), needed_version(bytes));
+    let needed = needed_by(&commands);
+    let stated = needed_version(bytes);
     if needed > stated {
-        let reason = format!("it states cluster version {stated}, and its commands need {needed}");
+        let reason = format!("it declares cluster version {stated}, but its commands need {needed}");
         return Err(FormatError::Broken { what: WHAT, reason });
     }
     Ok(commands)
@@ -49,13 +50,13 @@ fn needed_by(commands: &[Command]) -> ClusterVersion {
     commands.iter().map(|command| command.change.needs_version()).max().unwrap_or_default()
 }
 
-/// The cluster version that an entry with these bytes needs.
+/// Returns the cluster version that an encoded entry requires.
 #[must_use]
 pub fn needed_version(bytes: &[u8]) -> ClusterVersion {
     bytes.first().map_or(ClusterVersion::FIRST, |format| ClusterVersion(*format))
 }
 
-/// Why a node that knows versions up to `known` does not take an entry.
+/// Returns the error message for an entry that requires a version newer than `known`.
 #[must_use]
 pub fn not_known(id: LogId, needed: ClusterVersion, known: ClusterVersion) -> String {
     let advice = needed.build_needed();
@@ -73,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn joined_changes_are_the_bytes_of_their_entry() {
+    fn join_matches_encode() {
         for count in [0, 1, 250, 251, 512] {
             let delete = |n: u64| DeleteKv { namespace: "n".into(), key: n.to_string().into() };
             let origin = |n| Origin { node: n, peer: "a:1".into(), unix_ms: n << 32 };
@@ -89,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_has_the_version_of_the_latest_of_its_commands() {
+    fn entry_version_is_the_highest_of_its_commands() {
         let old = || command(Change::DeleteKv(DeleteKv { namespace: "n".into(), key: "k".into() }));
         let put = PutKv { namespace: "n".into(), key: "k".into(), value: None };
         let batch = [old(), command(Change::PutKvOfTheNextVersion(put)), old()];
@@ -103,13 +104,13 @@ mod tests {
     }
 
     #[test]
-    fn the_raise_of_the_version_stops_a_node_that_does_not_know_it() {
+    fn version_raise_stops_a_node_that_does_not_support_it() {
         let bytes = encode(&[command(Change::RaiseClusterVersion(ClusterVersion(7)))]).unwrap();
         assert!(matches!(decode(&bytes, ClusterVersion(6)), Err(FormatError::Version { found: 7, .. })));
         assert!(decode(&bytes, ClusterVersion(7)).is_ok());
         assert!(decode(&[0, 0], ClusterVersion(7)).is_err(), "there is no version 0");
         let understated = [&[1], &bytes[1..]].concat();
         let refused = decode(&understated, ClusterVersion(6)).unwrap_err().to_string();
-        assert!(refused.contains("it states cluster version 1, and its commands need 7"), "{refused}");
+        assert!(refused.contains("it declares cluster version 1, but its commands need 7"), "{refused}");
     }
 }

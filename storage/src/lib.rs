@@ -1,4 +1,4 @@
-//! What a raft-namesrv cluster remembers.
+//! The replicated state machine of raft-namesrv, with its log and snapshots.
 //!
 //! ```text
 //! Command ──▶ log (own write-ahead log) ──▶ RouteInfo::apply ──▶ Outcome
@@ -6,19 +6,21 @@
 //!                                              └─▶ snapshots (sled)
 //! ```
 //!
-//! - [`command`]: every change of the cluster's state as data; [`Outcome`] is what it came to.
-//! - [`cluster_version`]: which kinds of them may be in the log; [`entry`]: commands as the bytes of a log entry.
+//! - [`command`]: every state change as data; [`Outcome`] is the result of applying one.
+//! - [`cluster_version`]: which commands the log may contain; [`entry`]: their encoding as a log entry.
 //! - [`user`]: users, roles and secrets.
-//! - [`removed`]: registrations that a removal on its way into the tables concerns.
-//! - [`route_info`]: the tables of a nameserver, with `apply` as the only door to change them.
-//! - [`log`]: entries, vote and bookkeeping, synced before they are acknowledged; [`log_place`]: a place in its files.
-//! - [`snapshots`]: whole states, so that the log can be purged; [`backup`]: a whole state as one file.
-//! - [`directory`]: a node's data directory, locked and checked by its [`marker`].
-//! - [`mod@format`]: how all of this becomes bytes; the only file that names bincode.
-//! - [`limits`]: how large all of this may be, in one table.
-//! - [`runtime`], [`files`]: wall clock, randomness and files behind small traits, so that a simulation can own them.
+//! - [`removed`]: detects registrations that race with a pending removal.
+//! - [`route_info`]: the state machine, that is, the nameserver tables, which only `apply` can change.
+//! - [`log`]: entries, vote and metadata, synced before they are acknowledged; [`log_place`]: a location in
+//!   the log files.
+//! - [`snapshots`]: full states, so that the log can be purged; [`backup`]: a full state in a single file.
+//! - [`directory`]: a node's data directory, locked and validated against its [`marker`].
+//! - [`mod@format`]: serialization; the only module that uses bincode.
+//! - [`limits`]: the size limits.
+//! - [`runtime`], [`files`]: wall clock, randomness and files behind small traits that a simulation can
+//!   replace.
 //!
-//! This crate knows no network and no consensus.
+//! This crate contains no networking and no consensus code.
 
 #![forbid(unsafe_code)]
 

@@ -1,97 +1,106 @@
-//! The limits of sizes, all in one place: what a client may name, what a command, an entry, a message between nodes, a
-//! record of the log and of a snapshot may hold. Bytes, unless a name says otherwise.
+//! Size limits for client input, commands, entries, peer messages, and log and snapshot records. All are in
+//! bytes unless the name indicates otherwise.
 //!
 //! ```text
 //! names, values ─▶ command ─▶ entry ─▶ peer frame
 //!   (the edge)    (proposer)  (batcher)    └─▶ value (what is encoded at all) = log record ─▶ snapshot record
 //! ```
-//! To ensure correctness: each limit leaves room for the one before it. So what the edge took goes through all the
-//! rest, and what is committed can be applied, stored and sent. The assertions below hold that order.
+//! Each limit leaves headroom above the previous one, so a request accepted at the edge passes every later
+//! stage, and a committed entry can always be applied, stored and sent. The assertions below enforce this.
 //!
-//! The limits of names hold for what requests add. They never hold in apply, nor for requests that take something away:
-//! a log or a snapshot with longer names is read, and such names can be removed.
+//! Name limits apply only to requests that add data, never to deletions or in apply. A log or snapshot with
+//! longer names therefore still loads, and those names can be removed.
 
-/// Largest frame of a client in either direction, with its length field: what RocketMQ's own clients and brokers take.
+/// Maximum client frame in either direction, including the length field. Matches RocketMQ's clients and
+/// brokers.
 pub const CLIENT_FRAME_BYTES_MAX: usize = 16 << 20;
 
-/// Largest header of a client's frame: its length has three bytes.
+/// Maximum header of a client frame, whose length field has three bytes.
 pub const CLIENT_HEADER_BYTES_MAX: usize = (1 << 24) - 1;
-/// KV entries in a reply: the header has room beside them.
+/// Maximum size of the KV entries in a reply. The rest of the frame is reserved for the header.
 pub const KV_REPLY_BYTES_MAX: usize = CLIENT_FRAME_BYTES_MAX - (1 << 20);
 
-/// A topic. RocketMQ's tools take 127 characters; but names that brokers make (`%RETRY%` and a group, light message
-/// queues) are longer, so this is thirty times as much.
+/// Maximum topic name. RocketMQ's tools accept 127 characters, but broker-generated names (`%RETRY%` plus a
+/// group, light message queues) are longer, so this allows about thirty times that.
 pub const TOPIC_BYTES_MAX: usize = 4 << 10;
-/// A broker name, zone, HA address, filter server, and the scope of a static topic. A name of a host has at most 253.
+/// Maximum broker name, zone, HA address, filter server or static topic scope. Hostnames have at most 253
+/// bytes.
 pub const NAME_BYTES_MAX: usize = 1 << 10;
-/// A broker's cluster name and address together. Nodes report them to the leader with each heartbeat.
+/// Maximum combined size of a broker's cluster name and address, which nodes send to the leader with every
+/// heartbeat.
 pub const BROKER_KEY_BYTES_MAX: usize = 1 << 10;
-/// A KV namespace, and a key. Keys of ORDER_TOPIC_CONFIG are topics.
+/// Maximum KV namespace name or key. The keys in ORDER_TOPIC_CONFIG are topic names.
 pub const KV_NAME_BYTES_MAX: usize = TOPIC_BYTES_MAX;
-/// A KV value.
+/// Maximum KV value.
 pub const KV_VALUE_BYTES_MAX: usize = 1 << 20;
-/// All keys and values of a KV namespace, as [`json_bytes_max`] counts them: each reply that carries the namespace fits
-/// a client's frame.
+/// Maximum total of a KV namespace's keys and values, as counted by [`json_bytes_max`]. Ensures that any
+/// reply containing the namespace fits in a client frame.
 pub const KV_NAMESPACE_BYTES_MAX: usize = 8 << 20;
-/// KV namespaces: a count, since each has a name of bounded length. RocketMQ has a handful. An emptied one stays known.
+/// Maximum number of KV namespaces, including emptied ones. A count suffices because their names are bounded.
+/// RocketMQ uses only a handful.
 pub const KV_NAMESPACES_MAX: usize = 1_024;
-/// Users of the RocketMQ port.
+/// Maximum number of users of the RocketMQ port.
 pub const USERS_MAX: usize = 10_000;
-/// An access key or a secret key of a user.
+/// Maximum access key or secret key.
 pub const USER_KEY_BYTES_MAX: usize = 128;
-/// The text of one UPDATE_NAMESRV_CONFIG. All settings of a Java nameserver together take about 2 KiB.
+/// Maximum body of an UPDATE_NAMESRV_CONFIG request. A full Java nameserver configuration is about 2 KiB.
 pub const SETTINGS_TEXT_BYTES_MAX: usize = 64 << 10;
 
-/// An operator alert.
+/// Maximum text of an operator alert.
 pub const ALERT_BYTES_MAX: usize = 2 << 10;
 
-/// Broker names of a cluster of nodes, and brokers of one name: a count, since each has a name of bounded length, and a
-/// record of a snapshot holds as many as there are.
+/// Maximum number of broker names, and of brokers per name. A single snapshot record can list all of them; a
+/// count suffices because their names are bounded.
 pub const BROKERS_MAX: usize = 32_768;
 
-/// A command with its origin, encoded. Larger than a client's frame: compressed registrations grow.
+/// Maximum encoded command, including its origin. Larger than a client frame because compressed registrations
+/// expand.
 pub const COMMAND_BYTES_MAX: usize = 24 << 20;
-/// The commands of an entry that several share, encoded.
+/// Maximum encoded size of the commands batched into one entry.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
-/// A command above it is an entry of its own.
+/// A command larger than this gets its own entry.
 pub const ALONE_BYTES: usize = 256 << 10;
-/// Commands on their way at a node, encoded: those above [`ALONE_BYTES`], and as much again of the others.
+/// Maximum encoded size of a node's in-flight commands. Applies separately to commands above [`ALONE_BYTES`]
+/// and to the rest.
 pub const PROPOSED_BYTES_MAX: usize = 8 << 20;
-/// An entry, encoded: a number of commands, and the commands.
+/// Maximum encoded entry: the command count followed by the commands.
 pub const ENTRY_BYTES_MAX: usize = COMMAND_BYTES_MAX + ENCODING_BYTES;
-/// Entries that are read, and sent to a peer, at once; a single entry may be larger.
+/// Maximum size of the entries read and sent to a peer at once. A single entry may exceed it.
 pub const APPEND_BYTES_MAX: usize = 4 << 20;
-/// A chunk of a snapshot, compressed.
+/// Maximum compressed snapshot chunk.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 64 << 10;
-/// Bytes of a snapshot in a message to a peer; one more chunk may follow.
+/// Target size of a snapshot message to a peer. It may be exceeded by one chunk.
 pub const SNAPSHOT_MESSAGE_BYTES: usize = APPEND_BYTES_MAX / 4;
-/// A frame between nodes after the handshake.
+/// Maximum peer frame after the handshake.
 pub const PEER_FRAME_BYTES_MAX: usize = 32 << 20;
-/// What is encoded at all, without its format number ([`crate::format`]): a message, an entry, a record of a snapshot.
+/// Maximum size of any encoded value (message, entry or snapshot record), excluding its format number. See
+/// [`crate::format`].
 pub const VALUE_BYTES_MAX: usize = 64 << 20;
-/// The payload of a record of the log.
+/// Maximum payload of a log record.
 pub const LOG_PAYLOAD_BYTES_MAX: usize = VALUE_BYTES_MAX + 1;
-/// A record of a snapshot with its format number.
+/// Maximum snapshot record, including its format number.
 pub const SNAPSHOT_RECORD_BYTES_MAX: usize = VALUE_BYTES_MAX + 1;
 
-/// The history as [`crate::route_info`] counts it. Ten thousand changes with names of usual length take a quarter.
+/// Maximum size of the history, as counted by [`crate::route_info`]. Ten thousand changes with typical names
+/// use a quarter of it.
 pub const HISTORY_BYTES_MAX: usize = 16 << 20;
-/// A name in the history. A longer one, of a log that was written without limits of names, is shortened.
+/// Maximum name in the history. Longer names, which come from logs written without name limits, are
+/// truncated.
 pub const HISTORY_NAME_BYTES_MAX: usize = TOPIC_BYTES_MAX;
 
-/// What encodings add around names and payloads: numbers, lengths, variants.
+/// Allowance for encoding overhead around names and payloads: numbers, lengths and variant tags.
 const ENCODING_BYTES: usize = 1 << 10;
-/// Entries of one message take so much each beside their payload; a message has at most 1,024.
+/// Overhead of an append message: up to 1,024 entries at 64 bytes each.
 const APPEND_OVERHEAD_BYTES: usize = 1_024 * 64;
 
 const _: () = {
-    // The edge: a frame of a client becomes a command, and a reply fits a frame.
+    // Edge: a client frame fits in a command, and a reply fits in a frame.
     assert!(CLIENT_FRAME_BYTES_MAX < COMMAND_BYTES_MAX);
     assert!(BROKER_KEY_BYTES_MAX <= NAME_BYTES_MAX && NAME_BYTES_MAX <= TOPIC_BYTES_MAX);
     assert!(6 * KV_VALUE_BYTES_MAX + 6 * KV_NAME_BYTES_MAX < KV_NAMESPACE_BYTES_MAX);
     assert!(KV_NAMESPACE_BYTES_MAX < KV_REPLY_BYTES_MAX && KV_REPLY_BYTES_MAX < CLIENT_FRAME_BYTES_MAX);
     assert!(6 * KV_VALUE_BYTES_MAX + (1 << 20) < CLIENT_HEADER_BYTES_MAX);
-    // The log: a command fits an entry, an entry a message, a message and an entry what is encoded at all.
+    // Log: a command fits in an entry, an entry in a message, and both in an encoded value.
     assert!(ALONE_BYTES < BATCH_BYTES_MAX && BATCH_BYTES_MAX < COMMAND_BYTES_MAX);
     assert!(KV_VALUE_BYTES_MAX + 2 * KV_NAME_BYTES_MAX + ENCODING_BYTES < COMMAND_BYTES_MAX);
     assert!(ENTRY_BYTES_MAX + ENCODING_BYTES < PEER_FRAME_BYTES_MAX);
@@ -99,23 +108,24 @@ const _: () = {
     assert!(SNAPSHOT_MESSAGE_BYTES + SNAPSHOT_CHUNK_BYTES_MAX + ENCODING_BYTES < PEER_FRAME_BYTES_MAX);
     assert!(PEER_FRAME_BYTES_MAX <= VALUE_BYTES_MAX);
     assert!(ENTRY_BYTES_MAX < LOG_PAYLOAD_BYTES_MAX && VALUE_BYTES_MAX < LOG_PAYLOAD_BYTES_MAX);
-    // Snapshots: a part of a command, or a name of every broker (those of the entries in flight included).
+    // Snapshots: a record holds part of a command, or one name per broker (including brokers in in-flight
+    // entries).
     assert!(COMMAND_BYTES_MAX + ENCODING_BYTES < VALUE_BYTES_MAX);
     assert!((BROKERS_MAX + 4_096) * (NAME_BYTES_MAX + 64) < VALUE_BYTES_MAX);
     assert!(VALUE_BYTES_MAX < SNAPSHOT_RECORD_BYTES_MAX && SNAPSHOT_RECORD_BYTES_MAX < u32::MAX as usize);
     assert!(HISTORY_NAME_BYTES_MAX >= TOPIC_BYTES_MAX && HISTORY_NAME_BYTES_MAX >= KV_NAME_BYTES_MAX);
 };
 
-/// At most so many bytes does a text take in JSON, however its characters are escaped, with quotes and a separator.
+/// Returns an upper bound on the JSON size of `text` under any escaping, including quotes and a separator.
 #[must_use]
 pub fn json_bytes_max(text: &str) -> usize {
-    let of_byte = |byte: u8| match byte {
+    let escaped_len = |byte: u8| match byte {
         b'"' | b'\\' | b'/' => 2,
         // `\u0000`
         0..b' ' | 0x7f => 6,
-        // Two bytes or more make one character or two UTF-16 units.
+        // A multibyte character escapes to at most 3 bytes per input byte, even as a surrogate pair.
         0x80.. => 3,
         _ => 1,
     };
-    3 + text.bytes().map(of_byte).sum::<usize>()
+    3 + text.bytes().map(escaped_len).sum::<usize>()
 }

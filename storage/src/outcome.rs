@@ -1,4 +1,4 @@
-//! The outcome of a command, and the events of applying it.
+//! The outcome of a command and the events emitted while applying it.
 
 use crate::Position;
 use crate::command::{Cause, Name, QueueConfig};
@@ -8,39 +8,39 @@ use serde::{Deserialize, Serialize};
 /// The outcome of applying a command. Sent back to the node that proposed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// Done, or nothing was to do. For counts see the other variants.
+    /// The command succeeded, possibly as a no-op. Commands that return a count use other variants.
     Done {
         /// Whether any table changed.
         changed: bool,
     },
-    /// A registration lost against a higher `stateVersion` at its id: success without values.
+    /// Another broker holds this id with a higher `stateVersion`. The reply is a success with no values.
     Outdated,
-    /// A first registration with exactly one topic: `register broker failed`.
+    /// A first registration had exactly one topic. The reply is `register broker failed`.
     SingleTopic,
-    /// A difference was computed against another group version than the table's.
+    /// The difference was computed against a group version that is not the current one.
     Conflict {
-        /// The table's group version ([`crate::RouteInfo::group_version`]).
+        /// The current group version ([`crate::RouteInfo::group_version`]).
         group_version: Position,
     },
-    /// REGISTER_TOPIC named a broker name that is not registered; nothing was changed.
+    /// REGISTER_TOPIC referred to an unregistered broker name. Nothing was changed.
     UnknownBroker {
-        /// The first such name.
+        /// The first unregistered name.
         broker: Name,
     },
-    /// WIPE / ADD write permission.
+    /// Result of wiping or adding write permission.
     Topics {
-        /// Topics of that broker name, changed or not.
+        /// Number of topics on the broker name, whether or not they changed.
         count: u32,
     },
-    /// RemoveBrokers.
+    /// Result of `RemoveBrokers`.
     Removed {
-        /// How many brokers went.
+        /// Number of brokers removed.
         count: u32,
     },
 }
 
 impl Outcome {
-    /// Whether the command was refused and changed nothing.
+    /// Returns whether the command was rejected without changing anything.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
         matches!(
@@ -50,149 +50,150 @@ impl Outcome {
     }
 }
 
-/// Something that apply did. Liveness, logs, notices and metrics get it after the tables are visible.
+/// An effect of applying a command. Delivered to liveness, logging, notifications and metrics once the new
+/// tables are visible.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// A broker's registration was created or changed: it has a new incarnation.
+    /// A broker's registration was created or changed, so it has a new incarnation.
     BrokerRegistered {
-        /// Cluster.
+        /// Cluster name.
         cluster: Name,
         /// Broker name.
         broker: Name,
         /// Broker id.
         id: i64,
-        /// Address.
+        /// The broker's `ip:port`.
         address: Name,
-        /// HA address.
+        /// `ip:port` that slaves replicate from.
         ha_address: Option<Name>,
         /// Whether this (cluster, address) was not live before.
         first: bool,
     },
-    /// A broker left the tables.
+    /// A broker was removed from the tables.
     BrokerRemoved {
-        /// Cluster of its live entry.
+        /// The cluster that it was registered in.
         cluster: Name,
         /// Broker name.
         broker: Name,
         /// Broker id.
         id: i64,
-        /// Address.
+        /// The broker's `ip:port`.
         address: Name,
-        /// The incarnation that went.
+        /// The removed incarnation.
         incarnation: Position,
-        /// Why.
+        /// Reason for the removal.
         cause: RemovedBy,
     },
-    /// The last id of a broker name went, and the name with it.
+    /// A broker name was removed along with its last broker.
     NameGone {
-        /// Cluster.
+        /// Cluster name.
         cluster: Name,
         /// Broker name.
         broker: Name,
     },
-    /// The last broker name of a cluster went.
+    /// A cluster was removed along with its last broker name.
     ClusterGone {
-        /// Cluster.
+        /// Cluster name.
         cluster: Name,
     },
     /// A topic appeared on a broker name.
     TopicNew {
-        /// Topic.
+        /// Topic name.
         topic: Name,
         /// Broker name.
         broker: Name,
-        /// Its queues.
+        /// The topic's queues on that broker name.
         queues: QueueConfig,
-        /// Whether an operator had deleted it before and the broker brought it back.
+        /// Whether the broker brought back a topic that an operator had deleted.
         resurrected: bool,
     },
     /// A topic's queues on a broker name changed.
     TopicChanged {
-        /// Topic.
+        /// Topic name.
         topic: Name,
         /// Broker name.
         broker: Name,
-        /// Before.
+        /// The previous queues.
         old: QueueConfig,
-        /// After.
+        /// The new queues.
         new: QueueConfig,
     },
-    /// A topic left a broker name (or all, with `broker` `None`).
+    /// A topic was removed from one broker name or from all.
     TopicGone {
-        /// Topic.
+        /// Topic name.
         topic: Name,
-        /// Broker name.
+        /// The broker name, or `None` for all.
         broker: Option<Name>,
     },
-    /// Write permission of all topics of a broker name changed.
+    /// The write permission of a broker name's topics changed.
     PermissionChanged {
         /// Broker name.
         broker: Name,
-        /// Whether its queues are writable now.
+        /// Whether the queues are writable after the change.
         writable: bool,
-        /// Why.
+        /// Reason for the change.
         why: PermissionCause,
-        /// How many topics changed.
+        /// Number of topics changed.
         topics: u32,
     },
-    /// The lowest id of a broker name changed: NOTIFY_MIN_BROKER_ID_CHANGE is due.
+    /// The lowest id of a broker name changed, so NOTIFY_MIN_BROKER_ID_CHANGE must be sent.
     MinBrokerIdChanged {
         /// Broker name.
         broker: Name,
-        /// The lowest id now.
+        /// The new lowest id.
         min_id: i64,
-        /// Its address.
+        /// Address of the broker with that id.
         min_address: Name,
-        /// A lower id registered: its HA address goes into the notice.
+        /// If a lower id registered, its HA address.
         ha_address: Option<Name>,
-        /// The lowest id left: its address goes into the notice.
+        /// If the lowest id left, its address.
         offline_address: Option<Name>,
-        /// Addresses of the brokers that get the notice.
+        /// Addresses of the brokers to notify.
         targets: Vec<Name>,
     },
-    /// Two brokers claim one place. Counted, and logged once per change.
+    /// Two brokers claim the same identity. Counted and logged once per change.
     Conflict {
-        /// What they claim.
+        /// The kind of conflict.
         kind: ConflictKind,
         /// Broker name.
         broker: Name,
-        /// The id claimed.
+        /// The contested broker id.
         id: i64,
-        /// The broker that had it: address (and cluster).
+        /// The existing broker, as `address (cluster)`.
         holder: Name,
-        /// The broker that claims it.
+        /// The registering broker, in the same form.
         claimant: Name,
     },
     /// A KV entry was put or deleted.
     KvChanged {
-        /// Namespace.
+        /// KV namespace.
         namespace: Name,
-        /// Key.
+        /// Key within the namespace.
         key: Name,
         /// Whether it was deleted.
         deleted: bool,
     },
     /// Settings changed.
     SettingsChanged {
-        /// Name, old text, new text.
+        /// Name, old value and new value of each changed setting.
         changes: Vec<(Name, Name, Name)>,
     },
-    /// The mass eviction guard began or ended.
+    /// The mass eviction guard was activated or deactivated.
     EvictionGuardChanged {
-        /// Whether it holds removals back now.
+        /// Whether the guard holds back removals.
         active: bool,
     },
     /// A user was added, changed or deleted.
     UserChanged {
-        /// Its access key.
+        /// The user's access key.
         access_key: Name,
-        /// Its role now; `None` when it was deleted.
+        /// The new role, or `None` if the user was deleted.
         role: Option<Role>,
     },
 }
 
 impl Event {
-    /// Visits every name and text of the event.
+    /// Visits every string in the event.
     pub(crate) fn for_each_name(&mut self, visit: &mut dyn FnMut(&mut Name)) {
         match self {
             Self::BrokerRegistered { cluster, broker, address, ha_address, .. } => {
@@ -227,33 +228,33 @@ impl Event {
     }
 }
 
-/// Why a broker left the tables.
+/// Why a broker was removed from the tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RemovedBy {
-    /// A removal.
+    /// A `RemoveBrokers` command.
     Removal(Cause),
     /// Its address registered under another broker name, id or cluster.
     Moved,
-    /// Another address took its id over.
+    /// Another address took over its id.
     Replaced,
 }
 
 /// Why a permission changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PermissionCause {
-    /// WIPE / ADD write permission.
+    /// An explicit request to wipe or add write permission.
     Asked,
-    /// The master left a group with acting master.
+    /// A group with acting master enabled lost its master.
     MasterGone,
 }
 
-/// What two brokers claim.
+/// How two brokers conflict.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConflictKind {
     /// Two live addresses under one name and id.
     Address,
     /// One broker name in two clusters.
     Cluster,
-    /// A registration lost against a higher `stateVersion`.
+    /// A registration was rejected because the id's holder has a higher `stateVersion`.
     StateVersion,
 }

@@ -1,5 +1,6 @@
-//! Brokers whose removal is on its way into the tables: until it is applied, the tables do not show what a registration
-//! of one of them would change.
+//! Detects registrations that race with a pending removal.
+//!
+//! Until the removal is applied, the tables make a registration of the same broker look like a no-op.
 
 use crate::Change;
 use crate::command::Name;
@@ -7,12 +8,12 @@ use crate::command::Name;
 /// The brokers that a change removes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemovedBrokers {
-    /// In no order.
+    /// Unordered.
     addresses: Vec<Name>,
 }
 
 impl Change {
-    /// The brokers that the change removes; `None` for any other kind of change.
+    /// Returns the brokers that this change removes, or `None` if it is not a removal.
     #[must_use]
     pub fn removed_brokers(&self) -> Option<RemovedBrokers> {
         let Self::RemoveBrokers(removals) = self else { return None };
@@ -20,8 +21,8 @@ impl Change {
         Some(RemovedBrokers { addresses })
     }
 
-    /// Whether the change registers one of these brokers: after their removal it brings the broker back, even if it
-    /// would change nothing before.
+    /// Returns whether this change registers one of the `removed` brokers. Applied after the removal, it
+    /// restores the broker even if it was a no-op before.
     #[must_use]
     pub fn registers_one_of(&self, removed: &RemovedBrokers) -> bool {
         let (Self::RegisterBroker(registration) | Self::RegisterBrokerWithDigest(registration, _)) = self
@@ -54,9 +55,9 @@ mod tests {
     }
 
     #[test]
-    fn only_a_registration_of_a_removed_address_brings_something_back() {
+    fn only_registration_of_removed_address_matches() {
         let removed = removal_of(&["a:1", "a:2"]).removed_brokers().unwrap();
-        // The cluster that a removal names may be wrong: the address decides.
+        // Only the address is compared, because a removal may name the wrong cluster.
         assert!(registration_of("a:2").registers_one_of(&removed));
         assert!(!registration_of("a:3").registers_one_of(&removed));
         assert!(!removal_of(&["a:1"]).registers_one_of(&removed), "a removal registers no broker");
@@ -65,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn only_removals_remove() {
+    fn other_changes_have_no_removed_brokers() {
         assert_eq!(registration_of("a:1").removed_brokers(), None);
         let delete = Change::DeleteKv(DeleteKv { namespace: "n".into(), key: "k".into() });
         assert_eq!(delete.removed_brokers(), None);

@@ -1,46 +1,46 @@
-//! The replicated settings: the same on all nodes, changed by a log entry only.
+//! Replicated settings, which are identical on all nodes and change only through the log.
 
 use crate::command::Name;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Settings that alter what a nameserver answers or what a command means. Names are Java's property names.
+/// Settings that affect responses or the meaning of commands. They use Java's property names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// `orderMessageEnable`: routes carry `orderTopicConf`.
     pub order_message_enable: bool,
-    /// `returnOrderTopicConfigToBroker`: registrations are answered with namespace ORDER_TOPIC_CONFIG.
+    /// `returnOrderTopicConfigToBroker`: registration responses include the ORDER_TOPIC_CONFIG namespace.
     pub return_order_topic_config_to_broker: bool,
-    /// `supportActingMaster`: a slave stands in for a master that is missing.
+    /// `supportActingMaster`: a slave stands in for a missing master.
     pub support_acting_master: bool,
-    /// `enableTopicList`: codes 224, 311, 312, 313.
+    /// `enableTopicList`: enables codes 224, 311, 312 and 313.
     pub enable_topic_list: bool,
-    /// `enableAllTopicList`: code 206.
+    /// `enableAllTopicList`: enables code 206.
     pub enable_all_topic_list: bool,
-    /// `notifyMinBrokerIdChanged`: code 905 is sent.
+    /// `notifyMinBrokerIdChanged`: enables sending code 905.
     pub notify_min_broker_id_changed: bool,
-    /// `needWaitForService`: no routes for a while after the start of a process.
+    /// `needWaitForService`: a node serves no routes for a while after it starts.
     pub need_wait_for_service: bool,
-    /// `waitSecondsForService`: how long, seconds.
+    /// `waitSecondsForService`: the length of that delay, in seconds.
     pub wait_seconds_for_service: i32,
-    /// `deleteTopicWithBrokerRegistration`: a registration removes what it does not list.
+    /// `deleteTopicWithBrokerRegistration`: a registration removes the topics that it does not list.
     pub delete_topic_with_broker_registration: bool,
-    /// Keys of Java that have no effect here, with the text that was set last; a default is not kept.
+    /// The latest values of Java properties that have no effect here. Default values are not stored.
     pub without_effect: BTreeMap<Name, Name>,
 }
 
-/// What a property name means to the replicated settings.
+/// How the replicated settings treat a property name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingKind {
-    /// Replicated, and it has an effect.
+    /// Replicated and effective.
     Replicated,
-    /// Replicated and shown, without any effect here.
+    /// Replicated and reported, but has no effect.
     WithoutEffect,
-    /// No replicated setting: a command that names it changes nothing, as in Java.
+    /// Not a replicated setting. Updates to it are ignored, as in Java.
     Unknown,
 }
 
-/// How Java reads a property.
+/// The type that Java parses a property as.
 #[derive(Clone, Copy)]
 enum Form {
     Boolean,
@@ -49,7 +49,7 @@ enum Form {
     Text,
 }
 
-/// A property and the text of its default.
+/// A Java property and its default value.
 struct Property {
     name: &'static str,
     form: Form,
@@ -60,13 +60,13 @@ const fn property(name: &'static str, form: Form, default: &'static str) -> Prop
     Property { name, form, default }
 }
 
-/// A setting with an effect: its name, what its values are, what they do, and where it is kept.
+/// Describes a replicated setting that has an effect.
 pub struct ReplicatedSetting {
     /// Java's property name.
     pub name: &'static str,
-    /// What a value is: `true or false`, or a number with its unit.
+    /// The accepted values: `true or false`, or a number with its unit.
     pub form: &'static str,
-    /// What a value does, for an operator.
+    /// Help text for operators.
     pub help: &'static str,
     slot: fn(&mut Settings) -> Slot<'_>,
 }
@@ -79,47 +79,47 @@ const fn flag(
     ReplicatedSetting { name, form: "true or false", help, slot }
 }
 
-/// All settings with an effect, in the order of their names.
+/// All settings that have an effect, sorted by name.
 pub const REPLICATED: [ReplicatedSetting; 9] = [
     flag(
         "deleteTopicWithBrokerRegistration",
         |s| Slot::Flag(&mut s.delete_topic_with_broker_registration),
-        "a registration removes the topics of its broker name that it does not list",
+        "remove a broker name's topics that its registration does not list",
     ),
     flag(
         "enableAllTopicList",
         |s| Slot::Flag(&mut s.enable_all_topic_list),
-        "code 206 (all topics) is answered; false: refused",
+        "serve code 206 (list all topics); rejected if false",
     ),
     flag(
         "enableTopicList",
         |s| Slot::Flag(&mut s.enable_topic_list),
-        "codes 224, 311, 312 and 313 (topics of a cluster, unit topics) are answered; false: refused",
+        "serve codes 224, 311, 312 and 313 (cluster and unit topic lists); rejected if false",
     ),
     flag(
         "needWaitForService",
         |s| Slot::Flag(&mut s.need_wait_for_service),
-        "a node answers no route for waitSecondsForService after its process started",
+        "serve no routes for waitSecondsForService after the process starts",
     ),
     flag(
         "notifyMinBrokerIdChanged",
         |s| Slot::Flag(&mut s.notify_min_broker_id_changed),
-        "the brokers of a broker name get code 905 when its lowest broker id changes",
+        "send code 905 to the brokers of a broker name when its lowest broker id changes",
     ),
     flag(
         "orderMessageEnable",
         |s| Slot::Flag(&mut s.order_message_enable),
-        "routes carry orderTopicConf, from the KV namespace ORDER_TOPIC_CONFIG",
+        "include orderTopicConf from the KV namespace ORDER_TOPIC_CONFIG in routes",
     ),
     flag(
         "returnOrderTopicConfigToBroker",
         |s| Slot::Flag(&mut s.return_order_topic_config_to_broker),
-        "registrations are answered with the KV namespace ORDER_TOPIC_CONFIG",
+        "include the KV namespace ORDER_TOPIC_CONFIG in registration responses",
     ),
     flag(
         "supportActingMaster",
         |s| Slot::Flag(&mut s.support_acting_master),
-        "a route names a slave as master while its broker name has none",
+        "list a slave as the master in routes while its broker name has no master",
     ),
     ReplicatedSetting {
         name: "waitSecondsForService",
@@ -129,7 +129,7 @@ pub const REPLICATED: [ReplicatedSetting; 9] = [
     },
 ];
 
-/// Keys that Java shows and that mean nothing here, in order.
+/// Properties that Java reports but that have no effect here, sorted by name.
 const WITHOUT_EFFECT: [Property; 24] = [
     property("clientRequestThreadPoolNums", Form::Integer, "8"),
     property("clientRequestThreadPoolQueueCapacity", Form::Integer, "50000"),
@@ -174,14 +174,14 @@ impl Default for Settings {
     }
 }
 
-/// Where a setting is kept, to read or write it.
+/// A mutable reference to the field that stores a setting.
 enum Slot<'a> {
     Flag(&'a mut bool),
     Number(&'a mut i32),
 }
 
 impl Settings {
-    /// What a property name means.
+    /// Classifies a property name.
     #[must_use]
     pub fn kind(name: &str) -> SettingKind {
         if replicated(name).is_some() {
@@ -193,7 +193,8 @@ impl Settings {
         }
     }
 
-    /// All properties with their text, sorted by name. Code 319 shows them, with those of the node.
+    /// Returns all properties and their values, sorted by name. Code 319 reports them along with the node
+    /// settings.
     #[must_use]
     pub fn properties(&self) -> BTreeMap<&'static str, String> {
         let mut copy = self.clone();
@@ -212,10 +213,10 @@ impl Settings {
         all
     }
 
-    /// These settings after an update, and what changed: name, old text, new text, in the order of the names.
+    /// Returns the updated settings and the changes as (name, old value, new value), sorted by name.
     ///
-    /// As in Java, a number with a space behind it is none, a boolean is true only as `true` in any case, and unknown
-    /// names and numbers that do not parse are ignored. The last of several values of a name counts.
+    /// Parsing follows Java: a number with a trailing space is invalid, only `true` (case-insensitive) is
+    /// true, and unknown names and invalid numbers are ignored. If a name is repeated, the last value wins.
     #[must_use]
     pub fn updated(&self, properties: &[(Name, Name)]) -> (Self, Vec<(Name, Name, Name)>) {
         let mut after = self.clone();
@@ -277,7 +278,7 @@ mod tests {
         settings.updated(&pairs)
     }
 
-    /// What the Java nameserver shows by default, but for the settings of a node.
+    /// The defaults that the Java nameserver reports, excluding node settings.
     const JAVA_DEFAULTS: &str = "\
 clientRequestThreadPoolNums=8 clientRequestThreadPoolQueueCapacity=50000 clusterTest=false \
 defaultThreadPoolNums=16 defaultThreadPoolQueueCapacity=10000 deleteTopicWithBrokerRegistration=false \
@@ -291,7 +292,7 @@ supportActingMaster=false unRegisterBrokerQueueCapacity=3000 useEpollNativeSelec
 waitSecondsForService=45 writeBufferHighWaterMark=0 writeBufferLowWaterMark=0";
 
     #[test]
-    fn defaults_are_those_of_java() {
+    fn defaults_match_java() {
         let shown: Vec<String> = Settings::default()
             .properties()
             .into_iter()
@@ -314,12 +315,12 @@ waitSecondsForService=45 writeBufferHighWaterMark=0 writeBufferLowWaterMark=0";
             assert_eq!(changes, [(name.into(), text.as_str().into(), shown.as_str().into())]);
             assert_ne!(Settings::kind(name), SettingKind::Unknown);
             let (back, _) = update(&after, &[(name, &text)]);
-            assert_eq!(back, Settings::default(), "{name}: a default leaves no trace");
+            assert_eq!(back, Settings::default(), "{name}: defaults must not be stored");
         }
     }
 
     #[test]
-    fn what_does_not_parse_is_ignored_as_in_java() {
+    fn invalid_values_are_ignored_as_in_java() {
         let (after, changes) = update(
             &Settings::default(),
             &[
@@ -332,12 +333,12 @@ waitSecondsForService=45 writeBufferHighWaterMark=0 writeBufferLowWaterMark=0";
             ],
         );
         assert_eq!((after, changes), (Settings::default(), vec![]));
-        // A boolean that is not true is false.
+        // Anything other than `true` parses as false.
         let (after, _) = update(&Settings::default(), &[("enableTopicList", "yes")]);
         assert!(!after.enable_topic_list);
         let (after, _) =
             update(&Settings::default(), &[("waitSecondsForService", "1"), ("waitSecondsForService", "2")]);
-        assert_eq!(after.wait_seconds_for_service, 2, "the last one counts");
+        assert_eq!(after.wait_seconds_for_service, 2, "the last value wins");
     }
 
     #[test]
@@ -347,6 +348,6 @@ waitSecondsForService=45 writeBufferHighWaterMark=0 writeBufferLowWaterMark=0";
         assert_eq!(Settings::kind("orderMessageEnable"), SettingKind::Replicated);
         assert_eq!(Settings::kind("clusterTest"), SettingKind::WithoutEffect);
         assert_eq!(Settings::kind("clientWorkerThreads"), SettingKind::Unknown);
-        assert_eq!(Settings::kind("listenPort"), SettingKind::Unknown, "a setting of a node");
+        assert_eq!(Settings::kind("listenPort"), SettingKind::Unknown, "a node setting");
     }
 }

@@ -1,17 +1,17 @@
-//! A small seeded generator for tests and simulations. Real randomness comes through [`crate::runtime::Runtime`].
+//! A small seeded generator for tests and simulations. Production code uses [`crate::runtime::Runtime`].
 
-/// SplitMix64: the same numbers for the same seed, on every machine and in every version.
+/// SplitMix64. A seed produces the same sequence on every machine and in every release.
 #[derive(Debug, Clone)]
 pub struct SplitMix(u64);
 
 impl SplitMix {
-    /// The generator of a seed.
+    /// Creates a generator from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// The next number.
+    /// Returns the next number in the sequence.
     pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -20,7 +20,7 @@ impl SplitMix {
         z ^ (z >> 31)
     }
 
-    /// A number below `end`; 0 when `end` is 0.
+    /// Returns a number in `0..end`, or 0 if `end` is 0.
     pub fn below(&mut self, end: u64) -> u64 {
         self.next_u64() % end.max(1)
     }
@@ -31,7 +31,7 @@ mod tests {
     use super::SplitMix;
 
     #[test]
-    fn the_numbers_are_those_of_splitmix64() {
+    fn output_matches_reference_splitmix64() {
         let mut random = SplitMix::new(0);
         let first: Vec<u64> = (0..3).map(|_| random.next_u64()).collect();
         assert_eq!(first, [0xe220_a839_7b1d_cdaf, 0x6e78_9e6a_a1b9_65f4, 0x06c4_5d18_8009_454f]);

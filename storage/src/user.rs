@@ -1,22 +1,22 @@
-//! The users of the RocketMQ port, and secrets that no log shows.
+//! Users of the RocketMQ port and their secrets.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// Bytes that must stay out of logs and answers: `Debug` hides them, and there is no `Display`.
+/// Bytes that must never appear in logs or responses. `Debug` hides them, and there is no `Display`.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Secret(Arc<[u8]>);
 
 impl Secret {
-    /// Keeps a copy of the bytes.
+    /// Copies `bytes` into a new secret.
     #[must_use]
     pub fn new(bytes: impl AsRef<[u8]>) -> Self {
         Self(bytes.as_ref().into())
     }
 
-    /// The bytes themselves.
+    /// Returns the secret bytes.
     #[must_use]
     pub fn expose(&self) -> &[u8] {
         &self.0
@@ -33,11 +33,11 @@ impl fmt::Debug for Secret {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Reads routes, lists and KV entries.
+    /// May read routes, lists and KV entries.
     Client,
-    /// Registers brokers and their topics.
+    /// May also register brokers and their topics.
     Broker,
-    /// Everything.
+    /// May do everything.
     Admin,
 }
 
@@ -56,15 +56,15 @@ impl FromStr for Role {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let mut all = [Self::Client, Self::Broker, Self::Admin].into_iter();
-        all.find(|role| role.to_string() == text).ok_or("a role is client, broker or admin")
+        all.find(|role| role.to_string() == text).ok_or("invalid role: expected client, broker or admin")
     }
 }
 
-/// A user, kept under its access key.
+/// A user, stored under its access key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct User {
-    /// What it may do.
+    /// The user's permissions.
     pub role: Role,
-    /// One secret key, or two during a rotation. A node needs the key itself to check an HMAC, so a hash would not do.
+    /// One secret key, or two during rotation. Not hashed, because verifying an HMAC requires the key itself.
     pub secrets: Vec<Secret>,
 }

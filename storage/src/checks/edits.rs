@@ -1,24 +1,24 @@
-//! Changes of bytes that were once right: flipped bits, cuts, and pieces of them in other places.
+//! Random corruption of valid bytes: bit flips, truncation and splicing.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
 
-/// One change.
+/// One mutation of a byte string.
 #[derive(Debug, Clone)]
 pub enum Edit {
-    /// Flips one bit (0 to 7) of the byte there.
+    /// Flips one bit (0 to 7) of the byte at the index.
     Flip(Index, u8),
-    /// Overwrites the byte there.
+    /// Overwrites the byte at the index.
     Put(Index, u8),
-    /// Ends the bytes there.
+    /// Truncates at the index.
     Cut(Index),
-    /// Removes that many bytes from there on.
+    /// Removes the given number of bytes, starting at the index.
     Remove(Index, usize),
-    /// A copy of the bytes from the first place, that many, put in at the second.
+    /// Copies the given number of bytes from the first index and inserts them at the second.
     Splice(Index, usize, Index),
 }
 
-/// Up to three changes.
+/// Generates up to three edits.
 pub fn edits() -> impl Strategy<Value = Vec<Edit>> {
     let at = any::<Index>;
     let interesting = prop::sample::select(vec![0_u8, 1, 2, 8, 250, 251, 252, 253, 254, 255]);
@@ -32,7 +32,7 @@ pub fn edits() -> impl Strategy<Value = Vec<Edit>> {
     prop::collection::vec(edit, 0..4)
 }
 
-/// Carries them out.
+/// Returns a copy of `bytes` with `edits` applied.
 pub fn edited(bytes: &[u8], edits: &[Edit]) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     for edit in edits {

@@ -1,4 +1,4 @@
-//! A log in memory: it outlives the node that uses it, so a test can stop a node and start it again.
+//! An in-memory log that outlives its node, so that a test can restart the node.
 
 use crate::log::{Done, Entry, Log, LogState, Payload};
 use crate::{LogId, Vote};
@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// A log in memory, durable at once unless it is held up.
+/// An in-memory log whose writes complete immediately unless it is stalled with [`MemoryLog::hang`].
 #[derive(Default)]
 pub struct MemoryLog {
     inner: Mutex<Inner>,
@@ -21,15 +21,16 @@ struct Inner {
     purged: Option<LogId>,
     committed: Option<LogId>,
     vote: Option<Vote>,
-    /// While the disk hangs: callbacks that wait, and since when.
+    /// While stalled: when the stall began, and the pending callbacks.
     waiting: Option<(tokio::time::Instant, Vec<Done>)>,
-    /// The runtime whose clock times the wait. It may be paused, and the watchdog asks from another thread.
+    /// The runtime whose clock measures the stall. Kept because that clock may be paused and the watchdog
+    /// polls from another thread.
     clock: Option<Handle>,
     reads_fail: bool,
 }
 
 impl MemoryLog {
-    /// From now on nothing becomes durable (`true`), or all of it does (`false`).
+    /// `true` stalls all subsequent writes; `false` resumes and completes the pending ones.
     pub fn hang(&self, hang: bool) {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         if hang {
@@ -37,11 +38,13 @@ impl MemoryLog {
             inner.waiting.get_or_insert_with(|| (tokio::time::Instant::now(), Vec::new()));
         } else if let Some((_, waiting)) = inner.waiting.take() {
             drop(inner);
-            waiting.into_iter().for_each(|done| done(Ok(())));
+            for done in waiting {
+                done(Ok(()));
+            }
         }
     }
 
-    /// Reads give errors from now on.
+    /// Makes all subsequent reads fail.
     pub fn fail_reads(&self) {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner).reads_fail = true;
     }
@@ -79,8 +82,8 @@ impl Log for MemoryLog {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         for entry in entries {
             let last = inner.entries.last_key_value().map(|(i, _)| *i).or(inner.purged.map(|id| id.index));
-            // openraft's suite begins an empty log anywhere.
-            assert!(last.is_none_or(|i| entry.id.index == i + 1), "a hole in the log before {}", entry.id);
+            // openraft's test suite may start an empty log at any index.
+            assert!(last.is_none_or(|i| entry.id.index == i + 1), "gap in the log before {}", entry.id);
             inner.entries.insert(entry.id.index, entry);
         }
         self.done(inner, done);

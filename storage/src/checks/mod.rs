@@ -1,7 +1,8 @@
-//! What must hold for any bytes that a disk or a peer can give. The fuzz targets and the property tests run the same
-//! functions; no other build has them. The first byte says how the rest is taken.
+//! Properties that must hold for arbitrary bytes from a disk or a peer. The fuzz targets and the property
+//! tests share these functions, and no other build includes them. The first input byte selects how the rest
+//! is interpreted.
 //!
-//! With the feature `test-kit`, the tests of other crates share what stands here beside these functions.
+//! With the `test-kit` feature, the submodules provide test helpers to other crates.
 
 #[cfg(any(test, feature = "test-kit"))]
 pub mod edits;

@@ -4,12 +4,12 @@ use crate::runtime::{Runtime, SystemRuntime};
 use crate::split_mix::SplitMix;
 use std::sync::{Mutex, PoisonError};
 
-/// Repeatable random numbers, so that a test sees the same election timeouts in every run.
+/// Deterministic randomness, so that a test sees the same election timeouts in every run.
 #[derive(Debug)]
 pub struct SeededRuntime(Mutex<SplitMix>);
 
 impl SeededRuntime {
-    /// The runtime of a seed.
+    /// Creates a runtime from `seed`.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self(Mutex::new(SplitMix::new(seed)))

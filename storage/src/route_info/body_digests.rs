@@ -1,5 +1,7 @@
-//! The digest of each broker's last registration. A broker sends the same request to all nodes, and again every half
-//! minute: one node parses it, and all others, restarted ones too, recognise it.
+//! The digest of each broker's last registration.
+//!
+//! A broker sends the same request to every node and repeats it every 30 seconds. With the digest, one node
+//! parses it and all others recognize it, even after a restart.
 
 use super::plan::Plan;
 use super::{BodyDigest, BrokerKey, RouteInfo};
@@ -7,7 +9,8 @@ use crate::Position;
 use crate::command::Registration;
 
 impl RouteInfo {
-    /// The group version of now, if the request with this digest is known to change nothing at it.
+    /// Returns the current group version if the request with this digest is known to be a no-op at that
+    /// version.
     #[must_use]
     pub fn unchanged_by(&self, broker: &BrokerKey, digest: u128) -> Option<Position> {
         let live = self.live.get(broker)?;
@@ -15,8 +18,10 @@ impl RouteInfo {
         (live.body == Some(BodyDigest { digest, group_version })).then_some(group_version)
     }
 
-    /// Called before a registration moves the group version to `at`. The digests of the group's other brokers stay valid
-    /// if it touches nothing that their registrations set: a slave follows each change of its master in that way.
+    /// Keeps the digests of the group's other brokers valid, provided that this registration touches nothing
+    /// that theirs set. This is the usual case when a slave follows a change on its master.
+    ///
+    /// Must be called before the group version advances to `at`.
     pub(super) fn carry_digests_over(&mut self, at: Position, plan: &Plan<'_>, r: &Registration) {
         let Some(group) = self.groups.get(&r.broker) else { return };
         let keeps_topics = plan.put.is_empty() && plan.absent.is_empty() && plan.static_infos.is_empty();
@@ -25,7 +30,8 @@ impl RouteInfo {
         if !(keeps_topics && keeps_ids && keeps_flags) {
             return;
         }
-        let (before, brokers) = (self.group_version(&r.broker), group.brokers.clone());
+        let before = self.group_version(&r.broker);
+        let brokers = group.brokers.clone();
         for (_, address) in brokers.iter() {
             let key = BrokerKey { cluster: r.cluster.clone(), address: address.clone() };
             let live = self.live.get_mut(&key).filter(|live| live.broker == r.broker);

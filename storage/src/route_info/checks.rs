@@ -1,4 +1,5 @@
-//! Any bytes as the commands of an entry and as a snapshot: a table whose invariants hold, or an error.
+//! Fuzz checks: arbitrary bytes, read as an entry or a snapshot, must yield an error or tables that satisfy
+//! the invariants.
 
 use super::chunks::{CHUNK_PLAIN_BYTES_MAX, Record, pack};
 use super::{LoadError, Loader, RouteInfo};
@@ -7,22 +8,22 @@ use crate::command::{
 };
 use crate::{ClusterVersion, LogId, entry, format};
 
-/// The bytes are records, to be cut into chunks and compressed here.
+/// Mode flag: the input is a record stream that still has to be chunked and compressed.
 const STREAM: u8 = 1;
-/// The records' lengths and the last one are made right.
+/// Mode flag: fix up the record lengths and the `End` record.
 const SEAL: u8 = 2;
 
-/// The bytes as the commands of an entry.
+/// Applies `bytes` as a log entry and checks the result.
 pub fn commands(bytes: &[u8]) {
     let mut table = RouteInfo::default();
     apply(&mut table, bytes);
     check_table(&table);
 }
 
-/// The bytes as the chunks of a snapshot.
+/// Loads `bytes` as a snapshot and checks the result.
 pub fn snapshot(bytes: &[u8]) {
-    let Some((&how, content)) = bytes.split_first() else { return };
-    if how & STREAM == 0 {
+    let Some((&mode, content)) = bytes.split_first() else { return };
+    if mode & STREAM == 0 {
         let mut loader = Loader::new();
         let half = content.len().div_ceil(2).max(1);
         let loaded = content.chunks(half).try_for_each(|chunk| loader.chunk(chunk));
@@ -31,7 +32,7 @@ pub fn snapshot(bytes: &[u8]) {
         {
             check_table(&table);
         }
-    } else if how & SEAL == 0 {
+    } else if mode & SEAL == 0 {
         if let Ok(table) = load(content) {
             check_table(&table);
         }
@@ -44,9 +45,9 @@ pub fn snapshot(bytes: &[u8]) {
             match load(&stream(&records)) {
                 Ok(mut table) => {
                     check_table(&table);
-                    empty(&mut table);
+                    delete_everything(&mut table);
                 }
-                Err(e) => unreachable!("the state agrees with its hash: {e}"),
+                Err(e) => unreachable!("load failed after the hash was fixed up: {e}"),
             }
         }
     }
@@ -58,7 +59,7 @@ fn load(stream: &[u8]) -> Result<RouteInfo, LoadError> {
     loader.finish()
 }
 
-/// The records of a stream, those that are none left out, and an end.
+/// Decodes the valid records in a stream and appends an `End` record.
 fn records(mut stream: &[u8]) -> Vec<Record> {
     let mut records = Vec::new();
     while let Some((length, rest)) = stream.split_first_chunk::<4>() {
@@ -82,7 +83,7 @@ fn stream(records: &[Record]) -> Vec<u8> {
         .collect()
 }
 
-/// Applies the bytes as one entry after the other: the same commands again meet what they did.
+/// Applies the entry twice, so that its commands also run against their own effects.
 fn apply(table: &mut RouteInfo, bytes: &[u8]) {
     let Ok(commands) = entry::decode(bytes, ClusterVersion::KNOWN) else { return };
     let again = entry::encode(&commands).and_then(|bytes| entry::decode(&bytes, ClusterVersion::KNOWN));
@@ -97,8 +98,8 @@ fn apply(table: &mut RouteInfo, bytes: &[u8]) {
     }
 }
 
-/// A loaded table goes on: here by all that take something away.
-fn empty(table: &mut RouteInfo) {
+/// Checks that loaded tables are usable by deleting every topic and broker.
+fn delete_everything(table: &mut RouteInfo) {
     let Some(index) = table.revision().map_or(0, |id| id.index).checked_add(1) else { return };
     let permissions = table.groups().map(|(name, _)| {
         Change::SetWritePermission(SetWritePermission { broker: name.clone(), writable: false })
@@ -128,7 +129,7 @@ fn check_invariants(table: &RouteInfo) {
     }
 }
 
-/// A table that is taken for one is one, and comes back out of its own chunks.
+/// Checks the invariants and the snapshot round trip.
 fn check_table(table: &RouteInfo) {
     check_invariants(table);
     let mut loader = Loader::new();
@@ -152,18 +153,18 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(512))]
 
         #[test]
-        fn any_bytes(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+        fn arbitrary_bytes_pass_checks(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
             commands(&bytes);
             snapshot(&bytes);
         }
 
         #[test]
-        fn entries_with_changes(entry in prop::sample::select(golden::entries()), edits in edits()) {
+        fn mutated_entries_pass_checks(entry in prop::sample::select(golden::entries()), edits in edits()) {
             commands(&edited(&entry, &edits));
         }
 
         #[test]
-        fn snapshots_with_changes(edits in edits()) {
+        fn mutated_snapshots_pass_checks(edits in edits()) {
             let chunk = golden::stored("snapshot.chunk");
             snapshot(&[&[0], &*edited(&chunk, &edits)].concat());
             let stream = edited(&golden::plain(&chunk), &edits);
@@ -180,13 +181,13 @@ mod tests {
         let chunk = golden::stored("snapshot.chunk");
         let plain = golden::plain(&chunk);
         let chunks = [(0, &chunk), (STREAM, &plain), (STREAM | SEAL, &plain)]
-            .map(|(how, bytes): (u8, &Vec<u8>)| [&[how], &**bytes].concat());
+            .map(|(mode, bytes): (u8, &Vec<u8>)| [&[mode], &**bytes].concat());
         chunks.iter().for_each(|chunk| snapshot(chunk));
         seeds::keep("snapshot_chunks", &chunks).unwrap();
     }
 
     #[test]
-    fn what_is_checked_is_a_state() {
+    fn seed_snapshot_loads_as_a_nonempty_state() {
         let stream = golden::plain(&golden::stored("snapshot.chunk"));
         assert!(load(&stream).is_ok_and(|table| table.topics().len() > 0));
         assert_eq!(super::stream(&records(&stream)).len(), stream.len());

@@ -1,10 +1,10 @@
-//! A state as bytes: one stream of records, cut into compressed chunks.
+//! Snapshot encoding: one stream of records, split into compressed chunks.
 //!
 //! ```text
-//! stream  = record*            record = length u32 LE, then the record behind its format number
+//! stream  = record*            record = length u32 LE, format number, encoded record
 //! chunk   = CHUNK_FORMAT u8, plain length u32 LE, lz4 block of the next part of the stream
 //! ```
-//! Records come in a fixed order: one `Head`, the cluster version, the tables, one `End`. A record may span chunks.
+//! Records have a fixed order: `Head`, the cluster version, the tables, `End`. A record may span chunks.
 
 use super::queue_lists::RecentLists;
 use super::{AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, StateHash, Topic};
@@ -16,19 +16,19 @@ use crate::{ClusterVersion, LogId, Position, Settings};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// Format of a chunk: its first byte.
+/// The chunk format, stored in a chunk's first byte.
 pub const CHUNK_FORMAT: u8 = 1;
 
-/// Bytes of the stream in one chunk. Leaves room for what lz4 adds to bytes that do not shrink.
+/// Maximum uncompressed bytes per chunk. Leaves headroom for lz4's overhead on incompressible data.
 pub(super) const CHUNK_PLAIN_BYTES_MAX: usize = CHUNK_BYTES_MAX - 1024;
 
-/// Bytes before the compressed part of a chunk.
+/// Size of the chunk header, which precedes the compressed data.
 pub(super) const CHUNK_HEAD_BYTES: usize = 1 + 4;
 
-/// One record of the stream. New variants go at the end; the order of records is that of [`Record::rank`].
+/// A record in the stream. New variants go at the end; [`Record::rank`] defines the stream order.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Record {
-    /// First: what is not a table.
+    /// The first record.
     Head(Head),
     /// A broker name.
     BrokerData(Name, BrokerData),
@@ -48,54 +48,55 @@ pub(super) enum Record {
     Kv(Name, Name, Option<Name>),
     /// A deleted topic.
     Deleted(Name, Position),
-    /// A line of the history.
+    /// A history record.
     Audit(AuditRecord),
-    /// Last: the number of records before it and the hash of the state.
+    /// The last record.
     End {
-        /// Records before this one.
+        /// Number of preceding records.
         records: u64,
         /// Hash of the state.
         hash: StateHash,
     },
-    /// The mass eviction guard is active since this position.
+    /// The position at which the mass eviction guard was activated.
     EvictionGuard(Position),
-    /// The version of the cluster, if it is not the first. The format number of this record is the version: a build that does
-    /// not know it reads no further.
+    /// The cluster version, omitted for version 1. The version is also this record's format number, so a
+    /// build that does not support it stops here.
     ClusterVersion(ClusterVersion),
-    /// A node and the addresses that it has published. From the second version on.
+    /// A node and its published addresses. Since version 2.
     MemberAddresses(u64, MemberAddresses),
-    /// An acknowledged alert and the end of that. From the second version on.
+    /// An acknowledged alert and the acknowledgment's expiry. Since version 2.
     Acknowledged(Name, u64),
-    /// A spent node id and its successor. From the second version on.
+    /// A retired node id and its successor. Since version 2.
     Retired(u64, Option<u64>),
-    /// An access key and its user. From the third version on.
+    /// An access key and its user. Since version 3.
     User(Name, User),
-    /// A live broker and the digest of its last registration. From the fourth version on.
+    /// A live broker and the digest of its last registration. Since version 4.
     BodyDigest(BrokerKey, BodyDigest),
 }
 
-/// The number of [`Record::Topic`] among the variants.
+/// The variant index of [`Record::Topic`].
 const TOPIC_VARIANT: u8 = 4;
-/// What errors call a record.
+/// The name of a record in error messages.
 pub(super) const RECORD: &str = "snapshot record";
 
-/// Name and version of the topic in the bytes of a record, and the bytes of its queues. `None` for any other record.
+/// Splits an encoded topic record into its name, version and encoded queues. Returns `None` for other
+/// records.
 pub(super) fn split_topic(record: &[u8]) -> Option<(Name, Position, &[u8])> {
     record.strip_prefix(&[FORMAT, TOPIC_VARIANT])?;
     let ((_, name, version), queues) = format::decode_front::<(u8, _, _)>(FORMAT, RECORD, record).ok()?;
     Some((name, version, queues))
 }
 
-/// The bytes that [`format::encode`] gives for the record of a topic.
+/// Encodes a topic record exactly as [`format::encode`] would, but reuses recently encoded queue lists.
 fn encode_topic(name: &Name, topic: &Topic, lists: &mut RecentLists) -> Result<Vec<u8>, FormatError> {
     let mut record = format::encode(RECORD, &(TOPIC_VARIANT, name, topic.version))?;
     let queues = lists.bytes_of(&topic.queues, || format::encode(RECORD, &topic.queues))?;
-    // Without their format number.
+    // Skip the list's own format number.
     record.extend_from_slice(queues.get(1..).unwrap_or_default());
     format::check_size(RECORD, record.len() - 1).map(|()| record)
 }
 
-/// What is not a table.
+/// The state that lives outside the tables.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Head {
     pub(super) revision: Option<LogId>,
@@ -105,8 +106,8 @@ pub(super) struct Head {
 }
 
 impl Record {
-    /// The cluster version that a reader must know. Behind the record of the cluster version all records of that version
-    /// may follow, so only that one says it.
+    /// Returns the cluster version that a reader must support. Only the version record declares one, since it
+    /// precedes all records that depend on it.
     fn needs_version(&self) -> ClusterVersion {
         match self {
             Self::ClusterVersion(version) => *version,
@@ -114,7 +115,7 @@ impl Record {
         }
     }
 
-    /// Records come in the order of their rank.
+    /// Returns the record's sort key in the stream.
     pub(super) fn rank(&self) -> u8 {
         match self {
             Self::Head(_) => 0,
@@ -139,24 +140,24 @@ impl Record {
     }
 }
 
-/// The chunks of a state, made one at a time.
+/// An iterator that encodes a snapshot one chunk at a time.
 pub struct Chunks<'a> {
     records: Box<dyn Iterator<Item = Record> + Send + 'a>,
-    /// The part of the stream that is not yet in a chunk.
+    /// Encoded records not yet emitted in a chunk.
     plain: Vec<u8>,
     lists: RecentLists,
     failed: bool,
 }
 
 impl RouteInfo {
-    /// The state as chunks, each at most [`CHUNK_BYTES_MAX`]. A clone of the table is cheap, so a snapshot takes
-    /// one and reads it here while apply goes on.
+    /// Encodes the state as chunks of at most [`CHUNK_BYTES_MAX`] each. Cloning the tables is cheap, so a
+    /// snapshot reads from a clone while apply continues.
     #[must_use]
     pub fn chunks(&self) -> Chunks<'_> {
         self.chunks_with(self.state_hash())
     }
 
-    /// The same for a caller that needs the hash of the state itself: it takes long.
+    /// Like [`RouteInfo::chunks`], for a caller that has already computed the expensive state hash.
     #[must_use]
     pub fn chunks_with(&self, hash: StateHash) -> Chunks<'_> {
         Chunks {
@@ -262,7 +263,7 @@ fn append(plain: &mut Vec<u8>, record: &Record, lists: &mut RecentLists) -> Resu
     Ok(())
 }
 
-/// One chunk of at most [`CHUNK_PLAIN_BYTES_MAX`] plain bytes.
+/// Compresses at most [`CHUNK_PLAIN_BYTES_MAX`] bytes into a chunk.
 pub(super) fn pack(plain: &[u8]) -> Vec<u8> {
     let length = u32::try_from(plain.len()).unwrap_or(u32::MAX);
     let packed = lz4_flex::block::compress(plain);

@@ -1,4 +1,4 @@
-//! The cluster version as a part of the tables.
+//! Reading and raising the replicated cluster version.
 
 use super::RouteInfo;
 use crate::ClusterVersion;
@@ -6,28 +6,30 @@ use crate::command::Change;
 use crate::outcome::Outcome;
 
 impl RouteInfo {
-    /// The version of the cluster.
+    /// Returns the current cluster version.
     #[must_use]
     pub fn cluster_version(&self) -> ClusterVersion {
         self.cluster_version
     }
 
-    /// Checks that all members know this kind of change.
+    /// Checks that the cluster version allows this change.
     ///
     /// # Errors
-    /// Why it may not be in the log yet, and what to do.
+    /// Returns a message for the operator if the change requires a newer version.
     pub fn check_version(&self, change: &Change) -> Result<(), String> {
-        let (needed, has) = (change.needs_version(), self.cluster_version);
-        if needed <= has {
+        let needed = change.needs_version();
+        let current = self.cluster_version;
+        if needed <= current {
             return Ok(());
         }
         Err(format!(
-            "this change needs cluster version {needed}, and the cluster has version {has}: it is taken once all members \
-             run a build that knows version {needed} (`raft-namesrv status` shows what each knows)"
+            "this change needs cluster version {needed}, and the cluster has version {current}: \
+             upgrade all members to a build that supports version {needed} (`raft-namesrv status` shows \
+             the version that each supports)"
         ))
     }
 
-    /// Carries the raise out; a version never goes down.
+    /// Applies `RaiseClusterVersion`. The version never decreases.
     pub(super) fn raise_cluster_version(&mut self, to: ClusterVersion) -> Outcome {
         let changed = to > self.cluster_version;
         self.cluster_version = self.cluster_version.max(to);

@@ -1,11 +1,12 @@
-//! Events of a registration beside what it changes: conflicts about a place, and a new lowest id.
+//! Notifications caused by a registration: identity conflicts and a new lowest broker id.
 
 use super::RouteInfo;
 use crate::command::{Name, Registration};
 use crate::outcome::{ConflictKind, Event};
 
 impl RouteInfo {
-    /// Events for each other broker that claims the same place; made before the registration takes the place.
+    /// Emits events for other brokers that claim the same identity. Call this before the registration
+    /// replaces them.
     pub(super) fn push_conflicts(&self, r: &Registration, events: &mut Vec<Event>) {
         let Some(group) = self.groups.get(&r.broker) else { return };
         let holder = group.address(r.id).filter(|holder| **holder != r.address);
@@ -21,13 +22,13 @@ impl RouteInfo {
                 kind: ConflictKind::Cluster,
                 broker: r.broker.clone(),
                 id: r.id,
-                holder: place(&other.cluster, &other.address),
-                claimant: place(&r.cluster, &r.address),
+                holder: describe_broker(&other.cluster, &other.address),
+                claimant: describe_broker(&r.cluster, &r.address),
             });
         }
     }
 
-    /// Two addresses under the id of a registration.
+    /// Builds the event for two addresses that claim the registration's id.
     pub(super) fn conflict(&self, kind: ConflictKind, r: &Registration) -> Event {
         let holder = self.groups.get(&r.broker).and_then(|g| g.address(r.id)).cloned().unwrap_or_default();
         let key = self.broker_key(&r.broker, &holder);
@@ -36,18 +37,19 @@ impl RouteInfo {
             kind,
             broker: r.broker.clone(),
             id: r.id,
-            holder: place(&cluster, &holder),
-            claimant: place(&r.cluster, &r.address),
+            holder: describe_broker(&cluster, &holder),
+            claimant: describe_broker(&r.cluster, &r.address),
         }
     }
 
-    /// The event of a registration with a lower id than all others of its group.
+    /// Emits the event for a registration whose id is the new lowest in its group.
     pub(super) fn push_lower_id(&self, r: &Registration, events: &mut Vec<Event>) {
         let Some(group) = self.groups.get(&r.broker) else { return };
         if !self.settings.notify_min_broker_id_changed {
             return;
         }
-        // Not to the registering broker itself, unless it is alone in its group (it changed its own id), as in Java.
+        // As in Java, skip the registering broker unless it is alone in its group, that is, it changed its
+        // own id.
         let alone = group.brokers.len() == 1;
         let targets = group.brokers.iter().filter(|(id, _)| alone || *id != r.id);
         events.push(Event::MinBrokerIdChanged {
@@ -61,6 +63,6 @@ impl RouteInfo {
     }
 }
 
-fn place(cluster: &str, address: &str) -> Name {
+fn describe_broker(cluster: &str, address: &str) -> Name {
     format!("{address} ({cluster})").into()
 }

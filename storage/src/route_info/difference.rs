@@ -1,15 +1,15 @@
-//! What the edge needs before it proposes a registration: whether it changes anything, and the least to propose.
+//! Lets the receiving node skip a no-op registration and propose only the difference for any other.
 
 use super::{RegistrationCheck, RouteInfo};
 use crate::Position;
 use crate::command::{Basis, Name, Registration, TopicConfig};
 
 impl RouteInfo {
-    /// What a whole registration would do, by the same rules as apply.
+    /// Predicts the effect of a full registration, using the same rules as apply.
     ///
-    /// The difference holds only what apply must look at. It stands for the whole registration at exactly the
-    /// group version that it names; settings that registration reads are a part of that version, so what they
-    /// decide is decided here already.
+    /// The difference holds only what apply needs. It is equivalent to the full registration only at the
+    /// group version that it names. That version also covers the settings that affect registration, so they
+    /// are already accounted for.
     #[must_use]
     pub fn check_registration(&self, whole: &Registration) -> RegistrationCheck {
         let plan = match self.plan_registration(whole) {
@@ -43,9 +43,11 @@ impl RouteInfo {
         }))
     }
 
-    /// The topics whose queues on a broker name may differ from those that it had at a former group version. All
-    /// others, and the addresses, flags and zone of the name, are as they were then, and so are the settings that
-    /// registration reads. `None` when that is not known.
+    /// Returns the topics whose queues on `broker` may have changed since group version `version`, or `None`
+    /// if that is unknown.
+    ///
+    /// `Some` guarantees that nothing else changed: other topics, the group's addresses, flags and zone, and
+    /// the settings that affect registration.
     #[must_use]
     pub fn topics_changed_since(&self, broker: &str, version: Position) -> Option<Vec<Name>> {
         let current = self.group_version(broker);

@@ -1,14 +1,14 @@
-//! How much work a change is, estimated before it is done: a request of a hundred bytes may remove a broker with ten thousand
-//! topics, and must not hold up what shares its thread.
+//! Estimates the cost of a change up front. A 100-byte request can remove a broker with ten thousand topics,
+//! and it must not block other tasks on its thread.
 
 use super::{BrokerKey, RouteInfo};
 use crate::command::{Change, Name, QueueConfig, Registration};
 
-/// So many numbers of the reverse index are copied in the time that one row takes.
+/// Copying this many reverse index entries costs about as much as visiting one row.
 const NUMBERS_PER_ROW: usize = 256;
 
 impl RouteInfo {
-    /// About how many rows of the tables are looked at to check a change, or to apply it.
+    /// Estimates how many rows are visited to check or apply a change.
     #[must_use]
     pub fn rows_touched(&self, change: &Change) -> usize {
         match change {
@@ -22,7 +22,7 @@ impl RouteInfo {
                 self.static_topics.len() + topics.sum::<usize>()
             }
             Change::SetWritePermission(permission) => self.topic_count(&permission.broker),
-            // The oldest one gives way.
+            // Evicting the oldest deleted topic scans all of them.
             Change::DeleteTopic(delete) => {
                 1 + self.deleted.len()
                     + self.topic(&delete.topic).map_or(0, |topic| self.index_rows(&topic.queues))
@@ -32,12 +32,12 @@ impl RouteInfo {
         }
     }
 
-    /// A topic that comes or goes copies the index of each of its broker names.
+    /// Adding or removing a topic copies the index of each of its broker names.
     fn index_rows(&self, queues: &[(Name, QueueConfig)]) -> usize {
         queues.iter().map(|(broker, _)| self.topic_count(broker)).sum::<usize>() / NUMBERS_PER_ROW
     }
 
-    /// The rows of brokers that a registration may move, replace or leave without a master.
+    /// Counts the rows of brokers that a registration may move, replace or leave without a master.
     fn rows_moved(&self, r: &Registration) -> usize {
         let key = BrokerKey { cluster: r.cluster.clone(), address: r.address.clone() };
         let before = self.live.get(&key);

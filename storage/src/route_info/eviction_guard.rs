@@ -1,4 +1,4 @@
-//! The mass eviction guard as the cluster remembers it: whether it is active, and since which entry.
+//! The replicated state of the mass eviction guard: whether it is active, and since which entry.
 
 use super::RouteInfo;
 use crate::Position;
@@ -6,7 +6,7 @@ use crate::command::SetEvictionGuard;
 use crate::outcome::{Event, Outcome};
 
 impl RouteInfo {
-    /// Carries the begin or the end of the guard out. A guard that is active already keeps the position of its begin.
+    /// Activates or deactivates the guard. An already active guard keeps its original start position.
     pub(super) fn set_eviction_guard(
         &mut self,
         at: Position,

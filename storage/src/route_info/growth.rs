@@ -1,6 +1,6 @@
-//! What the leader refuses since the tables, or a part of them, would grow too large.
+//! Limits on the growth of the tables.
 //!
-//! The leader asks before it proposes; apply carries out what is in the log, whatever its size.
+//! The leader checks them before it proposes. Apply executes whatever is in the log, regardless of size.
 
 use super::size::{names_bytes, static_info_bytes};
 use super::{BrokerKey, RouteInfo, kv};
@@ -8,7 +8,7 @@ use crate::command::{Change, Name, PutKv, Registration};
 use crate::limits::{BROKERS_MAX, KV_NAMESPACE_BYTES_MAX, KV_NAMESPACES_MAX, USERS_MAX};
 
 impl Change {
-    /// The KV namespace that the change adds to, and how much at most.
+    /// Returns the KV namespace that this change adds to and an upper bound on the bytes added.
     #[must_use]
     pub fn kv_growth(&self) -> Option<(&Name, usize)> {
         match self {
@@ -19,12 +19,14 @@ impl Change {
 }
 
 impl RouteInfo {
-    /// Checks that the tables have room for a change. `kv_in_flight`: what changes that are proposed and not applied
-    /// add to the KV namespace of this one. `state_bytes_max`: from there on the tables do not grow at all; a change
-    /// that is in flight then may lead beyond it.
+    /// Checks that a change keeps the tables within their limits.
+    ///
+    /// `kv_in_flight` is the number of bytes that proposed but unapplied changes add to the same KV
+    /// namespace. Once the tables reach `state_bytes_max`, all growth is rejected, although in-flight changes
+    /// may still overshoot.
     ///
     /// # Errors
-    /// What would be too large, and its limit.
+    /// Returns a message that names the exceeded limit.
     pub fn check_growth(
         &self,
         change: &Change,
@@ -34,8 +36,8 @@ impl RouteInfo {
         let bytes = self.state_bytes();
         if bytes >= state_bytes_max && self.grows_by(change) {
             return Err(format!(
-                "the tables take {bytes} bytes, at most {state_bytes_max} are allowed (stateBytesMax): they can only \
-                 become smaller"
+                "the tables use {bytes} bytes, at most {state_bytes_max} are allowed (stateBytesMax): delete \
+                 topics or KV entries, or raise the limit"
             ));
         }
         match change {
@@ -50,7 +52,7 @@ impl RouteInfo {
         }
     }
 
-    /// Whether a change adds anything to the tables.
+    /// Returns whether the change adds anything to the tables.
     fn grows_by(&self, change: &Change) -> bool {
         match change {
             Change::PutKv(put) => {
@@ -93,7 +95,7 @@ impl RouteInfo {
             return Ok(());
         }
         Err(format!(
-            "with this value KV namespace {} would take {total} bytes in a reply, at most {KV_NAMESPACE_BYTES_MAX} \
+            "KV namespace {} would grow to {total} bytes in a reply, at most {KV_NAMESPACE_BYTES_MAX} \
              are allowed",
             put.namespace
         ))
@@ -109,7 +111,8 @@ impl RouteInfo {
                 if group.brokers.len() >= BROKERS_MAX
                     && !group.brokers.iter().any(|(_, address)| *address == registration.address) =>
             {
-                let (name, count) = (&registration.broker, group.brokers.len());
+                let name = &registration.broker;
+                let count = group.brokers.len();
                 Err(format!("broker name {name} has {count} brokers, at most {BROKERS_MAX} are allowed"))
             }
             _ => Ok(()),

@@ -1,4 +1,4 @@
-//! A hash of a state, per table, so that nodes can compare what they hold and find where they differ.
+//! Per-table state hashes, which let nodes compare their states and find where they diverge.
 
 use super::queue_lists::RecentLists;
 use super::{BrokerKey, RouteInfo};
@@ -9,22 +9,22 @@ use std::convert::Infallible;
 use std::fmt;
 use twox_hash::XxHash3_128;
 
-/// How a state is hashed. Only hashes of one format can be compared.
+/// Version of the hashing scheme. Only hashes of the same format are comparable.
 pub const HASH_FORMAT: u32 = 1;
 
-/// Hashes of a state: 128 bits per table, and over all.
+/// 128-bit hashes of each table and of the whole state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateHash {
     /// See [`HASH_FORMAT`].
     pub format: u32,
     /// Table → hash, in a fixed order.
     pub tables: Vec<(Name, u128)>,
-    /// Over the format and all tables.
+    /// Hash of the format and all table hashes.
     pub total: u128,
 }
 
 impl StateHash {
-    /// Tables that differ from those of another hash; all of them when the formats differ.
+    /// Returns the tables whose hashes differ from `other`, or all tables if the formats differ.
     #[must_use]
     pub fn differing<'a>(&'a self, other: &'a Self) -> Vec<&'a str> {
         let same = |pair: &&(Name, u128)| self.format == other.format && other.tables.contains(pair);
@@ -38,10 +38,10 @@ impl fmt::Display for StateHash {
     }
 }
 
-/// Bytes collected before they go through the hash function, which is slow on small pieces.
+/// Size of the input buffer. The hash function is slow on small writes.
 const BLOCK_BYTES: usize = 64 << 10;
 
-/// Hashes what it is given.
+/// A buffered XXH3 hasher.
 struct Hasher {
     state: XxHash3_128,
     block: Vec<u8>,
@@ -78,7 +78,7 @@ impl Sink for Vec<u8> {
     }
 }
 
-/// Takes values as bytes, each with its length or in a fixed width, so that no two states read the same.
+/// Writes values length-prefixed or at a fixed width, so that distinct states produce distinct bytes.
 trait Sink {
     fn bytes(&mut self, bytes: &[u8]);
 
@@ -148,8 +148,8 @@ fn queue_bytes(queues: &[(Name, QueueConfig)]) -> Vec<u8> {
 }
 
 impl RouteInfo {
-    /// Hashes the whole state: every stored value, whatever its history; the revision is not a part of it.
-    /// Costs a walk over all tables.
+    /// Hashes every stored value except the revision, independently of how the state was reached. Scans all
+    /// tables.
     #[must_use]
     pub fn state_hash(&self) -> StateHash {
         let tables: Vec<(Name, u128)> = vec![
@@ -174,7 +174,8 @@ impl RouteInfo {
     }
 
     fn hash_topics(&self) -> u128 {
-        let (mut h, mut lists) = (Hasher::new(), RecentLists::default());
+        let mut h = Hasher::new();
+        let mut lists = RecentLists::default();
         for (name, topic) in &self.topics {
             h.text(name);
             h.position(topic.version);
@@ -287,7 +288,7 @@ impl RouteInfo {
         for record in self.audit() {
             h.position(record.at);
             h.origin(&record.origin);
-            // Events have many shapes and only ever grow: their stored form stands for them.
+            // Events have many variants and are only ever extended, so hash their encoded form.
             let event = crate::format::encode("event", &record.event).unwrap_or_default();
             h.number(event.len() as u64);
             h.bytes(&event);
@@ -303,7 +304,7 @@ impl RouteInfo {
             h.text(topic);
             h.position(*at);
         }
-        // Hashed only while it is active: states without it keep the hash of format 1.
+        // Hashed only while active, so that states without the guard keep their format 1 hash.
         if let Some(at) = self.eviction_guard {
             h.text("eviction_guard");
             h.position(at);
@@ -324,7 +325,7 @@ impl RouteInfo {
             h.flag(successor.is_some());
             h.number(successor.unwrap_or_default());
         }
-        // The secrets stay out: `status` shows this hash, and it would confirm a guess.
+        // Secrets are excluded: `status` shows this hash, which could be used to confirm a guess.
         for (key, user) in &self.users {
             h.text("user");
             h.text(key);

@@ -1,4 +1,4 @@
-//! What holds in every state, whatever the history. Checked when a snapshot is loaded, and by property tests.
+//! Invariants of every reachable state, checked when loading a snapshot and in property tests.
 
 use super::audit::AUDIT_RECORDS_MAX;
 use super::queue_lists::address;
@@ -9,14 +9,14 @@ use crate::command::Name;
 use std::collections::BTreeSet;
 
 impl RouteInfo {
-    /// Checks the state as a whole.
+    /// Checks all invariants.
     ///
     /// # Errors
-    /// What is impossible, in words.
+    /// Returns a description of the first violation.
     pub fn check_invariants(&self) -> Result<(), String> {
         self.check_topics()?;
         self.check_groups()?;
-        self.check_rest()?;
+        self.check_other_tables()?;
         self.check_bytes()?;
         self.check_versions()
     }
@@ -28,7 +28,7 @@ impl RouteInfo {
                 return Err(format!("topic {name:?} has no queues"));
             }
             if !topic.queues.is_sorted_by(|a, b| a.0 < b.0) {
-                return Err(format!("topic {name:?} lists its broker names out of order or twice"));
+                return Err(format!("topic {name:?} has unsorted or duplicate broker names"));
             }
             for (broker, _) in topic.queues.iter() {
                 if !self.groups.contains_key(broker) {
@@ -38,7 +38,7 @@ impl RouteInfo {
         }
         let topics: Vec<_> =
             self.topics.iter().map(|(name, topic)| (name, topic.number, &topic.queues)).collect();
-        if !self.topic_index.is_of(&topics) {
+        if !self.topic_index.matches(&topics) {
             return Err("the reverse index differs from the topics".into());
         }
         Ok(())
@@ -51,7 +51,7 @@ impl RouteInfo {
             slots += group.brokers.len();
         }
         if slots != self.live.len() {
-            return Err(format!("{} brokers are live, the broker names list {slots}", self.live.len()));
+            return Err(format!("{} brokers are live, but the groups list {slots}", self.live.len()));
         }
         for (cluster, names) in &self.clusters {
             if names.is_empty() {
@@ -66,7 +66,7 @@ impl RouteInfo {
 
     fn check_group(&self, name: &Name, group: &BrokerData) -> Result<(), String> {
         if group.brokers.is_empty() || !group.brokers.is_sorted_by(|a, b| a.0 < b.0) {
-            return Err(format!("broker name {name:?} lists its ids out of order, twice, or none"));
+            return Err(format!("broker name {name:?} has no ids, or unsorted or duplicate ones"));
         }
         let addresses: BTreeSet<&Name> = group.brokers.iter().map(|(_, address)| address).collect();
         if addresses.len() < group.brokers.len() {
@@ -81,7 +81,7 @@ impl RouteInfo {
                 return Err(format!("broker {address:?} of {name:?} is not live"));
             };
             if live.id != *id {
-                return Err(format!("broker {address:?} is live as id {}, listed as {id}", live.id));
+                return Err(format!("broker {address:?} is live as id {} but listed as {id}", live.id));
             }
             if !self.clusters.get(&key.cluster).is_some_and(|names| names.contains(name)) {
                 return Err(format!("cluster {:?} lacks broker name {name:?}", key.cluster));
@@ -90,11 +90,11 @@ impl RouteInfo {
         Ok(())
     }
 
-    fn check_rest(&self) -> Result<(), String> {
+    fn check_other_tables(&self) -> Result<(), String> {
         for (key, list) in &self.filter_servers {
             if list.is_empty() || !self.live.contains_key(key) {
                 return Err(format!(
-                    "filter servers of {:?}: none, or their broker is not live",
+                    "the filter server list of {:?} is empty or its broker is not live",
                     key.address
                 ));
             }
@@ -106,31 +106,32 @@ impl RouteInfo {
             if let Some((name, _)) =
                 infos.iter().find(|(n, i)| !self.groups.contains_key(*n) || i.broker.as_ref() != Some(n))
             {
-                return Err(format!("a static mapping of {topic:?} is not that of a known broker {name:?}"));
+                return Err(format!("static topic {topic:?} has an unknown or mismatched broker {name:?}"));
             }
         }
         if self.audit.len() > AUDIT_RECORDS_MAX || self.deleted.len() > DELETED_TOPICS_MAX {
-            return Err("the history is longer than its limit".into());
+            return Err("the history or the list of deleted topics exceeds its limit".into());
         }
         Ok(())
     }
 
-    /// What is counted beside the tables is what they hold.
+    /// Checks that the cached sizes match the tables.
     fn check_bytes(&self) -> Result<(), String> {
         for (namespace, keys) in &self.kv {
             let counted: usize = keys.iter().map(|(key, value)| kv::entry_bytes(key, value.as_ref())).sum();
             if self.kv_namespace_bytes(namespace) != counted {
                 return Err(format!(
-                    "KV namespace {namespace:?} has {counted} bytes, which is not what is counted"
+                    "KV namespace {namespace:?} has {counted} bytes, but its cached size differs"
                 ));
             }
         }
-        let (held, counted) = (self.count_state_bytes(), self.state_bytes());
+        let held = self.count_state_bytes();
+        let counted = self.state_bytes();
         if held != counted {
-            return Err(format!("the tables have {held} bytes, and are counted as {counted}"));
+            return Err(format!("the tables have {held} bytes, but their cached size is {counted}"));
         }
         if self.audit_bytes != self.count_history_bytes() {
-            return Err(format!("the history is counted as {} bytes", self.audit_bytes));
+            return Err(format!("the cached history size of {} bytes is wrong", self.audit_bytes));
         }
         Ok(())
     }
@@ -139,7 +140,7 @@ impl RouteInfo {
         let now = self.revision.map_or(0, |id| id.index);
         let highest = self.highest_version();
         if highest.index > now && highest != Position::default() {
-            return Err(format!("something changed at {highest}, after the last applied entry {now}"));
+            return Err(format!("version {highest} is ahead of the last applied entry {now}"));
         }
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! KV configuration and the replicated settings. Each namespace's size is kept beside it, so that a put need not count it.
+//! KV configuration and replicated settings. Each namespace's size is cached so that a put need not recompute
+//! it.
 
 use super::RouteInfo;
 use crate::Position;
@@ -7,46 +8,48 @@ use crate::limits::json_bytes_max;
 use crate::outcome::{Event, Outcome};
 use std::sync::Arc;
 
-/// KV namespace that routes show (with `orderMessageEnable`).
+/// The KV namespace included in routes when `orderMessageEnable` is set.
 pub const ORDER_TOPIC_CONFIG: &str = "ORDER_TOPIC_CONFIG";
 
-/// What an entry counts in [`RouteInfo::kv_namespace_bytes`].
+/// Returns an entry's contribution to [`RouteInfo::kv_namespace_bytes`].
 pub(super) fn entry_bytes(key: &str, value: Option<&Name>) -> usize {
     json_bytes_max(key) + value.map_or(0, |value| json_bytes_max(value))
 }
 
 impl RouteInfo {
-    /// At most so many bytes does a reply take that carries the entries of a KV namespace.
+    /// Returns an upper bound on the size of a namespace's entries in a reply.
     #[must_use]
     pub fn kv_namespace_bytes(&self, namespace: &str) -> usize {
         self.kv_bytes.get(namespace).copied().unwrap_or_default()
     }
 
-    /// What the entry of a key counts now.
+    /// Returns the size of the entry stored under `key`, or 0 if there is none.
     pub(super) fn kv_entry_bytes(&self, namespace: &str, key: &str) -> usize {
         let entry = self.kv.get(namespace).and_then(|keys| keys.get(key));
         entry.map_or(0, |value| entry_bytes(key, value.as_ref()))
     }
 
-    /// Counts an entry of a namespace in place of another one.
+    /// Updates the cached sizes for an entry that goes from `before` to `after` bytes.
     pub(super) fn count_kv(&mut self, namespace: &Name, before: usize, after: usize) {
         match self.kv_bytes.get_mut(namespace) {
             Some(bytes) => *bytes = (*bytes + after).saturating_sub(before),
-            None => drop(self.kv_bytes.insert(namespace.clone(), after)),
+            None => {
+                self.kv_bytes.insert(namespace.clone(), after);
+            }
         }
         self.count_bytes(before, after);
     }
 
-    /// Whether a put would change anything.
+    /// Returns whether the put would change anything.
     pub(super) fn put_kv_changes(&self, put: &PutKv) -> bool {
         let present = self.kv.get(&put.namespace).and_then(|keys| keys.get(&put.key));
         present != Some(&put.value)
     }
 
-    /// Carries PUT_KV_CONFIG out.
+    /// Applies PUT_KV_CONFIG.
     pub(super) fn put_kv(&mut self, at: Position, put: &PutKv, events: &mut Vec<Event>) -> Outcome {
         let (key, value) = (put.key.clone(), put.value.clone());
-        // One search: the leader has left out nearly all puts that change nothing.
+        // Insert without checking first, to save a lookup. The leader has filtered out nearly all no-op puts.
         let before = match self.kv.get_mut(&put.namespace) {
             Some(keys) => keys.insert(key, value),
             None => self.kv.entry(put.namespace.clone()).or_default().insert(key, value),
@@ -65,12 +68,12 @@ impl RouteInfo {
         Outcome::Done { changed }
     }
 
-    /// Whether a delete would change anything.
+    /// Returns whether the delete would change anything.
     pub(super) fn delete_kv_changes(&self, delete: &DeleteKv) -> bool {
         self.kv.get(&delete.namespace).is_some_and(|keys| keys.contains_key(&delete.key))
     }
 
-    /// Carries DELETE_KV_CONFIG out.
+    /// Applies DELETE_KV_CONFIG.
     pub(super) fn delete_kv(&mut self, at: Position, delete: &DeleteKv, events: &mut Vec<Event>) -> Outcome {
         let changed = self.delete_kv_changes(delete);
         if changed {
@@ -95,7 +98,7 @@ impl RouteInfo {
         }
     }
 
-    /// Carries UPDATE_NAMESRV_CONFIG out.
+    /// Applies UPDATE_NAMESRV_CONFIG.
     pub(super) fn update_settings(
         &mut self,
         at: Position,

@@ -1,9 +1,9 @@
-//! A state out of its chunks. Refuses what cannot be; never panics on damaged bytes.
+//! Rebuilds a state from snapshot chunks. Rejects invalid states and never panics on corrupt input.
 
 use super::chunks::{
     CHUNK_FORMAT, CHUNK_HEAD_BYTES, CHUNK_PLAIN_BYTES_MAX, Head, RECORD, Record, split_topic,
 };
-use super::queue_lists::{EqualLists, RecentLists};
+use super::queue_lists::{ListInterner, RecentLists};
 use super::{BrokerKey, RouteInfo, StateHash, Topic, kv};
 use crate::ClusterVersion;
 use crate::command::{Name, StaticTopicInfo};
@@ -14,64 +14,64 @@ use imbl::{OrdMap, OrdSet};
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Why chunks are no state.
+/// An error loading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// Written by another version.
+    /// The chunk has an unsupported format.
     #[error("snapshot chunk {chunk} has format {found}, this version reads {CHUNK_FORMAT}")]
     Format {
-        /// Number of the chunk, from 0.
+        /// Zero-based chunk index.
         chunk: u64,
-        /// Its format.
+        /// The chunk's format.
         found: u8,
     },
-    /// Does not decompress.
+    /// The chunk failed to decompress.
     #[error("snapshot chunk {chunk} is damaged: {reason}")]
     Chunk {
-        /// Number of the chunk, from 0.
+        /// Zero-based chunk index.
         chunk: u64,
-        /// What is wrong.
+        /// Description of the damage.
         reason: String,
     },
-    /// Written by a cluster of a later version.
-    #[error("the snapshot is of cluster version {found}, and this build knows {known}: {}", found.build_needed())]
+    /// The snapshot requires a newer cluster version.
+    #[error("the snapshot needs cluster version {found}, and this build knows {known}: {}", found.build_needed())]
     Version {
-        /// That of the snapshot.
+        /// The snapshot's cluster version.
         found: ClusterVersion,
-        /// The newest that this node knows.
+        /// The highest version that this node supports.
         known: ClusterVersion,
     },
-    /// A record does not decode.
+    /// A record failed to decode.
     #[error("snapshot record {record} is damaged: {source}")]
     Record {
-        /// Number of the record, from 0.
+        /// Zero-based record index.
         record: u64,
-        /// Why.
+        /// The decoding error.
         source: FormatError,
     },
-    /// A record that cannot be there.
-    #[error("snapshot record {record} is impossible: {reason}")]
+    /// A record is misplaced, duplicated or otherwise invalid.
+    #[error("snapshot record {record} is invalid: {reason}")]
     Order {
-        /// Number of the record, from 0.
+        /// Zero-based record index.
         record: u64,
-        /// What is wrong.
+        /// Description of the problem.
         reason: String,
     },
-    /// It ends too early.
-    #[error("the snapshot ends after {records} records, before its end")]
+    /// The stream ends before its `End` record.
+    #[error("the snapshot is truncated after {records} records")]
     Truncated {
-        /// Records that were read.
+        /// Number of records read.
         records: u64,
     },
-    /// The tables contradict each other.
-    #[error("the snapshot holds an impossible state: {0}")]
+    /// The loaded tables violate an invariant.
+    #[error("the snapshot holds an inconsistent state: {0}")]
     Impossible(String),
-    /// The state is not the one that was written.
-    #[error("the snapshot's state has hash {found}, it was written with {expected} (differs in {tables})")]
+    /// The loaded state does not match the stored hash.
+    #[error("snapshot hash mismatch: expected {expected}, found {found} (differs in {tables})")]
     Hash {
-        /// As written.
+        /// The stored hash.
         expected: StateHash,
-        /// As loaded.
+        /// The hash of the loaded state.
         found: StateHash,
         /// Tables that differ.
         tables: String,
@@ -82,15 +82,15 @@ pub enum LoadError {
 pub struct Loader {
     state: RouteInfo,
     known: ClusterVersion,
-    /// Bytes of the stream that are no whole record yet.
+    /// Trailing bytes that do not yet form a complete record.
     pending: Vec<u8>,
     chunks: u64,
     records: u64,
     rank: u8,
     hash: Option<StateHash>,
-    /// One copy of each broker name, cluster and address.
+    /// Interned broker names, clusters and addresses.
     names: HashSet<Name>,
-    queue_lists: EqualLists,
+    queue_lists: ListInterner,
     recent_lists: RecentLists,
 }
 
@@ -101,13 +101,13 @@ impl Default for Loader {
 }
 
 impl Loader {
-    /// Begins.
+    /// Creates a loader that accepts every cluster version this build supports.
     #[must_use]
     pub fn new() -> Self {
         Self::knowing(ClusterVersion::KNOWN)
     }
 
-    /// As [`Loader::new`], for a node that knows other cluster versions than this build.
+    /// Like [`Loader::new`], but accepts cluster versions up to `known`.
     #[must_use]
     pub fn knowing(known: ClusterVersion) -> Self {
         Self {
@@ -119,15 +119,15 @@ impl Loader {
             rank: 0,
             hash: None,
             names: HashSet::new(),
-            queue_lists: EqualLists::default(),
+            queue_lists: ListInterner::default(),
             recent_lists: RecentLists::default(),
         }
     }
 
-    /// Takes the next chunk.
+    /// Loads the next chunk.
     ///
     /// # Errors
-    /// It is not what must follow.
+    /// Fails if the chunk is corrupt, out of order or of an unsupported version.
     pub fn chunk(&mut self, bytes: &[u8]) -> Result<(), LoadError> {
         let plain = unpack(self.chunks, bytes)?;
         self.chunks += 1;
@@ -136,7 +136,7 @@ impl Loader {
         let mut rest = pending.as_slice();
         while let Some(bytes) = self.next_record(&mut rest)? {
             let record = self.decode(bytes)?;
-            self.take(record)?;
+            self.load_record(record)?;
             self.records += 1;
         }
         pending.drain(..pending.len() - rest.len());
@@ -144,10 +144,10 @@ impl Loader {
         Ok(())
     }
 
-    /// Ends: the state, if it is whole and possible.
+    /// Validates and returns the loaded state.
     ///
     /// # Errors
-    /// Chunks are missing, the tables contradict each other, or the hash is another.
+    /// Fails if chunks are missing, an invariant is violated or the hash does not match.
     pub fn finish(mut self) -> Result<RouteInfo, LoadError> {
         let Some(expected) = self.hash.take().filter(|_| self.pending.is_empty()) else {
             return Err(LoadError::Truncated { records: self.records });
@@ -166,19 +166,19 @@ impl Loader {
         Ok(self.state)
     }
 
-    /// Takes the bytes of the first record off a part of the stream, if it is there as a whole.
+    /// Splits the next record off `stream`, or returns `None` if it is incomplete.
     fn next_record<'a>(&self, stream: &mut &'a [u8]) -> Result<Option<&'a [u8]>, LoadError> {
         let Some((length, rest)) = stream.split_first_chunk::<4>() else { return Ok(None) };
         let length = u32::from_le_bytes(*length) as usize;
         if length > SNAPSHOT_RECORD_BYTES_MAX {
-            return Err(self.impossible(format!("{length} bytes long")));
+            return Err(self.invalid_record(format!("its length of {length} bytes exceeds the limit")));
         }
         let Some((record, rest)) = rest.split_at_checked(length) else { return Ok(None) };
         *stream = rest;
         Ok(Some(record))
     }
 
-    /// A topic comes with the one copy of its list of queues.
+    /// Decodes a record, interning a topic's queue list.
     fn decode(&mut self, bytes: &[u8]) -> Result<Record, LoadError> {
         let topic = split_topic(bytes);
         if let Some((name, version, queues)) = &topic
@@ -194,7 +194,7 @@ impl Loader {
                 source => LoadError::Record { record: self.records, source },
             })?;
         if let Record::Topic(_, Topic { queues, .. }) = &mut record {
-            *queues = self.queue_lists.one(queues, |broker| one_copy(&mut self.names, broker));
+            *queues = self.queue_lists.intern(queues, |broker| intern(&mut self.names, broker));
             if let Some((.., bytes)) = topic {
                 self.recent_lists.add(queues.clone(), bytes.to_vec());
             }
@@ -202,24 +202,24 @@ impl Loader {
         Ok(record)
     }
 
-    fn take(&mut self, record: Record) -> Result<(), LoadError> {
+    fn load_record(&mut self, record: Record) -> Result<(), LoadError> {
         let rank = record.rank();
-        let out_of_place = if self.records == 0 { rank != 0 } else { rank == 0 || rank < self.rank };
-        if out_of_place || self.hash.is_some() {
-            return Err(self.impossible("out of place"));
+        let misplaced = if self.records == 0 { rank != 0 } else { rank == 0 || rank < self.rank };
+        if misplaced || self.hash.is_some() {
+            return Err(self.invalid_record("out of place"));
         }
         self.rank = rank;
         match record {
-            Record::Head(head) => self.take_head(head),
+            Record::Head(head) => self.load_head(head),
             Record::End { records, hash } => {
                 if records != self.records {
-                    return Err(self.impossible(format!("it ends a stream of {records} records")));
+                    return Err(self.invalid_record(format!("the end record expects {records} records")));
                 }
                 self.hash = Some(hash);
             }
-            Record::Topic(name, topic) => return self.take_topic(name, topic),
-            Record::StaticInfo(topic, broker, info) => return self.take_static_info(topic, broker, info),
-            Record::Kv(namespace, key, value) => return self.take_kv(&namespace, key, value),
+            Record::Topic(name, topic) => return self.load_topic(name, topic),
+            Record::StaticInfo(topic, broker, info) => return self.load_static_info(topic, broker, info),
+            Record::Kv(namespace, key, value) => return self.load_kv(&namespace, key, value),
             Record::Audit(record) => self.state.load_record(record),
             Record::EvictionGuard(at) => self.state.eviction_guard = Some(at),
             Record::ClusterVersion(found) if found > self.known => {
@@ -229,40 +229,42 @@ impl Loader {
                 self.state.cluster_version = version;
             }
             Record::ClusterVersion(_) => {
-                return Err(self.impossible("of a cluster version that is none, or twice"));
+                return Err(self.invalid_record("invalid or duplicate cluster version"));
             }
-            other => return self.take_row(other),
+            other => return self.load_row(other),
         }
         Ok(())
     }
 
-    fn take_head(&mut self, head: Head) {
+    fn load_head(&mut self, head: Head) {
         self.state.revision = head.revision;
         self.state.brokers_version = head.brokers_version;
         self.state.settings_version = head.settings_version;
         self.state.settings = Arc::new(head.settings);
     }
 
-    /// A row of a plain table.
-    fn take_row(&mut self, record: Record) -> Result<(), LoadError> {
+    /// Loads a row of a table that needs no special handling.
+    fn load_row(&mut self, record: Record) -> Result<(), LoadError> {
         let number = self.records;
         let Self { state, names, .. } = self;
-        let fits = match record {
+        let in_order = match record {
             Record::BrokerData(name, mut group) => {
-                group.cluster = one_copy(names, &group.cluster);
-                group.brokers = group.brokers.iter().map(|(id, a)| (*id, one_copy(names, a))).collect();
-                append(&mut state.groups, one_copy(names, &name), group)
+                group.cluster = intern(names, &group.cluster);
+                group.brokers = group.brokers.iter().map(|(id, a)| (*id, intern(names, a))).collect();
+                append(&mut state.groups, intern(names, &name), group)
             }
             Record::Cluster(cluster, members) => {
                 let sorted = members.is_sorted_by(|a, b| a < b);
-                let members: OrdSet<Name> = members.iter().map(|name| one_copy(names, name)).collect();
-                append(&mut state.clusters, one_copy(names, &cluster), members) && sorted
+                let members: OrdSet<Name> = members.iter().map(|name| intern(names, name)).collect();
+                append(&mut state.clusters, intern(names, &cluster), members) && sorted
             }
             Record::BrokerLiveInfo(key, mut live) => {
-                live.broker = one_copy(names, &live.broker);
-                append(&mut state.live, one_key(names, &key), live)
+                live.broker = intern(names, &live.broker);
+                append(&mut state.live, intern_key(names, &key), live)
             }
-            Record::FilterServers(key, list) => append(&mut state.filter_servers, one_key(names, &key), list),
+            Record::FilterServers(key, list) => {
+                append(&mut state.filter_servers, intern_key(names, &key), list)
+            }
             Record::Namespace(namespace) => append(&mut state.kv, namespace, OrdMap::new()),
             Record::Deleted(topic, at) => {
                 let topic = state.topics.get_key_value(&topic).map_or(topic, |(key, _)| key.clone());
@@ -277,58 +279,58 @@ impl Loader {
             Record::Acknowledged(key, until) => append(&mut state.acknowledged, key, until),
             _ => false,
         };
-        if fits {
+        if in_order {
             Ok(())
         } else {
-            Err(LoadError::Order { record: number, reason: "out of order, or there already".into() })
+            Err(LoadError::Order { record: number, reason: "out of order or duplicate".into() })
         }
     }
 
-    fn take_topic(&mut self, name: Name, topic: Topic) -> Result<(), LoadError> {
+    fn load_topic(&mut self, name: Name, topic: Topic) -> Result<(), LoadError> {
         let topic = Topic { number: self.state.topic_index.add_topic(name.clone()), ..topic };
         if append(&mut self.state.topics, name, topic) {
             Ok(())
         } else {
-            Err(self.impossible("out of order"))
+            Err(self.invalid_record("out of order"))
         }
     }
 
-    fn take_static_info(
+    fn load_static_info(
         &mut self,
         topic: Name,
         broker: Name,
         info: Arc<StaticTopicInfo>,
     ) -> Result<(), LoadError> {
-        let broker = one_copy(&mut self.names, &broker);
+        let broker = intern(&mut self.names, &broker);
         let infos = self.state.static_topics.entry(topic).or_default();
-        if append(infos, broker, info) { Ok(()) } else { Err(self.impossible("out of order")) }
+        if append(infos, broker, info) { Ok(()) } else { Err(self.invalid_record("out of order")) }
     }
 
-    fn take_kv(&mut self, namespace: &Name, key: Name, value: Option<Name>) -> Result<(), LoadError> {
+    fn load_kv(&mut self, namespace: &Name, key: Name, value: Option<Name>) -> Result<(), LoadError> {
         self.state.count_kv(namespace, 0, kv::entry_bytes(&key, value.as_ref()));
         let keys = self.state.kv.get_mut(namespace);
         if keys.is_some_and(|keys| append(keys, key, value)) {
             Ok(())
         } else {
-            Err(self.impossible("out of order, or its namespace is missing"))
+            Err(self.invalid_record("out of order, or its namespace is missing"))
         }
     }
 
-    fn impossible(&self, reason: impl Into<String>) -> LoadError {
+    fn invalid_record(&self, reason: impl Into<String>) -> LoadError {
         LoadError::Order { record: self.records, reason: reason.into() }
     }
 }
 
-/// Adds the next row of a table; says no when it does not come after the last one.
+/// Appends a row. Returns `false` if its key does not sort after the last one.
 fn append<K: Ord + Clone, V: Clone>(table: &mut OrdMap<K, V>, key: K, value: V) -> bool {
-    let fits = table.get_max().is_none_or(|(last, _)| *last < key);
-    if fits {
+    let in_order = table.get_max().is_none_or(|(last, _)| *last < key);
+    if in_order {
         table.insert(key, value);
     }
-    fits
+    in_order
 }
 
-fn one_copy(names: &mut HashSet<Name>, name: &Name) -> Name {
+fn intern(names: &mut HashSet<Name>, name: &Name) -> Name {
     if let Some(known) = names.get(name) {
         return known.clone();
     }
@@ -336,8 +338,8 @@ fn one_copy(names: &mut HashSet<Name>, name: &Name) -> Name {
     name.clone()
 }
 
-fn one_key(names: &mut HashSet<Name>, key: &BrokerKey) -> BrokerKey {
-    BrokerKey { cluster: one_copy(names, &key.cluster), address: one_copy(names, &key.address) }
+fn intern_key(names: &mut HashSet<Name>, key: &BrokerKey) -> BrokerKey {
+    BrokerKey { cluster: intern(names, &key.cluster), address: intern(names, &key.address) }
 }
 
 fn unpack(chunk: u64, bytes: &[u8]) -> Result<Vec<u8>, LoadError> {
@@ -355,7 +357,7 @@ fn unpack(chunk: u64, bytes: &[u8]) -> Result<Vec<u8>, LoadError> {
     let mut plain = vec![0; length];
     let written = lz4_flex::block::decompress_into(packed, &mut plain).map_err(|e| damaged(e.to_string()))?;
     if written != length {
-        return Err(damaged(format!("holds {written} bytes instead of {length}")));
+        return Err(damaged(format!("decompresses to {written} bytes instead of {length}")));
     }
     Ok(plain)
 }

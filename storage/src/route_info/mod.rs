@@ -1,23 +1,26 @@
-//! The tables of a nameserver, and the only door to change them: [`RouteInfo::apply`].
+//! The state machine: the nameserver tables and [`RouteInfo::apply`], the only way to change them.
 //!
-//! `apply` is total (no history makes it panic) and pure (no clock, no randomness, no I/O, no map whose order
-//! shows), so the same log gives the same bytes on each node. All parts are persistent maps: a clone is cheap
-//! and shares what did not change, so readers and snapshots hold a state while apply goes on with the next.
+//! `apply` is total (no command sequence makes it panic) and deterministic (no clock, randomness, I/O or
+//! observable hash map order), so the same log produces the same bytes on every node. The tables are
+//! persistent maps. Clones are cheap and share unchanged data, so readers and snapshots can hold one state
+//! while apply builds the next.
 //!
-//! Each kind of change has one pure function that says what it would do; apply carries that out, and
+//! Each kind of change has a pure function that computes its effect. Apply executes the result, and
 //! [`RouteInfo::check_registration`] and [`RouteInfo::prepare`] call the same function.
 //!
-//! - `plan`, `register`, `difference`, `conflicts`: registrations, whole or as the difference to the table;
-//! - `body_digests`: requests that are known to change nothing;
-//! - `topic_changes`: the topics that the last registrations changed, to compare only those again;
-//! - `remove`: removals of brokers, one or hundreds at once;
-//! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`: the other changes; `queue_lists`: what topics share;
+//! - `plan`, `register`, `difference`, `conflicts`: registrations, full or as a difference;
+//! - `body_digests`: recognizes requests that are known to be no-ops;
+//! - `topic_changes`: recently changed topics, so that only those are compared again;
+//! - `remove`: broker removals, one or hundreds at a time;
+//! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`: the other changes;
+//! - `queue_lists`: queue lists shared between topics;
 //! - `topic_index`: the topics of each broker name;
-//! - `growth`: what the leader refuses since the tables would grow too large; `size`: how large they are;
-//! - `effort`: how much work a change is;
-//! - `cluster_version`: which kinds of changes the cluster takes;
-//! - `audit`: the history; `invariants`: what holds in every state;
-//! - `hash`, `chunks`, `load`: a state's hash, and a state as bytes.
+//! - `size`, `growth`: the size of the tables and the limits that the leader enforces;
+//! - `effort`: the estimated cost of a change;
+//! - `cluster_version`: which changes the cluster accepts;
+//! - `audit`: the history;
+//! - `invariants`: consistency checks;
+//! - `hash`, `chunks`, `load`: hashing, writing and loading snapshots.
 
 mod audit;
 mod body_digests;
@@ -62,41 +65,41 @@ use crate::command::{Change, Command, Origin, Registration};
 use crate::outcome::{Event, Outcome};
 use crate::{At, LogId};
 
-/// What one log entry did.
+/// The result of applying one log entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Applied {
     /// One per command, in order.
     pub outcomes: Vec<Outcome>,
-    /// What happened, in order.
+    /// The emitted events, in order.
     pub events: Vec<Event>,
-    /// Who asked for each of the events about KV entries and settings, in their order.
+    /// The origin of each KV or settings event, in event order.
     pub origins: Vec<Origin>,
 }
 
-/// What a whole registration would do to the applied table: the edge checks it before it proposes anything.
+/// The predicted effect of a full registration, which the receiving node checks before it proposes anything.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RegistrationCheck {
-    /// Nothing: it is a heartbeat.
+    /// Nothing would change, so the registration is just a heartbeat.
     Unchanged,
-    /// It would be answered with this outcome and change nothing (`Outdated`, `SingleTopic`).
+    /// The registration would be rejected with this outcome (`Outdated` or `SingleTopic`).
     Refused(Outcome),
-    /// It would change something: the difference to propose.
+    /// The registration would change the tables. Holds the difference to propose.
     Differs(Box<Registration>),
 }
 
-/// What the leader does with a command before it goes into an entry.
+/// The leader's decision about a command before it is proposed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Prepared {
-    /// Propose it as it is.
+    /// Propose the command unchanged.
     Propose(Command),
-    /// Propose this one instead: it has what only the leader knows (incarnations of removals that a request asks for).
+    /// Propose this command instead. The leader has filled in the incarnations of requested removals.
     Completed(Command),
-    /// It would change nothing: this is its outcome at the leader's revision.
+    /// The command is a no-op, with this outcome at the leader's revision.
     Done(Outcome),
 }
 
 impl RouteInfo {
-    /// Applies one command. The only way to change the tables.
+    /// Applies one command. This is the only way to change the tables.
     pub fn apply(&mut self, at: At, command: &Command, events: &mut Vec<Event>) -> Outcome {
         let before = events.len();
         let position = at.position();
@@ -127,8 +130,8 @@ impl RouteInfo {
         outcome
     }
 
-    /// Applies one log entry: its commands become visible together, and the revision moves to its id.
-    /// Entries without commands (blank, membership) move the revision too.
+    /// Applies one log entry atomically and advances the revision to `id`. Entries without commands (blank
+    /// and membership entries) advance the revision too.
     pub fn apply_entry(&mut self, id: LogId, commands: &[Command]) -> Applied {
         let mut applied = Applied::default();
         applied.outcomes.reserve(commands.len());
@@ -137,7 +140,7 @@ impl RouteInfo {
             let at = At { term: id.term, index: id.index, number };
             let before = applied.events.len();
             let outcome = self.apply(at, command, &mut applied.events);
-            // Such an event is the only one of its command.
+            // A KV or settings command emits at most one event.
             if let Some(Event::KvChanged { .. } | Event::SettingsChanged { .. }) = applied.events.get(before)
             {
                 applied.origins.push(command.origin.clone());

@@ -1,35 +1,36 @@
-//! What the cluster remembers for its operators: the addresses of its members, spent node ids, and acknowledged alerts.
+//! Replicated operational state: member addresses, retired node ids and alert acknowledgments.
 
 use super::RouteInfo;
 use crate::command::{AcknowledgeAlert, MemberAddresses, Name, PublishAddresses, RetireNode};
 use crate::outcome::Outcome;
 
-/// Acknowledgements that are kept. Apply has no clock, so those that have ended stay until they give way.
+/// Maximum number of stored acknowledgments. Apply has no clock, so expired ones stay until they are evicted.
 const ACKNOWLEDGED_MAX: usize = 128;
 
 impl RouteInfo {
-    /// The addresses that a node has published.
+    /// Returns the addresses that a node has published.
     #[must_use]
     pub fn addresses_of(&self, node: u64) -> Option<&MemberAddresses> {
         self.member_addresses.get(&node)
     }
 
-    /// The nodes that have published addresses; former members may be among them.
+    /// Returns the nodes that have published addresses. This may include former members.
     pub fn nodes_with_addresses(&self) -> impl Iterator<Item = u64> {
         self.member_addresses.keys().copied()
     }
 
-    /// The keys of acknowledged alerts, each with its end in milliseconds since 1970.
+    /// Returns each acknowledged alert's key and expiry, in milliseconds since the Unix epoch.
     pub fn acknowledged_alerts(&self) -> impl Iterator<Item = (&Name, u64)> {
         self.acknowledged.iter().map(|(key, until)| (key, *until))
     }
 
-    /// The nodes whose ids are spent. A node is still a member while its removal is under way.
+    /// Returns the retired nodes. A retired node remains a member until its removal completes.
     pub fn retired_nodes(&self) -> impl Iterator<Item = RetireNode> {
         self.retired.iter().map(|(node, successor)| RetireNode { node: *node, successor: *successor })
     }
 
-    /// For the tables that a new cluster begins with: it has members of its own, and may use any id.
+    /// Clears member addresses and retired ids, so that a new cluster seeded with these tables may use any
+    /// node id.
     pub fn forget_members(&mut self) {
         self.member_addresses.clear();
         self.retired.clear();
@@ -54,17 +55,17 @@ impl RouteInfo {
         Outcome::Done { changed }
     }
 
-    pub(super) fn acknowledgement_changes(&self, alert: &AcknowledgeAlert) -> bool {
+    pub(super) fn acknowledgment_changes(&self, alert: &AcknowledgeAlert) -> bool {
         self.acknowledged.get(&alert.key).copied() != alert.until_unix_ms
     }
 
     pub(super) fn acknowledge_alert(&mut self, alert: &AcknowledgeAlert) -> Outcome {
-        let changed = self.acknowledgement_changes(alert);
+        let changed = self.acknowledgment_changes(alert);
         self.acknowledged.remove(&alert.key);
         if let Some(until) = alert.until_unix_ms {
-            let ends_first =
+            let first_to_expire =
                 self.acknowledged_alerts().min_by_key(|(_, until)| *until).map(|(key, _)| key.clone());
-            if let Some(key) = ends_first.filter(|_| self.acknowledged.len() >= ACKNOWLEDGED_MAX) {
+            if let Some(key) = first_to_expire.filter(|_| self.acknowledged.len() >= ACKNOWLEDGED_MAX) {
                 self.acknowledged.remove(&key);
             }
             self.acknowledged.insert(alert.key.clone(), until);
@@ -78,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_member_takes_the_addresses_of_former_ones_away() {
+    fn publishing_drops_addresses_of_former_members() {
         let mut table = RouteInfo::default();
         for (node, former_members) in [(1, vec![]), (2, vec![]), (3, vec![2])] {
             let addresses = MemberAddresses { client: "a:1".into(), http: None };
@@ -88,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_acknowledgement_that_ends_first_gives_way() {
+    fn earliest_expiring_acknowledgment_is_evicted() {
         let mut table = RouteInfo::default();
         for until in 0..=ACKNOWLEDGED_MAX as u64 {
             table.acknowledge_alert(&AcknowledgeAlert {

@@ -1,4 +1,4 @@
-//! Write permission of all topics of a broker name.
+//! Wiping and adding write permission for all topics of a broker name.
 
 use super::RouteInfo;
 use super::queue_lists::SetQueue;
@@ -7,14 +7,14 @@ use crate::command::{Name, PERM_READ, PERM_WRITE, QueueConfig, SetWritePermissio
 use crate::outcome::{Event, Outcome, PermissionCause};
 
 impl SetWritePermission {
-    /// The permission that becomes of another.
+    /// Returns `perm` as modified by this command.
     fn rewrite(&self, perm: i32) -> i32 {
         if self.writable { PERM_READ | PERM_WRITE } else { perm & !PERM_WRITE }
     }
 }
 
 impl RouteInfo {
-    /// Whether WIPE / ADD write permission would change any topic, and its outcome.
+    /// Returns whether the command would change any topic, and its outcome.
     pub(super) fn plan_set_write_permission(&self, command: &SetWritePermission) -> (bool, Outcome) {
         let topics = self.topics_of([&command.broker]);
         let changes = topics.iter().any(|topic| {
@@ -23,7 +23,7 @@ impl RouteInfo {
         (changes, Outcome::Topics { count: u32::try_from(topics.len()).unwrap_or(u32::MAX) })
     }
 
-    /// Carries WIPE / ADD write permission out.
+    /// Applies WIPE_WRITE_PERM_OF_BROKER or ADD_WRITE_PERM_OF_BROKER.
     pub(super) fn set_write_permission(
         &mut self,
         at: Position,
@@ -44,8 +44,8 @@ impl RouteInfo {
         outcome
     }
 
-    /// Rewrites the permission of all topics of a broker name; gives the number that changed. The caller moves
-    /// the group's version.
+    /// Rewrites the permission of all topics of a broker name and returns how many changed. The caller must
+    /// advance the group version.
     pub(super) fn rewrite_permissions(
         &mut self,
         at: Position,
@@ -53,7 +53,8 @@ impl RouteInfo {
         rewrite: impl Fn(i32) -> i32,
     ) -> u32 {
         let topics: Vec<Name> = self.topics_of([broker]).into_iter().cloned().collect();
-        let (mut queues, mut changed) = (SetQueue::on(broker), 0);
+        let mut queues = SetQueue::on(broker);
+        let mut changed = 0;
         for name in &topics {
             let Some(queue) = self.queue(name, broker) else { continue };
             let perm = rewrite(queue.perm);
@@ -62,7 +63,8 @@ impl RouteInfo {
             }
             let Some(topic) = self.topics.get_mut(name) else { continue };
             let (list, _) = queues.set(&topic.queues, QueueConfig { perm, ..queue });
-            (topic.version, topic.queues) = (at, list);
+            topic.version = at;
+            topic.queues = list;
             changed += 1;
         }
         changed

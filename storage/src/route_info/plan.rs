@@ -1,4 +1,5 @@
-//! What a registration would change: the pure half of REGISTER_BROKER, which apply and the edge share.
+//! Computes the effect of a registration. This is the pure half of REGISTER_BROKER, shared by apply and the
+//! check before proposing.
 
 use super::{BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
 use crate::Position;
@@ -9,38 +10,38 @@ use crate::command::{
 use crate::outcome::{Outcome, RemovedBy};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a registration would change. Holds nothing that is already so.
+/// The changes that a registration would make, excluding anything already in the tables.
 #[derive(Debug)]
 pub(super) struct Plan<'a> {
     /// Queues to set, in topic order.
     pub(super) put: Vec<(&'a Name, QueueConfig)>,
-    /// Topics to take from this broker name, in order.
+    /// Topics to remove from this broker name, sorted.
     pub(super) absent: Vec<Name>,
-    /// Static-topic infos to set.
+    /// Static topic mappings to set.
     pub(super) static_infos: Vec<&'a (Name, StaticTopicInfo)>,
-    /// A filter server list to set; an empty one removes.
+    /// The new filter server list. An empty list removes the entry.
     pub(super) filter_servers: Option<&'a Vec<Name>>,
-    /// Number of different topics in the registration.
+    /// Number of distinct topics in the registration.
     pub(super) topic_count: u32,
-    /// The group afterwards, and whether that differs beside its version.
+    /// The resulting group, and whether it differs in anything but its version.
     pub(super) group: BrokerData,
     pub(super) group_changes: bool,
-    /// The live entry afterwards, and whether that differs beside its incarnation.
+    /// The resulting live entry, and whether it differs in anything but its incarnation.
     pub(super) live: BrokerLiveInfo,
     pub(super) live_changes: bool,
-    /// This (cluster, address) was live under this name before.
+    /// Whether this (cluster, address) was already live under this name.
     pub(super) known: bool,
     pub(super) joins_cluster: bool,
-    /// Brokers to remove: the address's holder under another name or cluster, and the id's former holder.
+    /// Brokers to remove: this address under another name or cluster, and the previous holder of the id.
     pub(super) leaving: Vec<(BrokerKey, RemovedBy)>,
-    /// The id that this address had in this group before, when it was another.
+    /// This address's previous id in the group, if the id changes.
     pub(super) former_id: Option<i64>,
-    /// The group loses its master by this (the master itself now has another id).
+    /// Whether the group loses its master because the master re-registers under another id.
     pub(super) loses_master: bool,
 }
 
 impl Plan<'_> {
-    /// Whether nothing would change: the registration is a heartbeat.
+    /// Returns whether nothing would change, which makes the registration just a heartbeat.
     pub(super) fn is_empty(&self) -> bool {
         let Self { group_changes, live_changes, joins_cluster, loses_master, .. } = *self;
         !(group_changes || live_changes || joins_cluster || loses_master)
@@ -51,45 +52,47 @@ impl Plan<'_> {
             && self.leaving.is_empty()
     }
 
-    /// Whether it changes nothing of the broker name but queues and this broker's own live info.
+    /// Returns whether the plan changes only queues and this broker's own live entry, not the group.
     pub(super) fn leaves_group_alone(&self) -> bool {
         !(self.group_changes || self.joins_cluster || self.loses_master) && self.leaving.is_empty()
     }
 }
 
-/// How a registration's topics are looked at.
+/// How a registration's topics are applied.
 struct TopicRule {
-    /// The id may register topics: it is the master, or stands in for one.
-    takes: bool,
-    /// All of them are taken, not only those that are missing.
-    all: bool,
-    /// They lose write permission: a slave of an acting-master group stands in.
-    wipes: bool,
+    /// The broker may register topics because it is the master or stands in for one.
+    sets_topics: bool,
+    /// Existing topics are overwritten too; otherwise only missing topics are added.
+    overwrites: bool,
+    /// The topics lose write permission because a slave is standing in for the master of an acting-master
+    /// group.
+    read_only: bool,
 }
 
 impl TopicRule {
-    /// For a registration of a group that keeps these slots.
-    fn of(r: &Registration, kept: &[&(i64, Name)], all: bool) -> Self {
+    /// Derives the rule for `r`, given the slots that its group keeps.
+    fn of(r: &Registration, kept: &[&(i64, Name)], overwrites: bool) -> Self {
         let master_among_kept = kept.iter().any(|(id, _)| *id == MASTER_ID);
-        // With a master in the group a lower (negative) id is a candidate of DLedger, not a stand-in.
+        // While the group has a master, a lower (negative) id is a DLedger candidate, not a stand-in.
         let stands_in = r.acting_master.is_some()
             && r.id != MASTER_ID
             && !master_among_kept
             && kept.iter().all(|(id, _)| *id >= r.id);
-        let (takes, wipes) = (r.id == MASTER_ID || stands_in, stands_in && r.acting_master == Some(true));
-        Self { takes, all, wipes }
+        let sets_topics = r.id == MASTER_ID || stands_in;
+        let read_only = stands_in && r.acting_master == Some(true);
+        Self { sets_topics, overwrites, read_only }
     }
 
     fn queue(&self, queue: QueueConfig) -> QueueConfig {
-        if self.wipes { QueueConfig { perm: queue.perm & !PERM_WRITE, ..queue } } else { queue }
+        if self.read_only { QueueConfig { perm: queue.perm & !PERM_WRITE, ..queue } } else { queue }
     }
 }
 
 impl RouteInfo {
-    /// What a registration would do.
+    /// Computes the changes that a registration would make.
     ///
     /// # Errors
-    /// The outcome of a registration that is refused.
+    /// Returns the outcome if the registration is rejected.
     pub(super) fn plan_registration<'a>(&self, r: &'a Registration) -> Result<Plan<'a>, Outcome> {
         if let Basis::Difference { group_version, .. } = r.basis {
             let current = self.group_version(&r.broker);
@@ -107,7 +110,7 @@ impl RouteInfo {
         let kept = kept_slots(r, slots);
         let holder = kept.iter().find(|(id, _)| *id == r.id).map(|(_, address)| address);
         if let Some(holder) = holder.filter(|holder| **holder != r.address)
-            && self.outdated_against(r, holder)
+            && self.holder_is_newer(r, holder)
         {
             return Err(Outcome::Outdated);
         }
@@ -118,8 +121,8 @@ impl RouteInfo {
         let key = BrokerKey { cluster: r.cluster.clone(), address: r.address.clone() };
         let registered = self.live.get(&key);
         let previous = registered.filter(|live| live.broker == r.broker);
-        let all = holder.is_none() || previous.is_none_or(|live| live.data_version != r.data_version);
-        let rule = TopicRule::of(r, &kept, all);
+        let overwrites = holder.is_none() || previous.is_none_or(|live| live.data_version != r.data_version);
+        let rule = TopicRule::of(r, &kept, overwrites);
         let put = self.topics_to_put(r, &topics, &rule);
         let absent = self.topics_to_drop(r, &topics, &rule);
         let static_infos = self.static_infos_to_put(r, &rule);
@@ -145,9 +148,10 @@ impl RouteInfo {
         })
     }
 
-    /// Whether the table has all that a registration would set of its topics' queues, were its version new to it.
-    /// While nothing of the broker name changes but other topics' queues, the same topics registered by the
-    /// same id and flag go on to change nothing.
+    /// Returns whether the tables already hold all queues that `r` would set if its data version were new.
+    ///
+    /// If so, registering the same topics with the same id and flag remains a no-op as long as nothing in the
+    /// group changes except the queues of other topics.
     #[must_use]
     pub fn holds_topics(&self, r: &Registration) -> bool {
         let slots = self.groups.get(&r.broker).map_or(&[][..], |group| &group.brokers);
@@ -155,8 +159,8 @@ impl RouteInfo {
         self.topics_to_put(r, &sorted(&r.topics), &rule).is_empty()
     }
 
-    /// Whether the id's holder in this cluster has a higher state version.
-    pub(super) fn outdated_against(&self, r: &Registration, holder: &Name) -> bool {
+    /// Returns whether the id's holder in this cluster has a higher state version.
+    pub(super) fn holder_is_newer(&self, r: &Registration, holder: &Name) -> bool {
         let key = BrokerKey { cluster: r.cluster.clone(), address: holder.clone() };
         self.live.get(&key).is_some_and(|live| {
             live.broker == r.broker && live.data_version.state_version > r.data_version.state_version
@@ -169,24 +173,25 @@ impl RouteInfo {
         topics: &[&'a TopicConfig],
         rule: &TopicRule,
     ) -> Vec<(&'a Name, QueueConfig)> {
-        if !rule.takes {
+        if !rule.sets_topics {
             return Vec::new();
         }
         let mut queue_of = self.queues_on(&r.broker, topics.len());
         let put = topics.iter().filter_map(|config| {
             let queue = rule.queue(config.queues);
-            let taken = match queue_of(&config.topic) {
+            let needed = match queue_of(&config.topic) {
                 None => true,
-                Some(present) => rule.all && present != queue,
+                Some(present) => rule.overwrites && present != queue,
             };
-            taken.then_some((&config.topic, queue))
+            needed.then_some((&config.topic, queue))
         });
         put.collect()
     }
 
     fn topics_to_drop(&self, r: &Registration, topics: &[&TopicConfig], rule: &TopicRule) -> Vec<Name> {
-        let deletes =
-            rule.takes && self.settings.delete_topic_with_broker_registration && r.static_infos.is_empty();
+        let deletes = rule.sets_topics
+            && self.settings.delete_topic_with_broker_registration
+            && r.static_infos.is_empty();
         if !deletes {
             return Vec::new();
         }
@@ -209,10 +214,10 @@ impl RouteInfo {
         r: &'a Registration,
         rule: &TopicRule,
     ) -> Vec<&'a (Name, StaticTopicInfo)> {
-        if !(rule.takes && rule.all) {
+        if !(rule.sets_topics && rule.overwrites) {
             return Vec::new();
         }
-        // An info that names another broker is left out: a broker writes only its own.
+        // A broker may write only its own mappings, so skip those that name another broker.
         let mut last = BTreeMap::new();
         for pair in r.static_infos.iter().filter(|(_, info)| info.broker.as_ref() == Some(&r.broker)) {
             last.insert(&pair.0, pair);
@@ -269,7 +274,7 @@ impl RouteInfo {
     }
 }
 
-/// An address appears once per name: its other ids go first.
+/// Returns the slots without this address's other ids, since an address appears only once per broker name.
 fn kept_slots<'a>(r: &Registration, slots: &'a [(i64, Name)]) -> Vec<&'a (i64, Name)> {
     slots.iter().filter(|(id, address)| *address != r.address || *id == r.id).collect()
 }
@@ -300,7 +305,7 @@ fn same_live(a: &BrokerLiveInfo, b: &BrokerLiveInfo) -> bool {
         && a.ha_address == b.ha_address
 }
 
-/// Topics in name order, no name twice (the last one counts), whatever the order they came in.
+/// Sorts topics by name and removes duplicates. The last occurrence wins.
 fn sorted(topics: &[TopicConfig]) -> Vec<&TopicConfig> {
     if topics.is_sorted_by(|a, b| a.topic < b.topic) {
         return topics.iter().collect();

@@ -1,15 +1,14 @@
-//! The leader's last check of a command before it goes into an entry.
+//! The leader's final check of a command before it is proposed.
 
 use super::{Prepared, RouteInfo};
 use crate::command::{Change, Command, Origin, RemoveBrokers};
 use crate::outcome::Outcome;
 
 impl RouteInfo {
-    /// The leader's last check of a command, against its own applied table: drops what changes nothing, fills
-    /// in incarnations.
+    /// Checks a command against the leader's applied tables, dropping no-ops and filling in incarnations.
     ///
-    /// This table lacks what is proposed and not yet applied: a registration that changes nothing now does after a
-    /// removal that is on its way. The caller checks that ([`crate::removed`]).
+    /// The tables do not reflect in-flight proposals, so a registration that looks like a no-op may matter
+    /// after a pending removal. The caller must check for that; see [`crate::removed`].
     #[must_use]
     pub fn prepare(&self, command: Command) -> Prepared {
         let done = match &command.change {
@@ -17,12 +16,12 @@ impl RouteInfo {
             Change::RegisterBroker(registration) | Change::RegisterBrokerWithDigest(registration, _) => {
                 match self.plan_registration(registration) {
                     Ok(plan) => plan.is_empty().then_some(Outcome::Done { changed: false }),
-                    Err(refused) => Some(refused),
+                    Err(rejected) => Some(rejected),
                 }
             }
             Change::RegisterTopic(topic) => match self.plan_register_topic(topic) {
                 Ok(put) => put.is_empty().then_some(Outcome::Done { changed: false }),
-                Err(refused) => Some(refused),
+                Err(rejected) => Some(rejected),
             },
             Change::DeleteTopic(topic) => {
                 self.plan_delete_topic(topic).is_empty().then_some(Outcome::Done { changed: false })
@@ -53,7 +52,7 @@ impl RouteInfo {
                 self.retired_nodes().any(|known| known == *retire).then_some(Outcome::Done { changed: false })
             }
             Change::AcknowledgeAlert(alert) => {
-                (!self.acknowledgement_changes(alert)).then_some(Outcome::Done { changed: false })
+                (!self.acknowledgment_changes(alert)).then_some(Outcome::Done { changed: false })
             }
             #[cfg(any(test, feature = "test-kit"))]
             Change::PutKvOfTheNextVersion(put) => {
@@ -63,7 +62,7 @@ impl RouteInfo {
         done.map_or(Prepared::Propose(command), Prepared::Done)
     }
 
-    /// Drops removals that mean no broker here, and names the incarnation of the others.
+    /// Drops removals that match no broker and fills in the incarnation of the rest.
     fn prepare_removals(&self, origin: Origin, removals: &RemoveBrokers) -> Prepared {
         let mut removals = removals.clone();
         removals.brokers.retain_mut(|removal| {

@@ -1,54 +1,57 @@
-//! Lists that many topics share. In a cluster most topics are on the same broker names with few different queue data, so
-//! a command that touches thousands of topics makes a few lists.
-//! What is shared shows nowhere: the tables are equal either way.
+//! Queue lists shared between topics.
+//!
+//! Most topics in a cluster live on the same broker names with only a few distinct queue configurations, so a
+//! command that touches thousands of topics allocates only a few lists. Sharing is not observable: the tables
+//! compare equal either way.
 
 use crate::command::{Name, QueueConfig};
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-/// Queues per broker name, in name order, no name twice.
+/// Queues per broker name, sorted by name, without duplicates.
 pub type QueueList = Arc<[(Name, QueueConfig)]>;
 
-/// Stands for a list while it is kept: topics that share one have the same.
+/// Returns the list's address, which identifies it for as long as it is alive.
 pub(super) fn address(list: &QueueList) -> usize {
     Arc::as_ptr(list).addr()
 }
 
-/// The lists that a command makes of others by one change. The old lists are kept, so that an address stands for one.
-type Made<K> = HashMap<(usize, K), (QueueList, QueueList)>;
+/// Maps (old list address, change) to (old list, new list) within one command. Holding the old list keeps its
+/// address from being reused.
+type Memo<K> = HashMap<(usize, K), (QueueList, QueueList)>;
 
-fn make<K: Eq + std::hash::Hash>(
-    made: &mut Made<K>,
+fn memoized<K: Eq + std::hash::Hash>(
+    memo: &mut Memo<K>,
     old: &QueueList,
     change: K,
     new: impl FnOnce(&QueueList) -> QueueList,
 ) -> QueueList {
-    let (_, list) = made.entry((address(old), change)).or_insert_with(|| (old.clone(), new(old)));
+    let (_, list) = memo.entry((address(old), change)).or_insert_with(|| (old.clone(), new(old)));
     list.clone()
 }
 
 /// Sets the queues on one broker name in many lists.
 pub(super) struct SetQueue<'a> {
     broker: &'a Name,
-    /// The list of a topic that has no queues yet.
-    none: QueueList,
-    made: Made<QueueConfig>,
-    /// The last call and its result: most topics are like the one before.
+    /// The empty list, the starting point for a new topic.
+    empty: QueueList,
+    memo: Memo<QueueConfig>,
+    /// The last call and its result. Consecutive topics are usually alike.
     last: Option<((usize, QueueConfig), QueueList, Option<QueueConfig>)>,
 }
 
 impl<'a> SetQueue<'a> {
     pub(super) fn on(broker: &'a Name) -> Self {
-        Self { broker, none: QueueList::default(), made: Made::new(), last: None }
+        Self { broker, empty: QueueList::default(), memo: Memo::new(), last: None }
     }
 
-    /// The list of a topic that is on this broker name alone.
+    /// Returns the list for a topic that exists only on this broker name.
     pub(super) fn alone(&mut self, queue: QueueConfig) -> QueueList {
-        let none = self.none.clone();
-        self.set(&none, queue).0
+        let empty = self.empty.clone();
+        self.set(&empty, queue).0
     }
 
-    /// The list with these queues, and the queues of before.
+    /// Returns `old` with this broker name's queues set to `queue`, and the previous queues.
     pub(super) fn set(&mut self, old: &QueueList, queue: QueueConfig) -> (QueueList, Option<QueueConfig>) {
         let call = (address(old), queue);
         if let Some((_, list, before)) = self.last.as_ref().filter(|(last, ..)| *last == call) {
@@ -56,10 +59,10 @@ impl<'a> SetQueue<'a> {
         }
         let broker = self.broker;
         let found = old.binary_search_by(|(other, _)| other.cmp(broker));
-        let before = found.ok().and_then(|place| old.get(place)).map(|(_, queue)| *queue);
-        let list = make(&mut self.made, old, queue, |old| {
-            let place = found.unwrap_or_else(|place| place);
-            let (head, tail) = old.split_at(place);
+        let before = found.ok().and_then(|index| old.get(index)).map(|(_, queue)| *queue);
+        let list = memoized(&mut self.memo, old, queue, |old| {
+            let index = found.unwrap_or_else(|index| index);
+            let (head, tail) = old.split_at(index);
             let tail = tail.get(usize::from(found.is_ok())..).unwrap_or_default();
             head.iter().cloned().chain([(broker.clone(), queue)]).chain(tail.iter().cloned()).collect()
         });
@@ -68,21 +71,21 @@ impl<'a> SetQueue<'a> {
     }
 }
 
-/// Takes broker names, in order, out of many lists.
+/// Removes a sorted set of broker names from many lists.
 pub(super) struct WithoutBrokers<'a> {
     gone: Vec<&'a Name>,
-    made: Made<()>,
+    memo: Memo<()>,
 }
 
 impl<'a> WithoutBrokers<'a> {
     pub(super) fn new(gone: impl Iterator<Item = &'a Name>) -> Self {
-        Self { gone: gone.collect(), made: Made::new() }
+        Self { gone: gone.collect(), memo: Memo::new() }
     }
 
-    /// The list without them.
+    /// Returns `old` without the removed broker names.
     pub(super) fn of(&mut self, old: &QueueList) -> QueueList {
         let gone = &self.gone;
-        make(&mut self.made, old, (), |old| {
+        memoized(&mut self.memo, old, (), |old| {
             let mut next = gone.iter().copied().peekable();
             let kept = old.iter().filter(|(broker, _)| {
                 while next.next_if(|name| *name < broker).is_some() {}
@@ -93,13 +96,13 @@ impl<'a> WithoutBrokers<'a> {
     }
 }
 
-/// Equal lists become one.
+/// Interns queue lists.
 #[derive(Default)]
-pub(super) struct EqualLists(HashSet<QueueList>);
+pub(super) struct ListInterner(HashSet<QueueList>);
 
-impl EqualLists {
-    /// The equal list that was there already; or a new one, with the copies of the broker names that `name` gives.
-    pub(super) fn one(&mut self, list: &QueueList, mut name: impl FnMut(&Name) -> Name) -> QueueList {
+impl ListInterner {
+    /// Returns the interned list equal to `list`. A new list gets its broker names from `name`.
+    pub(super) fn intern(&mut self, list: &QueueList, mut name: impl FnMut(&Name) -> Name) -> QueueList {
         if let Some(list) = self.0.get(list) {
             return list.clone();
         }
@@ -109,35 +112,35 @@ impl EqualLists {
     }
 }
 
-/// The last few lists with their bytes. Hashing, writing or reading 10,000 topics that share a list of 300 broker names then
-/// goes over its names once.
+/// An LRU cache of lists and their encodings. With it, hashing, writing or reading 10,000 topics that share a
+/// list of 300 broker names processes that list only once.
 #[derive(Default)]
 pub(super) struct RecentLists(VecDeque<(QueueList, Vec<u8>)>);
 
 impl RecentLists {
-    /// Topics of a few kinds may alternate in name order.
+    /// More than one, because a few kinds of topics may alternate in name order.
     const LISTS_MAX: usize = 8;
-    /// Of all lists; a larger one is kept alone.
+    /// Limit on all cached encodings. A single larger list is cached on its own.
     const BYTES_MAX: usize = 1 << 20;
 
-    /// The bytes of a list; `encode` makes them unless it is a recent one.
+    /// Returns the encoding of `list`, calling `encode` on a cache miss.
     pub(super) fn bytes_of<E>(
         &mut self,
         list: &QueueList,
         encode: impl FnOnce() -> Result<Vec<u8>, E>,
     ) -> Result<&[u8], E> {
-        if self.use_first(|recent, _| Arc::ptr_eq(recent, list)).is_none() {
+        if self.move_to_front(|recent, _| Arc::ptr_eq(recent, list)).is_none() {
             self.add(list.clone(), encode()?);
         }
         Ok(self.0.front().map_or(&[], |(_, bytes)| bytes))
     }
 
-    /// The recent list that has these bytes.
+    /// Returns the cached list with this encoding.
     pub(super) fn list_of(&mut self, bytes: &[u8]) -> Option<QueueList> {
-        self.use_first(|_, recent| recent == bytes).cloned()
+        self.move_to_front(|_, recent| recent == bytes).cloned()
     }
 
-    /// Takes the place of the lists that were unused for longest.
+    /// Inserts a list, evicting the least recently used ones as needed.
     pub(super) fn add(&mut self, list: QueueList, bytes: Vec<u8>) {
         self.0.truncate(Self::LISTS_MAX - 1);
         let mut total = bytes.len();
@@ -149,9 +152,9 @@ impl RecentLists {
     }
 
     /// Moves the first match to the front.
-    fn use_first(&mut self, matches: impl Fn(&QueueList, &[u8]) -> bool) -> Option<&QueueList> {
-        let place = self.0.iter().position(|(list, bytes)| matches(list, bytes))?;
-        let found = self.0.remove(place)?;
+    fn move_to_front(&mut self, matches: impl Fn(&QueueList, &[u8]) -> bool) -> Option<&QueueList> {
+        let index = self.0.iter().position(|(list, bytes)| matches(list, bytes))?;
+        let found = self.0.remove(index)?;
         self.0.push_front(found);
         self.0.front().map(|(list, _)| list)
     }
@@ -162,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recent_lists_are_bounded_in_number_and_in_bytes() {
+    fn recent_lists_are_bounded_in_count_and_bytes() {
         let mut lists = RecentLists::default();
         let mut add = |bytes| {
             lists.add(QueueList::default(), vec![0; bytes]);

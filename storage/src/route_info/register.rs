@@ -1,4 +1,4 @@
-//! REGISTER_BROKER: carrying a registration out.
+//! Applies REGISTER_BROKER.
 
 use super::plan::Plan;
 use super::size::{broker_bytes, names_bytes, static_info_bytes};
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl RouteInfo {
-    /// Carries a registration out. `digest`: that of its request.
+    /// Applies a registration. `digest` is the digest of the original request.
     pub(super) fn register(
         &mut self,
         at: Position,
@@ -43,9 +43,9 @@ impl RouteInfo {
         }
         self.remove_replaced(at, &plan, r, events);
         self.put_broker(at, &plan, r, events);
-        self.take_topics(at, &plan, r, events);
-        self.take_static_infos(at, &plan, r);
-        self.take_filter_servers(&plan, r);
+        self.apply_topics(at, &plan, r, events);
+        self.apply_static_infos(at, &plan, r);
+        self.apply_filter_servers(&plan, r);
         if plan.loses_master {
             self.wipe_for_missing_master(at, &r.broker, events);
         }
@@ -59,7 +59,7 @@ impl RouteInfo {
         Outcome::Done { changed: true }
     }
 
-    /// A registration took a broker name from one version to the next and touched these topics only.
+    /// Records that a registration advanced the group version from `from` to `to` and touched only `topics`.
     fn note_topic_change(
         &mut self,
         broker: &Name,
@@ -68,15 +68,15 @@ impl RouteInfo {
         topics: impl Iterator<Item = Name>,
     ) {
         let changes = self.topic_changes.entry(broker.clone()).or_default();
-        *changes = changes.and(from, to, topics);
+        *changes = changes.appended(from, to, topics);
     }
 
-    /// Removes the brokers whose place this registration takes.
+    /// Removes the brokers that this registration displaces.
     fn remove_replaced(&mut self, at: Position, plan: &Plan<'_>, r: &Registration, events: &mut Vec<Event>) {
         for (key, cause) in &plan.leaving {
             let Some(live) = self.live.get(key).cloned() else { continue };
             if live.broker == r.broker {
-                // Its slot in this group is rewritten with the group itself.
+                // `put_broker` rewrites its slot along with the rest of the group.
                 self.forget_live(key);
                 events.push(removed_event(key, &live, *cause));
             } else {
@@ -122,7 +122,7 @@ impl RouteInfo {
             }
         };
         self.count_bytes(before, after);
-        // Also when only topics change: leases follow the incarnation by this event.
+        // Emitted even if only topics changed, because leases track the incarnation through this event.
         events.push(Event::BrokerRegistered {
             cluster: r.cluster.clone(),
             broker,
@@ -133,7 +133,7 @@ impl RouteInfo {
         });
     }
 
-    fn take_topics(&mut self, at: Position, plan: &Plan<'_>, r: &Registration, events: &mut Vec<Event>) {
+    fn apply_topics(&mut self, at: Position, plan: &Plan<'_>, r: &Registration, events: &mut Vec<Event>) {
         self.drop_queues(at, &plan.absent, &r.broker);
         for topic in &plan.absent {
             events.push(Event::TopicGone { topic: topic.clone(), broker: Some(r.broker.clone()) });
@@ -141,7 +141,7 @@ impl RouteInfo {
         self.put_queues(at, &r.broker, &plan.put, events);
     }
 
-    fn take_static_infos(&mut self, at: Position, plan: &Plan<'_>, r: &Registration) {
+    fn apply_static_infos(&mut self, at: Position, plan: &Plan<'_>, r: &Registration) {
         for (topic, info) in plan.static_infos.iter().copied() {
             let infos = self.static_topics.entry(topic.clone()).or_default();
             let before = infos.insert(r.broker.clone(), Arc::new(info.clone()));
@@ -155,7 +155,7 @@ impl RouteInfo {
         }
     }
 
-    fn take_filter_servers(&mut self, plan: &Plan<'_>, r: &Registration) {
+    fn apply_filter_servers(&mut self, plan: &Plan<'_>, r: &Registration) {
         let Some(list) = plan.filter_servers else { return };
         let key = BrokerKey { cluster: r.cluster.clone(), address: r.address.clone() };
         let before = if list.is_empty() {
@@ -166,7 +166,7 @@ impl RouteInfo {
         self.count_bytes(before.map_or(0, |list| names_bytes(&list)), names_bytes(list));
     }
 
-    /// A group of acting masters is left without one: its queues become read only.
+    /// Makes the queues of an acting-master group read-only after it loses its master.
     pub(super) fn wipe_for_missing_master(&mut self, at: Position, broker: &Name, events: &mut Vec<Event>) {
         let topics = self.rewrite_permissions(at, broker, |perm| perm & !PERM_WRITE);
         if topics > 0 {
@@ -176,7 +176,7 @@ impl RouteInfo {
     }
 }
 
-/// The event of a broker that leaves.
+/// Builds the event for a removed broker.
 pub(super) fn removed_event(key: &BrokerKey, live: &BrokerLiveInfo, cause: RemovedBy) -> Event {
     Event::BrokerRemoved {
         cluster: key.cluster.clone(),

@@ -1,4 +1,4 @@
-//! Removals of brokers: by request, disconnected, expired. One pass over the topics for all brokers of a batch.
+//! Removes unregistered, disconnected and expired brokers. A whole batch needs only one pass over the topics.
 
 use super::register::removed_event;
 use super::size::{broker_bytes, names_bytes, static_info_bytes};
@@ -10,7 +10,7 @@ use crate::{At, Position};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl RouteInfo {
-    /// Carries removals out.
+    /// Applies `RemoveBrokers`.
     pub(super) fn remove_brokers(
         &mut self,
         at: At,
@@ -34,8 +34,10 @@ impl RouteInfo {
         Outcome::Removed { count }
     }
 
-    /// The broker that a removal means. Broker name and address decide; a named incarnation must be the present one.
-    /// Only a removal by request may come without one (the leader fills it in before it proposes).
+    /// Finds the broker that a removal refers to, by broker name and address.
+    ///
+    /// The incarnation must match the current one. Only a requested removal may omit it, and the leader fills
+    /// it in before proposing.
     pub(super) fn removal_target(&self, removal: &Removal) -> Option<(BrokerKey, &BrokerLiveInfo)> {
         let named = BrokerKey { cluster: removal.cluster.clone(), address: removal.address.clone() };
         let key = match self.live.get(&named) {
@@ -43,15 +45,15 @@ impl RouteInfo {
             _ => self.broker_key(&removal.broker, &removal.address)?,
         };
         let live = self.live.get(&key)?;
-        let meant = match removal.incarnation {
+        let matches = match removal.incarnation {
             Some(incarnation) => incarnation == live.incarnation || Bug::RemovalWithoutIncarnation.is_on(),
             None => removal.cause == Cause::Asked,
         };
-        meant.then_some((key, live))
+        matches.then_some((key, live))
     }
 
-    /// Takes a broker out of the live table, the filter servers and its group's ids. The group may be left
-    /// empty: [`RouteInfo::settle`] must follow.
+    /// Removes a broker from the live table, the filter servers and its group. This may leave the group
+    /// empty, so the caller must follow up with [`RouteInfo::settle`].
     pub(super) fn detach(
         &mut self,
         key: &BrokerKey,
@@ -66,15 +68,15 @@ impl RouteInfo {
         events.push(removed_event(key, live, cause));
     }
 
-    /// Takes a broker out of the live table and the filter servers.
+    /// Removes a broker from the live table and the filter servers.
     pub(super) fn forget_live(&mut self, key: &BrokerKey) {
         let live = self.live.remove(key).map_or(0, |live| broker_bytes(key, &live));
         let filters = self.filter_servers.remove(key).map_or(0, |list| names_bytes(&list));
         self.count_bytes(live + filters, 0);
     }
 
-    /// Brings everything else in line after brokers were detached from these names (given with the lowest id
-    /// and address that each had before).
+    /// Restores the invariants after brokers were detached. `touched` maps each affected broker name to its
+    /// previous lowest id and address.
     pub(super) fn settle(
         &mut self,
         at: Position,
@@ -96,12 +98,12 @@ impl RouteInfo {
             if group.acting_master && group.master().is_none() {
                 self.wipe_for_missing_master(at, name, events);
             }
-            self.push_lowest_left(name, lowest_before.as_ref(), events);
+            self.push_lowest_id_removed(name, lowest_before.as_ref(), events);
         }
         self.forget_names(at, &gone, events);
     }
 
-    /// Removes broker names without brokers: from groups, clusters, topics and static mappings.
+    /// Removes empty broker names from the groups, clusters, topics and static mappings.
     fn forget_names(&mut self, at: Position, gone: &BTreeSet<Name>, events: &mut Vec<Event>) {
         if gone.is_empty() {
             return;
@@ -148,8 +150,9 @@ impl RouteInfo {
         }
     }
 
-    /// The event for the members of a group whose lowest id has left (acting-master groups only, as in Java).
-    fn push_lowest_left(&self, name: &Name, before: Option<&(i64, Name)>, events: &mut Vec<Event>) {
+    /// Emits the event for a group that lost its lowest id. As in Java, only acting-master groups are
+    /// notified.
+    fn push_lowest_id_removed(&self, name: &Name, before: Option<&(i64, Name)>, events: &mut Vec<Event>) {
         let Some(group) = self.groups.get(name) else { return };
         let (Some((min_id, min_address)), Some((id_before, offline))) = (group.lowest(), before) else {
             return;

@@ -1,36 +1,36 @@
-//! About how much memory the tables take, counted as they change. The leader refuses growth beyond a limit
-//! ([`RouteInfo::check_growth`]); apply carries out what is in the log.
+//! An incrementally maintained estimate of the tables' memory use. The leader rejects growth beyond a limit
+//! ([`RouteInfo::check_growth`]); apply executes whatever is in the log.
 
 use super::{BrokerKey, BrokerLiveInfo, RouteInfo};
 use crate::command::{Name, StaticTopicInfo};
 use std::collections::BTreeMap;
 
-/// What a topic counts beside its name.
+/// Overhead per topic, excluding its name.
 const TOPIC_BYTES: usize = 128;
-/// What it counts for each broker name that it is on: its queues, and its place in the index of that name.
+/// Overhead per topic and broker name: the queues and the reverse index entry.
 const QUEUES_BYTES: usize = 64;
-/// What a broker counts beside its names.
+/// Overhead per broker, excluding its names.
 const BROKER_BYTES: usize = 512;
-/// What a name counts beside its text.
+/// Overhead per name, excluding its text.
 const NAME_BYTES: usize = 32;
-/// What the mapping of a static topic counts beside its names, and for each queue.
+/// Overhead per static topic mapping, excluding its names, and per queue in the mapping.
 const STATIC_INFO_BYTES: usize = 128;
 const STATIC_ID_BYTES: usize = 16;
 
 impl RouteInfo {
-    /// About how many bytes topics, brokers, static mappings and KV entries take in memory. History and deleted topics
-    /// have limits of their own.
+    /// Returns the approximate memory used by topics, brokers, static mappings and KV entries. The history
+    /// and the deleted topics have their own limits.
     #[must_use]
     pub fn state_bytes(&self) -> usize {
         self.state_bytes
     }
 
-    /// Something that counted `before` counts `after` now.
+    /// Updates the estimate for an item that goes from `before` to `after` bytes.
     pub(super) fn count_bytes(&mut self, before: usize, after: usize) {
         self.state_bytes = (self.state_bytes + after).saturating_sub(before);
     }
 
-    /// The same counted anew.
+    /// Recomputes [`RouteInfo::state_bytes`] from scratch.
     pub(super) fn count_state_bytes(&self) -> usize {
         let topics = self.topics.iter().map(|(name, topic)| topic_bytes(name, topic.queues.len()));
         let brokers = self.live.iter().map(|(key, live)| broker_bytes(key, live));
@@ -44,7 +44,7 @@ impl RouteInfo {
     }
 }
 
-/// A topic that is on so many broker names.
+/// Returns the size of a topic that is on `brokers` broker names.
 pub(super) fn topic_bytes(name: &str, brokers: usize) -> usize {
     TOPIC_BYTES + name.len() + brokers * QUEUES_BYTES
 }

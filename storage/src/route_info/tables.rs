@@ -1,4 +1,4 @@
-//! The tables themselves, and how they are read.
+//! The table types and their read accessors.
 
 use super::queue_lists::QueueList;
 use super::topic_changes::TopicChanges;
@@ -14,14 +14,14 @@ use std::sync::Arc;
 /// Identity of a broker process: cluster name and address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct BrokerKey {
-    /// Cluster.
+    /// Cluster name.
     pub cluster: Name,
     /// `ip:port`.
     pub address: Name,
 }
 
 impl BrokerKey {
-    /// Bytes of both names.
+    /// Returns the combined length of the cluster name and the address.
     #[must_use]
     pub fn name_bytes(&self) -> usize {
         self.cluster.len() + self.address.len()
@@ -33,9 +33,9 @@ impl BrokerKey {
 pub struct Topic {
     /// Position of the last command that changed these queues or this topic's static mappings.
     pub version: Position,
-    /// Its queues. Topics with equal ones share a list.
+    /// Queues per broker name. Topics with equal queues share one list.
     pub queues: QueueList,
-    /// Derived: stands for it in the reverse index.
+    /// Derived: the topic's key in the reverse index.
     #[serde(skip)]
     pub(super) number: TopicNumber,
 }
@@ -47,7 +47,7 @@ impl PartialEq for Topic {
 }
 
 impl Topic {
-    /// Queues on one broker name.
+    /// Returns the queues on one broker name.
     #[must_use]
     pub fn queue(&self, broker: &str) -> Option<QueueConfig> {
         let found = self.queues.binary_search_by(|(name, _)| (**name).cmp(broker)).ok()?;
@@ -64,26 +64,26 @@ pub struct BrokerData {
     pub zone: Option<Name>,
     /// `enableActingMaster` of the last registration.
     pub acting_master: bool,
-    /// Broker id → address, in id order, no id and no address twice, never empty.
+    /// Broker id → address. Sorted by id, never empty, and without duplicate ids or addresses.
     pub brokers: Arc<[(i64, Name)]>,
-    /// Position of the last command that touched anything of this name.
+    /// Position of the last command that touched this broker name.
     pub version: Position,
 }
 
 impl BrokerData {
-    /// The lowest id and its address.
+    /// Returns the lowest id and its address.
     #[must_use]
     pub fn lowest(&self) -> Option<&(i64, Name)> {
         self.brokers.first()
     }
 
-    /// Address of a broker id.
+    /// Returns the address of the broker with this id.
     #[must_use]
     pub fn address(&self, id: i64) -> Option<&Name> {
         self.brokers.iter().find(|(other, _)| *other == id).map(|(_, address)| address)
     }
 
-    /// Address of the master: the broker with id [`MASTER_ID`].
+    /// Returns the address of the master, the broker with id [`MASTER_ID`].
     #[must_use]
     pub fn master(&self) -> Option<&Name> {
         self.address(MASTER_ID)
@@ -99,30 +99,31 @@ pub struct BrokerLiveInfo {
     pub id: i64,
     /// Version of its topic table.
     pub data_version: DataVersion,
-    /// Idle time after which it expires, milliseconds.
+    /// Idle time after which the broker expires, in milliseconds.
     pub timeout_ms: u64,
-    /// HA address.
+    /// `ip:port` that slaves replicate from.
     pub ha_address: Option<Name>,
     /// Position of the command that created or last changed this registration.
     pub incarnation: Position,
-    /// The request behind that command, if the command named it. A record of its own in snapshots.
+    /// Digest of the request behind that command, if the command had one. Snapshots store it as a separate
+    /// record.
     #[serde(skip)]
     pub body: Option<BodyDigest>,
 }
 
-/// A REGISTER_BROKER request that changes nothing at a group version.
+/// Identifies a REGISTER_BROKER request that is a no-op at a given group version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BodyDigest {
-    /// Hash of its header fields and its body.
+    /// Hash of the request's header fields and body.
     pub digest: u128,
     /// See [`RouteInfo::group_version`].
     pub group_version: Position,
 }
 
-/// One line of the history.
+/// One record in the history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
-    /// Where in the log.
+    /// Log position of the command.
     pub at: Position,
     /// The command's origin.
     pub origin: Origin,
@@ -130,16 +131,16 @@ pub struct AuditRecord {
     pub event: Event,
 }
 
-/// A record in the history. It is shared: each entry copies the first and the last 64 of them, since readers hold the
-/// state before it.
+/// A history record and its size. The record is in an `Arc` because readers hold the previous state, so every
+/// entry copies the first and last 64 elements of the history.
 #[derive(Debug, Clone)]
 pub(super) struct CountedRecord {
     pub(super) record: Arc<AuditRecord>,
-    /// What it counts in [`RouteInfo::history_bytes`].
+    /// The record's contribution to [`RouteInfo::history_bytes`].
     pub(super) bytes: usize,
 }
 
-/// The replicated state. See the module's documentation.
+/// The replicated state. See the [module documentation](crate::route_info).
 #[derive(Debug, Clone, Default)]
 pub struct RouteInfo {
     pub(super) revision: Option<LogId>,
@@ -156,146 +157,152 @@ pub struct RouteInfo {
     pub(super) state_bytes: usize,
     pub(super) settings: Arc<Settings>,
     pub(super) audit: Vector<CountedRecord>,
-    /// Derived: bytes of the history.
+    /// Derived: see [`RouteInfo::history_bytes`].
     pub(super) audit_bytes: usize,
     /// Derived: broker name → its topics.
     pub(super) topic_index: TopicIndex,
-    /// Derived: broker name → what its last registrations changed.
+    /// Derived: broker name → topics changed by its recent registrations.
     pub(super) topic_changes: OrdMap<Name, TopicChanges>,
     /// See [`RouteInfo::brokers_version`].
     pub(super) brokers_version: Position,
-    /// Position of the last change of a setting that registration reads: a part of every group's version.
+    /// Position of the last change to a setting that affects registration. Part of every group version.
     pub(super) settings_version: Position,
-    /// Topics that an operator deleted, bounded, with the position of the last deletion.
+    /// Topic deleted by an operator → position of its last deletion. Bounded.
     pub(super) deleted: OrdMap<Name, Position>,
-    /// Position of the command that began the mass eviction guard; `None` while it is not active.
+    /// See [`RouteInfo::eviction_guard`].
     pub(super) eviction_guard: Option<Position>,
     /// See [`RouteInfo::cluster_version`].
     pub(super) cluster_version: ClusterVersion,
-    /// Node id → the addresses that it has published.
+    /// Node id → its published addresses.
     pub(super) member_addresses: OrdMap<u64, MemberAddresses>,
     /// See [`RouteInfo::acknowledged_alerts`].
     pub(super) acknowledged: OrdMap<Name, u64>,
-    /// Spent node id → its successor. Not bounded: each takes an operator's change of the members, and 24 bytes.
+    /// Retired node id → its successor. Unbounded, but each entry is 24 bytes and requires a membership
+    /// change by an operator.
     pub(super) retired: OrdMap<u64, Option<u64>>,
     /// Access key → user.
     pub(super) users: OrdMap<Name, User>,
 }
 
 impl RouteInfo {
-    /// Id of the last applied entry; its index is the *revision*.
+    /// Returns the id of the last applied entry. Its index is the *revision*.
     #[must_use]
     pub fn revision(&self) -> Option<LogId> {
         self.revision
     }
 
-    /// Queues of a topic.
+    /// Looks up a topic.
     #[must_use]
     pub fn topic(&self, topic: &str) -> Option<&Topic> {
         self.topics.get(topic)
     }
 
-    /// All topics, in name order.
+    /// Returns all topics, sorted by name.
     pub fn topics(&self) -> impl ExactSizeIterator<Item = (&Name, &Topic)> {
         self.topics.iter()
     }
 
-    /// A broker name.
+    /// Looks up the group with this broker name.
     #[must_use]
     pub fn group(&self, broker: &str) -> Option<&BrokerData> {
         self.groups.get(broker)
     }
 
-    /// All broker names, in order.
+    /// Returns all groups, sorted by broker name.
     pub fn groups(&self) -> impl ExactSizeIterator<Item = (&Name, &BrokerData)> {
         self.groups.iter()
     }
 
-    /// All clusters with their broker names, in order.
+    /// Returns all clusters with their broker names, sorted by name.
     pub fn clusters(&self) -> impl ExactSizeIterator<Item = (&Name, &OrdSet<Name>)> {
         self.clusters.iter()
     }
 
-    /// A registered broker process.
+    /// Looks up a registered broker process.
     #[must_use]
     pub fn live(&self, broker: &BrokerKey) -> Option<&BrokerLiveInfo> {
         self.live.get(broker)
     }
 
-    /// All registered broker processes, by cluster and address.
+    /// Returns all registered broker processes, sorted by cluster and address.
     pub fn live_brokers(&self) -> impl ExactSizeIterator<Item = (&BrokerKey, &BrokerLiveInfo)> {
         self.live.iter()
     }
 
-    /// Filter servers of a broker, in the order it gave them.
+    /// Returns a broker's filter servers in the order it sent them.
     #[must_use]
     pub fn filter_servers(&self, broker: &BrokerKey) -> Option<&Arc<[Name]>> {
         self.filter_servers.get(broker)
     }
 
-    /// Static mappings of a topic: broker name → info.
+    /// Returns a topic's static mappings by broker name.
     #[must_use]
     pub fn static_topic(&self, topic: &str) -> Option<&OrdMap<Name, Arc<StaticTopicInfo>>> {
         self.static_topics.get(topic)
     }
 
-    /// The topics of any of these broker names, each once, in name order.
+    /// Returns the topics on any of these broker names, sorted and deduplicated.
     #[must_use]
     pub fn topics_of<'a>(&self, brokers: impl IntoIterator<Item = &'a Name>) -> Vec<&Name> {
         self.topic_index.names(brokers)
     }
 
-    /// How many topics a broker name has.
+    /// Returns the number of topics on a broker name.
     #[must_use]
     pub fn topic_count(&self, broker: &str) -> usize {
         self.topic_index.numbers(broker).len()
     }
 
-    /// A KV namespace: key → value. An emptied one is still known.
+    /// Looks up a KV namespace. A namespace still exists after its last key is deleted.
     #[must_use]
     pub fn kv_namespace(&self, namespace: &str) -> Option<&OrdMap<Name, Option<Name>>> {
         self.kv.get(namespace)
     }
 
-    /// A KV value; a null value reads as not found.
+    /// Looks up a KV value. A null value reads as not found.
     #[must_use]
     pub fn kv(&self, namespace: &str, key: &str) -> Option<&Name> {
         self.kv.get(namespace)?.get(key)?.as_ref()
     }
 
-    /// All KV namespaces, in order.
+    /// Returns all KV namespaces, sorted by name.
     pub fn kv_namespaces(&self) -> impl ExactSizeIterator<Item = (&Name, &OrdMap<Name, Option<Name>>)> {
         self.kv.iter()
     }
 
-    /// Position of the command that began the mass eviction guard; `None` while it is not active.
+    /// Returns the position of the command that activated the mass eviction guard, or `None` if it is
+    /// inactive.
     #[must_use]
     pub fn eviction_guard(&self) -> Option<Position> {
         self.eviction_guard
     }
 
-    /// The replicated settings.
+    /// Returns the replicated settings.
     #[must_use]
     pub fn settings(&self) -> &Arc<Settings> {
         &self.settings
     }
 
-    /// The history, oldest first, bounded in records and bytes.
+    /// Returns the history, oldest first. It is bounded in both records and bytes.
     pub fn audit(&self) -> impl ExactSizeIterator<Item = &AuditRecord> + DoubleEndedIterator {
         self.audit.iter().map(|counted| &*counted.record)
     }
 
-    /// Position of the last command that changed anything a route shows beside its topic's own queues and static
-    /// mappings: broker names' addresses, zones, flags, filter servers, settings, namespace ORDER_TOPIC_CONFIG.
-    /// A route encoded at one (`Topic::version`, `brokers_version`) is right while both are the same.
+    /// Returns the position of the last command that changed route data other than a topic's own queues and
+    /// static mappings: broker addresses, zones, flags, filter servers, settings or the ORDER_TOPIC_CONFIG
+    /// namespace.
+    ///
+    /// An encoded route stays valid as long as this and [`Topic::version`] are unchanged.
     #[must_use]
     pub fn brokers_version(&self) -> Position {
         self.brokers_version
     }
 
-    /// Version of a broker name: see [`BrokerData::version`]. A change of a setting that registration reads moves
-    /// every group's version. A name that is unknown has a version too, which no known name ever has, so a
-    /// difference that was made while the name was known never fits after it went.
+    /// Returns the version of a broker name; see [`BrokerData::version`].
+    ///
+    /// Changing a setting that affects registration advances every group's version. An unknown name has a
+    /// version that no known name can have, so a difference computed before the name was removed always
+    /// conflicts.
     #[must_use]
     pub fn group_version(&self, broker: &str) -> Position {
         match self.groups.get(broker) {
@@ -304,13 +311,13 @@ impl RouteInfo {
         }
     }
 
-    /// Queues of a topic on one broker name.
+    /// Returns a topic's queues on one broker name.
     #[must_use]
     pub fn queue(&self, topic: &str, broker: &str) -> Option<QueueConfig> {
         self.topics.get(topic)?.queue(broker)
     }
 
-    /// Identity of the broker that has an address under a broker name.
+    /// Returns the key of the broker with this address under this broker name.
     #[must_use]
     pub fn broker_key(&self, broker: &str, address: &Name) -> Option<BrokerKey> {
         let group = self.groups.get(broker)?;
@@ -318,7 +325,7 @@ impl RouteInfo {
             let key = BrokerKey { cluster: cluster.clone(), address: address.clone() };
             self.live.get(&key).is_some_and(|live| &*live.broker == broker).then_some(key)
         };
-        // One name in two clusters is rare, so the group's own cluster nearly always has it.
+        // A name rarely spans clusters, so try the group's own cluster first.
         key_in(&group.cluster).or_else(|| {
             self.clusters.iter().filter(|(_, names)| names.contains(broker)).find_map(|(c, _)| key_in(c))
         })

@@ -1,19 +1,18 @@
-//! What the last registrations of a broker name changed of its topics.
+//! Tracks the topics that a broker name's recent registrations changed.
 //!
-//! A node that has compared a registration with the table at a former group version need compare only these topics
-//! again. Derived and not stored: after a snapshot was loaded nothing is known, and the node compares all topics.
+//! A node that compared a registration at an earlier group version only has to compare these topics again.
+//! This is derived state and is not stored, so after loading a snapshot the node compares all topics.
 
 use crate::Position;
 use crate::command::Name;
 use std::sync::Arc;
 
-/// Changes that are remembered per broker name.
+/// Maximum number of changes remembered per broker name.
 const CHANGES_MAX: usize = 8;
-/// Topics that they may name together.
+/// Maximum number of topic names across those changes.
 const NAMES_MAX: usize = 64;
 
-/// From one group version to the next, by a registration that left the group as it was and touched the queues of these
-/// topics only.
+/// A step between group versions, made by a registration that changed only the queues of `topics`.
 #[derive(Debug, Clone)]
 struct TopicChange {
     from: Position,
@@ -21,21 +20,23 @@ struct TopicChange {
     topics: Arc<[Name]>,
 }
 
-/// The last changes of a broker name, each beginning where the one before ended.
+/// A broker name's recent changes. Each starts at the version where the previous one ended.
 #[derive(Debug, Clone, Default)]
 pub(super) struct TopicChanges(Arc<[TopicChange]>);
 
 impl TopicChanges {
-    /// These changes and one more; as many as there is room for, the oldest go.
-    pub(super) fn and(&self, from: Position, to: Position, topics: impl Iterator<Item = Name>) -> Self {
-        // One name more than there is room for is as good as all.
+    /// Returns these changes with one more appended, dropping the oldest to stay within the limits.
+    pub(super) fn appended(&self, from: Position, to: Position, topics: impl Iterator<Item = Name>) -> Self {
+        // One name over the limit is enough to detect overflow.
         let change = TopicChange { from, to, topics: topics.take(NAMES_MAX + 1).collect() };
-        let goes_on = self.0.last().is_some_and(|last| last.to == from);
-        let former = if goes_on { &*self.0 } else { &[] };
-        let (mut room, mut kept) = (NAMES_MAX, 0);
+        let is_contiguous = self.0.last().is_some_and(|last| last.to == from);
+        let former = if is_contiguous { &*self.0 } else { &[] };
+        let mut capacity = NAMES_MAX;
+        let mut kept = 0;
         for change in std::iter::once(&change).chain(former.iter().rev()).take(CHANGES_MAX) {
-            let Some(left) = room.checked_sub(change.topics.len()) else { break };
-            (room, kept) = (left, kept + 1);
+            let Some(left) = capacity.checked_sub(change.topics.len()) else { break };
+            capacity = left;
+            kept += 1;
         }
         if kept == 0 {
             return Self::default();
@@ -44,7 +45,7 @@ impl TopicChanges {
         Self(former.iter().cloned().chain([change]).collect())
     }
 
-    /// The topics that changed from one version to another; `None` when that is not known.
+    /// Returns the topics that changed between two versions, or `None` if that is unknown.
     pub(super) fn between(&self, from: Position, to: Position) -> Option<Vec<Name>> {
         let first = self.0.iter().position(|change| change.from == from)?;
         let changes = self.0.get(first..)?;

@@ -1,7 +1,7 @@
-//! The reverse index: the topics of each broker name, as sorted numbers. A pair of the two takes four bytes.
+//! The reverse index from broker name to topics. Topics are stored as sorted numbers, at four bytes per pair.
 //!
-//! To ensure correctness, no number shows outside: they differ between a node that applied the log and one that loaded a
-//! snapshot. Names leave the index in their own order.
+//! The numbers must never be observable, because they differ between a node that replayed the log and one
+//! that loaded a snapshot. Results are therefore always sorted by name.
 
 use super::queue_lists::{QueueList, address};
 use crate::command::Name;
@@ -9,46 +9,46 @@ use imbl::{OrdMap, Vector};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// Stands for a topic while it is in the table.
+/// Identifies a topic for as long as it exists.
 pub(super) type TopicNumber = u32;
 
-/// See the module's documentation.
+/// Maps each broker name to its topics.
 #[derive(Debug, Clone, Default)]
 pub(super) struct TopicIndex {
     names: OrdMap<TopicNumber, Name>,
-    /// Numbers of topics that are gone. With those in `names` they are all numbers up to the highest.
+    /// Numbers available for reuse. Together with the keys of `names` they form a contiguous range from 0.
     free: Vector<TopicNumber>,
     /// No list is empty.
     by_broker: OrdMap<Name, Arc<Vec<TopicNumber>>>,
 }
 
 impl TopicIndex {
-    /// Gives a new topic its number.
+    /// Allocates a number for a new topic.
     pub(super) fn add_topic(&mut self, topic: Name) -> TopicNumber {
-        // The limit of the state's bytes keeps the topics far below 2³².
+        // The state size limit keeps the topic count far below 2³².
         let next = TopicNumber::try_from(self.names.len()).unwrap_or(TopicNumber::MAX);
         let number = self.free.pop_back().unwrap_or(next);
         self.names.insert(number, topic);
         number
     }
 
-    /// Takes the number of a topic back that no broker name lists any more.
+    /// Frees the number of a topic that is no longer listed under any broker name.
     pub(super) fn remove_topic(&mut self, number: TopicNumber) {
         self.names.remove(&number);
         self.free.push_back(number);
     }
 
-    /// Adds topics that a broker name did not have.
+    /// Adds topics to a broker name. They must not be listed there yet.
     pub(super) fn list(&mut self, broker: &Name, topics: &[TopicNumber]) {
         if !topics.is_empty() {
             let mut all = [self.numbers(broker), topics].concat();
-            // The stable sort merges runs that are sorted already.
+            // The stable sort is fast here because it merges already sorted runs.
             all.sort();
             self.by_broker.insert(broker.clone(), Arc::new(all));
         }
     }
 
-    /// Takes topics from a broker name.
+    /// Removes topics from a broker name.
     pub(super) fn unlist(&mut self, broker: &Name, mut topics: Vec<TopicNumber>) {
         topics.sort_unstable();
         let Some(listed) = self.by_broker.get_mut(broker).filter(|_| !topics.is_empty()) else { return };
@@ -58,17 +58,17 @@ impl TopicIndex {
         }
     }
 
-    /// Takes all topics from a broker name.
+    /// Removes all topics from a broker name.
     pub(super) fn unlist_all(&mut self, broker: &Name) {
         self.by_broker.remove(broker);
     }
 
-    /// The topics of a broker name.
+    /// Returns the topics of a broker name.
     pub(super) fn numbers(&self, broker: &str) -> &[TopicNumber] {
         self.by_broker.get(broker).map_or(&[], |numbers| numbers)
     }
 
-    /// The topics of any of these broker names, each once, in name order.
+    /// Returns the topics on any of these broker names, sorted and deduplicated.
     pub(super) fn names<'a>(&self, brokers: impl IntoIterator<Item = &'a Name>) -> Vec<&Name> {
         let mut seen = vec![false; self.names.len() + self.free.len()];
         let is_first = |number: &&TopicNumber| {
@@ -80,7 +80,7 @@ impl TopicIndex {
         names
     }
 
-    /// Lists all topics of a table under their broker names. Reads a list of queues once, however many topics share it.
+    /// Indexes all given topics. Each shared queue list is read only once.
     pub(super) fn list_all<'a>(&mut self, topics: impl Iterator<Item = (TopicNumber, &'a QueueList)>) {
         let mut by_list = HashMap::new();
         for (number, queues) in topics {
@@ -88,13 +88,17 @@ impl TopicIndex {
         }
         let mut by_broker: BTreeMap<&Name, Vec<TopicNumber>> = BTreeMap::new();
         for (queues, numbers) in by_list.into_values() {
-            queues.iter().for_each(|(broker, _)| by_broker.entry(broker).or_default().extend(&numbers));
+            for (broker, _) in queues.iter() {
+                by_broker.entry(broker).or_default().extend(&numbers);
+            }
         }
-        by_broker.into_iter().for_each(|(broker, numbers)| self.list(broker, &numbers));
+        for (broker, numbers) in by_broker {
+            self.list(broker, &numbers);
+        }
     }
 
-    /// Whether this is the index of exactly these topics.
-    pub(super) fn is_of(&self, topics: &[(&Name, TopicNumber, &QueueList)]) -> bool {
+    /// Returns whether the index matches exactly these topics.
+    pub(super) fn matches(&self, topics: &[(&Name, TopicNumber, &QueueList)]) -> bool {
         let mut expected = Self::default();
         expected.list_all(topics.iter().map(|(_, number, queues)| (*number, *queues)));
         topics.len() == self.names.len()

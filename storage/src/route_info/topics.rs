@@ -10,16 +10,18 @@ use crate::outcome::{Event, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// Deleted topics that are remembered, so that one that a broker brings back differs from a new one.
+/// Maximum number of deleted topics remembered in order to tell a resurrected topic from a new one.
 pub(super) const DELETED_TOPICS_MAX: usize = 10_000;
-/// A command that sets no more topics looks for equal lists of queues beside each, among so many topics on either side.
+/// A command that sets at most `FEW_TOPICS` topics searches `NEIGHBORS` topics on each side for a queue list
+/// to share.
 const FEW_TOPICS: usize = 64;
-const NEIGHBOURS: usize = 8;
-/// A search in the table costs about as much as a walk over so many topics.
+const NEIGHBORS: usize = 8;
+/// One lookup costs about as much as iterating over this many topics.
 const WALK_PER_SEARCH: usize = 8;
 
 impl RouteInfo {
-    /// Gives the queues of topics on one broker name. The caller asks for about `count` topics, in name order.
+    /// Returns a function that looks up a topic's queues on `broker`. It must be called in name order, for
+    /// about `count` topics.
     pub(super) fn queues_on(&self, broker: &str, count: usize) -> impl FnMut(&Name) -> Option<QueueConfig> {
         let mut walk = (count * WALK_PER_SEARCH > self.topics.len()).then(|| self.topics.iter().peekable());
         let mut last = (0, None);
@@ -38,8 +40,8 @@ impl RouteInfo {
         }
     }
 
-    /// Sets queues of topics on one broker name, with an event for each new or changed one. The caller moves the
-    /// group's version.
+    /// Sets the queues of topics on one broker name and emits an event for each. The caller must advance the
+    /// group version.
     pub(super) fn put_queues(
         &mut self,
         at: Position,
@@ -51,7 +53,8 @@ impl RouteInfo {
             return;
         }
         let broker = self.groups.get_key_value(broker).map_or_else(|| broker.clone(), |(key, _)| key.clone());
-        let (mut queues, mut added) = (SetQueue::on(&broker), Vec::new());
+        let mut queues = SetQueue::on(&broker);
+        let mut added = Vec::new();
         events.reserve(put.len());
         for &(name, queue) in put {
             let (topic, number, old) = self.put_queue(at, name, queue, &mut queues);
@@ -77,11 +80,12 @@ impl RouteInfo {
         self.topic_index.list(&broker, &added);
     }
 
-    /// Topics that are made one by one share lists too: those with similar names mostly have equal queues.
+    /// Lets topics that are created one at a time share lists too. Topics with similar names usually have
+    /// equal queues.
     fn share_queues(&mut self, name: &Name) {
         let Some(topic) = self.topics.get(name) else { return };
-        let before = self.topics.range::<_, Name>(..name).rev().take(NEIGHBOURS);
-        let after = self.topics.range::<_, Name>((Bound::Excluded(name), Bound::Unbounded)).take(NEIGHBOURS);
+        let before = self.topics.range::<_, Name>(..name).rev().take(NEIGHBORS);
+        let after = self.topics.range::<_, Name>((Bound::Excluded(name), Bound::Unbounded)).take(NEIGHBORS);
         let equal =
             before.chain(after).map(|(_, other)| &other.queues).find(|list| **list == topic.queues).cloned();
         if let Some(list) = equal
@@ -91,8 +95,8 @@ impl RouteInfo {
         }
     }
 
-    /// Sets the queues of one topic on one broker name; gives the table's own copy of the topic's name, its number
-    /// and the queues of before.
+    /// Sets one topic's queues on one broker name. Returns the table's copy of the topic name, the topic
+    /// number and the previous queues.
     fn put_queue(
         &mut self,
         at: Position,
@@ -108,13 +112,15 @@ impl RouteInfo {
         };
         let (list, old) = queues.set(&topic.queues, queue);
         let (before, after) = (topic.queues.len(), list.len());
-        (topic.version, topic.queues) = (at, list);
-        let (key, number) = (key.clone(), topic.number);
+        topic.version = at;
+        topic.queues = list;
+        let key = key.clone();
+        let number = topic.number;
         self.count_bytes(topic_bytes(name, before), topic_bytes(name, after));
         (key, number, old)
     }
 
-    /// Takes topics from one broker name. The caller moves the group's version.
+    /// Removes topics from one broker name. The caller must advance the group version.
     pub(super) fn drop_queues(&mut self, at: Position, topics: &[Name], broker: &Name) {
         let mut without = WithoutBrokers::new([broker].into_iter());
         self.unlist(topics, broker);
@@ -123,16 +129,19 @@ impl RouteInfo {
         }
     }
 
-    /// Takes topics out of a broker name's index, while they are in the table.
+    /// Removes topics from a broker name's index. They must still be in the table.
     fn unlist(&mut self, topics: &[Name], broker: &Name) {
         let numbers = topics.iter().filter_map(|name| Some(self.topics.get(name)?.number));
         self.topic_index.unlist(broker, numbers.collect());
     }
 
-    /// Takes all topics from broker names that are gone. Each list is built once, however many go.
+    /// Removes all queues of the broker names in `gone`. Each list is rebuilt once, regardless of how many
+    /// names there are.
     pub(super) fn drop_queues_of(&mut self, at: Position, gone: &BTreeSet<Name>, events: &mut Vec<Event>) {
         let touched: Vec<Name> = self.topics_of(gone).into_iter().cloned().collect();
-        gone.iter().for_each(|broker| self.topic_index.unlist_all(broker));
+        for broker in gone {
+            self.topic_index.unlist_all(broker);
+        }
         let mut without = WithoutBrokers::new(gone.iter());
         for name in touched {
             if self.subtract_queues(at, &name, &mut without) {
@@ -141,10 +150,13 @@ impl RouteInfo {
         }
     }
 
-    /// Takes broker names from a topic's queues; a topic without any goes. Says whether it went.
+    /// Removes broker names from a topic and deletes the topic if none remain. Returns whether it was
+    /// deleted.
     fn subtract_queues(&mut self, at: Position, name: &Name, without: &mut WithoutBrokers<'_>) -> bool {
         let Some(topic) = self.topics.get(name) else { return false };
-        let (kept, before, number) = (without.of(&topic.queues), topic.queues.len(), topic.number);
+        let kept = without.of(&topic.queues);
+        let before = topic.queues.len();
+        let number = topic.number;
         if kept.is_empty() {
             self.topics.remove(name);
             self.topic_index.remove_topic(number);
@@ -158,10 +170,10 @@ impl RouteInfo {
         false
     }
 
-    /// What REGISTER_TOPIC would set; the last queue data of a broker name count.
+    /// Returns the queues that REGISTER_TOPIC would set. If a broker name is repeated, the last one wins.
     ///
     /// # Errors
-    /// A broker name is unknown.
+    /// Fails if a broker name is unknown.
     pub(super) fn plan_register_topic<'a>(
         &self,
         command: &'a RegisterTopic,
@@ -174,7 +186,7 @@ impl RouteInfo {
         Ok(put)
     }
 
-    /// Carries REGISTER_TOPIC out: all or nothing.
+    /// Applies REGISTER_TOPIC atomically.
     pub(super) fn register_topic(
         &mut self,
         at: Position,
@@ -188,7 +200,7 @@ impl RouteInfo {
         if put.is_empty() {
             return Outcome::Done { changed: false };
         }
-        // Made again on purpose: no later registration brings a deleted topic back.
+        // The topic is being recreated on purpose, so later registrations do not count as resurrecting it.
         self.deleted.remove(&command.topic);
         for (broker, queue) in put {
             self.put_queues(at, broker, &[(&command.topic, queue)], events);
@@ -197,7 +209,7 @@ impl RouteInfo {
         Outcome::Done { changed: true }
     }
 
-    /// Broker names that DELETE_TOPIC would take the topic from.
+    /// Returns the broker names that DELETE_TOPIC would remove the topic from.
     pub(super) fn plan_delete_topic(&self, command: &DeleteTopic) -> BTreeSet<Name> {
         let Some(topic) = self.topics.get(&command.topic) else { return BTreeSet::new() };
         let names = topic.queues.iter().map(|(name, _)| name);
@@ -210,7 +222,7 @@ impl RouteInfo {
         }
     }
 
-    /// Carries DELETE_TOPIC out.
+    /// Applies DELETE_TOPIC.
     pub(super) fn delete_topic(
         &mut self,
         at: Position,
@@ -221,7 +233,9 @@ impl RouteInfo {
         if names.is_empty() {
             return Outcome::Done { changed: false };
         }
-        names.iter().for_each(|broker| self.unlist(std::slice::from_ref(&command.topic), broker));
+        for broker in &names {
+            self.unlist(std::slice::from_ref(&command.topic), broker);
+        }
         let all = self.subtract_queues(at, &command.topic, &mut WithoutBrokers::new(names.iter()));
         for broker in &names {
             self.touch_group(at, broker);
@@ -246,7 +260,7 @@ impl RouteInfo {
         self.deleted.insert(topic.clone(), at);
     }
 
-    /// Moves a group's version.
+    /// Advances a group's version.
     pub(super) fn touch_group(&mut self, at: Position, broker: &Name) {
         if let Some(group) = self.groups.get_mut(broker) {
             group.version = at;

@@ -1,4 +1,4 @@
-//! The users of the RocketMQ port as a part of the tables.
+//! The table of users of the RocketMQ port.
 
 use super::RouteInfo;
 use crate::command::{Name, SetUser};
@@ -6,18 +6,18 @@ use crate::outcome::{Event, Outcome};
 use crate::user::User;
 
 impl RouteInfo {
-    /// A user with its access key.
+    /// Looks up a user and returns it with its access key.
     #[must_use]
     pub fn user(&self, access_key: &str) -> Option<(&Name, &User)> {
         self.users.get_key_value(access_key)
     }
 
-    /// All users, by access key.
+    /// Returns all users, sorted by access key.
     pub fn users(&self) -> impl Iterator<Item = (&Name, &User)> {
         self.users.iter()
     }
 
-    /// How many there are.
+    /// Returns the number of users.
     #[must_use]
     pub fn user_count(&self) -> usize {
         self.users.len()

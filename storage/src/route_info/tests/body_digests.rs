@@ -1,4 +1,4 @@
-//! The digests of registrations in the tables.
+//! Tests for registration digests.
 
 use super::hostile::{honest_registration, other_change, resolve};
 use super::world::{Reg, TWO, World, asked};
@@ -22,7 +22,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn a_request_whose_digest_is_known_would_change_nothing(
+    fn request_with_known_digest_is_a_no_op(
         steps in vec((honest_registration(), any::<bool>(), prop::option::weighted(0.3, other_change())), 1..25),
     ) {
         let mut w = World::default();
@@ -43,7 +43,7 @@ proptest! {
 }
 
 #[test]
-fn a_digest_outlasts_the_slave_and_a_snapshot_and_leaves_with_its_broker() {
+fn digest_survives_slave_registration_and_snapshot_but_not_removal() {
     let (master, slave) =
         (Reg::new("c", "b", 0, "m").topics(TWO).0, Reg::new("c", "b", 1, "s").topics(TWO).0);
     let mut w = World::default();
@@ -62,7 +62,7 @@ fn a_digest_outlasts_the_slave_and_a_snapshot_and_leaves_with_its_broker() {
     );
     w.run(asked("c", "b", "m"));
     assert!(!is_known(&w.table, &master, 7));
-    assert!(!is_known(&w.table, &slave, 8), "it may stand in for the master now");
+    assert!(!is_known(&w.table, &slave, 8), "the slave may stand in for the master");
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn golden_bytes() {
     );
     let mut w = World { next: 4, ..World::default() };
     w.run(change);
-    let (stream, record) =
-        (super::golden::plain(&w.table.chunks().next().unwrap().unwrap()), b"\x01\x12\x01c\x01a\x07\x05\0");
+    let stream = super::golden::plain(&w.table.chunks().next().unwrap().unwrap());
+    let record = b"\x01\x12\x01c\x01a\x07\x05\0";
     assert!(stream.windows(record.len()).any(|bytes| bytes == record), "{stream:?}");
 }

@@ -1,4 +1,4 @@
-//! Snapshots of a state: whole, large, damaged, impossible.
+//! Tests for snapshots: valid, large, corrupt and inconsistent.
 
 use super::world::{Reg, TWO, World, bytes};
 use crate::command::PutKv;
@@ -28,7 +28,7 @@ fn small() -> World {
 }
 
 #[test]
-fn an_empty_state_and_a_small_one() {
+fn empty_and_small_states_round_trip() {
     for table in [RouteInfo::default(), small().table] {
         let chunks: Vec<Vec<u8>> = table.chunks().map(Result::unwrap).collect();
         assert_eq!(chunks.len(), 1);
@@ -40,12 +40,12 @@ fn an_empty_state_and_a_small_one() {
 }
 
 #[test]
-fn a_snapshot_has_the_cluster_version_and_one_of_the_first_has_no_record_of_it() {
+fn snapshot_records_cluster_version_except_the_first() {
     let mut w = small();
     let first = w.table.chunks().map(Result::unwrap).collect::<Vec<_>>();
     let hash = w.table.state_hash();
     assert_eq!(w.run(Change::RaiseClusterVersion(ClusterVersion(1))), Outcome::Done { changed: false });
-    assert_eq!(w.table.state_hash(), hash, "as builds hash it that know no version");
+    assert_eq!(w.table.state_hash(), hash, "version 1 must hash as in builds without cluster versions");
     assert_eq!(load(&first).unwrap().cluster_version(), ClusterVersion::FIRST);
 
     assert_eq!(w.run(Change::RaiseClusterVersion(ClusterVersion(3))), Outcome::Done { changed: true });
@@ -58,13 +58,13 @@ fn a_snapshot_has_the_cluster_version_and_one_of_the_first_has_no_record_of_it()
     let loaded = loader.finish().unwrap();
     assert_eq!((loaded.cluster_version(), bytes(&loaded)), (ClusterVersion(3), bytes(&w.table)));
     let refused = Loader::knowing(ClusterVersion(2)).chunk(&chunks[0]).unwrap_err().to_string();
-    let expected = "the snapshot is of cluster version 3, and this build knows 2: run a build of raft-namesrv that knows \
+    let expected = "the snapshot needs cluster version 3, and this build knows 2: run a build of raft-namesrv that knows \
                     version 3, or a later one";
     assert_eq!(refused, expected);
 }
 
 #[test]
-fn a_change_is_taken_from_its_version_on() {
+fn change_is_accepted_once_cluster_reaches_its_version() {
     let mut w = small();
     let put = PutKv { namespace: "n".into(), key: "k".into(), value: Some("v".into()) };
     let (old, new) = (Change::PutKv(put.clone()), Change::PutKvOfTheNextVersion(put));
@@ -73,16 +73,16 @@ fn a_change_is_taken_from_its_version_on() {
     assert!(why.starts_with("this change needs cluster version 2, and the cluster has version 1: "), "{why}");
     assert!(
         w.table.check_version(&Change::RaiseClusterVersion(ClusterVersion(2))).is_err(),
-        "the leader alone"
+        "only the leader may raise the version"
     );
     w.run(Change::RaiseClusterVersion(ClusterVersion(2)));
     assert_eq!([old, new].map(|change| w.table.check_version(&change)), [Ok(()), Ok(())]);
 }
 
 #[test]
-fn a_value_larger_than_a_chunk() {
+fn large_value_spans_chunks() {
     let mut w = small();
-    // Bytes that do not shrink, as text.
+    // Incompressible text.
     let mut random = SplitMix::new(1);
     let value: String = (0..300_000).map(|_| char::from(b' ' + random.below(95) as u8)).collect();
     w.run(Change::PutKv(PutKv {
@@ -96,7 +96,7 @@ fn a_value_larger_than_a_chunk() {
     let loaded = load(&chunks).unwrap();
     assert_eq!(loaded.kv("n", "big").map(|v| v.len()), Some(300_000));
     assert_eq!(bytes(&loaded), bytes(&w.table));
-    // Chunks that are missing, twice, or in another order are noticed.
+    // Missing, duplicated and reordered chunks are detected.
     for wrong in [&chunks[1..], &chunks[..chunks.len() - 1], &[]] {
         assert!(load(wrong).is_err());
     }
@@ -108,7 +108,7 @@ fn a_value_larger_than_a_chunk() {
 }
 
 #[test]
-fn bytes_that_do_not_shrink_fit_a_chunk() {
+fn incompressible_data_fits_in_a_chunk() {
     let mut random = SplitMix::new(1);
     let noise = std::iter::repeat_with(|| random.below(256) as u8);
     let plain: Vec<u8> = noise.take(crate::route_info::chunks::CHUNK_PLAIN_BYTES_MAX).collect();
@@ -117,14 +117,14 @@ fn bytes_that_do_not_shrink_fit_a_chunk() {
 }
 
 #[test]
-fn another_format_is_refused_in_one_sentence() {
+fn unknown_chunk_format_is_rejected() {
     let mut chunk = small().table.chunks().next().unwrap().unwrap();
     chunk[0] = 9;
     let error = load(&[chunk]).err().unwrap().to_string();
     assert_eq!(error, "snapshot chunk 0 has format 9, this version reads 1");
 }
 
-/// A stream of these records, with the end that belongs to it.
+/// Encodes the records, followed by a matching `End` record.
 fn stream(records: Vec<Record>) -> Vec<Vec<u8>> {
     let mut plain = Vec::new();
     let end = Record::End { records: records.len() as u64, hash: RouteInfo::default().state_hash() };
@@ -147,10 +147,10 @@ fn head() -> Record {
 }
 
 #[test]
-fn impossible_states_are_refused() {
-    let of = small();
-    let (topic, queues) = of.table.topics().next().map(|(n, t)| (n.clone(), t.clone())).unwrap();
-    let (name, group) = of.table.groups().next().map(|(n, g)| (n.clone(), g.clone())).unwrap();
+fn inconsistent_states_are_rejected() {
+    let w = small();
+    let (topic, queues) = w.table.topics().next().map(|(n, t)| (n.clone(), t.clone())).unwrap();
+    let (name, group) = w.table.groups().next().map(|(n, g)| (n.clone(), g.clone())).unwrap();
     let topic = || Record::Topic(topic.clone(), queues.clone());
     let group = || Record::BrokerData(name.clone(), group.clone());
     let refused = |records| load(&stream(records)).err().unwrap().to_string();
@@ -171,7 +171,7 @@ fn impossible_states_are_refused() {
 }
 
 #[test]
-fn a_claimed_length_allocates_nothing() {
+fn huge_declared_length_is_rejected_without_allocating() {
     let mut chunk = vec![1];
     chunk.extend(u32::MAX.to_le_bytes());
     chunk.push(0);
@@ -183,9 +183,9 @@ fn a_claimed_length_allocates_nothing() {
 proptest! {
     #![proptest_config(ProptestConfig::default())]
 
-    /// Damaged bytes are an error or the same state, and never a panic.
+    /// Corrupt input yields an error or the same state, never a panic.
     #[test]
-    fn damage_is_noticed(at in any::<prop::sample::Index>(), flip in 1u8..) {
+    fn corruption_is_detected(at in any::<prop::sample::Index>(), flip in 1u8..) {
         let table = small().table;
         let mut chunk = table.chunks().next().unwrap().unwrap();
         let at = at.index(chunk.len());
@@ -196,7 +196,7 @@ proptest! {
     }
 
     #[test]
-    fn noise_is_refused(noise in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn random_bytes_are_rejected(noise in prop::collection::vec(any::<u8>(), 0..200)) {
         prop_assert!(load(std::slice::from_ref(&noise)).is_err());
         prop_assert!(load(&[pack(&noise)]).is_err());
     }

@@ -1,4 +1,4 @@
-//! Differences against whole registrations.
+//! Tests that a difference is equivalent to the full registration.
 
 use super::hostile::{honest_registration, other_change, resolve};
 use super::world::{Reg, TWO, World, applied, bytes, command};
@@ -9,25 +9,26 @@ use crate::{At, Change, LogId};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// What happens: a registration as seen by an edge whose table is that many entries old, or anything else.
+/// A registration, checked twice against tables that lag by the given number of entries, or any other change.
 #[derive(Debug, Clone)]
 enum Step {
-    Register { whole: Box<Registration>, first_look: usize, second_look: usize },
+    Register { whole: Box<Registration>, first_lag: usize, second_lag: usize },
     Other(Change),
 }
 
 fn step() -> impl Strategy<Value = Step> {
     let register =
-        (honest_registration(), 0usize..4, 0usize..2).prop_map(|(whole, first_look, second_look)| {
-            Step::Register { whole: Box::new(whole), first_look, second_look }
+        (honest_registration(), 0usize..4, 0usize..2).prop_map(|(whole, first_lag, second_lag)| {
+            Step::Register { whole: Box::new(whole), first_lag, second_lag }
         });
     prop_oneof![3 => register, 2 => other_change().prop_map(Step::Other)]
 }
 
-/// What an edge proposes, from an old table to the present one; `None` when it proposes nothing.
-fn proposals(whole: &Registration, looks: &[&RouteInfo]) -> Option<Vec<Registration>> {
+/// Returns a node's successive proposals: one difference per view, then the full registration. Returns `None`
+/// if it proposes nothing.
+fn proposals(whole: &Registration, views: &[&RouteInfo]) -> Option<Vec<Registration>> {
     let mut proposals = Vec::new();
-    for table in looks {
+    for table in views {
         match table.check_registration(whole) {
             RegistrationCheck::Unchanged | RegistrationCheck::Refused(_) if proposals.is_empty() => {
                 return None;
@@ -43,10 +44,10 @@ fn proposals(whole: &Registration, looks: &[&RouteInfo]) -> Option<Vec<Registrat
 proptest! {
     #![proptest_config(ProptestConfig::default())]
 
-    /// However old the table is that a difference was made from, and whatever came in between, the outcome is
-    /// that of the whole registration applied at the same place.
+    /// The outcome equals that of the full registration at the same position, no matter how stale the
+    /// difference is or what was applied in between.
     #[test]
-    fn a_difference_is_the_whole(steps in vec(step(), 1..30)) {
+    fn difference_is_equivalent_to_full_registration(steps in vec(step(), 1..30)) {
         let mut history = vec![RouteInfo::default()];
         let mut model = RouteInfo::default();
         for (index, step) in (1u64..).zip(steps) {
@@ -58,20 +59,20 @@ proptest! {
                     let command = resolve(&now, change);
                     (command.clone(), vec![command])
                 }
-                Step::Register { whole, first_look, second_look } => {
-                    let Some(tried) = proposals(&whole, &[back(first_look), back(second_look)]) else { continue };
+                Step::Register { whole, first_lag, second_lag } => {
+                    let Some(tried) = proposals(&whole, &[back(first_lag), back(second_lag)]) else { continue };
                     let register = |r: Registration| command(Change::RegisterBroker(Box::new(r)));
                     (register(*whole), tried.into_iter().map(register).collect())
                 }
             };
             let (mut after, mut outcome) = (now.clone(), None);
             for command in &tried {
-                let (table, came_to, _) = applied(&now, at, command);
-                if matches!(came_to, Outcome::Conflict { .. }) {
+                let (table, actual, _) = applied(&now, at, command);
+                if matches!(actual, Outcome::Conflict { .. }) {
                     prop_assert_eq!(bytes(&table), bytes(&now));
                     continue;
                 }
-                (after, outcome) = (table, Some(came_to));
+                (after, outcome) = (table, Some(actual));
                 break;
             }
             let (mut next_model, expected, _) = applied(&model, at, &whole);
@@ -85,9 +86,9 @@ proptest! {
         }
     }
 
-    /// A difference made from the present table is taken, and afterwards nothing differs.
+    /// A difference against the current tables is accepted, and afterward the registration is a no-op.
     #[test]
-    fn a_difference_to_the_present_table_is_taken(steps in vec(step(), 1..30)) {
+    fn difference_against_current_tables_is_accepted(steps in vec(step(), 1..30)) {
         let mut table = RouteInfo::default();
         for (index, step) in (1u64..).zip(steps) {
             let at = At { term: 1, index, number: 0 };
@@ -130,7 +131,7 @@ fn one_changed_topic_of_ten_thousand_is_a_small_entry() {
     topics[4711].1 = 16;
     let whole = Reg::new("DefaultCluster", "broker-a", 0, "192.168.0.17:10911").topics(&topics).version(2).0;
     let RegistrationCheck::Differs(difference) = w.table.check_registration(&whole) else {
-        panic!("one topic differs")
+        panic!("expected a difference")
     };
     assert_eq!(difference.topics.len(), 1);
     let entry = vec![command(Change::RegisterBroker(difference))];
@@ -146,7 +147,7 @@ fn a_difference_against_another_version_is_a_conflict() {
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     let whole = Reg::new("c", "b", 0, "a").topics(&[("t1", 5), ("t2", 8)]).version(2).0;
     let RegistrationCheck::Differs(difference) = w.table.check_registration(&whole) else {
-        panic!("a topic differs")
+        panic!("expected a difference")
     };
     w.write_permission("b", false);
     let group_version = w.table.group_version("b");
@@ -161,7 +162,7 @@ fn a_difference_does_not_outlive_its_broker_name() {
     w.set("deleteTopicWithBrokerRegistration", "true");
     let whole = Reg::new("c", "b", 0, "a").topics(&[("t1", 5), ("t2", 8)]).version(2).0;
     let RegistrationCheck::Differs(difference) = w.table.check_registration(&whole) else {
-        panic!("a topic differs")
+        panic!("expected a difference")
     };
     w.unreg("c", "b", "a");
     let conflict = Outcome::Conflict { group_version: w.table.group_version("b") };
@@ -169,7 +170,7 @@ fn a_difference_does_not_outlive_its_broker_name() {
 }
 
 #[test]
-fn a_first_difference_still_counts_its_topics() {
+fn single_topic_rule_uses_the_full_topic_count() {
     let w = World::default();
     let single = Reg::new("c", "b", 0, "a").topics(&[("t1", 4)]).0;
     assert_eq!(w.table.check_registration(&single), RegistrationCheck::Refused(Outcome::SingleTopic));
@@ -181,13 +182,13 @@ fn a_first_difference_still_counts_its_topics() {
 }
 
 #[test]
-fn topics_in_any_order_count_as_in_a_map() {
+fn unsorted_topics_are_deduplicated_and_last_wins() {
     let mut w = World::default();
     let mut reg = Reg::new("c", "b", 0, "a").topics(&[("t2", 1), ("t1", 2), ("t2", 3)]);
     assert_eq!(w.reg(reg.clone()), Outcome::Done { changed: true });
-    assert_eq!((w.route("t1"), w.route("t2")), ("b:2/6".into(), "b:3/6".into()), "the last one counts");
+    assert_eq!((w.route("t1"), w.route("t2")), ("b:2/6".into(), "b:3/6".into()), "the last one wins");
     let twice = TopicConfig { topic: "t".into(), queues: super::world::queues(1) };
     reg = Reg::new("c", "x", 0, "x");
     reg.0.topics = vec![twice.clone(), twice];
-    assert_eq!(w.reg(reg), Outcome::SingleTopic, "one name twice is one topic");
+    assert_eq!(w.reg(reg), Outcome::SingleTopic, "a duplicate name counts as one topic");
 }

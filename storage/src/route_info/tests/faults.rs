@@ -1,4 +1,4 @@
-//! Faults that users of nameservers reported, as tests.
+//! Regression tests for faults that nameserver users have reported.
 
 use super::world::{Reg, TWO, World, asked, key, removal};
 use crate::command::{Cause, Removal, RemoveBrokers};
@@ -9,7 +9,7 @@ use crate::{Change, Position};
 const EXPIRED: Cause = Cause::Expired { idle_ms: 120_001 };
 
 #[test]
-fn a_full_table_after_a_single_topic_is_taken_whole() {
+fn full_table_is_accepted_after_single_topic_rejection() {
     let mut w = World::default();
     let many: Vec<String> = (1..=50).map(|n| format!("t{n:02}")).collect();
     let many: Vec<(&str, i32)> = many.iter().map(|t| (&**t, 4)).collect();
@@ -27,12 +27,12 @@ fn a_late_removal_cannot_remove_a_new_registration() {
         (w, removal("c", "b", "a", at, EXPIRED, Some(0)))
     };
     let again = || Reg::new("c", "b", 0, "a").topics(TWO).version(2);
-    // The eviction, then the registration.
+    // Eviction first, then the registration.
     let (mut w, evict) = registered();
     assert_eq!(w.run(evict.clone()), Outcome::Removed { count: 1 });
     w.reg(again());
     assert_eq!(w.route("t1"), "b:4/6");
-    // And the other way round: the incarnation is another one now.
+    // In the reverse order, the incarnation no longer matches.
     let (mut w, evict) = registered();
     w.reg(again());
     assert_eq!(w.run(evict), Outcome::Removed { count: 0 });
@@ -40,7 +40,7 @@ fn a_late_removal_cannot_remove_a_new_registration() {
 }
 
 #[test]
-fn a_removal_of_another_term_is_void() {
+fn removal_from_another_term_is_ignored() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     let at = w.incarnation("c", "a");
@@ -52,7 +52,7 @@ fn a_removal_of_another_term_is_void() {
 }
 
 #[test]
-fn a_decided_removal_needs_an_incarnation() {
+fn expiry_without_incarnation_is_ignored() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     assert_eq!(w.run(removal("c", "b", "a", None, EXPIRED, Some(0))), Outcome::Removed { count: 0 });
@@ -71,19 +71,19 @@ fn a_late_unregister_does_not_remove_the_successor() {
 }
 
 #[test]
-fn the_leader_names_the_incarnation_of_what_was_asked() {
+fn leader_fills_in_incarnation_of_requested_removal() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
-    let Change::RemoveBrokers(mut both) = asked("wrong", "b", "a") else { panic!("a removal") };
+    let Change::RemoveBrokers(mut both) = asked("wrong", "b", "a") else { panic!("expected a removal") };
     both.brokers.push(Removal { address: "nobody".into(), ..both.brokers[0].clone() });
     let Prepared::Completed(command) = w.table.prepare(super::world::command(Change::RemoveBrokers(both)))
     else {
-        panic!("there is one to remove")
+        panic!("expected a completed removal")
     };
-    let Change::RemoveBrokers(prepared) = &command.change else { panic!("a removal") };
-    assert_eq!(prepared.brokers.len(), 1, "a broker that is not there is left out");
+    let Change::RemoveBrokers(prepared) = &command.change else { panic!("expected a removal") };
+    assert_eq!(prepared.brokers.len(), 1, "an unknown broker is dropped");
     assert_eq!(prepared.brokers[0].incarnation, w.incarnation("c", "a"));
-    // The broker registers again before the removal is applied: it stays.
+    // A broker that re-registers before the removal is applied stays.
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO).version(2));
     assert_eq!(w.run(command.change), Outcome::Removed { count: 0 });
 }
@@ -122,17 +122,17 @@ fn one_broker_name_in_two_clusters_is_counted_once_per_change() {
     w.reg(Reg::new("c2", "b", 0, "x").topics(TWO));
     assert_eq!(conflicts(&w), "Address a (c1) x (c2); Cluster a (c1) x (c2)");
     assert_eq!((w.clusters(), w.ids("b")), ("c1:b c2:b".into(), "0=x".into()));
-    assert_eq!(&*w.table.group("b").unwrap().cluster, "c1", "as in Java: of the first registration");
+    assert_eq!(&*w.table.group("b").unwrap().cluster, "c1", "the first registration wins, as in Java");
     w.reg(Reg::new("c2", "b", 0, "x").topics(TWO));
     assert_eq!(conflicts(&w), "");
     w.reg(Reg::new("c1", "b", 0, "a").topics(TWO));
     assert!(conflicts(&w).starts_with("Address x (c2) a (c1)"));
     w.unreg("c1", "b", "a");
-    assert_eq!(w.clusters(), "", "nothing stays behind");
+    assert_eq!(w.clusters(), "", "nothing is left behind");
 }
 
 #[test]
-fn an_outdated_master_is_distinguished_from_a_switch() {
+fn stale_master_conflicts_but_controller_switch_does_not() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO).state(2));
     let before = super::world::bytes(&w.table);
@@ -145,7 +145,7 @@ fn an_outdated_master_is_distinguished_from_a_switch() {
     assert_eq!(super::world::bytes(&w.table), before);
     w.reg(Reg::new("c", "b", 0, "x").topics(TWO).state(3));
     let conflict = |e: &Event| matches!(e, Event::Conflict { .. });
-    assert!(!w.events.iter().any(conflict), "a controller's switch is no conflict");
+    assert!(!w.events.iter().any(conflict), "a controller's switch is not a conflict");
     assert_eq!(w.ids("b"), "0=x");
 }
 
@@ -168,7 +168,7 @@ fn an_address_moves_with_its_broker() {
 }
 
 #[test]
-fn a_master_that_becomes_a_slave_takes_write_permission_along() {
+fn demoting_the_master_wipes_write_permission() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "x").topics(TWO).acting(true));
     w.reg(Reg::new("c", "b", 1, "y").topics(TWO).acting(true));
@@ -179,7 +179,7 @@ fn a_master_that_becomes_a_slave_takes_write_permission_along() {
 }
 
 #[test]
-fn a_candidate_with_id_minus_one_takes_no_permission() {
+fn dledger_candidate_does_not_wipe_write_permission() {
     for acting in [None, Some(false), Some(true)] {
         let mut w = World::default();
         let reg = |id, address| {
@@ -209,7 +209,7 @@ fn a_deleted_topic_that_comes_back_is_reported() {
     };
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     assert_eq!((resurrected(&w), w.route("t1")), (1, "b:4/6".into()));
-    // Made again on purpose: no broker brings it back.
+    // Recreating the topic on purpose is not a resurrection.
     w.delete("t1", None);
     w.run(Change::RegisterTopic(crate::command::RegisterTopic {
         topic: "t1".into(),
@@ -219,7 +219,7 @@ fn a_deleted_topic_that_comes_back_is_reported() {
 }
 
 #[test]
-fn the_timestamp_of_a_version_is_no_order() {
+fn data_version_with_older_timestamp_is_applied() {
     let mut w = World::default();
     let mut future = Reg::new("c", "b", 0, "a").topics(TWO);
     future.0.data_version.timestamp = 2_524_608_000_000;
@@ -229,7 +229,7 @@ fn the_timestamp_of_a_version_is_no_order() {
 }
 
 #[test]
-fn the_history_is_bounded_and_one_command_cannot_wash_it_away() {
+fn history_is_bounded_and_one_command_cannot_flush_it() {
     let mut w = World::default();
     w.reg(Reg::new("c", "first", 0, "a").topics(TWO));
     let many: Vec<String> = (0..11_000).map(|n| format!("m{n:05}")).collect();

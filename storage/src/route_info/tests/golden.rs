@@ -1,7 +1,7 @@
-//! Bytes that must not change: stored and sent values of every kind, against `golden.txt`.
+//! Checks the disk and wire encoding of every kind of value against `golden.txt`.
 //!
-//! When a test here fails, a log or a snapshot of an earlier version no longer reads the same. Raise the format
-//! number and add an upgrade; only a new variant adds lines.
+//! A failure here means that existing logs or snapshots would be read differently. Raise the format number
+//! and add an upgrade step. Only a new variant may add lines.
 
 use super::world::{Reg, World, asked, command, queues};
 use crate::command::*;
@@ -23,12 +23,12 @@ fn unhex(text: &str) -> Vec<u8> {
     digits.map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
 }
 
-/// A stored value.
+/// Returns the golden bytes with this name.
 pub(in crate::route_info) fn stored(name: &str) -> Vec<u8> {
     unhex(golden(name))
 }
 
-/// Encoded entries: one of many commands, and one of each kind.
+/// Returns encoded entries: one per kind of command, and one batch.
 pub(in crate::route_info) fn entries() -> Vec<Vec<u8>> {
     let one = |(name, _): &(&str, Change)| [&[format::FORMAT, 1], &stored(name)[1..]].concat();
     changes().iter().map(one).chain([stored("batch")]).collect()
@@ -39,7 +39,7 @@ fn golden(name: &str) -> &'static str {
     lines.find(|(key, _)| *key == name).map_or("", |(_, hex)| hex)
 }
 
-/// Compares all before it fails, so that one run shows every line that is missing or wrong.
+/// Compares all values before failing, so that one run shows every missing or wrong line.
 fn compare<T: Serialize + DeserializeOwned + Debug + PartialEq>(values: Vec<(&str, T)>) {
     let mut wrong = String::new();
     for (name, value) in values {
@@ -50,7 +50,7 @@ fn compare<T: Serialize + DeserializeOwned + Debug + PartialEq>(values: Vec<(&st
             wrong += &format!("{name} {}\n", hex(&bytes));
         }
     }
-    assert!(wrong.is_empty(), "golden.txt has other lines than\n{wrong}");
+    assert!(wrong.is_empty(), "these lines are missing or different in golden.txt:\n{wrong}");
 }
 
 const AT: Position = Position { index: 300, number: 2 };
@@ -121,7 +121,7 @@ fn changes() -> Vec<(&'static str, Change)> {
 }
 
 #[test]
-fn changes_and_batches() {
+fn changes_and_batches_match_golden() {
     compare(changes().into_iter().map(|(name, change)| (name, command(change))).collect());
     let batch: Vec<Command> = changes().into_iter().map(|(_, change)| command(change)).collect();
     compare(vec![("batch", batch), ("batch.empty", vec![])]);
@@ -131,7 +131,7 @@ fn changes_and_batches() {
 }
 
 #[test]
-fn changes_of_the_second_version_and_their_snapshot() {
+fn version_2_changes_match_golden_and_survive_a_snapshot() {
     let addresses = MemberAddresses { client: "a:1".into(), http: Some("a:2".into()) };
     let publish = Change::PublishAddresses(PublishAddresses { node: 4, addresses, former_members: vec![3] });
     let alert = Change::AcknowledgeAlert(AcknowledgeAlert { key: "k".into(), until_unix_ms: Some(9) });
@@ -153,7 +153,7 @@ fn changes_of_the_second_version_and_their_snapshot() {
 }
 
 #[test]
-fn a_user_keeps_its_bytes_and_its_secret_through_a_snapshot() {
+fn user_encoding_is_stable_and_secret_survives_a_snapshot() {
     use crate::user::{Role, Secret, User};
     let user = User { role: Role::Broker, secrets: vec![Secret::new("s")] };
     let set = Change::SetUser(crate::command::SetUser {
@@ -173,7 +173,7 @@ fn a_user_keeps_its_bytes_and_its_secret_through_a_snapshot() {
 }
 
 #[test]
-fn outcomes() {
+fn outcomes_match_golden() {
     compare(vec![
         ("outcome.done", Outcome::Done { changed: true }),
         ("outcome.outdated", Outcome::Outdated),
@@ -185,9 +185,9 @@ fn outcomes() {
     ]);
 }
 
-/// Events are a part of the history, and so of snapshots.
+/// Events are part of the history and therefore of snapshots.
 #[test]
-fn events() {
+fn events_match_golden() {
     let name = |text: &str| Name::from(text);
     let (cluster, broker, topic, address) = (name("c"), name("b"), name("t"), name("a"));
     let id = -1;
@@ -270,7 +270,7 @@ fn world() -> World {
     w
 }
 
-/// The stream inside of a chunk; what lz4 makes of it may differ from version to version.
+/// Decompresses a chunk. Tests compare the result because lz4's output may vary between versions.
 pub(in crate::route_info) fn plain(chunk: &[u8]) -> Vec<u8> {
     let (head, packed) = chunk.split_first_chunk::<5>().unwrap();
     let length = u32::from_le_bytes(head[1..].try_into().unwrap());
@@ -278,7 +278,7 @@ pub(in crate::route_info) fn plain(chunk: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_snapshot() {
+fn snapshot_matches_golden() {
     let table = world().table;
     let chunk = table.chunks().next().unwrap().unwrap();
     let stored = unhex(golden("snapshot.chunk"));
@@ -290,7 +290,7 @@ fn a_snapshot() {
 }
 
 #[test]
-fn a_state_hash() {
+fn state_hash_matches_golden() {
     let hash = world().table.state_hash();
     assert_eq!(format!("{hash}"), golden("state_hash.shown"), "state_hash.shown {hash}");
     compare::<StateHash>(vec![("state_hash", hash)]);

@@ -1,4 +1,4 @@
-//! What the leader refuses since a part of the tables would grow too large; apply never does.
+//! Tests for the growth limits, which the leader enforces and apply ignores.
 
 use super::world::{Reg, TWO, World, queues};
 use crate::Change;
@@ -15,7 +15,7 @@ fn put(key: &str, bytes: usize) -> Change {
 }
 
 #[test]
-fn a_kv_namespace_has_room_up_to_its_limit_and_can_always_shrink() {
+fn kv_namespace_grows_to_its_limit_and_can_always_shrink() {
     let mut w = World::default();
     w.run(put("k1", 1 << 20));
     let left =
@@ -23,11 +23,12 @@ fn a_kv_namespace_has_room_up_to_its_limit_and_can_always_shrink() {
     assert_eq!(w.table.check_growth(&put("k2", left), 0, usize::MAX), Ok(()));
     assert_eq!(w.table.check_growth(&put("k2", left - 7), 7, usize::MAX), Ok(()));
     let refused = w.table.check_growth(&put("k2", left), 1, usize::MAX).unwrap_err();
-    let reason = format!("KV namespace n would take {} bytes in a reply", KV_NAMESPACE_BYTES_MAX + 1);
+    let reason = format!("KV namespace n would grow to {} bytes in a reply", KV_NAMESPACE_BYTES_MAX + 1);
     assert!(refused.contains(&reason), "{refused}");
     assert!(w.table.check_growth(&put("k2", left + 1), 0, usize::MAX).is_err());
 
-    // A log of an earlier version has more: all of it is applied, and the namespace can become smaller.
+    // A log written without the limit may exceed it. It is applied in full, and the namespace can still
+    // shrink.
     for key in ["k2", "k3"] {
         assert_eq!(w.run(put(key, 9 << 20)), Outcome::Done { changed: true });
     }
@@ -40,13 +41,13 @@ fn a_kv_namespace_has_room_up_to_its_limit_and_can_always_shrink() {
 }
 
 #[test]
-fn broker_names_and_the_brokers_of_a_name_are_limited() {
+fn broker_names_and_brokers_per_name_are_limited() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a0"));
     let new_name = Reg::new("c", "new", 0, "x").change();
     let (new_broker, known_broker) =
         (Reg::new("c", "b", -1, "new").change(), Reg::new("c", "b", 0, "a0").version(2).change());
-    // By hand: to register so many takes minutes.
+    // Fill the table directly, because registering this many brokers takes minutes.
     let mut full = w.table.clone();
     let group = full.groups.get("b").unwrap().clone();
     let mut many = group.clone();
@@ -60,7 +61,9 @@ fn broker_names_and_the_brokers_of_a_name_are_limited() {
             .starts_with("broker name b has 32768 brokers")
     );
     let mut full = w.table.clone();
-    (1..BROKERS_MAX).for_each(|number| drop(full.groups.insert(format!("b{number}").into(), group.clone())));
+    for number in 1..BROKERS_MAX {
+        full.groups.insert(format!("b{number}").into(), group.clone());
+    }
     assert!(
         full.check_growth(&new_name, 0, usize::MAX).unwrap_err().starts_with("there are 32768 broker names")
     );
@@ -68,7 +71,7 @@ fn broker_names_and_the_brokers_of_a_name_are_limited() {
 }
 
 #[test]
-fn tables_at_their_limit_only_become_smaller() {
+fn full_tables_can_only_shrink() {
     let mut w = World::default();
     let registered = |topics| Reg::new("c", "b", 0, "a0").topics(topics).version(2);
     w.reg(registered(TWO));
@@ -106,18 +109,22 @@ fn kv_namespaces_are_limited() {
     let mut w = World::default();
     w.run(put("k", 1));
     let mut full = w.table.clone();
-    (1..KV_NAMESPACES_MAX).for_each(|n| drop(full.kv.insert(format!("n{n}").into(), OrdMap::new())));
-    let of = |namespace: &str| {
+    for n in 1..KV_NAMESPACES_MAX {
+        full.kv.insert(format!("n{n}").into(), OrdMap::new());
+    }
+    let put_in = |namespace: &str| {
         Change::PutKv(PutKv { namespace: namespace.into(), key: "new".into(), value: Some("v".into()) })
     };
-    assert_eq!(full.check_growth(&of("n7"), 0, usize::MAX), Ok(()));
+    assert_eq!(full.check_growth(&put_in("n7"), 0, usize::MAX), Ok(()));
     assert!(
-        full.check_growth(&of("new"), 0, usize::MAX).unwrap_err().starts_with("there are 1024 KV namespaces")
+        full.check_growth(&put_in("new"), 0, usize::MAX)
+            .unwrap_err()
+            .starts_with("there are 1024 KV namespaces")
     );
 }
 
 #[test]
-fn at_the_limit_what_is_there_cannot_become_larger() {
+fn existing_rows_cannot_grow_when_tables_are_full() {
     let mut w = World::default();
     let registered = |filter| Reg::new("c", "b", 0, "a0").filters(&[filter]).static_info("t1", "b", 1);
     w.reg(registered("f"));

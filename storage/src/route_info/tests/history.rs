@@ -1,4 +1,4 @@
-//! The history is bounded in bytes, whatever names come, and is the same at each node.
+//! Tests that the history is bounded in bytes for any names, and identical on all nodes.
 
 use super::world::{Reg, World, asked, command};
 use crate::limits::{HISTORY_BYTES_MAX, HISTORY_NAME_BYTES_MAX, TOPIC_BYTES_MAX};
@@ -6,7 +6,7 @@ use crate::outcome::Event;
 use crate::route_info::{AUDIT_RECORDS_MAX, AuditRecord, Loader, RouteInfo};
 use crate::{LogId, Position};
 
-/// Names that are in use nowhere else, so that the history alone keeps them.
+/// Uses unique names, so that only the history keeps them alive.
 fn register_and_unregister(w: &mut World, round: usize, topics: usize, name_bytes: usize) {
     let name = |topic: usize| format!("{round:04}{topic:04}{}", "n".repeat(name_bytes - 8));
     let names: Vec<String> = (0..topics).map(name).collect();
@@ -15,7 +15,7 @@ fn register_and_unregister(w: &mut World, round: usize, topics: usize, name_byte
     w.unreg("c", "b", "a");
 }
 
-/// Bytes of all texts of the history, as a snapshot has them.
+/// Returns the encoded size of the history.
 fn stored_bytes(table: &RouteInfo) -> usize {
     table.audit().map(|record| crate::format::encode("record", record).unwrap().len()).sum()
 }
@@ -27,7 +27,7 @@ fn loaded(table: &RouteInfo) -> RouteInfo {
 }
 
 #[test]
-fn huge_names_do_not_fill_the_memory_through_the_history() {
+fn huge_names_are_truncated_in_the_history() {
     let mut w = World::default();
     for round in 0..3 {
         register_and_unregister(&mut w, round, 14, 1 << 20);
@@ -44,7 +44,7 @@ fn huge_names_do_not_fill_the_memory_through_the_history() {
 }
 
 #[test]
-fn the_history_holds_no_more_bytes_than_its_limit() {
+fn history_stays_within_its_byte_limit() {
     let mut w = World::default();
     let per_round = 400;
     for round in 0..12 {
@@ -53,7 +53,7 @@ fn the_history_holds_no_more_bytes_than_its_limit() {
     assert!(stored_bytes(&w.table) < HISTORY_BYTES_MAX);
     let bytes = w.table.history_bytes();
     assert!(bytes <= HISTORY_BYTES_MAX && bytes + 2 * TOPIC_BYTES_MAX > HISTORY_BYTES_MAX, "{bytes}");
-    // Names as they are allowed stay whole, and the newest records stay.
+    // Names within the limit are not truncated, and the newest records are kept.
     assert!(w.table.audit().all(|record| match &record.event {
         Event::TopicNew { topic, .. } | Event::TopicGone { topic, .. } => topic.len() == TOPIC_BYTES_MAX,
         _ => true,
@@ -62,9 +62,9 @@ fn the_history_holds_no_more_bytes_than_its_limit() {
     assert_eq!(loaded(&w.table).state_hash(), w.table.state_hash());
 }
 
-/// A node that loads the snapshot of an earlier version has the history of one that has applied the same log.
+/// Loading a snapshot written without limits yields the same history as applying the same log.
 #[test]
-fn a_history_that_was_stored_without_limits_is_loaded_and_bounded() {
+fn oversized_history_is_trimmed_on_load() {
     let mut w = World::default();
     register_and_unregister(&mut w, 0, 2, 1 << 20);
     let mut stored = w.table.clone();

@@ -1,4 +1,5 @@
-//! Commands of every kind over a few names, so that they meet; with values that no honest peer sends.
+//! Generators for every kind of command. They use few names, so that commands collide, and include values
+//! that no well-behaved peer sends.
 
 use super::world::command;
 use crate::command::*;
@@ -79,7 +80,7 @@ fn basis() -> impl Strategy<Value = Basis> {
     prop_oneof![6 => Just(Basis::Whole), 1 => difference]
 }
 
-/// A registration as an edge makes it: whole, topics in order.
+/// Generates a registration as a node would parse it: full, with sorted topics.
 pub(super) fn honest_registration() -> impl Strategy<Value = Registration> {
     registration().prop_map(|mut r| {
         r.basis = Basis::Whole;
@@ -120,7 +121,7 @@ fn registration() -> impl Strategy<Value = Registration> {
 fn removals() -> impl Strategy<Value = RemoveBrokers> {
     let cause =
         select(vec![Cause::Asked, Cause::Asked, Cause::Disconnected, Cause::Expired { idle_ms: u64::MAX }]);
-    // `u64::MAX` stands for the present incarnation: see `Step::resolve`.
+    // `u64::MAX` is a placeholder for the current incarnation; see `resolve`.
     let now = Just(Some(Position { index: u64::MAX, number: 0 }));
     let incarnation = prop_oneof![3 => now, 1 => option::of(position())];
     let removal = (cluster(), broker(), address(), incarnation, cause).prop_map(
@@ -152,7 +153,7 @@ fn settings() -> impl Strategy<Value = UpdateSettings> {
         .prop_map(|properties| UpdateSettings { properties })
 }
 
-/// Any change but a registration.
+/// Generates any change except a registration.
 pub(super) fn other_change() -> impl Strategy<Value = Change> {
     let namespace = || name(&["ORDER_TOPIC_CONFIG", "n"]);
     let register_topic = (topic(), vec((broker(), queue()), 0..3))
@@ -177,13 +178,13 @@ pub(super) fn other_change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// Any change.
+/// Generates any change.
 pub(super) fn change() -> impl Strategy<Value = Change> {
     let register = registration().prop_map(|r| Change::RegisterBroker(Box::new(r)));
     prop_oneof![3 => register, 2 => other_change()]
 }
 
-/// Puts the present incarnation where a removal asks for it.
+/// Replaces the incarnation placeholder in removals with the current incarnation.
 pub(super) fn resolve(table: &RouteInfo, change: Change) -> Command {
     let mut command = command(change);
     if let Change::RemoveBrokers(removals) = &mut command.change {

@@ -1,4 +1,4 @@
-//! What was recorded from the Java nameserver, step for step, and where this one answers otherwise on purpose.
+//! Scenarios recorded from the Java nameserver, including the cases where this one deliberately differs.
 
 use super::world::{Reg, TWO, World, key, queues};
 use crate::Change;
@@ -30,14 +30,14 @@ fn a_first_registration_with_one_topic_leaves_nothing_behind() {
 }
 
 #[test]
-fn no_topics_at_all_register_the_broker() {
+fn broker_without_topics_is_registered() {
     let mut w = World::default();
     assert_eq!(w.reg(Reg::new("c", "b", 0, "a")), CHANGED);
     assert_eq!((w.ids("b"), w.clusters()), ("0=a".into(), "c:b".into()));
 }
 
 #[test]
-fn the_same_data_version_changes_no_known_topic() {
+fn same_data_version_leaves_existing_topics_unchanged() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     w.reg(Reg::new("c", "b", 0, "a").topics(&[("t1", 16), ("t3", 4)]));
@@ -61,7 +61,7 @@ fn newer_and_older_data_versions_both_change_topics() {
 }
 
 #[test]
-fn topics_missing_from_a_registration_go_only_by_setting() {
+fn unlisted_topics_are_deleted_only_if_enabled() {
     let mut w = World::default();
     w.set("deleteTopicWithBrokerRegistration", "true");
     w.reg(Reg::new("c", "b", 0, "a").topics(&[("t1", 4), ("t2", 8), ("t3", 4)]));
@@ -76,7 +76,7 @@ fn topics_missing_from_a_registration_go_only_by_setting() {
 }
 
 #[test]
-fn topics_of_an_old_slave_are_not_taken() {
+fn topics_of_a_legacy_slave_are_ignored() {
     let mut w = World::default();
     assert_eq!(w.reg(Reg::new("c", "b", 1, "s").topics(TWO)), CHANGED);
     assert_eq!(w.route("t1"), "");
@@ -95,7 +95,7 @@ fn the_lowest_slave_may_register_topics() {
     w.reg(Reg::new("c", "b", 1, "s1").topics(&[("t1", 4), ("t2", 8), ("t3", 4)]).acting(false).version(2));
     assert_eq!(w.route("t3"), "b:4/6");
     w.reg(Reg::new("c", "b", 2, "s2").topics(&[("t1", 4), ("t2", 8), ("t4", 4)]).acting(false).version(3));
-    assert_eq!(w.route("t4"), "", "not the lowest any more");
+    assert_eq!(w.route("t4"), "", "no longer the lowest id");
 }
 
 #[test]
@@ -112,7 +112,7 @@ fn a_prime_slave_with_acting_master_is_read_only() {
 }
 
 #[test]
-fn write_permission_goes_with_the_master_of_an_acting_group() {
+fn acting_master_group_is_read_only_without_its_master() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "m").topics(TWO).acting(true));
     w.reg(Reg::new("c", "b", 1, "s1").topics(TWO).acting(true));
@@ -127,19 +127,19 @@ fn write_permission_goes_with_the_master_of_an_acting_group() {
 }
 
 #[test]
-fn an_id_comes_with_another_address() {
+fn new_address_takes_over_an_id() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "old").topics(TWO).state(1));
     w.reg(Reg::new("c", "b", 0, "new").topics(&[("t1", 9), ("t3", 4)]).state(2));
     assert_eq!((w.route("t1"), w.route("t3"), w.ids("b")), ("b:9/6".into(), "b:4/6".into(), "0=new".into()));
-    assert!(w.table.live(&key("c", "old")).is_none(), "replaced: nothing stays behind");
+    assert!(w.table.live(&key("c", "old")).is_none(), "the replaced broker is removed");
     assert_eq!(w.reg(Reg::new("c", "b", 0, "old").topics(TWO).state(1)), Outcome::Outdated);
     assert_eq!(w.unreg("c", "b", "old"), Outcome::Removed { count: 0 });
     assert_eq!(w.ids("b"), "0=new");
 }
 
 #[test]
-fn an_address_comes_with_another_id() {
+fn address_can_change_its_id() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "x").topics(TWO));
     w.reg(Reg::new("c", "b", 1, "y").topics(TWO));
@@ -152,7 +152,7 @@ fn an_address_comes_with_another_id() {
 }
 
 #[test]
-fn unregister_looks_at_name_and_address_only() {
+fn unregister_matches_on_name_and_address_only() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     for (cluster, broker, address) in [("c", "b", "other"), ("c", "nobody", "a"), ("", "", "")] {
@@ -165,7 +165,7 @@ fn unregister_looks_at_name_and_address_only() {
 }
 
 #[test]
-fn write_permission_of_a_broker() {
+fn wipe_and_add_write_permission() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     w.reg(Reg::new("c", "b2", 0, "a2").topics(TWO));
@@ -182,7 +182,7 @@ fn write_permission_of_a_broker() {
     assert_eq!(w.write_permission("nobody", true), Outcome::Topics { count: 0 });
     w.write_permission("b", false);
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO).version(2));
-    assert_eq!(w.route("t1"), "b:4/6 b2:4/6", "a new version does");
+    assert_eq!(w.route("t1"), "b:4/6 b2:4/6", "a new data version undoes it");
 }
 
 #[test]
@@ -254,7 +254,7 @@ fn filter_servers() {
     assert_eq!(list.iter().map(|f| &**f).collect::<Vec<_>>(), ["f2", "f1"]);
     let mut without_list = Reg::new("c", "b", 0, "a").topics(TWO);
     without_list.0.filter_servers = None;
-    assert_eq!(w.reg(without_list), UNCHANGED, "none keeps what is known");
+    assert_eq!(w.reg(without_list), UNCHANGED, "`None` keeps the current list");
     assert_eq!(w.reg(Reg::new("c", "b", 0, "a").topics(TWO)), CHANGED, "an empty list removes it");
     assert!(w.table.filter_servers(&key("c", "a")).is_none());
 }
@@ -265,23 +265,19 @@ fn static_topics() {
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO).static_info("t1", "b", 1).static_info("t2", "other", 1));
     w.reg(Reg::new("c", "b2", 0, "a2").topics(TWO).static_info("t1", "b2", 2));
     assert_eq!(w.table.static_topic("t1").unwrap().len(), 2);
-    assert!(w.table.static_topic("t2").is_none(), "a broker writes only its own");
+    assert!(w.table.static_topic("t2").is_none(), "a broker writes only its own mappings");
     assert_eq!(w.reg(Reg::new("c", "b", 0, "a").topics(TWO).static_info("t1", "b", 7)), UNCHANGED);
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO).version(2));
-    assert_eq!(
-        w.table.static_topic("t1").unwrap()["b"].epoch,
-        1,
-        "a registration without it takes none away"
-    );
+    assert_eq!(w.table.static_topic("t1").unwrap()["b"].epoch, 1, "omitting a mapping does not remove it");
     w.delete("t1", None);
     assert_eq!(w.table.static_topic("t1").unwrap().len(), 2);
     w.unreg("c", "b", "a");
     w.unreg("c", "b2", "a2");
-    assert!(w.table.static_topic("t1").is_none(), "they leave with their broker; Java keeps them for ever");
+    assert!(w.table.static_topic("t1").is_none(), "removed with their broker; Java keeps them forever");
 }
 
 #[test]
-fn notices_of_the_lowest_id() {
+fn lowest_id_changes_are_notified() {
     let mut w = World::default();
     w.set("notifyMinBrokerIdChanged", "true");
     let notice = |w: &World| {
@@ -302,9 +298,9 @@ fn notices_of_the_lowest_id() {
     w.unreg("c", "b", "m");
     assert_eq!(notice(&w).unwrap(), "1 ha=- offline=m to s");
     w.reg(Reg::new("c", "b", 0, "m").topics(TWO));
-    assert!(notice(&w).is_some(), "all groups get a notice of a lower id");
+    assert!(notice(&w).is_some(), "every group is notified of a lower id");
     w.unreg("c", "b", "m");
-    assert_eq!(notice(&w), None, "a lost one only to those of acting masters");
+    assert_eq!(notice(&w), None, "only acting-master groups are notified of a lost id");
     w.set("notifyMinBrokerIdChanged", "false");
     w.reg(Reg::new("c", "b", 0, "m").topics(TWO).acting(true));
     assert_eq!(notice(&w), None);

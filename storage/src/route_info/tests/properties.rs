@@ -1,4 +1,4 @@
-//! What must hold after any history.
+//! Properties that must hold after any sequence of commands.
 
 use super::hostile::{TOPICS, change, resolve};
 use super::world::{Reg, TWO, World, applied, bytes, key};
@@ -9,13 +9,13 @@ use crate::{At, Change, Command, LogId, Position};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// Applies one command as an entry of term 1.
+/// Applies one command as an entry in term 1.
 fn entry(table: &mut RouteInfo, index: u64, command: &Command) -> (Outcome, Vec<Event>) {
     let mut applied = table.apply_entry(LogId { term: 1, index }, std::slice::from_ref(command));
     (applied.outcomes.remove(0), applied.events)
 }
 
-/// All that a route of this topic can show, as text.
+/// Formats everything that can appear in this topic's route.
 fn view(table: &RouteInfo, topic: &str) -> String {
     let Some(found) = table.topic(topic) else { return String::new() };
     let mut view = format!("{:?} {:?}", found.queues, table.static_topic(topic));
@@ -47,29 +47,29 @@ fn saved(table: &RouteInfo) -> Vec<Vec<u8>> {
 proptest! {
     #![proptest_config(ProptestConfig::default())]
 
-    /// Invariants hold; what is refused or changes nothing leaves every byte as it was; the leader's last look
-    /// says beforehand what apply does.
+    /// The invariants hold, rejected and no-op commands leave the state byte-identical, and `prepare`
+    /// predicts the result of apply.
     #[test]
-    fn any_history(changes in vec(change(), 1..40)) {
+    fn any_history_keeps_invariants_and_matches_prepare(changes in vec(change(), 1..40)) {
         let mut table = RouteInfo::default();
         for (index, change) in (1..).zip(changes) {
             let command = resolve(&table, change);
             let before = bytes(&table);
             let prepared = table.prepare(command.clone());
             let at = At { term: 1, index, number: 0 };
-            let decided_at_another_node = matches!(&command.change,
+            let decided_in_another_term = matches!(&command.change,
                 Change::RemoveBrokers(r) if r.decided_in_term.is_some_and(|term| term != 1));
             match &prepared {
                 Prepared::Done(outcome) => {
-                    let (after, came_to, events) = applied(&table, at, &command);
-                    prop_assert_eq!(outcome, &came_to);
+                    let (after, actual, events) = applied(&table, at, &command);
+                    prop_assert_eq!(outcome, &actual);
                     prop_assert_eq!(bytes(&after), before.clone());
                     prop_assert!(events.is_empty() || outcome.is_refusal());
                 }
                 Prepared::Propose(prepared) | Prepared::Completed(prepared) => {
                     let (after, outcome, events) = applied(&table, at, prepared);
                     prop_assert!(!outcome.is_refusal());
-                    if !decided_at_another_node {
+                    if !decided_in_another_term {
                         prop_assert_ne!(bytes(&after), before.clone(), "{:?}", prepared);
                         prop_assert!(!events.is_empty());
                     }
@@ -89,7 +89,7 @@ proptest! {
         }
     }
 
-    /// The same log gives the same bytes and hash, also when a node goes on from a snapshot.
+    /// The same log produces the same bytes and hash, even if a node resumes from a snapshot.
     #[test]
     fn same_log_same_bytes(changes in vec(change(), 1..40), cut in 0usize..40) {
         let (mut one, mut two) = (RouteInfo::default(), RouteInfo::default());
@@ -106,9 +106,9 @@ proptest! {
         prop_assert_eq!(saved(&load(&saved(&one))), saved(&one));
     }
 
-    /// Whenever anything changes that a route shows, one of the versions that the route was encoded at changes.
+    /// Any change visible in a route also changes one of the versions that the route is cached under.
     #[test]
-    fn versions_move_with_what_a_route_shows(changes in vec(change(), 1..40)) {
+    fn route_changes_advance_versions(changes in vec(change(), 1..40)) {
         let mut table = RouteInfo::default();
         for (index, change) in (1..).zip(changes) {
             let command = resolve(&table, change);
@@ -138,7 +138,7 @@ fn topics_on(table: &RouteInfo, broker: &Name) -> String {
 }
 
 #[test]
-fn one_topic_leaves_the_other_routes_alone() {
+fn changing_one_topic_leaves_other_routes_valid() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     w.reg(Reg::new("c", "b2", 0, "a2").topics(TWO));
@@ -160,8 +160,9 @@ fn one_topic_leaves_the_other_routes_alone() {
 
 #[test]
 fn long_names_are_shared() {
-    let [b, b2, t] = ["b", "b2", "t"].map(|name| format!("{name}-is-too-long-to-lie-in-place"));
-    let (mut w, topics) = (World::default(), [(&*t, 4), ("u", 8)]);
+    let [b, b2, t] = ["b", "b2", "t"].map(|name| format!("{name}-is-too-long-to-be-stored-inline"));
+    let mut w = World::default();
+    let topics = [(&*t, 4), ("u", 8)];
     w.reg(Reg::new("c", &b, 0, "a").topics(&topics));
     w.reg(Reg::new("c", &b2, 0, "a2").topics(&topics));
     w.reg(Reg::new("c", &b, 1, "s").topics(&topics).acting(true));
@@ -179,7 +180,7 @@ fn long_names_are_shared() {
 }
 
 #[test]
-fn the_hash_says_which_table_differs() {
+fn hash_identifies_the_differing_tables() {
     let mut one = World::default();
     one.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     let (empty, full) = (RouteInfo::default().state_hash(), one.table.state_hash());
@@ -190,7 +191,7 @@ fn the_hash_says_which_table_differs() {
     two.set("clusterTest", "true");
     assert_eq!(two.table.state_hash().differing(&full), ["settings", "audit"]);
     assert!(full.to_string().starts_with("1:") && full.to_string().len() == 34);
-    // Entries that change nothing move the revision and not the hash.
+    // A no-op entry advances the revision but does not change the hash.
     one.entry(vec![]);
     assert_eq!(one.table.state_hash(), full);
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 const TOPICS: usize = 400;
 
-/// Three brokers with the same topics in two sizes, and each with one of its own.
+/// Registers three brokers that share topics of two sizes and have one private topic each.
 fn cluster() -> World {
     let mut w = World::default();
     let names: Vec<String> = (0..TOPICS).map(|n| format!("t{n:03}")).collect();
@@ -23,7 +23,7 @@ fn cluster() -> World {
     w
 }
 
-/// Lists of queues in memory.
+/// Counts the distinct queue list allocations.
 fn lists(table: &RouteInfo) -> usize {
     let lists: BTreeSet<_> =
         table.topics().map(|(_, topic)| Arc::as_ptr(&topic.queues).cast::<u8>()).collect();
@@ -37,9 +37,9 @@ fn loaded(table: &RouteInfo) -> RouteInfo {
 }
 
 #[test]
-fn a_cluster_has_a_few_lists_through_all_that_changes_it() {
+fn lists_stay_shared_across_changes() {
     let mut w = cluster();
-    // Two sizes, and the topic of each broker.
+    // One list per size, and one per private topic.
     assert_eq!(lists(&w.table), 2 + 3);
     assert_eq!(lists(&loaded(&w.table)), 2 + 3);
     w.write_permission("b", false);
@@ -58,12 +58,12 @@ fn a_broker_that_drops_its_topics_leaves_few_lists() {
     w.set("deleteTopicWithBrokerRegistration", "true");
     w.reg(Reg::new("c", "b", 0, "b").topics(&[("t000", 4)]).version(2));
     assert_eq!((w.route("t000"), w.route("t001")), ("a:4/6 b:4/6 c:4/6".into(), "a:5/6 c:5/6".into()));
-    // Two sizes without it, one with it, and the topics of two brokers.
+    // Two sizes without broker b, one with it, and two private topics.
     assert_eq!(lists(&w.table), 2 + 1 + 2);
 }
 
 #[test]
-fn topics_that_are_made_one_by_one_share_their_lists_too() {
+fn topics_created_one_at_a_time_share_lists() {
     let mut w = cluster();
     for (version, topic) in (2..).zip(["u1", "u2", "u0"]) {
         for broker in ["c", "a", "b"] {
@@ -74,10 +74,11 @@ fn topics_that_are_made_one_by_one_share_their_lists_too() {
 }
 
 proptest! {
-    /// With more kinds of topics than lists are remembered, in any order.
+    /// Uses more distinct lists than the cache holds, in random order.
     #[test]
-    fn shared_lists_show_neither_in_a_snapshot_nor_in_the_hash(sizes in prop::collection::vec(1..14i32, 2..60)) {
-        let (mut w, names) = (World::default(), (0..sizes.len()).map(|n| format!("t{n:02}")).collect::<Vec<_>>());
+    fn sharing_affects_neither_snapshot_nor_hash(sizes in prop::collection::vec(1..14i32, 2..60)) {
+        let mut w = World::default();
+        let names: Vec<_> = (0..sizes.len()).map(|n| format!("t{n:02}")).collect();
         let topics: Vec<_> = names.iter().map(String::as_str).zip(sizes).collect();
         w.reg(Reg::new("c", "a", 0, "a").topics(&topics));
         w.reg(Reg::new("c", "b", 0, "b").topics(&topics));

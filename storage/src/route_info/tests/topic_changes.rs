@@ -1,4 +1,4 @@
-//! What is known of the topics that lately changed, and registrations that are compared only there.
+//! Tests for tracking recently changed topics and comparing only those.
 
 use super::hostile::{TOPICS, change, honest_registration, other_change, resolve};
 use super::world::{Reg, TWO, World, command, queues};
@@ -9,14 +9,14 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-/// A registration that was found to stand in the table at a group version.
+/// A registration and the group version at which the tables were found to contain it.
 type Known = (Registration, Position);
 
 #[derive(Debug, Clone)]
 enum Step {
     Other(Change),
     Register(Box<Registration>),
-    /// A broker registers again what it registered before, but for some topics.
+    /// A broker repeats an earlier registration with a few topics changed.
     Again {
         known: Index,
         version: i64,
@@ -45,8 +45,12 @@ fn changed(known: &Registration, version: i64, topics: Vec<(Name, Option<i32>)>)
     next
 }
 
-/// A registration without the topics that it has in common with a known one, if it can be judged without them.
-fn partly(table: &RouteInfo, whole: &Registration, (known, version): &Known) -> Option<Registration> {
+/// Strips the topics that `whole` shares with a known registration, if it can be checked without them.
+fn partial_registration(
+    table: &RouteInfo,
+    whole: &Registration,
+    (known, version): &Known,
+) -> Option<Registration> {
     let same =
         |r: &Registration| (r.cluster.clone(), r.broker.clone(), r.address.clone(), r.id, r.acting_master);
     if same(whole) != same(known) || table.settings().delete_topic_with_broker_registration {
@@ -66,9 +70,8 @@ fn partly(table: &RouteInfo, whole: &Registration, (known, version): &Known) -> 
 proptest! {
     #![proptest_config(ProptestConfig::default())]
 
-    /// What is not named as changed is as it was.
     #[test]
-    fn all_else_is_as_it_was(changes in vec(change(), 1..40)) {
+    fn anything_not_reported_as_changed_is_unchanged(changes in vec(change(), 1..40)) {
         let mut history = vec![RouteInfo::default()];
         for (index, change) in (1u64..).zip(changes) {
             let mut table = history.last().unwrap().clone();
@@ -93,9 +96,9 @@ proptest! {
         }
     }
 
-    /// A registration that is compared only where it may differ comes to what it comes to as a whole.
+    /// Comparing only the topics that may differ gives the same result as comparing all of them.
     #[test]
-    fn a_part_is_judged_as_the_whole(steps in vec(step(), 1..40)) {
+    fn partial_check_matches_full_check(steps in vec(step(), 1..40)) {
         let mut table = RouteInfo::default();
         let mut known: Vec<Known> = Vec::new();
         for (index, step) in (1u64..).zip(steps) {
@@ -111,7 +114,7 @@ proptest! {
             };
             let check = table.check_registration(&whole);
             for known in &known {
-                if let Some(part) = partly(&table, &whole, known) {
+                if let Some(part) = partial_registration(&table, &whole, known) {
                     prop_assert_eq!(table.check_registration(&part), check.clone(), "{:?} {:?}", part, known);
                 }
             }
@@ -127,7 +130,7 @@ proptest! {
 }
 
 #[test]
-fn the_last_changes_are_known() {
+fn recent_topic_changes_are_tracked() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     let first = w.table.group_version("b");
@@ -141,22 +144,22 @@ fn the_last_changes_are_known() {
     assert_eq!(since(&w, versions[15]), names(0));
     assert_eq!(since(&w, versions[14]), names(1));
     assert_eq!(since(&w, versions[7]), names(8));
-    assert_eq!(since(&w, versions[6]), None, "only the last few");
-    // Another broker's news are no step of this name, and do not hide its own.
+    assert_eq!(since(&w, versions[6]), None, "only the last few changes are kept");
+    // A change to another broker name does not affect this one.
     w.reg(Reg::new("c", "x", 0, "x").topics(TWO));
     assert_eq!(since(&w, versions[14]), names(1));
     w.write_permission("b", false);
-    assert_eq!(since(&w, versions[15]), None, "a permission is no step");
+    assert_eq!(since(&w, versions[15]), None, "a permission change is not tracked");
     let wiped = w.table.group_version("b");
     w.reg(Reg::new("c", "b", 0, "a").topics(&[("t1", 1), ("t2", 8)]).version(50));
     assert_eq!(since(&w, wiped), Some(vec!["t1".into(), "t2".into()]));
-    assert_eq!(since(&w, versions[15]), None, "what came before is not known any more");
+    assert_eq!(since(&w, versions[15]), None, "earlier changes are forgotten");
     w.reg(Reg::new("c", "b", 1, "s"));
-    assert_eq!(since(&w, wiped), None, "a slave more is no step");
+    assert_eq!(since(&w, wiped), None, "adding a slave is not tracked");
 }
 
 #[test]
-fn a_step_of_many_topics_is_not_kept() {
+fn change_with_many_topics_is_not_tracked() {
     let mut w = World::default();
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO));
     let first = w.table.group_version("b");
@@ -166,17 +169,17 @@ fn a_step_of_many_topics_is_not_kept() {
     assert_eq!(w.table.topics_changed_since("b", first), None);
     let many = w.table.group_version("b");
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO).version(3));
-    assert_eq!(w.table.topics_changed_since("b", many), Some(vec![]), "registered, but as in the table");
+    assert_eq!(w.table.topics_changed_since("b", many), Some(vec![]), "the registration changed no topic");
 }
 
 #[test]
-fn a_table_holds_topics_only_as_they_would_be_set() {
+fn holds_topics_requires_identical_queues() {
     let mut w = World::default();
     let whole = Reg::new("c", "b", 0, "a").topics(TWO);
     assert!(!w.table.holds_topics(&whole.0));
     w.reg(whole.clone());
     assert!(w.table.holds_topics(&whole.0));
-    // Not looked at with its version, but another version would bring it.
+    // Ignored at the same data version, but a new version would apply it.
     let quiet = Reg::new("c", "b", 0, "a").topics(&[("t1", 5), ("t2", 8)]).0;
     assert_eq!(w.table.check_registration(&quiet), RegistrationCheck::Unchanged);
     assert!(!w.table.holds_topics(&quiet));

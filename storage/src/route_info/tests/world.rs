@@ -1,4 +1,4 @@
-//! A table that commands are applied to, one entry each, with the invariants checked after every entry.
+//! A test harness that applies commands and checks the invariants after every entry.
 
 use crate::command::*;
 use crate::outcome::{Event, Outcome};
@@ -6,7 +6,7 @@ use crate::route_info::Prepared;
 use crate::route_info::{Applied, BrokerKey, RouteInfo};
 use crate::{At, Change, Command, LogId, Position};
 
-/// The table, and what its last entry did.
+/// The tables and the events of the last entry.
 #[derive(Clone, Default)]
 pub(super) struct World {
     pub(super) table: RouteInfo,
@@ -35,7 +35,7 @@ impl World {
         self.run(registration.change())
     }
 
-    /// UNREGISTER_BROKER, the way the leader proposes it.
+    /// Applies UNREGISTER_BROKER the way the leader proposes it.
     pub(super) fn unreg(&mut self, cluster: &str, broker: &str, address: &str) -> Outcome {
         let asked = command(asked(cluster, broker, address));
         match self.table.prepare(asked) {
@@ -57,20 +57,20 @@ impl World {
         self.run(Change::SetWritePermission(SetWritePermission { broker: broker.into(), writable }))
     }
 
-    /// `name:readQueues/perm` per broker name, or nothing.
+    /// Formats a route as `name:readQueues/perm` per broker name. Empty for an unknown topic.
     pub(super) fn route(&self, topic: &str) -> String {
         let Some(topic) = self.table.topic(topic) else { return String::new() };
         let queues = topic.queues.iter().map(|(name, q)| format!("{name}:{}/{}", q.read, q.perm));
         queues.collect::<Vec<_>>().join(" ")
     }
 
-    /// `id=address` of a broker name, or nothing.
+    /// Formats a group as `id=address` per broker. Empty for an unknown broker name.
     pub(super) fn ids(&self, broker: &str) -> String {
         let Some(group) = self.table.group(broker) else { return String::new() };
         group.brokers.iter().map(|(id, address)| format!("{id}={address}")).collect::<Vec<_>>().join(" ")
     }
 
-    /// `cluster:[names]` of all clusters.
+    /// Formats all clusters as `cluster:name,name`.
     pub(super) fn clusters(&self) -> String {
         let clusters = self.table.clusters().map(|(cluster, names)| {
             format!("{cluster}:{}", names.iter().map(|n| &**n).collect::<Vec<_>>().join(","))
@@ -119,14 +119,14 @@ pub(super) fn removal(
     })
 }
 
-/// The whole state as bytes, whatever its revision.
+/// Encodes the whole state, ignoring the revision.
 pub(super) fn bytes(table: &RouteInfo) -> Vec<Vec<u8>> {
     let mut table = table.clone();
     table.revision = None;
     table.chunks().map(Result::unwrap).collect()
 }
 
-/// Applies to a copy, without moving the revision.
+/// Applies a command to a copy of the tables without advancing the revision.
 pub(super) fn applied(table: &RouteInfo, at: At, command: &Command) -> (RouteInfo, Outcome, Vec<Event>) {
     let mut copy = table.clone();
     let mut events = Vec::new();
@@ -157,7 +157,7 @@ impl Reg {
         })
     }
 
-    /// Topics with that many queues, all with permission 6.
+    /// Sets the topics from (name, queue count) pairs, all with permission 6.
     pub(super) fn topics(mut self, topics: &[(&str, i32)]) -> Self {
         let config =
             |(topic, read): &(&str, i32)| TopicConfig { topic: (*topic).into(), queues: queues(*read) };
@@ -213,5 +213,5 @@ pub(super) fn static_info(topic: &str, broker: &str, epoch: i64) -> StaticTopicI
     }
 }
 
-/// Two topics: a first registration with exactly one is refused.
+/// Two topics, because a first registration with exactly one is rejected.
 pub(super) const TWO: &[(&str, i32)] = &[("t1", 4), ("t2", 8)];

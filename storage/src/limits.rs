@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! names, values ─▶ command ─▶ entry ─▶ peer frame
-//!   (the edge)    (proposer)  (batcher)    └─▶ value (what is encoded at all) = log record ─▶ snapshot record
+//!   (the edge)    (proposer)  (batcher)    └─▶ any encoded value = log record ─▶ snapshot record
 //! ```
 //! Each limit leaves headroom above the previous one, so a request accepted at the edge passes every later
 //! stage, and a committed entry can always be applied, stored and sent. The assertions below enforce this.

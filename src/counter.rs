@@ -1,28 +1,28 @@
-//! A counter that any thread may add to and read: what the metrics are made of.
+//! An atomic counter for metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A number that any thread may change and read at any time.
+/// A counter or gauge that can be updated and read from any thread.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
 impl Counter {
-    /// Adds one.
+    /// Increments the counter by one.
     pub fn add_one(&self) {
         self.add(1);
     }
 
-    /// Adds.
+    /// Increments the counter by `n`.
     pub fn add(&self, n: u64) {
         self.0.fetch_add(n, Ordering::Relaxed);
     }
 
-    /// Subtracts: for a number of what is there now.
+    /// Decrements the counter by `n`. Only for gauges.
     pub fn sub(&self, n: u64) {
         self.0.fetch_sub(n, Ordering::Relaxed);
     }
 
-    /// Its value.
+    /// Returns the current value.
     #[must_use]
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)

@@ -1,21 +1,22 @@
-//! The newest lines of the log, in memory: a debug bundle gets them wherever stderr goes. Only the binary fills them.
+//! An in-memory buffer of recent log lines, so that a debug bundle can include them wherever stderr goes.
+//! Only the binary fills it.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 const BYTES_MAX: usize = 1 << 20;
 
-/// The newest lines of this process, also those that stderr did not accept.
+/// The most recent lines of this process, including those that never reached stderr.
 pub(crate) static RECENT: RecentLines = RecentLines::new();
-/// Set by the log, which counts the lines that it drops.
+/// Returns the number of dropped lines. Set when logging starts.
 pub(crate) static DROPPED: OnceLock<Box<dyn Fn() -> u64 + Send + Sync>> = OnceLock::new();
 
-/// Lines that were dropped since the process started, because the log's queue was full.
+/// Returns the number of lines dropped since startup because the log queue was full.
 pub(crate) fn dropped_lines() -> u64 {
     DROPPED.get().map_or(0, |count| count())
 }
 
-/// Whole lines, the oldest first.
+/// A ring buffer of complete lines, oldest first.
 pub(crate) struct RecentLines(Mutex<VecDeque<u8>>);
 
 impl RecentLines {
@@ -23,7 +24,7 @@ impl RecentLines {
         Self(Mutex::new(VecDeque::new()))
     }
 
-    /// Adds a line with its line break, and forgets the oldest ones to make room.
+    /// Appends a newline-terminated line, evicting the oldest lines if necessary.
     pub(crate) fn add(&self, line: &str) {
         let mut bytes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         while bytes.len() + line.len() > BYTES_MAX
@@ -45,9 +46,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_lines_go_whole() {
-        let (recent, line) = (RecentLines::new(), |number| format!("{number:0999}\n"));
-        (0..2_000).for_each(|number| recent.add(&line(number)));
+    fn oldest_lines_are_evicted_whole() {
+        let recent = RecentLines::new();
+        let line = |number| format!("{number:0999}\n");
+        for number in 0..2_000 {
+            recent.add(&line(number));
+        }
         assert!(recent.text() == (2_000 - BYTES_MAX / 1_000..2_000).map(line).collect::<String>());
     }
 }

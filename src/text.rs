@@ -1,26 +1,26 @@
-//! Reads text as people save it. Every text file that an operator writes goes through this module, so that its encoding, line
-//! endings and invisible characters never change its meaning.
+//! Tolerant text input. Every file that an operator writes is read through this module, so that encoding,
+//! line endings and invisible characters never change its meaning.
 
 use std::borrow::Cow;
 use std::io::{self, Read};
 use std::path::Path;
 
 const BOMS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
-/// The full-width space of GBK, and the no-break space of Latin-1.
+/// Bytes of GBK's full-width space and Latin-1's no-break space.
 const LEGACY_SPACES: [u8; 2] = [0xa1, 0xa0];
-/// What separates the items of a list, after [`ascii_punctuation`].
+/// List separators, as they appear after [`ascii_punctuation`].
 pub(crate) const LIST_SEPARATORS: [char; 2] = [',', ';'];
 
 /// A line of a file, without its line ending.
 pub(crate) struct Line {
-    /// Counted from 1.
+    /// The 1-based line number.
     pub(crate) number: usize,
-    /// Invalid if the file has a legacy encoding such as GBK, or is binary.
+    /// `Err` holds the raw bytes if the line is binary or in a legacy encoding such as GBK.
     pub(crate) content: Result<String, Vec<u8>>,
 }
 
 impl Line {
-    /// The line, with U+FFFD for invalid bytes.
+    /// Returns the line with invalid bytes replaced by U+FFFD.
     pub(crate) fn text(&self) -> Cow<'_, str> {
         match &self.content {
             Ok(text) => Cow::Borrowed(text),
@@ -28,7 +28,7 @@ impl Line {
         }
     }
 
-    /// The line without the whitespace around it.
+    /// Returns the line without surrounding whitespace.
     pub(crate) fn trimmed(&self) -> &[u8] {
         match &self.content {
             Ok(text) => trim(text).as_bytes(),
@@ -41,22 +41,22 @@ impl Line {
     }
 }
 
-/// Reads a file of at most `bytes_max`.
+/// Reads the lines of a file. Fails if it is larger than `bytes_max`.
 pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Vec<Line>, String> {
     let bytes = std::fs::File::open(path).and_then(|file| read_bounded(file, bytes_max));
     bytes.map(|bytes| lines(&bytes)).map_err(|error| format!("cannot read {}: {error}", path.display()))
 }
 
-/// Reads to the end, and fails beyond `bytes_max`.
+/// Reads to the end of `file`. Fails if it is larger than `bytes_max`.
 pub(crate) fn read_bounded(file: impl Read, bytes_max: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if file.take(bytes_max + 1).read_to_end(&mut bytes)? as u64 > bytes_max {
-        return Err(io::Error::other(format!("it has more than {bytes_max} bytes")));
+        return Err(io::Error::other(format!("the file is larger than {bytes_max} bytes")));
     }
     Ok(bytes)
 }
 
-/// Splits UTF-8 or UTF-16 into lines. A line that is neither keeps its bytes.
+/// Splits UTF-8 or UTF-16 input into lines. A line in any other encoding keeps its raw bytes.
 pub(crate) fn lines(file: &[u8]) -> Vec<Line> {
     let utf8 = match Utf16::detect(file) {
         Some(order) => Cow::Owned(order.decode(file)),
@@ -64,11 +64,11 @@ pub(crate) fn lines(file: &[u8]) -> Vec<Line> {
     };
     let mut contents = Vec::new();
     for line in utf8.split(|byte| *byte == b'\n') {
-        // Also after the first line: `cat` keeps the BOM of each file.
+        // Strip a BOM from every line, because `cat` preserves the BOM of each file.
         let line = BOMS.iter().find_map(|bom| line.strip_prefix(*bom)).unwrap_or(line);
         match str::from_utf8(line).or_else(|_| str::from_utf8(without_legacy_spaces(line))) {
             Ok(text) => {
-                // PowerShell's `>>` appends UTF-16 to a file of any encoding.
+                // PowerShell's `>>` appends UTF-16 regardless of the file's encoding.
                 let text = text.replace('\0', "");
                 let text = text.strip_suffix('\r').unwrap_or(&text);
                 contents.extend(text.split('\r').map(|part| Ok(part.to_owned())));
@@ -101,7 +101,8 @@ enum Utf16 {
 }
 
 impl Utf16 {
-    /// By the BOM, or else by ASCII characters: the first, and a quarter of all. A random secret does not look like that.
+    /// Detects UTF-16 by its BOM. Without one, the first code unit and at least a quarter of all units must
+    /// be ASCII, which a random secret does not satisfy.
     fn detect(file: &[u8]) -> Option<Self> {
         let is_ascii = |unit: &u16| (1..0x80).contains(unit);
         [Self::LittleEndian, Self::BigEndian].into_iter().find(|order| match order.units(file).next() {
@@ -118,7 +119,8 @@ impl Utf16 {
         })
     }
 
-    /// Returns UTF-8. Lines that a shell has appended as UTF-8 have no NUL byte, and end with a bare newline.
+    /// Converts to UTF-8. Preserves trailing lines that a shell appended as UTF-8, which contain no NUL byte
+    /// and end with a bare newline.
     fn decode(self, file: &[u8]) -> Vec<u8> {
         let last_unit_end = file.iter().rposition(|byte| *byte == 0).map_or(0, |at| (at | 1) + 1);
         let is_appended = |(_, tail): &(&[u8], &[u8])| tail.ends_with(b"\n") && str::from_utf8(tail).is_ok();
@@ -128,12 +130,12 @@ impl Utf16 {
     }
 }
 
-/// Whether a character has no width. Such characters come with text that was copied from a web page or a chat.
+/// Returns whether a character has zero width. These often come with text pasted from a web page or a chat.
 pub(crate) fn is_zero_width(character: char) -> bool {
     matches!(character, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}' | '\u{feff}')
 }
 
-/// Whether a character is whitespace or has no width.
+/// Returns whether a character is whitespace or has zero width.
 pub(crate) fn is_blank(character: char) -> bool {
     character.is_whitespace() || is_zero_width(character)
 }
@@ -143,7 +145,7 @@ pub(crate) fn trim(text: &str) -> &str {
     text.trim_matches(is_blank)
 }
 
-/// Trims a value that can only be ASCII, and replaces the full-width punctuation that CJK input methods type.
+/// Trims an ASCII-only value and replaces the full-width punctuation produced by CJK input methods.
 pub(crate) fn ascii_punctuation(text: &str) -> String {
     let ascii = |character| match character {
         '，' | '、' => ',',
@@ -155,13 +157,13 @@ pub(crate) fn ascii_punctuation(text: &str) -> String {
     trim(text).chars().filter(|character| !is_zero_width(*character)).map(ascii).collect()
 }
 
-/// The items of a list, without empty ones.
+/// Splits a list into its non-empty items.
 pub(crate) fn list(text: &str) -> Vec<String> {
     let text = ascii_punctuation(text);
     text.split(LIST_SEPARATORS).map(trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
 }
 
-/// Parses a boolean.
+/// Parses `true`, `yes`, `on` or `1` and their opposites, ignoring case.
 pub(crate) fn boolean(text: &str) -> Result<bool, String> {
     match trim(text).to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Ok(true),
@@ -170,7 +172,7 @@ pub(crate) fn boolean(text: &str) -> Result<bool, String> {
     }
 }
 
-/// Removes an inline comment, and quotes around the rest.
+/// Strips an inline comment, then any surrounding quotes.
 pub(crate) fn undecorated(value: &str) -> &str {
     const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
     let starts_comment = |at: &usize| {
@@ -185,8 +187,9 @@ pub(crate) fn undecorated(value: &str) -> &str {
     unquoted.map_or(value, trim)
 }
 
-/// What a free-form value, such as a path or a secret, contains that its author may not have meant as a part of it.
-pub(crate) fn oddity(value: &str) -> Option<&'static str> {
+/// Describes anything in a free-form value, such as a path or a secret, that was probably included by
+/// accident.
+pub(crate) fn suspicious_content(value: &str) -> Option<&'static str> {
     if value.contains(char::REPLACEMENT_CHARACTER) {
         Some("bytes that are not UTF-8")
     } else if value.contains(|c: char| c.is_control() || is_zero_width(c)) || trim(value) != value {

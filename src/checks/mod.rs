@@ -1,5 +1,5 @@
-//! What must hold for any bytes that a client can send. The fuzz targets and the property tests run the same functions;
-//! no other build has them.
+//! Invariants that must hold for any bytes a client can send. They are shared by the fuzz targets and the
+//! property tests, and are not compiled into other builds.
 
 #![allow(clippy::unwrap_used, reason = "a check fails by panicking")]
 
@@ -16,42 +16,43 @@ use crate::protocol::{ReadOptions, Request, properties};
 use crate::wire::{self, Decoder, RemotingCommand, Serialization, WireError};
 use bytes::BytesMut;
 
-/// The commands of a connection, and the error that ended it.
+/// The commands decoded from a connection, and the error that closed it, if any.
 type Decoded = (Vec<RemotingCommand>, Option<WireError>);
 
-fn decode_in(chunks: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Decoded {
-    let (mut decoder, mut buffer, mut commands) =
-        (Decoder::new(wire::FRAME_MAX_BYTES), BytesMut::new(), Vec::new());
+fn decode_chunks(chunks: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Decoded {
+    let mut decoder = Decoder::new(wire::FRAME_MAX_BYTES);
+    let mut buffer = BytesMut::new();
+    let mut commands = Vec::new();
     for chunk in chunks {
         buffer.extend_from_slice(chunk.as_ref());
         loop {
-            let room = buffer.capacity();
+            let capacity = buffer.capacity();
             match decoder.next(&mut buffer) {
                 Ok(Some(command)) => commands.push(command),
                 Ok(None) => break,
                 Err(error) => return (commands, Some(error)),
             }
-            assert!(buffer.capacity() <= room, "the decoder made room for bytes that have not come");
+            assert!(buffer.capacity() <= capacity, "the decoder allocated for bytes that have not arrived");
         }
     }
     (commands, None)
 }
 
-/// A connection's bytes mean the same wherever they are cut.
+/// Checks that a byte stream decodes the same no matter where it is split.
 pub fn frames(bytes: &[u8]) {
-    let whole = decode_in([bytes]);
-    assert_eq!(decode_in(bytes.chunks(1)), whole);
-    assert_eq!(decode_in(bytes.chunks(13)), whole);
+    let whole = decode_chunks([bytes]);
+    assert_eq!(decode_chunks(bytes.chunks(1)), whole);
+    assert_eq!(decode_chunks(bytes.chunks(13)), whole);
     if let Some(&first) = bytes.first() {
         let (left, right) = bytes.split_at(usize::from(first).min(bytes.len()));
-        assert_eq!(decode_in([left, right]), whole);
+        assert_eq!(decode_chunks([left, right]), whole);
     }
     for command in &whole.0 {
         parse_all(command);
     }
 }
 
-/// A header that was read and is written again reads the same.
+/// Checks that a decoded header survives a round trip through the encoder.
 pub fn header(serialization: Serialization, bytes: &[u8]) {
     let mut frame = BytesMut::new();
     frame.extend_from_slice(&u32::try_from(bytes.len() + 4).unwrap().to_be_bytes());
@@ -65,7 +66,7 @@ pub fn header(serialization: Serialization, bytes: &[u8]) {
     wire::encode(&command.head(), &command.body, serialization, &mut written);
     let again = Decoder::for_client().next(&mut written).unwrap().unwrap();
     assert_eq!((again.code, again.opaque, again.flag), (command.code, command.opaque, command.flag));
-    // An empty remark of a binary header reads as null; a language without a name is written as OTHER.
+    // An empty remark in a binary header decodes as null, and an unnamed language is encoded as OTHER.
     assert_eq!(again.remark, command.remark);
     assert_eq!(again.language.name(), command.language.name());
     for (key, value) in command.ext.iter().flat_map(|ext| ext.iter()) {
@@ -76,7 +77,7 @@ pub fn header(serialization: Serialization, bytes: &[u8]) {
     }
 }
 
-/// A registration is refused, or sound and no larger than what was sent.
+/// Checks that a registration is either rejected, or well-formed and no larger than its input.
 pub fn registration(bytes: &[u8]) {
     for (version, compressed) in [(35, "false"), (399, "true"), (479, "false"), (479, "true")] {
         let mut command = RemotingCommand::request(103, 1)
@@ -96,14 +97,15 @@ pub fn registration(bytes: &[u8]) {
         assert!(parsed.topics.len() <= topics_max && parsed.static_infos.len() <= topics_max);
         assert!(parsed.filter_servers.as_ref().is_none_or(|servers| servers.len() <= FILTER_SERVERS_MAX));
         if compressed == "false" {
-            // A broken byte is replaced by three.
+            // Each invalid byte becomes a three-byte replacement character.
             let names: usize = parsed.topics.iter().map(|topic| topic.topic.len()).sum();
             assert!(names <= 3 * bytes.len());
         }
     }
 }
 
-/// A properties text is refused, or gives keys in order and no more text than there was.
+/// Checks that properties input is either rejected, or yields sorted keys and output bounded by the input
+/// size.
 pub fn properties_text(bytes: &[u8]) {
     let Ok(entries) = properties::parse(bytes) else { return };
     assert!(entries.is_sorted_by(|a, b| a.0 < b.0));
@@ -112,7 +114,7 @@ pub fn properties_text(bytes: &[u8]) {
     properties::write(entries.iter().map(|(key, value)| (&**key, &**value)));
 }
 
-/// All that the edge reads of a command.
+/// Runs every parser that the server applies to an incoming command.
 fn parse_all(command: &RemotingCommand) {
     let _ = Request::parse(command);
     let _ = ReadOptions::of(command);

@@ -1,6 +1,6 @@
-//! The same for TLS and for signatures.
+//! Invariants for TLS and request signatures.
 
-use super::decode_in;
+use super::decode_chunks;
 use crate::access::{AccessRules, AclMode, AuditedRequest, signature};
 use crate::credentials::tls::{self, ClientCheck, ServerCheck};
 use crate::server::tls_session::TlsSession;
@@ -16,7 +16,7 @@ use storage::{Change, Command, LogId, RouteInfo};
 static SERVER: LazyLock<Arc<ServerConfig>> =
     LazyLock::new(|| tls::server(tls::self_signed().unwrap(), ClientCheck::None).unwrap().into());
 
-/// The server's end of a connection that moves few bytes at a time.
+/// The server side of a connection that transfers only a few bytes at a time.
 struct Socket {
     received: VecDeque<u8>,
     sent: VecDeque<u8>,
@@ -32,8 +32,8 @@ impl Read for Socket {
 
 impl Write for Socket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let room = bytes.len().min(self.piece_bytes - self.sent.len());
-        if room == 0 { Err(ErrorKind::WouldBlock.into()) } else { self.sent.write(&bytes[..room]) }
+        let accepted = bytes.len().min(self.piece_bytes - self.sent.len());
+        if accepted == 0 { Err(ErrorKind::WouldBlock.into()) } else { self.sent.write(&bytes[..accepted]) }
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -41,18 +41,24 @@ impl Write for Socket {
     }
 }
 
-/// Frames mean the same inside TLS, wherever records and packets end, and arrive whole through a socket that blocks. The
-/// same bytes in place of a handshake, or injected into the session, give no plain byte.
+/// Checks that frames decode the same over TLS regardless of record and packet boundaries, and arrive intact
+/// through a socket that blocks. Also checks that the same bytes yield no plaintext when they are sent
+/// instead of a handshake or injected into the session.
 pub fn tls_frames(bytes: &[u8]) {
     let piece_bytes = 16 + usize::from(bytes.last().copied().unwrap_or_default());
     let socket = || Socket { received: VecDeque::new(), sent: VecDeque::new(), piece_bytes };
     let mut raw = TlsSession::new(Arc::clone(&SERVER), Bytes::copy_from_slice(bytes)).unwrap();
     assert!(read_all(&mut raw, &mut socket()).is_empty());
 
-    let (mut session, mut socket) = (TlsSession::new(Arc::clone(&SERVER), Bytes::new()).unwrap(), socket());
+    let mut session = TlsSession::new(Arc::clone(&SERVER), Bytes::new()).unwrap();
+    let mut socket = socket();
     let mut client = client();
-    bytes.chunks(3 * piece_bytes).for_each(|record| client.writer().write_all(record).unwrap());
-    let (mut pieces, mut echoed, mut written) = (Vec::new(), Vec::new(), 0);
+    for record in bytes.chunks(3 * piece_bytes) {
+        client.writer().write_all(record).unwrap();
+    }
+    let mut pieces = Vec::new();
+    let mut echoed = Vec::new();
+    let mut written = 0;
     while client.is_handshaking() || client.wants_write() || written < bytes.len() {
         while client.write_tls(&mut socket.received).unwrap() > 0 {}
         pieces.extend(read_all(&mut session, &mut socket));
@@ -66,7 +72,7 @@ pub fn tls_frames(bytes: &[u8]) {
         }
     }
     assert_eq!((&*pieces.concat(), &*echoed), (bytes, bytes));
-    assert_eq!(decode_in(pieces), decode_in([bytes]));
+    assert_eq!(decode_chunks(pieces), decode_chunks([bytes]));
     socket.received.extend(bytes);
     assert!(read_all(&mut session, &mut socket).is_empty());
 }
@@ -86,20 +92,23 @@ fn read_all(session: &mut TlsSession, socket: &mut Socket) -> Vec<Vec<u8>> {
     std::iter::from_fn(read).collect()
 }
 
-/// No request passes without the secret; each passes with it, and none after a change.
+/// Checks that a request is rejected without the secret, accepted once signed, and rejected again if
+/// modified.
 pub fn signed_headers(bytes: &[u8]) {
-    let (secret, mut table) = (Secret::new("not in any seed"), RouteInfo::default());
+    let secret = Secret::new("not in any seed");
+    let mut table = RouteInfo::default();
     let user = Some(User { role: Role::Admin, secrets: vec![secret.clone()] });
     let change = Change::SetUser(SetUser { access_key: "ops".into(), user, force: false });
     table.apply_entry(LogId { term: 1, index: 1 }, &[Command { origin: Origin::default(), change }]);
     let rules = AccessRules { mode: AclMode::Enforce, ..AccessRules::default() };
     let passes = |command: &_| rules.check(command, [127, 0, 0, 1].into(), &table).objection.is_none();
-    for command in decode_in([bytes]).0 {
+    for command in decode_chunks([bytes]).0 {
         assert!(!passes(&command));
         AuditedRequest::of(&command, &"a:1".into(), None);
         let signed = signature::sign(command, "ops", &secret);
         assert_eq!(passes(&signed), signed.ext.as_ref().unwrap().len() <= signature::FIELDS_MAX);
-        // Longer than any field that may go unsigned: the signature does not cover where a value ends.
+        // Longer than any field that may be left unsigned, because the signature does not cover value
+        // boundaries.
         let more = "x".repeat(bytes.len() * 3 + 1);
         assert!(!passes(&signed.clone().with("topic", &more)) && !passes(&signed.with_body(more)));
     }

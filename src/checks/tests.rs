@@ -1,5 +1,6 @@
-//! Any bytes through every parser that a client reaches: no panic, no memory for lengths that are only claimed, and the
-//! same meaning wherever the bytes are split. The fuzz targets go on where these stop.
+//! Property tests that feed arbitrary bytes to every parser a client can reach. A parser must not panic,
+//! allocate for a length that is merely claimed, or depend on where the input is split. The fuzz targets
+//! explore further.
 
 use crate::checks;
 use crate::wire::{self, ExtFields, Language, RemotingCommand, Serialization};
@@ -11,17 +12,17 @@ use proptest::prelude::*;
 use std::io::Write;
 use storage::checks::seeds;
 
-/// Bits of the texts that parsers look for, and anything between them.
-fn text_of(bits: &'static [&'static str]) -> impl Strategy<Value = Vec<u8>> {
-    let bit = prop_oneof![
-        8 => prop::sample::select(bits).prop_map(|bit| bit.as_bytes().to_vec()),
+/// Generates input from fragments that the parsers look for, mixed with random numbers and bytes.
+fn text_of(fragments: &'static [&'static str]) -> impl Strategy<Value = Vec<u8>> {
+    let fragment = prop_oneof![
+        8 => prop::sample::select(fragments).prop_map(|fragment| fragment.as_bytes().to_vec()),
         1 => any::<i64>().prop_map(|number| number.to_string().into_bytes()),
         1 => vec(any::<u8>(), 0..4),
     ];
-    vec(bit, 0..60).prop_map(|bits| bits.concat())
+    vec(fragment, 0..60).prop_map(|fragments| fragments.concat())
 }
 
-const JSON_BITS: &[&str] = &[
+const JSON_FRAGMENTS: &[&str] = &[
     "{",
     "}",
     "[",
@@ -46,7 +47,7 @@ const JSON_BITS: &[&str] = &[
     "\"a\":\"b\",",
     "k:1,",
 ];
-const BODY_BITS: &[&str] = &[
+const BODY_FRAGMENTS: &[&str] = &[
     "{",
     "}",
     "},",
@@ -69,7 +70,7 @@ const BODY_BITS: &[&str] = &[
     "\"topicQueueMappingInfoMap\":{",
     "\"currIdMap\":{0:1}",
 ];
-const PROPERTIES_BITS: &[&str] =
+const PROPERTIES_FRAGMENTS: &[&str] =
     &["a", "b", "=", ":", " ", "\t", "\\", "\\u00", "\n", "\r", "\\\n", "#", "!", "\\ud83d\\ude00", "\u{c}"];
 
 fn command() -> impl Strategy<Value = (RemotingCommand, bool)> {
@@ -79,7 +80,9 @@ fn command() -> impl Strategy<Value = (RemotingCommand, bool)> {
     (numbers, proptest::option::of(".{1,12}"), fields, vec(any::<u8>(), 0..40), any::<bool>()).prop_map(
         |((code, opaque, flag, version, language), remark, fields, body, json)| {
             let mut command = RemotingCommand::request(code.into(), opaque).with_body(body);
-            (command.flag, command.version, command.language) = (flag, version.into(), Language(language));
+            command.flag = flag;
+            command.version = version.into();
+            command.language = Language(language);
             command.remark = remark;
             command.ext =
                 fields.map(|fields| fields.iter().map(|(k, v)| (&**k, v.as_deref())).collect::<ExtFields>());
@@ -95,7 +98,7 @@ fn encoded((command, json): &(RemotingCommand, bool)) -> BytesMut {
     out
 }
 
-/// Where the fuzz targets begin: valid bytes of each kind.
+/// The seed corpus of the fuzz targets: valid input of each kind.
 #[test]
 fn seeds_pass() {
     let fields: ExtFields = [("topic", Some("t")), ("brokerId", Some("0"))].into_iter().collect();
@@ -103,7 +106,7 @@ fn seeds_pass() {
     request.ext = Some(fields);
     request.remark = Some("remark".into());
     let frames = [true, false].map(|json| encoded(&(request.clone(), json)).to_vec());
-    // Length of the frame, length and kind of the header, header, body.
+    // A frame consists of its length, the header's type and length, the header, and the body.
     let [json, binary] = frames.each_ref().map(|frame| frame[8..frame.len() - 4].to_vec());
     let body = br#"{"filterServerList":["f"],"topicConfigSerializeWrapper":{"dataVersion":{"counter":1,"stateVersion":0,"timestamp":2},"topicConfigTable":{"t":{"topicName":"t","readQueueNums":4,"writeQueueNums":4,"perm":6,"topicSysFlag":0}},"topicQueueMappingInfoMap":{"t":{"topic":"t","bname":"b","totalQueues":2,"currIdMap":{0:1}}}}}"#;
     let mut encoder = ZlibEncoder::new(Vec::new(), Compression::fast());
@@ -111,11 +114,17 @@ fn seeds_pass() {
     let bodies = [body.to_vec(), encoder.finish().unwrap()];
     let text = [b"a=b\nc : \\u0041\\\n d\n#no\n".to_vec()];
 
-    frames.iter().for_each(|frame| checks::frames(frame));
+    for frame in &frames {
+        checks::frames(frame);
+    }
     checks::header(Serialization::Json, &json);
     checks::header(Serialization::RocketMq, &binary);
-    bodies.iter().for_each(|body| checks::registration(body));
-    text.iter().for_each(|text| checks::properties_text(text));
+    for body in &bodies {
+        checks::registration(body);
+    }
+    for text in &text {
+        checks::properties_text(text);
+    }
     seeds::keep("frame", &frames).unwrap();
     seeds::keep("json_header", &[json]).unwrap();
     seeds::keep("binary_header", &[binary]).unwrap();
@@ -168,7 +177,7 @@ proptest! {
     }
 
     #[test]
-    fn json_headers(bytes in text_of(JSON_BITS)) {
+    fn json_headers(bytes in text_of(JSON_FRAGMENTS)) {
         checks::header(Serialization::Json, &bytes);
         checks::header(Serialization::Json, &[b"{", &bytes[..], b"}"].concat());
     }
@@ -179,7 +188,7 @@ proptest! {
     }
 
     #[test]
-    fn registration_bodies(bytes in text_of(BODY_BITS)) {
+    fn registration_bodies(bytes in text_of(BODY_FRAGMENTS)) {
         checks::registration(&bytes);
         checks::registration(&[b"{\"topicConfigSerializeWrapper\":{", &bytes[..], b"}}"].concat());
     }
@@ -192,16 +201,16 @@ proptest! {
     }
 
     #[test]
-    fn properties_texts(bytes in text_of(PROPERTIES_BITS)) {
+    fn properties_texts(bytes in text_of(PROPERTIES_FRAGMENTS)) {
         checks::properties_text(&bytes);
     }
 
     #[test]
-    fn what_is_written_reads_the_same(command in command()) {
+    fn encoded_commands_round_trip(command in command()) {
         let mut bytes = encoded(&command);
         let read = wire::Decoder::for_client().next(&mut bytes).unwrap().unwrap();
         let (mut written, json) = command;
-        // Nulls are left out, and a binary header without fields has none.
+        // Null fields are omitted, and an empty field list in a binary header decodes as absent.
         written.ext = written.ext.map(|ext| ext.iter().filter(|(_, value)| value.is_some()).collect());
         written.ext = written.ext.filter(|ext| json || !ext.is_empty());
         written.serialization = read.serialization;

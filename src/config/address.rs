@@ -1,20 +1,20 @@
-//! Addresses as people write them, and the ports of a node.
+//! Address parsing, and the default ports of a node.
 
 use crate::text::{ascii_punctuation, list};
 use raft::{check_address, check_peer_address};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
-/// RocketMQ's port.
+/// The standard RocketMQ nameserver port.
 pub const DEFAULT_PORT: u16 = 9876;
-/// The peer port is this much above the RocketMQ port, unless it is set.
+/// Offset of the default peer port from the RocketMQ port.
 pub const PEER_PORT_DISTANCE: u16 = 100;
-/// The HTTP port is this much above the RocketMQ port, unless it is set.
+/// Offset of the default HTTP port from the RocketMQ port.
 pub const HTTP_PORT_DISTANCE: u16 = 200;
 
-/// Reads an address to listen on: `IP:PORT`, or a name of this host and a port.
+/// Parses a listen address: `IP:PORT`, or a local hostname and a port.
 ///
 /// # Errors
-/// The text is something else, or the name has no address.
+/// The address is malformed, or the hostname does not resolve.
 pub fn parse_listen(text: &str) -> Result<SocketAddr, String> {
     let text = &ascii_punctuation(text);
     if let Ok(address) = text.parse() {
@@ -23,65 +23,64 @@ pub fn parse_listen(text: &str) -> Result<SocketAddr, String> {
     check_address(text)?;
     let found = text.to_socket_addrs().map_err(|e| format!("'{text}' cannot be resolved: {e}"))?;
     let found: Vec<SocketAddr> = found.collect();
-    // Brokers and clients of RocketMQ use IPv4 unless they are configured otherwise.
+    // RocketMQ brokers and clients use IPv4 by default.
     let chosen = found.iter().find(|address| address.is_ipv4()).or(found.first());
-    chosen.copied().ok_or_else(|| format!("'{text}' has no address"))
+    chosen.copied().ok_or_else(|| format!("'{text}' does not resolve to any address"))
 }
 
-/// Reads an address that a node publishes; an empty text stands for none. Only its users resolve the name.
+/// Parses an advertised address. An empty string means none. The hostname is left for clients to resolve.
 ///
 /// # Errors
-/// The text is not one address that others can connect to.
+/// The input is not a single address that others can connect to.
 pub fn parse_advertised(text: &str) -> Result<String, String> {
     let text = &ascii_punctuation(text);
     if !text.is_empty() {
         check_address(text)?;
         if text.contains([';', ',', '/']) || check_peer_address(text).is_err() {
-            return Err(format!("'{text}' is not one host and port that others can connect to"));
+            return Err(format!("'{text}' is not a single HOST:PORT that others can connect to"));
         }
     }
     Ok(text.to_owned())
 }
 
-/// Reads the host of an address to listen on: an IP address, or a name of this host.
+/// Parses the host part of a listen address: an IP address or a local hostname.
 ///
 /// # Errors
-/// As [`parse_listen`].
+/// See [`parse_listen`].
 pub(super) fn parse_host(text: &str) -> Result<IpAddr, String> {
     text.parse().or_else(|_| parse_listen(&format!("{text}:0")).map(|address| address.ip()))
 }
 
-/// The default of a further port: the same IP address, `distance` ports on. Port 0 (any free one) gives port 0.
+/// Returns `listen` with its port increased by `distance`. Port 0 (any free port) stays 0.
 ///
 /// # Errors
-/// There is no such port; `key` names the setting that helps.
-pub(super) fn beside(listen: SocketAddr, distance: u16, key: &str) -> Result<SocketAddr, String> {
+/// The resulting port is out of range. The message suggests setting `key`.
+pub(super) fn offset_port(listen: SocketAddr, distance: u16, key: &str) -> Result<SocketAddr, String> {
     let port = match listen.port() {
         0 => Some(0),
         port => port.checked_add(distance),
     };
     let port = port.ok_or_else(|| {
         format!(
-            "the RocketMQ port {} + {distance} is no port: choose a lower one, or set {key}",
+            "the RocketMQ port {} + {distance} is out of range; choose a lower port, or set {key}",
             listen.port()
         )
     })?;
     Ok(SocketAddr::new(listen.ip(), port))
 }
 
-/// Checks that no two ports of a node are the same.
+/// Checks that no two listeners of a node share a port.
 ///
 /// # Errors
-/// Names the two.
+/// The message names the two listeners that conflict.
 pub(super) fn check_distinct(ports: [(&str, SocketAddr); 3]) -> Result<(), String> {
-    for (number, (name, a)) in ports.iter().enumerate() {
-        for (other, b) in ports.iter().skip(number + 1) {
+    for (index, (name, a)) in ports.iter().enumerate() {
+        for (other, b) in ports.iter().skip(index + 1) {
             let same_host = a.ip() == b.ip() || a.ip().is_unspecified() || b.ip().is_unspecified();
             if same_host && a.port() == b.port() && a.port() != 0 {
                 return Err(format!(
-                    "{name} ({a}) and {other} ({b}) are one port: by default the peer port is the RocketMQ port + \
-                     {PEER_PORT_DISTANCE} and the HTTP port the RocketMQ port + {HTTP_PORT_DISTANCE}; set peerListen or \
-                     httpListen to another one"
+                    "{name} ({a}) and {other} ({b}) are the same; set peerListen or httpListen to a different port \
+                     (they default to the RocketMQ port + {PEER_PORT_DISTANCE} and + {HTTP_PORT_DISTANCE})"
                 ));
             }
         }
@@ -89,10 +88,10 @@ pub(super) fn check_distinct(ports: [(&str, SocketAddr); 3]) -> Result<(), Strin
     Ok(())
 }
 
-/// A list of `host:port`, separated by `,` or `;` as RocketMQ's own tools write it.
+/// Parses a list of `host:port`, separated by `,` or by `;` as in RocketMQ's tools.
 ///
 /// # Errors
-/// A part is no address, or stands twice.
+/// An address is invalid or appears twice.
 pub(crate) fn parse_nameservers(text: &str) -> Result<Vec<String>, String> {
     let mut addresses: Vec<String> = Vec::new();
     for part in list(text) {
@@ -110,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_this_host_are_resolved() {
+    fn local_hostnames_are_resolved() {
         assert!(parse_listen("localhost:9876").unwrap().ip().is_loopback());
         assert_eq!(parse_listen("[::1]:0").unwrap().to_string(), "[::1]:0");
         assert!(parse_host("localhost").unwrap().is_loopback());

@@ -1,4 +1,4 @@
-//! Settings from environment variables: each key of the file has one.
+//! Settings from environment variables. Every key in the properties file has a corresponding variable.
 
 use super::table::ALIASES;
 use super::{PropertiesFile, settings};
@@ -8,7 +8,7 @@ use storage::settings::REPLICATED;
 
 pub(super) const PREFIX: &str = "RAFT_NAMESRV_";
 
-/// The variable of a key: `stateBytesMax` has `RAFT_NAMESRV_STATE_BYTES_MAX`.
+/// Returns the variable name for a key: `stateBytesMax` maps to `RAFT_NAMESRV_STATE_BYTES_MAX`.
 pub(super) fn variable(key: &str) -> String {
     let mut name = PREFIX.to_owned();
     for letter in key.chars() {
@@ -20,14 +20,14 @@ pub(super) fn variable(key: &str) -> String {
     name
 }
 
-/// The keys that have an effect. Aliases come first, so that the current name overrides them.
+/// Returns the keys that have an effect. Aliases come first, so that the current name overrides them.
 pub(super) fn keys() -> impl Iterator<Item = &'static str> {
     let keys = settings().map(|setting| setting.key).chain(REPLICATED.iter().map(|setting| setting.name));
     ALIASES.into_iter().map(|(alias, _)| alias).chain(keys)
 }
 
-/// Puts the values of variables over those of the file; an empty variable counts as none. Returns the variables that have
-/// this program's prefix and belong to no key.
+/// Overrides the values in `file` with environment variables, ignoring empty ones. Returns the variables that
+/// have our prefix but match no key.
 ///
 /// # Errors
 /// The value of a setting is not UTF-8.

@@ -1,4 +1,4 @@
-//! The properties file: Java's keys, and our own for what has no Java name.
+//! The properties file. It uses Java's keys where they exist, and our own otherwise.
 
 use super::table::ALIASES;
 use super::value::parse_replicated;
@@ -10,24 +10,24 @@ use std::path::{Path, PathBuf};
 const JAVA_TLS_FILE: &str = "/etc/rocketmq/tls.properties";
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// The properties of a file. Each is taken out once; those that are left at the end are not settings of a node.
+/// A parsed properties file. Node settings are removed as they are consumed, which leaves all other keys.
 #[derive(Debug, Default)]
 pub struct PropertiesFile {
     properties: BTreeMap<String, Property>,
-    /// About deprecated keys and ambiguous lines.
+    /// Warnings about deprecated keys and ambiguous lines.
     pub(super) warnings: Vec<String>,
 }
 
-/// The value of a key.
+/// A value and where it came from.
 #[derive(Debug)]
 pub(super) struct Property {
     pub(super) text: String,
-    /// A file and line, a variable, or a flag.
+    /// A file and line, an environment variable, or a flag.
     pub(super) source: String,
 }
 
 impl PropertiesFile {
-    /// Reads a file.
+    /// Reads and parses the file at `path`.
     ///
     /// # Errors
     /// The file cannot be read, or is not in Java's properties format.
@@ -55,14 +55,14 @@ impl PropertiesFile {
         }
         for (alias, key) in ALIASES {
             if let Some(property) = file.take(alias) {
-                file.warn_of_alias(alias, key);
+                file.warn_about_alias(alias, key);
                 file.properties.entry(key.to_owned()).or_insert(property);
             }
         }
         Ok(file)
     }
 
-    /// As in Java, the last line of a key counts.
+    /// As in Java, the last occurrence of a key wins.
     fn add(&mut self, key: String, property: Property) {
         if let Some(earlier) = self.properties.get(&key).filter(|earlier| earlier.text != property.text) {
             let (source, earlier) = (&property.source, &earlier.source);
@@ -72,10 +72,10 @@ impl PropertiesFile {
         self.properties.insert(key, property);
     }
 
-    /// Puts the `tls.*` keys of the file that `tls.config.file` names over all others, as Java does.
+    /// Loads the file named by `tls.config.file`. As in Java, its `tls.*` keys override all other sources.
     ///
     /// # Errors
-    /// As [`PropertiesFile::read`].
+    /// See [`PropertiesFile::read`].
     pub(crate) fn take_tls_file(&mut self) -> Result<(), String> {
         let named = self.properties.get("tls.config.file").map(|property| text::trim(&property.text));
         let named = named.filter(|path| !path.is_empty()).map(PathBuf::from);
@@ -89,8 +89,10 @@ impl PropertiesFile {
             if key.starts_with("tls.") {
                 self.properties.insert(key, property);
             } else {
-                self.warnings
-                    .push(format!("{}: this line is ignored; only tls.* keys count here", property.source));
+                self.warnings.push(format!(
+                    "{}: this line is ignored; only tls.* keys are read from this file",
+                    property.source
+                ));
             }
         }
         Ok(())
@@ -98,45 +100,45 @@ impl PropertiesFile {
 
     /// Sets a key from another source: an environment variable or a flag.
     pub(crate) fn put(&mut self, key: &str, text: &str, source: String) {
-        // Resolved here, so that the precedence of the sources holds across both names.
+        // Resolve aliases here, so that source precedence applies across both names.
         let alias = ALIASES.into_iter().find(|(alias, _)| *alias == key);
         if let Some((alias, key)) = alias {
-            self.warn_of_alias(alias, key);
+            self.warn_about_alias(alias, key);
         }
         let key = alias.map_or(key, |(_, key)| key);
         self.properties.insert(key.to_owned(), Property { text: text::trim(text).to_owned(), source });
     }
 
-    fn warn_of_alias(&mut self, alias: &str, key: &str) {
+    fn warn_about_alias(&mut self, alias: &str, key: &str) {
         let warning = format!("the setting {alias} is deprecated; use {key}");
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
         }
     }
 
-    /// Whether the file has the key and it was not taken yet.
+    /// Returns whether `key` is present and not yet consumed.
     pub(crate) fn has(&self, key: &str) -> bool {
         self.properties.contains_key(key)
     }
 
-    /// Takes the value of a key.
     pub(super) fn take(&mut self, key: &str) -> Option<Property> {
         self.properties.remove(key)
     }
 
-    /// What was not taken, by key.
+    /// Returns the unconsumed properties, sorted by key.
     pub(super) fn rest(self) -> impl Iterator<Item = (String, Property)> {
         self.properties.into_iter()
     }
 }
 
-/// Reads a file that has only replicated settings. Returns their values and the warnings.
+/// Reads a file that contains only replicated settings. Returns their values and any warnings.
 ///
 /// # Errors
-/// The file cannot be read, or has another key or an invalid value.
+/// The file cannot be read, or contains some other key or an invalid value.
 pub(crate) fn read_replicated(path: &Path) -> Result<(BTreeMap<String, String>, Vec<String>), String> {
     let mut file = PropertiesFile::read(path)?;
-    let (mut values, mut warnings) = (BTreeMap::new(), std::mem::take(&mut file.warnings));
+    let mut values = BTreeMap::new();
+    let mut warnings = std::mem::take(&mut file.warnings);
     for (key, property) in file.rest() {
         let located = |message| format!("{}: {message}", property.source);
         let (value, warning) = parse_replicated(&key, &property.text).map_err(located)?;
@@ -146,23 +148,23 @@ pub(crate) fn read_replicated(path: &Path) -> Result<(BTreeMap<String, String>, 
     Ok((values, warnings))
 }
 
-/// Joins continued lines and drops comments. Each result has the number of its first line.
+/// Joins continuation lines and drops comments. Each logical line is paired with its starting line number.
 fn logical_lines(lines: &[Line]) -> Vec<(usize, String)> {
     let mut logical: Vec<(usize, String)> = Vec::new();
     let mut continues = false;
     for line in lines {
         let text = line.text();
         let text = text.trim_start_matches(text::is_blank);
-        // A line that is not UTF-8 may still have CR line endings, and keys after its comment.
+        // A non-UTF-8 line has not been split at CR line endings, so keys may follow the comment.
         let is_comment = text.starts_with(['#', '＃', '!']) && !text.contains('\r');
         match logical.last_mut() {
-            Some((_, begun)) if continues => begun.push_str(text),
+            Some((_, current)) if continues => current.push_str(text),
             _ if is_comment || text.is_empty() => continue,
             _ => logical.push((line.number, text.to_owned())),
         }
         continues = is_continued(text);
-        if let Some((_, begun)) = logical.last_mut().filter(|_| continues) {
-            begun.pop();
+        if let Some((_, current)) = logical.last_mut().filter(|_| continues) {
+            current.pop();
         }
     }
     logical
@@ -172,7 +174,7 @@ fn is_continued(line: &str) -> bool {
     line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
 }
 
-/// Replaces the separator between the key and the value, which may be full-width or have invisible spaces, with `=`.
+/// Normalizes the key-value separator to `=`. It may be full-width or surrounded by invisible spaces.
 fn with_ascii_separator(line: &str) -> String {
     const SEPARATORS: [char; 4] = ['=', ':', '＝', '：'];
     let (key, rest) = line
@@ -196,14 +198,14 @@ mod tests {
     }
 
     #[test]
-    fn separators_and_continued_lines_are_those_of_java() {
+    fn separators_and_continuation_lines_match_java() {
         let text = "a 1:2\n# c \\\nb\u{a0}=\u{a0}x,\\\n  #y\nc：z:1\nd＝C:\\\\\ne\u{200b}e: 5\nf\u{a0}6\n";
         let expected = ["f:1 a=1:2", "f:3 b=x,#y", "f:5 c=z:1", "f:6 d=C:\\", "f:7 ee=5", "f:8 f=6"];
         assert_eq!(parse(text.as_bytes()).unwrap(), (expected.map(String::from).to_vec(), Vec::new()));
     }
 
     #[test]
-    fn ambiguous_lines_are_named() {
+    fn ambiguous_lines_are_reported() {
         let (_, warnings) = parse(b"a=1\na=1\na=2\nb=x,\\ \ny\n").unwrap();
         let [twice, backslash] = &warnings[..] else { panic!("{warnings:?}") };
         assert!(twice.starts_with("f:3: a overrides its value at f:2"), "{twice}");

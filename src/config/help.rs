@@ -1,25 +1,25 @@
-//! The settings as `serve --help` shows them.
+//! The settings section of `serve --help`.
 
 use super::setting::{Group, Setting};
 use super::{Config, Flags, PropertiesFile, settings};
 use std::fmt::Write;
 
-/// One line: clap breaks it where the terminal ends.
+/// A single line, because clap wraps it to the terminal width.
 const INTRODUCTION: &str = "\
-    The file that -c names has Java's keys and these, as key=value lines; here they stand with their defaults. -p prints \
-    them with the values that hold for this node. Replicated settings (orderMessageEnable and the like) count only when \
-    the cluster is bootstrapped; after that `raft-namesrv settings` shows and changes them. Each key also has an \
-    environment variable, which beats the file: stateBytesMax has RAFT_NAMESRV_STATE_BYTES_MAX. `raft-namesrv docs settings` lists all keys.";
+    The properties file (-c) accepts Java's keys and the following, as key=value lines. They are listed here with their \
+    defaults; -p prints the effective values for this node. Replicated settings (such as orderMessageEnable) are read only \
+    at bootstrap; afterward, use `raft-namesrv settings` to show and change them. Each key also has an environment variable \
+    that overrides the file, such as RAFT_NAMESRV_STATE_BYTES_MAX for stateBytesMax. `raft-namesrv docs settings` lists all keys.";
 
-/// All settings of a node with their defaults, ranges and units, by chapter.
+/// Lists all node settings by group, with their defaults, ranges and units.
 pub(crate) fn settings_help() -> String {
     let mut text = INTRODUCTION.to_owned();
-    // No flag and no file: nothing that could be refused.
+    // Cannot fail without flags or a file.
     let Ok(defaults) = Config::new(Flags::default(), PropertiesFile::default()) else { return text };
     for group in Group::ALL {
         text += &format!("\n\n{}:", group.title());
         for setting in settings().filter(|setting| setting.group == group) {
-            // Writing to a string does not fail.
+            // Writing to a `String` cannot fail.
             let _ = write!(
                 text,
                 "\n  {}={}\n      {}",

@@ -1,15 +1,15 @@
-//! Keys that Java's nameserver takes from its file and that mean nothing to this one: its paths, the client side of its
-//! connections, and its controller. A file that has them is no mistake; code 319 shows them as the file has them.
+//! Keys that Java's nameserver reads but that have no effect here: its paths, its client-side networking and
+//! its controller. They are accepted in the file, and code 319 reports them verbatim.
 
 use crate::handlers::JAVA_PATHS;
 
-/// The key that makes Java's nameserver a controller too.
+/// Enables the embedded controller in Java's nameserver.
 pub(super) const CONTROLLER: &str = "enableControllerInNamesrv";
-/// The warning for it.
+/// Logged when [`CONTROLLER`] is `true`.
 pub(super) const NO_CONTROLLER: &str = "enableControllerInNamesrv=true has no effect, so brokers in controller mode \
     get no failover from this node; run standalone controllers (`raft-namesrv docs move-from-java`)";
 
-/// The keys of Java's client side and of its controller, in order.
+/// Java's client-side and controller keys, sorted.
 pub(super) const UNUSED_KEYS: [&str; 52] = [
     "channelNotActiveInterval",
     "circuitBreakerDegradeRuleCount",
@@ -65,7 +65,7 @@ pub(super) const UNUSED_KEYS: [&str; 52] = [
     "useTLS",
 ];
 
-/// Whether the file may have this key of Java's although it means nothing here.
+/// Returns whether `key` is a Java key that is accepted but ignored.
 pub(super) fn is_known(key: &str) -> bool {
     JAVA_PATHS.contains(&key) || UNUSED_KEYS.contains(&key)
 }
@@ -76,7 +76,7 @@ mod tests {
     use storage::settings::{SettingKind, Settings};
 
     #[test]
-    fn no_key_is_also_one_of_the_nameserver() {
+    fn unused_keys_do_not_collide_with_settings() {
         assert!(UNUSED_KEYS.is_sorted());
         for key in UNUSED_KEYS.iter().chain(&JAVA_PATHS) {
             assert_eq!(Settings::kind(key), SettingKind::Unknown, "{key}");

@@ -1,10 +1,10 @@
-//! The list of members: `1=HOST:PEERPORT,2=…`.
+//! The member list: `1=HOST:PEERPORT,2=…`.
 
 use crate::text::{LIST_SEPARATORS, ascii_punctuation, trim};
 use raft::{Member, NodeId, check_peer_address};
 use std::str::FromStr;
 
-/// Members named at the start, by id.
+/// The members given at startup, sorted by id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Members(pub Vec<Member>);
 
@@ -13,7 +13,7 @@ impl FromStr for Members {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut members: Vec<Member> = Vec::new();
-        // One separator at the end is allowed; every other one stands between two members.
+        // Allow one trailing separator, but no other empty entries.
         let text = ascii_punctuation(text);
         let text = text.strip_suffix(LIST_SEPARATORS).unwrap_or(&text);
         for part in text.split(LIST_SEPARATORS).map(str::trim).filter(|_| !text.is_empty()) {
@@ -33,10 +33,10 @@ impl FromStr for Members {
     }
 }
 
-/// One member: `ID=HOST:PEERPORT`.
+/// Parses `ID=HOST:PEERPORT`.
 ///
 /// # Errors
-/// The text is something else; the error says what is wrong.
+/// The entry is malformed, or its id or address is invalid.
 pub(crate) fn parse_member(part: &str) -> Result<Member, String> {
     let part = ascii_punctuation(part);
     let (id, address) = part.split_once('=').ok_or_else(|| format!("'{part}' is not ID=HOST:PEERPORT"))?;
@@ -46,14 +46,14 @@ pub(crate) fn parse_member(part: &str) -> Result<Member, String> {
     Ok(Member { id, address: address.to_owned() })
 }
 
-/// A node id: a number from 1.
+/// Parses a node id.
 ///
 /// # Errors
-/// Anything else.
+/// The input is not a positive integer.
 pub fn parse_node_id(text: &str) -> Result<NodeId, String> {
     match trim(text).parse::<NodeId>() {
         Ok(id) if id > 0 => Ok(id),
-        _ => Err(format!("'{text}' is not a node id (a number from 1)")),
+        _ => Err(format!("'{text}' is not a node id (a positive integer)")),
     }
 }
 
@@ -62,14 +62,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_are_read_in_id_order_with_either_separator() {
+    fn members_are_sorted_by_id_and_accept_either_separator() {
         let Members(members) = "2=b:9976; 1=a:9976,".parse().unwrap();
         let expected = [(1, "a:9976"), (2, "b:9976")];
         assert_eq!(members, expected.map(|(id, a)| Member { id, address: a.to_owned() }));
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn invalid_member_lists_are_explained() {
         for (text, why) in [
             ("", "no member"),
             ("a:1", "ID="),

@@ -1,8 +1,9 @@
-//! The settings of a node: flag over environment over file over default, checked once.
+//! Node configuration, validated once at startup. The order of precedence is flag, environment, file,
+//! default.
 //!
-//! Three kinds. *Node* settings hold for this process: the rows of [`settings`]. *Replicated* ones are the cluster's
-//! ([`storage::settings`]): the file counts only when the cluster is bootstrapped. Java's keys *without effect* are
-//! accepted, and named in one warning.
+//! There are three kinds of settings. *Node* settings apply to this process and are listed in [`settings`].
+//! *Replicated* settings ([`storage::settings`]) belong to the cluster, and are read from the file only at
+//! bootstrap. Java keys *without effect* are accepted and listed in a single warning.
 
 mod address;
 mod environment;
@@ -36,7 +37,7 @@ use crate::handlers::NodeSettings;
 use crate::node::{Listeners, NodeConfig, RunError};
 use crate::text;
 use crate::wire::Serialization;
-use address::{beside, check_distinct};
+use address::{check_distinct, offset_port};
 use file::Property;
 use raft::{Member, NodeId};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -47,20 +48,20 @@ use storage::command::{Change, Name, Origin, UpdateSettings};
 use storage::settings::{SettingKind, Settings};
 use tokio::net::TcpListener;
 
-/// The key under which code 319 shows the HTTP port.
+/// The key under which code 319 reports the HTTP port.
 pub const HTTP_PORT_KEY: &str = "httpListenPort";
-/// The key under which code 319 shows the advertised HTTP address, if there is one.
+/// The key under which code 319 reports the advertised HTTP address, if any.
 pub const HTTP_ADDRESS_KEY: &str = "advertiseHttpAddress";
-/// The key under which code 319 shows the id of the node.
+/// The key under which code 319 reports the node id.
 pub const NODE_ID_KEY: &str = "nodeId";
-/// The key that makes a node a pod of a StatefulSet.
+/// The key that marks a node as a StatefulSet pod.
 pub(crate) const POD_NAME_KEY: &str = "podName";
-/// The key under which code 319 shows the peer port.
+/// The key under which code 319 reports the peer port.
 const PEER_PORT_KEY: &str = "peerListenPort";
-/// Brokers register every 30 s, and an operator may first have to give them the new addresses.
+/// Brokers register every 30 s, but an operator may first have to point them at the new addresses.
 const ADOPT_WAIT: Duration = Duration::from_secs(300);
 
-/// What was given as flags or in the environment; each beats the file.
+/// Values from command-line flags or their environment variables. They override the file.
 #[derive(Debug, Clone, Default)]
 pub struct Flags {
     /// `--node-id`.
@@ -85,23 +86,23 @@ pub struct Flags {
     pub serialization: Option<Serialization>,
 }
 
-/// Settings, checked.
+/// The validated configuration of a node.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// What the node is started with. Its first commands and what code 319 shows come with the bound ports: see
-    /// [`Config::into_node`].
+    /// The node's startup options. [`Config::into_node`] adds the bootstrap commands and the values for code
+    /// 319 once the ports are bound.
     pub node: NodeConfig,
-    /// RocketMQ port.
+    /// Listen address for brokers and clients.
     pub listen: SocketAddr,
-    /// Peer port.
+    /// Listen address for other nodes.
     pub peer_listen: SocketAddr,
-    /// HTTP port.
+    /// Listen address for HTTP.
     pub http_listen: SocketAddr,
     /// `insecurePeers`.
     pub insecure_peers: bool,
     /// `tls.config.file`.
     pub tls_file: String,
-    /// `podName`; empty: this node is no pod of a StatefulSet.
+    /// `podName`; empty unless this node is a StatefulSet pod.
     pub pod_name: String,
     /// `adoptFrom`.
     pub adopt_from: Vec<String>,
@@ -111,27 +112,27 @@ pub struct Config {
     pub recovery_wait: Duration,
     /// `serveAfterRecoveryWait`.
     pub serve_after_recovery_wait: bool,
-    /// `configBlackList` of the file.
+    /// `configBlackList` from the file.
     pub black_list: String,
-    /// Keys of Java without effect that belong to the node, with their text: code 319 shows them.
+    /// Node-local Java keys that have no effect, with their values. Code 319 reports them.
     pub unused_java_keys: Vec<(String, String)>,
-    /// Replicated properties of the file: the first command of a new cluster.
+    /// Replicated settings from the file. They become the first command of a new cluster.
     pub replicated: Vec<(Name, Name)>,
-    /// To be logged at the start.
+    /// Warnings to log at startup.
     pub warnings: Vec<String>,
 }
 
 impl Config {
-    /// Merges flags and a file over the defaults.
+    /// Merges the flags and the file over the defaults.
     ///
     /// # Errors
-    /// A value that cannot be, or values that do not fit together; the error says which.
+    /// A value is invalid, or values conflict. The message names them.
     pub fn new(flags: Flags, mut file: PropertiesFile) -> Result<Self, String> {
         let id_given = flags.node_id.is_some() || file.has("nodeId");
         let peer_given = flags.peer_listen.is_some() || file.has("peerListen");
         let http_given = flags.http_listen.is_some() || file.has("httpListen");
         let tls_enable_given = file.has("tls.enable");
-        let mut config = Self::unset();
+        let mut config = Self::base_defaults();
         config.warnings = std::mem::take(&mut file.warnings);
         for setting in settings() {
             let Some(Property { text, source }) = file.take(setting.key) else { continue };
@@ -139,14 +140,14 @@ impl Config {
             let warning = setting.set(&mut config, &text).map_err(located)?;
             config.warnings.extend(warning.map(located));
         }
-        config.take_flags(flags);
+        config.apply_flags(flags);
         if !peer_given {
             let is_private = config.node.members.is_empty() && !config.may_open_peer_port();
             let host = if is_private { on_loopback(config.listen) } else { config.listen };
-            config.peer_listen = beside(host, PEER_PORT_DISTANCE, "peerListen")?;
+            config.peer_listen = offset_port(host, PEER_PORT_DISTANCE, "peerListen")?;
         }
         if !http_given {
-            config.http_listen = beside(on_loopback(config.listen), HTTP_PORT_DISTANCE, "httpListen")?;
+            config.http_listen = offset_port(on_loopback(config.listen), HTTP_PORT_DISTANCE, "httpListen")?;
         }
         config.check_ports()?;
         let given = id_given.then_some(config.node.node_id);
@@ -159,19 +160,19 @@ impl Config {
         let java = &mut config.node.credentials.java;
         java.enable |= !tls_enable_given && java.mode == TlsMode::Enforcing;
         check_timing(&config.node.timing)?;
-        config.take_remaining(file)?;
+        config.apply_remaining(file)?;
         Ok(config)
     }
 
-    /// Gives all parts of the node its id.
+    /// Sets the node id in every component's options.
     pub(crate) fn set_node_id(&mut self, id: NodeId) {
         self.node.node_id = id;
         self.node.service.node_id = id;
         self.node.liveness.node_id = id;
     }
 
-    /// The defaults, before anything that follows from other settings.
-    fn unset() -> Self {
+    /// Returns the defaults, except those derived from other settings.
+    fn base_defaults() -> Self {
         let node = NodeConfig::new(0, PathBuf::from("data"));
         let recovery_wait = node.service.readiness.recovery_wait;
         let listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, DEFAULT_PORT));
@@ -202,7 +203,7 @@ impl Config {
         ])
     }
 
-    fn take_flags(&mut self, flags: Flags) {
+    fn apply_flags(&mut self, flags: Flags) {
         let node = &mut self.node;
         node.node_id = flags.node_id.unwrap_or(node.node_id);
         if let Some(data) = flags.data {
@@ -227,9 +228,11 @@ impl Config {
         self.http_listen = flags.http_listen.unwrap_or(self.http_listen);
     }
 
-    /// Replicated properties, keys without effect, and unknown keys.
-    fn take_remaining(&mut self, file: PropertiesFile) -> Result<(), String> {
-        let (mut without_effect, mut unknown) = (Vec::new(), Vec::new());
+    /// Handles what is left after the node settings: replicated settings, keys without effect, and unknown
+    /// keys.
+    fn apply_remaining(&mut self, file: PropertiesFile) -> Result<(), String> {
+        let mut without_effect = Vec::new();
+        let mut unknown = Vec::new();
         for (key, Property { text, source }) in file.rest() {
             match Settings::kind(&key) {
                 SettingKind::Replicated => drop(self.add_replicated(&key, &text, &source)),
@@ -247,13 +250,13 @@ impl Config {
                 }
                 SettingKind::Unknown => {
                     check_unknown(&key).map_err(|why| format!("{source}: {why}"))?;
-                    // A line without a value may be the wrapped end of a secret.
+                    // A line without a value may be the tail of a wrapped secret, so do not print it.
                     unknown.push(if text.is_empty() { source } else { format!("{key} ({source})") });
                 }
             }
         }
         if !without_effect.is_empty() {
-            self.warnings.push(format!("settings without effect here: {}", without_effect.join(", ")));
+            self.warnings.push(format!("these settings have no effect: {}", without_effect.join(", ")));
         }
         if !unknown.is_empty() {
             self.warnings.push(format!("unknown settings are ignored: {}", unknown.join(", ")));
@@ -261,12 +264,13 @@ impl Config {
         Ok(())
     }
 
-    /// Adds a replicated setting, and returns its value. An invalid one counts as in Java, which starts with such a file.
+    /// Adds a replicated setting and returns its value. Java starts despite an invalid value, so such a value
+    /// is interpreted as Java would, with a warning.
     fn add_replicated(&mut self, key: &str, text: &str, source: &str) -> String {
         let (value, warning) = parse_replicated(key, text).unwrap_or_else(|why| {
             let (settings, _) = Settings::default().updated(&[(key.into(), text.into())]);
             let value = settings.properties().remove(key).unwrap_or_default();
-            let warning = format!("{why}, so a new cluster gets {key}={value}; correct the value");
+            let warning = format!("{why}, so a new cluster would use {key}={value}; correct the value");
             (value, Some(warning))
         });
         self.warnings.extend(warning.map(|warning| format!("{source}: {warning}")));
@@ -274,15 +278,15 @@ impl Config {
         value
     }
 
-    /// What a node is started with, once its ports are known.
+    /// Builds the node's startup options once its ports are bound.
     ///
     /// # Errors
-    /// A listener cannot say its port.
+    /// The local address of a listener cannot be determined.
     pub fn into_node(mut self, listeners: &Listeners) -> Result<NodeConfig, RunError> {
         let port = |listener: &TcpListener| {
             listener.local_addr().map(|a| a.port()).map_err(|e| RunError::Listen(e.to_string()))
         };
-        // The file may ask for any free port: code 319 shows the one that was bound.
+        // The configured port may be 0. Code 319 reports the port that was actually bound.
         self.listen.set_port(listeners.clients.address().port());
         let in_code_319 = settings().filter(|setting| setting.in_code_319);
         let shown = in_code_319.map(|setting| (setting.key, setting.get(&self)));
@@ -306,13 +310,13 @@ impl Config {
         self.node.shown_settings = self.shown().into_iter().collect();
         if !self.replicated.is_empty() {
             let change = Change::UpdateSettings(UpdateSettings { properties: self.replicated });
-            // The same at all nodes: it names no node and no time.
+            // No node or time in the origin, so that the command is identical on all nodes.
             self.node.bootstrap = vec![Command { origin: Origin::default(), change }];
         }
         Ok(self.node)
     }
 
-    /// All settings of the node under their keys in the file, in the order of [`settings`]. Never a secret.
+    /// Returns all node settings as key-value pairs, in the order of [`settings`]. Secrets are redacted.
     #[must_use]
     pub fn shown(&self) -> Vec<(&'static str, String)> {
         settings().map(|setting| (setting.key, setting.get(self))).collect()
@@ -322,13 +326,13 @@ impl Config {
 fn local_node_id(id: Option<NodeId>, members: &[Member]) -> Result<NodeId, String> {
     let ids: Vec<String> = members.iter().map(|m| m.id.to_string()).collect();
     match (id, members) {
-        (Some(0), _) => Err("node id 0 is not allowed; ids are numbers from 1".to_owned()),
-        // A node that is not among the members waits until a member adds it.
+        (Some(0), _) => Err("node id 0 is not allowed; ids start at 1".to_owned()),
+        // A node that is not in the member list waits until a member adds it.
         (Some(id), _) => Ok(id),
         (None, []) => Ok(1),
         (None, [only]) => Ok(only.id),
         (None, _) => {
-            Err(format!("which of the members {} is this node? Say it with --node-id", ids.join(", ")))
+            Err(format!("cannot tell which of the members {} is this node; set --node-id", ids.join(", ")))
         }
     }
 }
@@ -338,20 +342,21 @@ fn on_loopback(address: SocketAddr) -> SocketAddr {
 }
 
 fn check_timing(timing: &raft::Timing) -> Result<(), String> {
-    let (beat, min, max) = (timing.heartbeat_ms, timing.election_min_ms, timing.election_max_ms);
-    if min < beat * 2 || max <= min {
+    let heartbeat = timing.heartbeat_ms;
+    let (min, max) = (timing.election_min_ms, timing.election_max_ms);
+    if min < heartbeat * 2 || max <= min {
         return Err(format!(
-            "heartbeatIntervalMillis={beat}, electionTimeoutMinMillis={min}, electionTimeoutMaxMillis={max} do not fit: \
-             the shortest election timeout must be twice the heartbeat or more, and below the longest"
+            "heartbeatIntervalMillis={heartbeat}, electionTimeoutMinMillis={min}, electionTimeoutMaxMillis={max} conflict: \
+             the minimum election timeout must be at least twice the heartbeat interval and less than the maximum"
         ));
     }
     Ok(())
 }
 
-/// `JSON` or `ROCKETMQ`, in any case.
+/// Parses `JSON` or `ROCKETMQ`, ignoring case.
 ///
 /// # Errors
-/// Anything else.
+/// The input is neither of the two.
 pub fn parse_serialization(text: &str) -> Result<Serialization, String> {
     match text::trim(text).to_ascii_uppercase().as_str() {
         "JSON" => Ok(Serialization::Json),

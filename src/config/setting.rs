@@ -1,4 +1,4 @@
-//! What one setting of a node is: its key, what its values are, what they do, and where [`Config`] keeps it.
+//! Describes a node setting: its key, its valid values, its help text, and where [`Config`] stores it.
 
 use super::address::{parse_advertised, parse_host, parse_listen, parse_nameservers};
 use super::members::Members;
@@ -16,51 +16,51 @@ use std::str::FromStr;
 use std::time::Duration;
 use storage::user::Secret;
 
-/// A setting of a node: a row of [`super::settings`].
+/// A node setting: one row of [`super::settings`].
 #[derive(Debug)]
 pub(crate) struct Setting {
     /// The name in the properties file.
     pub(crate) key: &'static str,
-    /// The chapter of the help and the reference where the setting stands.
+    /// The section of the help and the reference page that lists the setting.
     pub(crate) group: Group,
-    /// What a value is.
+    /// The valid values.
     pub(crate) form: Form,
-    /// What a value does, for an operator.
+    /// Help text for operators.
     pub(crate) help: &'static str,
-    /// The flag of `serve` that beats the file, and its environment variable.
+    /// The `serve` flag that overrides the file, and that flag's environment variable.
     pub(crate) flag: Option<(&'static str, &'static str)>,
-    /// Whether code 319 shows the setting: Java's nameserver has it as well.
+    /// Whether code 319 reports the setting. True if Java's nameserver has it too.
     pub(crate) in_code_319: bool,
     slot: fn(&mut Config) -> Slot<'_>,
 }
 
-/// Chapters, in the order in which they are shown.
+/// Sections of the help and the reference page, in display order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Group {
     /// Identity, addresses and data.
     Node,
-    /// When a broker's host is taken for dead.
+    /// Detection of dead broker hosts.
     DeadHosts,
-    /// Mass eviction.
+    /// The mass eviction guard.
     Guard,
-    /// Limits of connections, requests and registrations.
+    /// Limits on connections, requests and registrations.
     Limits,
-    /// How look-ups are answered.
+    /// How lookups are served.
     Reads,
     /// Log and snapshots.
     Log,
-    /// Between the nodes.
+    /// Raft timing.
     Peers,
-    /// How the nodes prove themselves to each other.
+    /// Authentication between nodes.
     PeerSecurity,
     /// Java's `tls.*` keys.
     Tls,
-    /// Who may do what.
+    /// Access control.
     Access,
 }
 
 impl Group {
-    /// All, in their order.
+    /// All groups, in display order.
     pub(crate) const ALL: [Self; 10] = [
         Self::Node,
         Self::DeadHosts,
@@ -74,7 +74,6 @@ impl Group {
         Self::Access,
     ];
 
-    /// The heading.
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::Node => "This node",
@@ -91,36 +90,29 @@ impl Group {
     }
 }
 
-/// What the values of a setting are.
+/// The set of valid values for a setting.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Form {
-    /// A number of `unit` within a range.
-    Number {
-        /// Smallest value.
-        min: u64,
-        /// Largest value.
-        max: u64,
-        /// What is counted.
-        unit: &'static str,
-    },
+    /// A number of `unit` in `min..=max`.
+    Number { min: u64, max: u64, unit: &'static str },
     /// `true` or `false`.
     Switch,
-    /// A text of this form.
+    /// A string in the described format.
     Text(&'static str),
 }
 
 impl Form {
-    /// In words; `u64::MAX` is no limit.
+    /// Describes the valid values. A maximum of `u64::MAX` means unlimited.
     pub(crate) fn describe(self) -> String {
         match self {
-            Self::Number { min, max: u64::MAX, .. } => format!("a number from {min}"),
+            Self::Number { min, max: u64::MAX, .. } => format!("a number, at least {min}"),
             Self::Number { min, max, .. } => format!("a number from {min} to {max}"),
             Self::Switch => "true or false".to_owned(),
             Self::Text(form) => form.to_owned(),
         }
     }
 
-    /// The unit of a number; empty for everything else.
+    /// Returns the unit of a number, or an empty string for other forms.
     pub(crate) fn unit(self) -> &'static str {
         match self {
             Self::Number { unit, .. } => unit,
@@ -130,7 +122,7 @@ impl Form {
 }
 
 impl Setting {
-    /// A number of `unit` from `min` to `max`.
+    /// Defines a numeric setting, measured in `unit`, with an inclusive range.
     pub(super) const fn number(
         group: Group,
         key: &'static str,
@@ -142,7 +134,7 @@ impl Setting {
         Self { key, group, form: Form::Number { min, max, unit }, help, flag: None, in_code_319: false, slot }
     }
 
-    /// `true` or `false`.
+    /// Defines a boolean setting.
     pub(super) const fn switch(
         group: Group,
         key: &'static str,
@@ -152,7 +144,7 @@ impl Setting {
         Self { key, group, form: Form::Switch, help, flag: None, in_code_319: false, slot }
     }
 
-    /// A text of a form that its slot checks.
+    /// Defines a string setting. `form` only describes the format; the slot validates it.
     pub(super) const fn text(
         group: Group,
         key: &'static str,
@@ -163,25 +155,25 @@ impl Setting {
         Self { key, group, form: Form::Text(form), help, flag: None, in_code_319: false, slot }
     }
 
-    /// The same with a flag and an environment variable.
+    /// Adds a flag and its environment variable.
     pub(super) const fn with_flag(mut self, flag: &'static str, environment: &'static str) -> Self {
         self.flag = Some((flag, environment));
         self
     }
 
-    /// The same, shown by code 319.
+    /// Includes the setting in the response to code 319.
     pub(super) const fn shown_by_code_319(mut self) -> Self {
         self.in_code_319 = true;
         self
     }
 
-    /// Sets the value from its text. Returns a warning if the text is ambiguous.
+    /// Parses and stores a value. Returns a warning if the input is ambiguous.
     ///
     /// # Errors
-    /// The text is no such value; the error names the key and the text and says what a value is.
+    /// The value is invalid. The message names the key, the value and the expected format.
     pub(super) fn set(&self, config: &mut Config, text: &str) -> Result<Option<String>, String> {
         let syntax = (self.slot)(config).syntax();
-        value::parse(self.key, text::trim(text), syntax, |meant| self.write(config, meant))
+        value::parse(self.key, text::trim(text), syntax, |normalized| self.write(config, normalized))
             .map(|((), warning)| warning)
     }
 
@@ -198,13 +190,13 @@ impl Setting {
         })
     }
 
-    /// The value as the file has it.
+    /// Returns the current value in the file's format.
     pub(crate) fn get(&self, config: &Config) -> String {
         (self.slot)(&mut config.clone()).read()
     }
 }
 
-/// Where a setting is kept, to read or write it.
+/// A typed reference to the field that stores a setting.
 pub(super) enum Slot<'a> {
     Switch(&'a mut bool),
     Count(&'a mut usize),
@@ -212,40 +204,40 @@ pub(super) enum Slot<'a> {
     Percent(&'a mut u32),
     Seconds(&'a mut Duration),
     Millis(&'a mut Duration),
-    /// Zero stands for `None`.
+    /// Zero means `None`.
     OptionalMillis(&'a mut Option<Duration>),
     Text(&'a mut String),
     List(&'a mut Vec<String>),
     Path(&'a mut PathBuf),
-    /// The IP address of an address to listen on.
+    /// The IP part of a listen address.
     Ip(&'a mut SocketAddr),
-    /// The port of an address to listen on.
+    /// The port of a listen address.
     Port(&'a mut SocketAddr),
     Address(&'a mut SocketAddr),
-    /// An address that others connect to, or nothing.
+    /// An address for others to connect to; may be empty.
     Advertised(&'a mut String),
     NodeId(&'a mut NodeId),
     Nameservers(&'a mut Vec<String>),
     Members(&'a mut Vec<Member>),
     Serialization(&'a mut Serialization),
     ReadMode(&'a mut ReadMode),
-    /// Never shown.
+    /// Always redacted when displayed.
     Secret(&'a mut Secret),
     Networks(&'a mut Networks),
     Choice(&'a mut dyn Choice),
 }
 
-/// Stands for a secret where settings are shown.
+/// Displayed in place of a secret.
 const HIDDEN: &str = "(hidden)";
 
-/// One of a few words.
+/// A value selected by keyword.
 pub(super) trait Choice {
-    /// `None` for another word.
+    /// Returns `None` if the keyword is unknown.
     fn choose(&mut self, word: &str) -> Option<()>;
     fn word(&self) -> String;
 }
 
-/// An enum whose values have keywords.
+/// An enum with a keyword for each variant.
 trait Keywords: Copy + PartialEq + 'static {
     const ALL: &[(&str, Self)];
 }
@@ -266,7 +258,9 @@ impl Keywords for AclMode {
 
 impl<T: Keywords> Choice for T {
     fn choose(&mut self, word: &str) -> Option<()> {
-        T::ALL.iter().find(|(keyword, _)| keyword.eq_ignore_ascii_case(word)).map(|(_, value)| *self = *value)
+        let (_, value) = T::ALL.iter().find(|(keyword, _)| keyword.eq_ignore_ascii_case(word))?;
+        *self = *value;
+        Some(())
     }
 
     fn word(&self) -> String {
@@ -283,7 +277,7 @@ impl Slot<'_> {
         }
     }
 
-    /// Fails with what is wrong with the text; `None`: it is simply not of the form.
+    /// Parses and stores `text`. The error holds a specific reason, or `None` for a plain format mismatch.
     fn write(self, text: &str) -> Result<(), Option<String>> {
         match self {
             Self::Switch(value) => *value = text::boolean(text).map_err(|_| None)?,
@@ -309,7 +303,9 @@ impl Slot<'_> {
                 *value = if text.is_empty() { Vec::new() } else { text.parse::<Members>().map_err(Some)?.0 };
             }
             Self::Serialization(value) => *value = parse_serialization(text).map_err(Some)?,
-            Self::Secret(_) if text == HIDDEN => return Err(Some("put the secret itself here".to_owned())),
+            Self::Secret(_) if text == HIDDEN => {
+                return Err(Some("this is a placeholder; replace it with the actual secret".to_owned()));
+            }
             Self::Secret(value) => *value = Secret::new(text),
             Self::Networks(value) => *value = text.parse().map_err(Some)?,
             Self::Choice(value) => value.choose(text).ok_or(None)?,
@@ -324,7 +320,7 @@ impl Slot<'_> {
         Ok(())
     }
 
-    /// As the file has it.
+    /// Formats the value as it would appear in the file.
     fn read(self) -> String {
         match self {
             Self::Switch(value) => value.to_string(),
@@ -342,14 +338,14 @@ impl Slot<'_> {
             Self::Address(value) => value.to_string(),
             Self::NodeId(value) => value.to_string(),
             Self::Nameservers(addresses) => addresses.join(";"),
-            Self::Members(members) => joined(members),
+            Self::Members(members) => format_members(members),
             Self::Serialization(value) => value.to_string(),
             Self::Secret(value) if value.expose().is_empty() => String::new(),
             Self::Secret(_) => HIDDEN.to_owned(),
             Self::Networks(value) => value.to_string(),
             Self::Choice(value) => value.word(),
             Self::ReadMode(ReadMode::Linearizable) => "linearizable".to_owned(),
-            // Only a request asks for a revision, never a setting.
+            // Only a request can specify a minimum revision; the setting cannot.
             Self::ReadMode(ReadMode::Local | ReadMode::MinRevision(_)) => "local".to_owned(),
         }
     }
@@ -359,7 +355,7 @@ fn parse<T: FromStr>(text: &str) -> Result<T, Option<String>> {
     text.parse().map_err(|_| None)
 }
 
-fn joined(members: &[Member]) -> String {
-    let one = |member: &Member| format!("{}={}", member.id, member.address);
-    members.iter().map(one).collect::<Vec<_>>().join(",")
+fn format_members(members: &[Member]) -> String {
+    let format_member = |member: &Member| format!("{}={}", member.id, member.address);
+    members.iter().map(format_member).collect::<Vec<_>>().join(",")
 }

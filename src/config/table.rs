@@ -1,5 +1,5 @@
-//! The settings of a node, each in one row. Reading the file, `serve -p`, code 319, `serve --help` and
-//! `docs/settings.md` come from here; the defaults are those of the options that a row names.
+//! The table of node settings. It drives file parsing, `serve -p`, code 319, `serve --help` and
+//! `docs/settings.md`. Each default comes from the options struct that the row points to.
 
 mod security;
 
@@ -7,18 +7,18 @@ use super::setting::{Group, Setting, Slot};
 
 const DAY_S: u64 = 86_400;
 const DAY_MS: u64 = DAY_S * 1000;
-/// The most that the kernel takes for keep-alive, seconds.
+/// The largest keep-alive time that the kernel accepts, in seconds.
 const KEEP_ALIVE_MAX_S: u64 = 32_767;
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
-/// All settings of a node, in the order in which they are shown.
+/// Returns all node settings in display order.
 pub(crate) fn settings() -> impl Iterator<Item = &'static Setting> {
     GENERAL.iter().chain(security::SECURITY)
 }
 
-/// Deprecated keys, each with the key that it is an alias of.
+/// Deprecated keys and their replacements.
 pub(super) const ALIASES: [(&str, &str); 1] = [("sessionPairsMax", "sessionsMax")];
 
 const GENERAL: &[Setting] = &[
@@ -26,7 +26,7 @@ const GENERAL: &[Setting] = &[
         Group::Node,
         "nodeId",
         |c| Slot::NodeId(&mut c.node.node_id),
-        "a number from 1",
+        "a positive integer",
         "id of this node; required when members lists more than one",
     )
     .with_flag("--node-id", "RAFT_NAMESRV_NODE_ID"),
@@ -42,7 +42,7 @@ const GENERAL: &[Setting] = &[
         Group::Node,
         "bindAddress",
         |c| Slot::Ip(&mut c.listen),
-        "an IP address, or a name of this host",
+        "an IP address or a local hostname",
         "address for brokers and clients; 0.0.0.0: all interfaces",
     )
     .with_flag("--listen", "RAFT_NAMESRV_LISTEN")
@@ -51,8 +51,8 @@ const GENERAL: &[Setting] = &[
         Group::Node,
         "listenPort",
         |c| Slot::Port(&mut c.listen),
-        "a port (0: any free one)",
-        "port for brokers and clients, the RocketMQ port",
+        "a port (0: any free port)",
+        "port for brokers and clients (the RocketMQ port)",
     )
     .with_flag("--listen", "RAFT_NAMESRV_LISTEN")
     .shown_by_code_319(),
@@ -77,7 +77,7 @@ const GENERAL: &[Setting] = &[
         "advertiseAddress",
         |c| Slot::Advertised(&mut c.node.advertised.client),
         "HOST:PORT",
-        "where clients reach the RocketMQ port; empty: where it listens, with the host of the peer address for 0.0.0.0",
+        "address at which clients reach the RocketMQ port; empty: the listen address, with 0.0.0.0 replaced by the peer address's host",
     )
     .with_flag("--advertise-address", "RAFT_NAMESRV_ADVERTISE_ADDRESS"),
     Setting::text(
@@ -85,7 +85,7 @@ const GENERAL: &[Setting] = &[
         "advertiseHttpAddress",
         |c| Slot::Advertised(&mut c.node.advertised.http),
         "HOST:PORT",
-        "where operators reach the HTTP port",
+        "address at which operators reach the HTTP port",
     )
     .with_flag("--advertise-http-address", "RAFT_NAMESRV_ADVERTISE_HTTP_ADDRESS"),
     Setting::text(
@@ -93,7 +93,7 @@ const GENERAL: &[Setting] = &[
         "members",
         |c| Slot::Members(&mut c.node.members),
         "1=HOST:PEERPORT,2=…",
-        "members of a new cluster, the same list at each node; empty: this node alone. A node announces its own entry at startup",
+        "members of a new cluster, identical on every node; empty: this node alone. A node announces its own entry at startup",
     )
     .with_flag("--members", "RAFT_NAMESRV_MEMBERS"),
     Setting::text(
@@ -132,7 +132,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Seconds(&mut c.node.server.dead_peer.keepalive_interval),
         (1, KEEP_ALIVE_MAX_S),
         "seconds",
-        "time between two probes",
+        "interval between keep-alive probes",
     ),
     Setting::number(
         Group::DeadHosts,
@@ -140,7 +140,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Millis(&mut c.node.server.dead_peer.user_timeout),
         (0, DAY_MS),
         "ms",
-        "the connection is closed when data or probes stay unacknowledged this long; 0: the kernel decides",
+        "the connection is closed when data or probes stay unacknowledged this long; 0: the kernel's default",
     ),
     Setting::switch(
         Group::Guard,
@@ -154,7 +154,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Percent(&mut c.node.liveness.guard_share_percent),
         (1, 100),
         "%",
-        "share of the brokers that may be removed within 10 s; the guard keeps the rest for a while",
+        "percentage of brokers that may be removed within 10 s; the guard keeps the rest for a while",
     ),
     Setting::number(
         Group::Limits,
@@ -171,7 +171,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.server.limits.connections),
         (1, 10_000_000),
         "connections",
-        "further connections are closed; lowered, with a warning, if the open-file limit is too low",
+        "additional connections are closed; lowered, with a warning, if the open-file limit is too low",
     ),
     Setting::number(
         Group::Limits,
@@ -179,7 +179,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.server.limits.in_flight),
         (1, 10_000_000),
         "requests",
-        "writes and linearizable reads in flight; further ones get SYSTEM_BUSY",
+        "writes and linearizable reads in flight; additional ones get SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,
@@ -187,7 +187,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.server.limits.in_flight_per_connection),
         (1, 1_000_000),
         "requests",
-        "the same limit per connection",
+        "like requestsInFlightMax, but per connection",
     ),
     Setting::number(
         Group::Limits,
@@ -195,7 +195,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.server.limits.in_flight_bytes),
         (MIB, 64 * GIB),
         "bytes",
-        "total size of requests in flight; further ones get SYSTEM_BUSY",
+        "total size of requests in flight; additional ones get SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,
@@ -211,7 +211,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.service.budgets.incomplete_frames),
         (MIB, 64 * GIB),
         "bytes",
-        "partly received frames, plus a quarter for clients that may not write; above it, reading from such connections pauses",
+        "partially received frames, plus a quarter for clients that may not write; above it, reading from such connections pauses",
     ),
     Setting::number(
         Group::Limits,
@@ -219,7 +219,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.service.budgets.parsed_registrations),
         (MIB, 64 * GIB),
         "bytes",
-        "decompressed size of registrations being parsed and proposed; others wait, large ones unread, then get SYSTEM_BUSY",
+        "decompressed size of registrations being parsed and proposed; above it, registrations wait (large ones without being read), then get SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,
@@ -227,7 +227,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.service.budgets.unsent_replies),
         (MIB, 64 * GIB),
         "bytes",
-        "unsent responses of all connections; above it, large responses become SYSTEM_BUSY",
+        "unsent responses of all connections; above it, large responses are replaced by SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,
@@ -243,7 +243,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.server.limits.frame_bytes),
         (64 * KIB, crate::wire::FRAME_MAX_BYTES as u64),
         "bytes",
-        "a longer request closes its connection",
+        "a connection that sends a larger request is closed",
     ),
     Setting::number(
         Group::Limits,
@@ -251,7 +251,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.service.registration.inflated_bytes),
         (MIB, 64 * GIB),
         "bytes",
-        "a registration that is larger after decompression is refused",
+        "a registration that is larger after decompression is rejected",
     ),
     Setting::number(
         Group::Limits,
@@ -259,7 +259,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.service.registration.topics),
         (1, 10_000_000),
         "topics",
-        "a registration with more topics, or more static topics, is refused",
+        "a registration with more topics, or more static topics, is rejected",
     ),
     Setting::number(
         Group::Limits,
@@ -275,7 +275,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Millis(&mut c.node.server.limits.write_stall),
         (1, DAY_MS),
         "ms",
-        "such a connection is closed when its client reads nothing for this long",
+        "a connection with a full write buffer is closed when its client reads nothing for this long",
     ),
     Setting::number(
         Group::Limits,
@@ -283,7 +283,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.liveness.sessions_max),
         (0, 100_000_000),
         "sessions",
-        "tracked (connection, broker) pairs, with at most 8 MiB of names; further brokers get SYSTEM_BUSY",
+        "tracked (connection, broker) pairs, with at most 8 MiB of names; additional brokers get SYSTEM_BUSY",
     ),
     Setting::number(
         Group::Limits,
@@ -314,7 +314,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Seconds(&mut c.adopt_wait),
         (1, DAY_S),
         "seconds",
-        "after this time such a node serves what it has, with an alert that names the missing brokers",
+        "after this time a node waiting for adoptFrom brokers serves what it has, with an alert that names the missing brokers",
     ),
     Setting::number(
         Group::Reads,
@@ -328,7 +328,7 @@ const GENERAL: &[Setting] = &[
         Group::Reads,
         "serveAfterRecoveryWait",
         |c| Slot::Switch(&mut c.serve_after_recovery_wait),
-        "false: such a node waits for a leader indefinitely",
+        "false: a restarted node waits for a leader indefinitely",
     ),
     Setting::number(
         Group::Reads,
@@ -336,7 +336,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::OptionalMillis(&mut c.node.service.readiness.staleness_max),
         (0, DAY_MS),
         "ms",
-        "a node without contact to a leader, or behind it, for this long stops serving; 0: no limit",
+        "a node stops serving after being out of contact with the leader, or behind it, for this long; 0: no limit",
     ),
     Setting::number(
         Group::Log,
@@ -368,7 +368,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.snapshots.log_bytes_max),
         (MIB, 1024 * GIB),
         "bytes",
-        "log kept for a member that lags behind; one further behind gets a snapshot",
+        "log kept for a lagging member; a member that is further behind gets a snapshot",
     ),
     Setting::number(
         Group::Log,
@@ -384,7 +384,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Count(&mut c.node.batch_commands_max),
         (1, 65_536),
         "commands",
-        "most commands in one log entry",
+        "maximum number of commands per log entry",
     ),
     Setting::number(
         Group::Peers,
@@ -392,7 +392,7 @@ const GENERAL: &[Setting] = &[
         |c| Slot::Number(&mut c.node.timing.heartbeat_ms),
         (10, 60_000),
         "ms",
-        "time between two heartbeats of the leader",
+        "interval between leader heartbeats",
     ),
     Setting::number(
         Group::Peers,

@@ -9,7 +9,7 @@ fn config(flags: Flags, text: &str) -> Result<Config, String> {
 }
 
 #[test]
-fn without_anything_it_is_one_node_with_javas_port() {
+fn default_is_a_single_node_on_the_standard_port() {
     let config = config(Flags::default(), "").unwrap();
     assert_eq!((config.node.node_id, config.node.members.len()), (1, 0));
     let ports = [config.listen, config.peer_listen, config.http_listen].map(|a| a.port());
@@ -18,7 +18,7 @@ fn without_anything_it_is_one_node_with_javas_port() {
 }
 
 #[test]
-fn a_flag_beats_the_file_and_the_file_beats_the_default() {
+fn flags_override_the_file_and_the_file_overrides_defaults() {
     let flags = Flags { listen: Some("127.0.0.1:1234".parse().unwrap()), ..Flags::default() };
     let text = "listenPort=5555\nbindAddress=10.0.0.1\nhttpListen=127.0.0.1:80\nserializeType=rocketmq\n";
     let both = config(flags, text).unwrap();
@@ -31,10 +31,11 @@ fn a_flag_beats_the_file_and_the_file_beats_the_default() {
 }
 
 #[test]
-fn every_setting_has_a_variable() {
+fn every_setting_has_an_environment_variable() {
     let keys = settings().map(|setting| setting.key);
     for key in keys.chain(storage::settings::REPLICATED.iter().map(|setting| setting.name)) {
-        let (mut file, name) = (PropertiesFile::default(), environment::variable(key));
+        let mut file = PropertiesFile::default();
+        let name = environment::variable(key);
         assert!(name.chars().all(|c| c.is_ascii_uppercase() || c == '_'), "a shell cannot set {name}");
         assert_eq!(take_environment(&mut file, [(name.into(), "1".into())]), Ok(Vec::new()));
         assert_eq!(file.take(key).unwrap().text, "1");
@@ -42,31 +43,31 @@ fn every_setting_has_a_variable() {
 }
 
 #[test]
-fn a_deprecated_key_sets_its_setting_with_a_warning() {
+fn deprecated_key_applies_with_a_warning() {
     let config = config(Flags::default(), "sessionPairsMax=7").unwrap();
     assert_eq!(config.node.liveness.sessions_max, 7);
     assert_eq!(config.warnings, ["the setting sessionPairsMax is deprecated; use sessionsMax"]);
 }
 
 #[test]
-fn a_pod_needs_an_ordinal_that_the_members_have() {
+fn pod_ordinal_must_match_a_member() {
     let id = |text| config(Flags::default(), &format!("members=1=a:1,2=b:1\n{text}")).map(|c| c.node.node_id);
     assert_eq!(id("podName=name-srv-1"), Ok(2));
-    assert!(id("podName=ns-2").unwrap_err().contains("an entry with the id 3"));
+    assert!(id("podName=ns-2").unwrap_err().contains("an entry with id 3"));
     assert!(id("podName=ns-x7k2p").unwrap_err().contains("NAME-ORDINAL"));
     assert!(id("podName=ns-99").unwrap_err().contains("0 to 98"));
-    assert!(id("podName=ns-1\nnodeId=1").unwrap_err().contains("leave nodeId=1 out"));
+    assert!(id("podName=ns-1\nnodeId=1").unwrap_err().contains("nodeId=1 conflicts with podName"));
 }
 
 #[test]
-fn any_free_port_goes_with_any_free_ports() {
+fn port_zero_makes_the_derived_ports_zero() {
     let flags = Flags { listen: Some("127.0.0.1:0".parse().unwrap()), ..Flags::default() };
     let config = config(flags, "").unwrap();
     assert_eq!([config.peer_listen.port(), config.http_listen.port()], [0, 0]);
 }
 
 #[test]
-fn javas_keys_are_sorted_into_their_kinds() {
+fn java_keys_are_classified() {
     let text = "orderMessageEnable=true\nserverWorkerThreads=4\nclusterTest=true\nnoSuchKey=1\n";
     let config = config(Flags::default(), text).unwrap();
     let replicated: Vec<&str> = config.replicated.iter().map(|(key, _)| &**key).collect();
@@ -76,14 +77,14 @@ fn javas_keys_are_sorted_into_their_kinds() {
     assert!(config.warnings[1].contains("noSuchKey"), "{:?}", config.warnings);
 }
 
-/// Java's nameserver runs with such a file: a warning that its keys are wrong would mislead its operator.
+/// Such a file is valid for Java's nameserver, so reporting its keys as unknown would mislead the operator.
 #[test]
-fn javas_keys_of_its_paths_its_clients_and_its_controller_are_taken_without_effect() {
+fn java_path_client_and_controller_keys_are_accepted_but_ignored() {
     let text = "kvConfigPath=/d/kv.json\nclientWorkerThreads=4\nuseTLS=false\ncontrollerDLegerGroup=g\n";
     let config = config(Flags::default(), text).unwrap();
     assert!(config.replicated.is_empty(), "{:?}", config.replicated);
     let keys = "clientWorkerThreads, controllerDLegerGroup, kvConfigPath, useTLS";
-    assert_eq!(config.warnings, [format!("settings without effect here: {keys}")]);
+    assert_eq!(config.warnings, [format!("these settings have no effect: {keys}")]);
     let shown: Vec<String> =
         config.unused_java_keys.iter().map(|(key, text)| format!("{key}={text}\n")).collect();
     let mut given: Vec<&str> = text.split_inclusive('\n').collect();
@@ -92,7 +93,7 @@ fn javas_keys_of_its_paths_its_clients_and_its_controller_are_taken_without_effe
 }
 
 #[test]
-fn what_does_not_fit_is_refused_and_named() {
+fn invalid_settings_are_rejected_and_named() {
     for (text, why) in [
         ("members=1=a:1,2=b:2", "--node-id"),
         ("members=1=a", "members=1=a: 'a' is not host:port"),
@@ -101,7 +102,7 @@ fn what_does_not_fit_is_refused_and_named() {
         ("connectionsMax=0", "connectionsMax=0"),
         ("brokerKeepAliveIntervalSeconds=0", "from 1 to 32767"),
         ("brokerKeepAliveIdleSeconds=40000", "from 0 to 32767"),
-        ("heartbeatIntervalMillis=200", "do not fit"),
+        ("heartbeatIntervalMillis=200", "at least twice the heartbeat interval"),
         ("readMode=fast", "readMode=fast"),
         ("serializeType=xml", "xml"),
     ] {
@@ -111,7 +112,7 @@ fn what_does_not_fit_is_refused_and_named() {
 }
 
 #[test]
-fn ports_that_are_one_are_refused_and_both_are_named() {
+fn port_conflicts_are_rejected_and_name_both_listeners() {
     for (text, why) in [
         (
             "listenPort=9876\npeerListen=0.0.0.0:10076",
@@ -122,8 +123,8 @@ fn ports_that_are_one_are_refused_and_both_are_named() {
             "the peer port (127.0.0.1:9976) and the HTTP port (127.0.0.1:9976)",
         ),
         ("listenPort=9876\npeerListen=127.0.0.1:9876", "the RocketMQ port (0.0.0.0:9876) and the peer port"),
-        ("listenPort=65400", "65400 + 200 is no port"),
-        ("listenPort=65500", "65500 + 100 is no port: choose a lower one, or set peerListen"),
+        ("listenPort=65400", "65400 + 200 is out of range"),
+        ("listenPort=65500", "65500 + 100 is out of range; choose a lower port, or set peerListen"),
     ] {
         let error = config(Flags::default(), text).unwrap_err();
         assert!(error.contains(why), "{text}: {error}");
@@ -136,9 +137,9 @@ fn shown(config: &Config) -> Vec<String> {
     config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect()
 }
 
-/// What `-p` prints can be given to `-c`, but for secrets.
+/// The output of `-p` is valid input for `-c`, except for secrets.
 #[test]
-fn what_is_shown_is_read_again_as_it_is() {
+fn printed_settings_round_trip() {
     let paths = "peerSecretFile peerTlsCertPath peerTlsKeyPath peerTlsTrustCertPath tls.config.file tls.server.certPath \
         tls.server.keyPath tls.server.trustCertPath tls.client.certPath tls.client.keyPath tls.client.trustCertPath \
         httpTokenFile httpTlsCertPath httpTlsKeyPath ".replace(' ', "=/a/file\n");
@@ -168,9 +169,9 @@ fn what_is_shown_is_read_again_as_it_is() {
         assert_eq!(shown(&first), shown(&again));
         assert!(again.warnings.is_empty(), "{:?}", again.warnings);
         let same: Vec<_> = defaults.iter().filter(|line| shown(&first).contains(line)).collect();
-        let left =
+        let unchanged =
             if text.is_empty() { defaults.len() } else { SECRET_KEYS.len() + usize::from(text == others) };
-        assert_eq!(same.len(), left, "not of another value: {same:?}");
+        assert_eq!(same.len(), unchanged, "still at their defaults: {same:?}");
         assert_eq!(first.node.members, again.node.members);
     }
 }
@@ -178,11 +179,11 @@ fn what_is_shown_is_read_again_as_it_is() {
 const SECRET_KEYS: [&str; 3] = ["peerSecret", "tls.server.keyPassword", "tls.client.keyPassword"];
 
 #[test]
-fn a_secret_is_never_shown_and_what_stands_for_it_is_not_taken_for_one() {
+fn secrets_are_redacted_and_the_placeholder_is_rejected() {
     for key in SECRET_KEYS {
         let set = config(Flags::default(), &format!("{key}=very-secret")).unwrap();
         assert!(!format!("{:?} {set:?}", set.shown()).contains("very-secret"));
-        assert!(config(Flags::default(), &shown(&set).join("\n")).unwrap_err().contains("the secret itself"));
+        assert!(config(Flags::default(), &shown(&set).join("\n")).unwrap_err().contains("the actual secret"));
     }
 }
 
@@ -197,18 +198,18 @@ fn only_the_rocketmq_port_is_open_by_default() {
 }
 
 #[test]
-fn every_default_is_within_its_own_range_and_every_key_stands_once() {
+fn defaults_are_valid_and_keys_are_unique() {
     let defaults = config(Flags::default(), "").unwrap();
-    for (number, setting) in settings().enumerate() {
+    for (index, setting) in settings().enumerate() {
         let text = setting.get(&defaults);
         assert_eq!(setting.set(&mut defaults.clone(), &text), Ok(None), "{}", setting.key);
-        assert!(settings().skip(number + 1).all(|other| other.key != setting.key), "{}", setting.key);
+        assert!(settings().skip(index + 1).all(|other| other.key != setting.key), "{}", setting.key);
         assert_eq!(Settings::kind(setting.key), SettingKind::Unknown, "{} is not replicated", setting.key);
     }
 }
 
 #[test]
-fn code_319_shows_the_ports_that_were_bound_and_what_the_file_says() {
+fn code_319_reports_bound_ports_and_file_values() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let _in_runtime = runtime.enter();
     let text = "bindAddress=127.0.0.1\nlistenPort=0\nserverChannelMaxIdleTimeSeconds=7\nconfigBlackList=a;b\n\

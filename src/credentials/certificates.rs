@@ -1,4 +1,4 @@
-//! What a set of certificates is good for, and until when.
+//! Certificate validation: trust, key usage and expiry.
 
 use super::provider::provider;
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -13,16 +13,17 @@ use x509_cert::der::Decode;
 use x509_cert::der::oid::db::rfc5280::{ANY_EXTENDED_KEY_USAGE, ID_KP_CLIENT_AUTH, ID_KP_SERVER_AUTH};
 use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
 
-/// A certificate has an alert in the last tenth of its life, and for no longer than this.
+/// The expiry alert covers the last tenth of a certificate's lifetime, up to this limit.
 const EXPIRY_NOTICE_MAX: Duration = Duration::from_secs(14 * 86_400);
 
-/// A certificate from a file. Times are since 1970.
+/// A certificate loaded from a file. Times are durations since the Unix epoch.
 #[derive(Debug, Clone)]
 pub(super) struct Certificate {
     pub(super) der: CertificateDer<'static>,
-    /// The file and line.
+    /// The file and line, for messages.
     pub(super) source: String,
-    /// Not by rustls, which parses no certificate of X.509 version 1: older OpenSSL releases make those by default.
+    /// Parsed with `x509_cert`, because rustls cannot parse X.509 v1 certificates, which older OpenSSL
+    /// releases generate by default.
     pub(super) parsed: Option<x509_cert::Certificate>,
 }
 
@@ -47,7 +48,8 @@ impl Certificate {
     }
 
     fn check_validity(&self, now: Duration) -> Result<(), String> {
-        let (Range { start, end }, source) = (self.validity(), &self.source);
+        let Range { start, end } = self.validity();
+        let source = &self.source;
         if now < start {
             Err(format!("the certificate at {source} is not valid until {}", time(start)))
         } else if now > end {
@@ -74,7 +76,7 @@ impl Certificate {
     }
 }
 
-/// The certificates of a trust file. Each is an authority, and is also accepted itself, as in Java and curl.
+/// The certificates in a trust file. As in Java and curl, each acts as a CA and is also trusted directly.
 #[derive(Debug)]
 pub(crate) struct Trust {
     roots: Arc<RootCertStore>,
@@ -86,7 +88,9 @@ impl Trust {
     pub(super) fn new(certificates: Vec<Certificate>) -> Result<Self, String> {
         let mut roots = RootCertStore::empty();
         for Certificate { der, source, .. } in &certificates {
-            roots.add(der.clone()).map_err(|error| format!("{source}: unusable as an authority: {error}"))?;
+            roots
+                .add(der.clone())
+                .map_err(|error| format!("{source}: not usable as a CA certificate: {error}"))?;
         }
         let roots = Arc::new(roots);
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
@@ -94,49 +98,51 @@ impl Trust {
         Ok(Self { roots, clients, certificates })
     }
 
-    /// The subjects that a server sends to help a client choose its certificate.
+    /// Returns the subjects that a server sends to help a client choose its certificate.
     pub(super) fn subjects(&self) -> &[rustls::DistinguishedName] {
         self.clients.root_hint_subjects()
     }
 
     pub(super) fn verify_client(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
-        match self.listed(own, now)? {
+        match self.listed(leaf, now)? {
             Some(_) => Ok(()),
             None => self
                 .clients
-                .verify_client_cert(own, chain, now)
+                .verify_client_cert(leaf, chain, now)
                 .map(drop)
-                .map_err(|error| explain(own, error)),
+                .map_err(|error| explain(leaf, error)),
         }
     }
 
-    /// Also checks that the certificate names `host`, if given. One that is listed itself need not have names.
+    /// Verifies a server certificate, and that it matches `host` if given. A directly trusted certificate
+    /// need not have any host names.
     pub(super) fn verify_server(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
         host: Option<&ServerName<'_>>,
         now: UnixTime,
     ) -> Result<(), Error> {
-        let (listed, parsed) = (self.listed(own, now)?, ParsedCertificate::try_from(own)?);
+        let listed = self.listed(leaf, now)?;
+        let parsed = ParsedCertificate::try_from(leaf)?;
         if listed.is_none() {
             let algorithms = provider().signature_verification_algorithms.all;
             verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, chain, now, algorithms)
-                .map_err(|error| explain(own, error))?;
+                .map_err(|error| explain(leaf, error))?;
         }
         let host = host.filter(|_| listed.is_none_or(Certificate::has_host_names));
         host.map_or(Ok(()), |host| verify_server_name(&parsed, host))
     }
 
-    /// The entry that is this very certificate. Fails if that is not valid now.
-    fn listed(&self, own: &CertificateDer<'_>, now: UnixTime) -> Result<Option<&Certificate>, Error> {
+    /// Looks up `leaf` among the directly trusted certificates. Fails if it is listed but not valid at `now`.
+    fn listed(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> Result<Option<&Certificate>, Error> {
         let now = Duration::from_secs(now.as_secs());
-        match self.certificates.iter().find(|listed| listed.der == *own) {
+        match self.certificates.iter().find(|listed| listed.der == *leaf) {
             Some(listed) if now < listed.validity().start => Err(CertificateError::NotValidYet.into()),
             Some(listed) if now > listed.validity().end => Err(CertificateError::Expired.into()),
             listed => Ok(listed),
@@ -144,7 +150,8 @@ impl Trust {
     }
 }
 
-/// rustls rejects a self-signed certificate for being an authority. The real cause is that the trust file lacks it.
+/// Improves a misleading error: rustls rejects a self-signed certificate for being a CA, when the real cause
+/// is that it is missing from the trust file.
 fn explain(certificate: &CertificateDer<'_>, error: Error) -> Error {
     let parsed = x509_cert::Certificate::from_der(certificate);
     let is_self_issued =
@@ -162,20 +169,21 @@ fn explain(certificate: &CertificateDer<'_>, error: Error) -> Error {
 pub(super) enum Role {
     Server,
     Client,
-    /// Both, and the other nodes verify it with the same trust file.
+    /// Both ends. The other nodes verify the certificate with the same trust file.
     Peer,
 }
 
-/// All certificates that the handshakes of one port depend on.
+/// All certificates that the handshakes on one port depend on.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Certificates {
-    /// This node's certificate, then its intermediates.
+    /// This node's certificate, followed by its intermediates.
     pub(super) chain: Vec<Certificate>,
     pub(super) trust: Option<Arc<Trust>>,
 }
 
 impl Certificates {
-    /// Checks this node's certificate as far as possible as the other end will. `peer_address`: this node's.
+    /// Verifies this node's certificate the way the remote end will, as far as possible. `peer_address` is
+    /// this node's own peer address.
     pub(super) fn check(&self, role: Role, peer_address: Option<&str>, now: Duration) -> Result<(), String> {
         let Some((own, intermediates)) = self.chain.split_first() else { return Ok(()) };
         own.check_validity(now)?;
@@ -201,12 +209,12 @@ impl Certificates {
         )
     }
 
-    /// The earliest expiry.
+    /// Returns the earliest expiry among the certificates in use.
     pub(super) fn expires_at(&self, now: Duration) -> Option<Duration> {
         self.in_use(now).map(|certificate| certificate.validity().end).min()
     }
 
-    /// Describes the first certificate that is not valid now or expires soon.
+    /// Describes the first certificate that is not valid at `now` or expires soon.
     pub(super) fn expiry_warning(&self, now: Duration) -> Option<String> {
         self.in_use(now).find_map(|certificate| {
             let Range { start, end } = certificate.validity();
@@ -216,7 +224,8 @@ impl Certificates {
         })
     }
 
-    /// Leaves out authorities that were renewed under the same name, and invalid ones that only linger in a bundle.
+    /// Returns the certificates in use. Excludes CAs that were renewed under the same name, and invalid ones
+    /// that merely linger in a bundle.
     fn in_use(&self, now: Duration) -> impl Iterator<Item = &Certificate> {
         let trusted = self.trust.as_ref().map_or(&[][..], |trust| &trust.certificates);
         let is_valid = move |certificate: &Certificate| certificate.check_validity(now).is_ok();
@@ -234,6 +243,6 @@ impl Certificates {
     }
 }
 
-fn time(since_1970: Duration) -> humantime::Rfc3339Timestamp {
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + since_1970)
+fn time(since_epoch: Duration) -> humantime::Rfc3339Timestamp {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + since_epoch)
 }

@@ -1,4 +1,4 @@
-//! Reads certificates, keys and secrets. No error shows what a file holds.
+//! Reads certificates, keys and secrets. Errors never include file contents.
 
 use super::certificates::{Certificate, Certificates, Trust};
 use super::options::TlsFiles;
@@ -15,23 +15,23 @@ use std::sync::Arc;
 use storage::user::Secret;
 use x509_cert::der::Encode;
 
-/// Largest file; a system's whole bundle of authorities has a quarter of this.
+/// Maximum file size. A complete system CA bundle is about a quarter of this.
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// What the file of a secret may not allow: anything to other users, writing to the group.
-const NOT_PRIVATE: u32 = 0o027;
-const CONVERT: &str = "convert it with `openssl pkcs8 -topk8 -v2 aes-256-cbc -provider legacy -provider default \
+/// Permission bits that a secret file must not have: group write, and any access by others.
+const FORBIDDEN_MODE_BITS: u32 = 0o027;
+const CONVERT_HINT: &str = "convert it with `openssl pkcs8 -topk8 -v2 aes-256-cbc -provider legacy -provider default \
     -in OLD -out NEW` (without -provider before OpenSSL 3)";
 
-/// The bytes of a file and its mode.
+/// A file's contents and mode.
 type Content = (Secret, u32);
 
-/// Reads files, and remembers what it saw.
+/// Reads credential files, and remembers their contents to detect changes.
 #[derive(Default)]
 pub(crate) struct Reader {
     seen: BTreeMap<String, Result<Content, String>>,
-    /// The last identity and the last trust file.
+    /// The most recently loaded certificate chain and trust file.
     pub(super) certificates: Certificates,
-    /// About parts of the files that were skipped or are ambiguous.
+    /// Warnings about skipped or ambiguous parts of the files.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -40,7 +40,8 @@ impl Reader {
         !self.seen.is_empty()
     }
 
-    /// Whether a file differs from what was seen. Contents count, since Kubernetes swaps links and keeps no times.
+    /// Returns whether any file has changed since it was read. Compares contents, because Kubernetes swaps
+    /// symlinks and does not preserve modification times.
     pub(super) fn is_outdated(&self) -> bool {
         self.seen.iter().any(|(path, seen)| read(path) != *seen)
     }
@@ -49,12 +50,12 @@ impl Reader {
         self.seen.entry(path.to_owned()).or_insert_with(|| read(path)).clone()
     }
 
-    /// A file that only its owner and its group may read.
+    /// Reads a file that must be accessible only to its owner and group.
     pub(crate) fn private(&mut self, path: &str) -> Result<Secret, String> {
         let (bytes, mode) = self.read(path)?;
-        if mode & NOT_PRIVATE != 0 {
+        if mode & FORBIDDEN_MODE_BITS != 0 {
             return Err(format!(
-                "{path} has mode {mode:04o}, so other users can read or change it: chmod 600 or 640"
+                "{path} has mode {mode:04o}, so other users can read or change it; run chmod 600 or 640"
             ));
         }
         Ok(bytes)
@@ -90,34 +91,34 @@ impl Reader {
         Ok(certificates)
     }
 
-    /// The certificates of a file as trusted authorities.
+    /// Loads the certificates in a file as trusted CAs.
     pub(crate) fn authorities(&mut self, path: &str) -> Result<Arc<Trust>, String> {
         let trust = Arc::new(Trust::new(self.certificates(path)?)?);
         self.certificates.trust = Some(Arc::clone(&trust));
         Ok(trust)
     }
 
-    /// As [`Reader::identity`], if a certificate is named.
+    /// Like [`Reader::identity`], but returns `None` if no certificate is configured.
     pub(crate) fn optional_identity(&mut self, files: &TlsFiles) -> Result<Option<CertifiedKey>, String> {
         (!files.certificate.is_empty()).then(|| self.identity(files)).transpose()
     }
 
-    /// A certificate with the key that belongs to it.
+    /// Loads a certificate chain and its matching private key.
     pub(super) fn identity(&mut self, files: &TlsFiles) -> Result<CertifiedKey, String> {
         let TlsFiles { certificate: certificate_path, key: key_path, key_password, .. } = files;
         let chain = self.certificates(certificate_path)?;
         let blocks = self.blocks(key_path)?;
         let block = blocks.iter().find(|block| block.label.ends_with("PRIVATE KEY"));
-        let block = block.ok_or_else(|| format!("{key_path} has no PEM private key; {CONVERT}"))?;
+        let block = block.ok_or_else(|| format!("{key_path} has no PEM private key; {CONVERT_HINT}"))?;
         let key = self.private_key(block, key_password.expose()).and_then(signing_key);
         let key = key.map_err(|why| format!("cannot use the key at {key_path}:{}: {why}", block.line))?;
-        let own = chain.first().and_then(|own| own.parsed.as_ref());
-        let own = own.ok_or_else(|| format!("cannot parse the first certificate in {certificate_path}"))?;
-        if own.tbs_certificate().subject_public_key_info().to_der().ok().as_deref()
+        let leaf = chain.first().and_then(|leaf| leaf.parsed.as_ref());
+        let leaf = leaf.ok_or_else(|| format!("cannot parse the first certificate in {certificate_path}"))?;
+        if leaf.tbs_certificate().subject_public_key_info().to_der().ok().as_deref()
             != key.public_key().as_deref()
         {
             return Err(format!(
-                "the key in {key_path} does not belong to the first certificate in {certificate_path}"
+                "the key in {key_path} does not match the first certificate in {certificate_path}"
             ));
         }
         let identity =
@@ -128,7 +129,7 @@ impl Reader {
 
     fn private_key(&mut self, block: &Block, password: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
         if block.has_encryption_headers() {
-            return Err(format!("it has OpenSSL's traditional encryption; {CONVERT}"));
+            return Err(format!("it uses OpenSSL's traditional encryption; {CONVERT_HINT}"));
         }
         let der = block.decode()?;
         let key = match block.label.as_str() {
@@ -136,7 +137,7 @@ impl Reader {
             "PRIVATE KEY" => PrivateKeyDer::Pkcs8(der.into()),
             "RSA PRIVATE KEY" => PrivateKeyDer::Pkcs1(der.into()),
             "EC PRIVATE KEY" => PrivateKeyDer::Sec1(der.into()),
-            _ => return Err(format!("it is not PKCS#8, PKCS#1 or SEC1; {CONVERT}")),
+            _ => return Err(format!("it is not PKCS#8, PKCS#1 or SEC1; {CONVERT_HINT}")),
         };
         if !password.is_empty() {
             self.warnings.push("keyPassword is ignored: its key is not encrypted".to_owned());
@@ -145,7 +146,7 @@ impl Reader {
     }
 }
 
-/// Reads a file with credentials.
+/// Reads a credential file, and returns its contents and mode.
 pub(crate) fn read(path: &str) -> Result<Content, String> {
     let read = || {
         let file = std::fs::File::open(path)?;
@@ -161,7 +162,7 @@ fn decrypt(der: &[u8], password: &[u8]) -> Result<PrivateKeyDer<'static>, String
     }
     let encrypted = EncryptedPrivateKeyInfoRef::try_from(der).ok();
     let encrypted = encrypted.filter(|key| key.encryption_algorithm.pbes2().is_some());
-    let encrypted = encrypted.ok_or_else(|| format!("its encryption is not supported; {CONVERT}"))?;
+    let encrypted = encrypted.ok_or_else(|| format!("its encryption is not supported; {CONVERT_HINT}"))?;
     let plain = encrypted.decrypt(password).map_err(|_| "keyPassword is wrong".to_owned())?;
     Ok(PrivateKeyDer::Pkcs8(plain.as_bytes().to_vec().into()))
 }

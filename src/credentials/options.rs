@@ -1,21 +1,21 @@
-//! Where the credentials of a node come from. An empty path stands for none.
+//! Settings that locate a node's credentials. An empty path means unset.
 
 use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
 use storage::user::Secret;
 
-/// The settings about certificates, secrets and tokens.
+/// Settings for certificates, secrets and tokens.
 #[derive(Debug, Clone, Default)]
 pub struct CredentialOptions {
-    /// For the RocketMQ port and for notices to brokers.
+    /// TLS settings for the RocketMQ port and for notices to brokers.
     pub java: JavaTls,
     /// `peerSecret`.
     pub peer_secret: Secret,
     /// `peerSecretFile`.
     pub peer_secret_file: String,
-    /// For mutual TLS between the nodes.
+    /// Files for mutual TLS between nodes.
     pub peer: TlsFiles,
-    /// For the HTTP port.
+    /// Files for TLS on the HTTP port.
     pub http: TlsFiles,
     /// `httpTokenFile`.
     pub http_token_file: String,
@@ -23,20 +23,20 @@ pub struct CredentialOptions {
     pub http_trust_loopback: bool,
 }
 
-/// PEM files of one end of TLS.
+/// Paths of the PEM files for one end of a TLS connection.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// Its certificate, then those between it and the authority.
+    /// The certificate, followed by any intermediates.
     pub certificate: String,
-    /// Its private key.
+    /// The certificate's private key.
     pub key: String,
-    /// The password of an encrypted key.
+    /// The password, if the key is encrypted.
     pub key_password: Secret,
-    /// The authorities that it trusts.
+    /// The trusted CA certificates.
     pub trust: String,
 }
 
-/// Java's `tls.*` keys, as its `TlsSystemConfig` has them.
+/// Java's `tls.*` keys, mirroring its `TlsSystemConfig`.
 #[derive(Debug, Clone)]
 pub struct JavaTls {
     /// `tls.server.mode`.
@@ -60,7 +60,7 @@ pub struct JavaTls {
 }
 
 impl JavaTls {
-    /// The supported versions among `protocols`, if there are any.
+    /// Returns the supported versions listed in `protocols`, or `None` if there are none.
     pub(crate) fn versions(&self) -> Option<Vec<&'static SupportedProtocolVersion>> {
         let is_listed = |name: &str| self.protocols.iter().any(|listed| listed.eq_ignore_ascii_case(name));
         let supported = [("TLSv1.3", &TLS13), ("TLSv1.2", &TLS12)].into_iter();
@@ -86,26 +86,26 @@ impl Default for JavaTls {
     }
 }
 
-/// Which connections the RocketMQ port takes.
+/// Which connections the RocketMQ port accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
 pub enum TlsMode {
-    /// Plain ones.
+    /// Plaintext only.
     Disabled,
-    /// Both kinds.
+    /// Both plaintext and TLS.
     Permissive,
-    /// Those with TLS.
+    /// TLS only.
     Enforcing,
 }
 
-/// Whether the RocketMQ port asks for a client's certificate.
+/// Whether the RocketMQ port requests a client certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
 pub enum ClientAuth {
-    /// It does not.
+    /// Do not request a certificate.
     None,
-    /// It does, and serves a client that has none.
+    /// Request a certificate, but accept clients without one.
     Optional,
-    /// It refuses a client that has none.
+    /// Reject clients without a certificate.
     Require,
 }

@@ -1,4 +1,5 @@
-//! Splits a PEM file into blocks. The parser of rustls silently skips a block that does not start its line.
+//! Splits a PEM file into blocks. rustls's parser is not used because it silently skips a block whose marker
+//! is not at the start of a line.
 
 use crate::text::{self, Line};
 use base64::Engine;
@@ -8,18 +9,18 @@ const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
 const DASHES: &str = "-----";
 
-/// One block. Its errors never show its content.
+/// A PEM block. Errors never include its contents.
 pub(super) struct Block {
-    /// The line of its `BEGIN` marker, or of its `END` marker if the other is missing.
+    /// Line number of the `BEGIN` marker, or of the `END` marker if `BEGIN` is missing.
     pub(super) line: usize,
-    /// Such as `CERTIFICATE`; empty if the `BEGIN` marker is missing or damaged.
+    /// The label, such as `CERTIFICATE`; empty if the `BEGIN` marker is missing or damaged.
     pub(super) label: String,
     body: String,
     is_closed: bool,
 }
 
 impl Block {
-    /// Whether it has the headers of OpenSSL's traditional key encryption.
+    /// Returns whether the block has the headers of OpenSSL's traditional key encryption.
     pub(super) fn has_encryption_headers(&self) -> bool {
         self.body.starts_with("Proc-Type:")
     }
@@ -34,11 +35,11 @@ impl Block {
     }
 }
 
-/// Returns the blocks of a file. Text between blocks and lines that are commented out are skipped.
+/// Returns the blocks in a file, skipping comment lines and any text between blocks.
 pub(super) fn blocks(lines: &[Line]) -> Vec<Block> {
     let mut blocks: Vec<Block> = Vec::new();
     for line in lines.iter().filter(|line| !line.is_comment()) {
-        // Markers of joined files share a line.
+        // Concatenating files can put two markers on one line.
         let text = line.text().replace(BEGIN, &format!("\n{BEGIN}")).replace(END, &format!("\n{END}"));
         for part in text.split('\n') {
             let new = |label: &str, body: &str, is_closed| Block {
@@ -47,8 +48,8 @@ pub(super) fn blocks(lines: &[Line]) -> Vec<Block> {
                 body: body.replace(text::is_blank, ""),
                 is_closed,
             };
-            let begun = part.strip_prefix(BEGIN).and_then(|rest| rest.split_once(DASHES));
-            match (begun, blocks.last_mut().filter(|block| !block.is_closed)) {
+            let opening = part.strip_prefix(BEGIN).and_then(|rest| rest.split_once(DASHES));
+            match (opening, blocks.last_mut().filter(|block| !block.is_closed)) {
                 (Some((label, body)), _) => blocks.push(new(label, body, false)),
                 (None, Some(open)) if part.starts_with(END) => open.is_closed = true,
                 (None, Some(open)) => open.body.extend(part.chars().filter(|c| !text::is_blank(*c))),

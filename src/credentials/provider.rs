@@ -1,10 +1,11 @@
-//! The cryptography behind rustls, chosen in this one place.
+//! Selects the crypto provider for rustls.
 
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::{self, kx_group};
 use std::sync::Arc;
 
-/// No key exchange by P-384: rustls would prefer it, and it takes over a millisecond, between nodes on the thread of consensus.
+/// Returns the crypto provider. P-384 key exchange is disabled: rustls would prefer it, and it takes over a
+/// millisecond, which for peer connections is spent on the consensus thread.
 #[must_use]
 #[expect(deprecated, reason = "ring lacks post-quantum key exchange; see docs/design/security.md")]
 pub fn provider() -> Arc<CryptoProvider> {

@@ -1,32 +1,34 @@
-//! Parses a file of secrets: one per line, or RocketMQ's `tools.yml`. No message shows a secret.
+//! Parses a secret file: either one secret per line, or RocketMQ's `tools.yml`. Messages never include a
+//! secret.
 
 use crate::text::{self, Line};
 use storage::user::Secret;
 use yaml_rust2::{Yaml, YamlLoader};
 
-/// Brokers and clients often have their secret already, and ACL 1.0 accepts any of more than six characters.
+/// Brokers and clients often have existing secrets, and ACL 1.0 accepts any that is longer than six
+/// characters.
 pub(crate) const USER_SECRET_BYTES_MIN: usize = 7;
 
 const ACCESS_KEY: &str = "accessKey";
 const SECRET_KEY: &str = "secretKey";
 
-/// What a file of secrets contains.
+/// The contents of a secret file.
 #[derive(Default)]
 pub(crate) struct SecretFile {
     pub(crate) secrets: Vec<Secret>,
-    /// The user that a `tools.yml` names.
+    /// The user named in a `tools.yml`.
     pub(crate) access_key: Option<String>,
-    /// About lines that may not mean what their author meant.
+    /// Warnings about ambiguous lines.
     pub(crate) warnings: Vec<String>,
 }
 
 impl SecretFile {
-    /// Parses a file. `source` names it in messages.
+    /// Parses a secret file. `source` identifies it in messages.
     pub(crate) fn parse(source: &str, bytes: &[u8]) -> Result<Self, String> {
         let mut lines = text::lines(bytes);
         lines.retain(|line| !line.trimmed().is_empty());
         if lines.iter().any(is_yaml_entry) {
-            // A file's only line is a secret, unless it is a complete tools.yml.
+            // A single line is treated as a secret, unless it is a complete tools.yml.
             match Self::parse_yaml(source, &lines) {
                 Err(_) if lines.len() == 1 => {}
                 parsed => return parsed,
@@ -37,13 +39,13 @@ impl SecretFile {
             let mut warn = |text: &str| file.warnings.push(format!("{source}:{}: {text}", line.number));
             let text = line.text();
             let text = text::trim(&text);
-            // A random secret may start with `//` or `;`, but has no space after it.
+            // A random secret may start with `//` or `;`, but is not followed by a space.
             let is_comment = line.is_comment()
                 || matches!(text.split_once(text::is_blank), Some(("//" | ";" | "!" | "--", _)));
             if is_comment && lines.len() > 1 {
                 if text.len() > 1 && !text.contains(char::is_whitespace) {
                     warn(
-                        "this line is skipped as a comment; a secret can start with # only in a file of one line",
+                        "this line is skipped as a comment; a secret can start with # only in a single-line file",
                     );
                 }
                 continue;
@@ -52,8 +54,8 @@ impl SecretFile {
                 warn("the only line looks like a comment, but is used as the secret; check the file");
             } else if is_yaml_entry(line) || text.starts_with("peerSecret=") {
                 warn("the whole line is used as the secret; remove the key, or write `secretKey: VALUE`");
-            } else if let Some(oddity) = text::oddity(text) {
-                warn(&format!("the secret includes {oddity}; correct it if that is unintended"));
+            } else if let Some(content) = text::suspicious_content(text) {
+                warn(&format!("the secret includes {content}; correct it if that is unintended"));
             } else if lines.len() > 1 && text.contains(text::is_blank) {
                 warn("this line is used as a secret; if it is a comment, start it with #");
             }
@@ -75,17 +77,18 @@ impl SecretFile {
         })?;
         let value = |key: &str| match documents.first().map(|document| &document[key]) {
             Some(Yaml::String(text)) => Some(text.clone()),
-            // YAML versions disagree about other ways to write a number, such as 0123.
+            // Accept only plain decimal: YAML versions disagree about other notations, such as 0123.
             Some(Yaml::Integer(number)) => Some(number.to_string())
                 .filter(|digits| content.split_whitespace().any(|word| word == digits)),
             _ => None,
         };
-        let secret = value(SECRET_KEY)
-            .ok_or_else(|| format!("{source} has no secretKey that is text; write `secretKey: \"VALUE\"`"))?;
+        let secret = value(SECRET_KEY).ok_or_else(|| {
+            format!("{source} has no secretKey with a string value; write `secretKey: \"VALUE\"`")
+        })?;
         Ok(Self { secrets: vec![Secret::new(secret)], access_key: value(ACCESS_KEY), warnings: Vec::new() })
     }
 
-    /// Checks that it has one secret, or two during a rotation, of at least `bytes_min`.
+    /// Checks that there is one secret, or two during a rotation, and that each is at least `bytes_min` long.
     pub(crate) fn check(&self, source: &str, bytes_min: usize) -> Result<(), String> {
         let count = self.secrets.len();
         if !(1..=2).contains(&count) {
@@ -93,7 +96,7 @@ impl SecretFile {
         }
         if self.secrets.iter().any(|secret| secret.expose().len() < bytes_min) {
             return Err(format!(
-                "{source} has a secret of less than {bytes_min} bytes; generate one with `openssl rand -hex 32`"
+                "{source} has a secret shorter than {bytes_min} bytes; generate one with `openssl rand -hex 32`"
             ));
         }
         Ok(())
@@ -118,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn every_form_has_the_same_secrets() {
+    fn file_encoding_does_not_affect_secrets() {
         let tools = "accessKey: ops\nsecretKey: 'sesame # 1' # rotated yearly\n";
         for (clean, secrets) in
             [("new-one\nold-one\n", &["new-one", "old-one"][..]), (tools, &["sesame # 1"])]
@@ -131,15 +134,15 @@ mod tests {
     }
 
     #[test]
-    fn a_tools_file_has_a_user_and_one_secret() {
+    fn tools_yml_yields_a_user_and_one_secret() {
         for text in ["accessKey: ops\nsecretKey: 12345678\n", r#"{"accessKey":"ops","secretKey":"12345678"}"#]
         {
             assert_eq!(parse(text.as_bytes()).unwrap().0, ["12345678"]);
             assert_eq!(SecretFile::parse("f", text.as_bytes()).unwrap().access_key.unwrap(), "ops");
         }
         for (text, message) in [
-            ("accessKey: ops\nsecretKey: 01234567\n", "f has no secretKey that is text"),
-            ("accessKey=ops\nsecretKey=sesame\n", "f has no secretKey that is text"),
+            ("accessKey: ops\nsecretKey: 01234567\n", "f has no secretKey with a string value"),
+            ("accessKey=ops\nsecretKey=sesame\n", "f has no secretKey with a string value"),
             ("accessKey: ops\n\nsecretKey: @sesame\n", "f:3: invalid YAML"),
         ] {
             let error = parse(text.as_bytes()).unwrap_err();
@@ -148,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ambiguous_line_causes_a_warning_without_the_secret() {
+    fn ambiguous_line_warns_without_revealing_the_secret() {
         assert_eq!(parse(b"sesame # \xd7\xa2\xca\xcd").unwrap().1.len(), 1);
         for (text, secret, line) in [
             ("\n#sesame\n", "#sesame", "f:2: "),

@@ -1,4 +1,4 @@
-//! Configurations of rustls, and the client's end of a connection.
+//! Builds rustls configurations and opens client connections.
 
 use super::certificates::Trust;
 use super::provider::provider;
@@ -18,25 +18,25 @@ use tokio::io::BufReader;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// Room for one read of a client, bytes.
+/// Size of a client's read buffer.
 const READ_BYTES: usize = 32 << 10;
 
-/// What a server asks of a client's certificate.
+/// How a server verifies client certificates.
 pub(crate) enum ClientCheck {
     None,
-    /// Without a trust file, any certificate passes.
+    /// Without a trust file, any certificate is accepted.
     Certificate {
         trust: Option<Arc<Trust>>,
         required: bool,
     },
 }
 
-/// What a client asks of a server's certificate.
+/// How a client verifies the server's certificate.
 pub(crate) enum ServerCheck {
     None,
-    /// Whatever it names, as Java's clients have it.
+    /// Verifies the chain but not the hostname, like Java's clients.
     SignedBy(Arc<Trust>),
-    /// It must also name the host.
+    /// Verifies both the chain and the hostname.
     NamedBy(Arc<Trust>),
 }
 
@@ -45,7 +45,7 @@ pub(super) fn signing_key(key: PrivateKeyDer<'_>) -> Result<Arc<dyn SigningKey>,
         .map_err(|_| "it is not RSA of 2048 to 4096 bits, P-256, P-384 or Ed25519".to_owned())
 }
 
-/// A new key with a certificate for `localhost`.
+/// Generates a key and a self-signed certificate for `localhost`.
 pub(crate) fn self_signed() -> Result<CertifiedKey, String> {
     let make = || {
         let mut parameters = rcgen::CertificateParams::new(["localhost".to_owned()])?;
@@ -54,11 +54,12 @@ pub(crate) fn self_signed() -> Result<CertifiedKey, String> {
         Ok((parameters.self_signed(&key)?, key))
     };
     let (certificate, key) =
-        make().map_err(|error: rcgen::Error| format!("cannot make a certificate: {error}"))?;
+        make().map_err(|error: rcgen::Error| format!("cannot generate a certificate: {error}"))?;
     Ok(CertifiedKey::new(vec![certificate.into()], signing_key(key.into())?))
 }
 
-/// TLS 1.2 and 1.3. No session is resumed: connections last, and each proves its certificate.
+/// Builds a server configuration for TLS 1.2 and 1.3. Session resumption is disabled: connections are
+/// long-lived, and each one must present its certificate.
 pub(crate) fn server(identity: CertifiedKey, check: ClientCheck) -> Result<ServerConfig, String> {
     server_of_versions(rustls::DEFAULT_VERSIONS, identity, check)
 }
@@ -70,18 +71,19 @@ pub(super) fn server_of_versions(
 ) -> Result<ServerConfig, String> {
     let verifier: Arc<dyn ClientCertVerifier> = match check {
         ClientCheck::None => WebPkiClientVerifier::no_client_auth(),
-        ClientCheck::Certificate { trust, required } => Arc::new(Verifier::of_clients(trust, required)),
+        ClientCheck::Certificate { trust, required } => Arc::new(Verifier::for_clients(trust, required)),
     };
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(versions)
         .map_err(|error| error.to_string())?
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
-    (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
     Ok(config)
 }
 
-/// The same for a client.
+/// Builds a client configuration for TLS 1.2 and 1.3, without session resumption.
 pub(crate) fn client(identity: Option<CertifiedKey>, check: ServerCheck) -> Result<ClientConfig, String> {
     client_of_versions(rustls::DEFAULT_VERSIONS, identity, check)
 }
@@ -95,9 +97,9 @@ pub(super) fn client_of_versions(
         .with_protocol_versions(versions)
         .map_err(|error| error.to_string())?;
     let verifier = match check {
-        ServerCheck::None => Verifier::of_servers(None, false),
-        ServerCheck::SignedBy(trust) => Verifier::of_servers(Some(trust), false),
-        ServerCheck::NamedBy(trust) => Verifier::of_servers(Some(trust), true),
+        ServerCheck::None => Verifier::for_servers(None, false),
+        ServerCheck::SignedBy(trust) => Verifier::for_servers(Some(trust), false),
+        ServerCheck::NamedBy(trust) => Verifier::for_servers(Some(trust), true),
     };
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match identity {
@@ -108,20 +110,21 @@ pub(super) fn client_of_versions(
     Ok(config)
 }
 
-/// Both ends of a session that a shared secret proves afterwards. Only TLS 1.3 makes that binding unique by itself.
+/// Builds both configurations for a session that is authenticated afterward with a shared secret. Requires
+/// TLS 1.3, the only version whose channel binding is inherently unique.
 pub(super) fn for_channel_binding() -> Result<(ClientConfig, ServerConfig), String> {
     let client = client_of_versions(&[&TLS13], None, ServerCheck::None)?;
     Ok((client, server(self_signed()?, ClientCheck::None)?))
 }
 
-/// Connects to `host:port`, with TLS if there is a configuration. The caller must flush what it writes.
+/// Connects to `host:port`, over TLS if `tls` is set. The caller must flush its writes.
 pub(crate) async fn connect(address: &str, tls: Option<Arc<ClientConfig>>) -> io::Result<BoxedStream> {
     let stream = TcpStream::connect(address).await.map_err(|error| match error.kind() {
-        // Without the "(os error 111)".
+        // Strip the "(os error 111)" suffix.
         io::ErrorKind::ConnectionRefused => error.kind().into(),
         _ => error,
     })?;
-    // Without it a small request would wait for the acknowledgement of the one before.
+    // Otherwise Nagle's algorithm delays a small request until the previous one is acknowledged.
     stream.set_nodelay(true)?;
     let Some(config) = tls else { return Ok(Box::new(stream)) };
     // rustls reads 4 KiB at a time.

@@ -1,30 +1,30 @@
-//! The tokens of the HTTP port. Their file has a line for each: its SHA-256 in hexadecimal, then a name.
+//! Tokens for the HTTP port. Each line of the token file holds a token's SHA-256 in hex, followed by a name.
 //!
-//! A token is long and random, so a fast hash protects it as well as a slow one would.
+//! Tokens are long and random, so a fast hash protects them as well as a slow one would.
 
 use super::files;
 use crate::text;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-/// A shorter token is never accepted: a hash of an empty variable must not open the port.
+/// Shorter tokens are never accepted, so that accidentally hashing an empty variable does not open the port.
 const TOKEN_BYTES_MIN: usize = 16;
 const WRITABLE_BY_OTHERS: u32 = 0o022;
 
-/// The hash of a token as its file has it.
+/// Hashes a token into the form stored in the file.
 pub(crate) fn hash(token: &str) -> String {
     Sha256::digest(token).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The hashes of a file with their names.
+/// The `(hash, name)` pairs from a token file.
 pub(crate) struct Tokens(Vec<(String, String)>);
 
 impl Tokens {
-    /// Reads a file. Blocks.
+    /// Reads a token file, using blocking I/O.
     pub(crate) fn read(path: &str) -> Result<Self, String> {
         let (text, mode) = files::read(path)?;
         if mode & WRITABLE_BY_OTHERS != 0 {
-            return Err(format!("{path} has mode {mode:04o}, so other users can add tokens: chmod go-w"));
+            return Err(format!("{path} has mode {mode:04o}, so other users can add tokens; run chmod go-w"));
         }
         let lines = text::lines(text.expose());
         let lines = lines.iter().filter(|line| !line.trimmed().is_empty() && !line.is_comment());
@@ -40,7 +40,7 @@ impl Tokens {
         parsed.collect::<Result<_, _>>().map(Self)
     }
 
-    /// The name of a token that is among them.
+    /// Returns the name of `token` if it is valid.
     pub(crate) fn name_of(&self, token: &str) -> Option<&str> {
         let presented = hash(token);
         let found = self.0.iter().find(|(known, _)| known.as_bytes().ct_eq(presented.as_bytes()).into());

@@ -1,4 +1,4 @@
-//! Verifies the other end's certificate as Java's switches ask: not at all, without its name, or fully.
+//! Verifies the remote certificate as Java's settings specify: not at all, without the hostname, or fully.
 
 use super::certificates::Trust;
 use super::provider::provider;
@@ -9,30 +9,30 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use std::sync::Arc;
 
-type Signed = Result<HandshakeSignatureValid, Error>;
+type SignatureResult = Result<HandshakeSignatureValid, Error>;
 
-/// Without a trust file it accepts any certificate, and checks no signature either: anyone could make a certificate, and
-/// Java's test mode makes some that rustls does not parse.
+/// Without a trust file, this accepts any certificate and skips signature verification too: anyone could
+/// generate a certificate, and Java's test mode generates some that rustls cannot parse.
 #[derive(Debug)]
 pub(super) struct Verifier {
     trust: Option<Arc<Trust>>,
-    /// Whether a client needs a certificate.
+    /// Whether clients must present a certificate.
     required: bool,
-    /// Whether a server's certificate must name its host.
+    /// Whether a server's certificate must match its hostname.
     checks_name: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Verifier {
-    pub(super) fn of_clients(trust: Option<Arc<Trust>>, required: bool) -> Self {
+    pub(super) fn for_clients(trust: Option<Arc<Trust>>, required: bool) -> Self {
         Self { trust, required, checks_name: false, algorithms: provider().signature_verification_algorithms }
     }
 
-    pub(super) fn of_servers(trust: Option<Arc<Trust>>, checks_name: bool) -> Self {
-        Self { checks_name, ..Self::of_clients(trust, true) }
+    pub(super) fn for_servers(trust: Option<Arc<Trust>>, checks_name: bool) -> Self {
+        Self { checks_name, ..Self::for_clients(trust, true) }
     }
 
-    fn signed(&self, check: impl FnOnce() -> Signed) -> Signed {
+    fn verify_if_trust_is_set(&self, check: impl FnOnce() -> SignatureResult) -> SignatureResult {
         if self.trust.is_some() { check() } else { Ok(HandshakeSignatureValid::assertion()) }
     }
 }
@@ -40,34 +40,38 @@ impl Verifier {
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
         host: &ServerName<'_>,
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Some(trust) = &self.trust {
-            trust.verify_server(own, chain, self.checks_name.then_some(host), now)?;
+            trust.verify_server(leaf, chain, self.checks_name.then_some(host), now)?;
         }
         Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
-        text: &[u8],
-        by: &CertificateDer<'_>,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
-    ) -> Signed {
-        self.signed(|| verify_tls12_signature(text, by, signature, &self.algorithms))
+    ) -> SignatureResult {
+        self.verify_if_trust_is_set(|| {
+            verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        })
     }
 
     fn verify_tls13_signature(
         &self,
-        text: &[u8],
-        by: &CertificateDer<'_>,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
-    ) -> Signed {
-        self.signed(|| verify_tls13_signature(text, by, signature, &self.algorithms))
+    ) -> SignatureResult {
+        self.verify_if_trust_is_set(|| {
+            verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        })
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -86,32 +90,32 @@ impl ClientCertVerifier for Verifier {
 
     fn verify_client_cert(
         &self,
-        own: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         if let Some(trust) = &self.trust {
-            trust.verify_client(own, chain, now)?;
+            trust.verify_client(leaf, chain, now)?;
         }
         Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
-        text: &[u8],
-        by: &CertificateDer<'_>,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
-    ) -> Signed {
-        ServerCertVerifier::verify_tls12_signature(self, text, by, signature)
+    ) -> SignatureResult {
+        ServerCertVerifier::verify_tls12_signature(self, message, certificate, signature)
     }
 
     fn verify_tls13_signature(
         &self,
-        text: &[u8],
-        by: &CertificateDer<'_>,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
-    ) -> Signed {
-        ServerCertVerifier::verify_tls13_signature(self, text, by, signature)
+    ) -> SignatureResult {
+        ServerCertVerifier::verify_tls13_signature(self, message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -1,12 +1,12 @@
-//! Conflicts: two brokers claim one place.
+//! Counts and describes conflicts, in which two brokers claim the same identity.
 
 use crate::counter::Counter;
 use storage::outcome::ConflictKind;
 
-/// Conflicts that this process has applied, for metrics.
+/// Conflicts applied by this process, for metrics.
 #[derive(Debug, Default)]
 pub struct ConflictCounters {
-    /// Two live addresses under one name and id.
+    /// Two live addresses with the same broker name and id.
     pub address: Counter,
     /// One broker name in two clusters.
     pub cluster: Counter,
@@ -17,13 +17,12 @@ impl ConflictCounters {
         match kind {
             ConflictKind::Address => self.address.add_one(),
             ConflictKind::Cluster => self.cluster.add_one(),
-            // The node that received the registration counts these with its registrations.
+            // Counted in the registration metrics of the node that received the request.
             ConflictKind::StateVersion => {}
         }
     }
 }
 
-/// What two brokers claim, in words.
 pub(crate) fn describe_conflict(kind: ConflictKind) -> &'static str {
     match kind {
         ConflictKind::Address => "two addresses claim one broker name and id",

@@ -6,16 +6,16 @@ use raft::WarnLimits;
 use storage::command::{Cause, Origin};
 use storage::outcome::{Event, PermissionCause, RemovedBy};
 
-/// Logs at info on the leader, at debug on other nodes.
+/// Logs at info level on the leader and at debug level on other nodes.
 macro_rules! log_at {
     ($leading:expr, $($line:tt)+) => {
         if $leading { tracing::info!($($line)+) } else { tracing::debug!($($line)+) }
     };
 }
 
-/// Lines about single topics per entry; the topics beyond are counted in one line.
+/// Maximum number of topic lines per entry. Further topics are summarized in one line.
 const TOPIC_LINES_MAX: usize = 20;
-/// The same for KV entries.
+/// Maximum number of KV lines per entry. Further changes are summarized in one line.
 const KV_LINES_MAX: usize = 20;
 
 pub(super) fn log_entry(
@@ -25,7 +25,9 @@ pub(super) fn log_entry(
     counters: &ConflictCounters,
 ) {
     let revision = entry.id.index;
-    let (mut topic_lines, mut kv_lines, mut origins) = (0, 0, entry.origins.iter());
+    let mut topic_lines = 0;
+    let mut kv_lines = 0;
+    let mut origins = entry.origins.iter();
     for event in &entry.events {
         match event {
             Event::TopicNew { .. } | Event::TopicChanged { .. } | Event::TopicGone { .. } => {
@@ -37,13 +39,13 @@ pub(super) fn log_entry(
             Event::KvChanged { namespace, key, deleted } => {
                 kv_lines += 1;
                 if let Some(Origin { peer, node, .. }) = origins.next().filter(|_| kv_lines <= KV_LINES_MAX) {
-                    let what = if *deleted { "deleted" } else { "put" };
-                    log_at!(leading, revision, %namespace, %key, asked_by = %peer, asked_at = node, "KV entry {what}");
+                    let action = if *deleted { "deleted" } else { "put" };
+                    log_at!(leading, revision, %namespace, %key, asked_by = %peer, asked_at = node, "KV entry {action}");
                 }
             }
             Event::SettingsChanged { changes } => {
                 let Some(Origin { peer, node, .. }) = origins.next() else { continue };
-                // At each node: it answers differently from here on.
+                // Logged at info level on every node, because every node's behavior changes.
                 for (key, old, new) in changes {
                     tracing::info!(revision, %key, %old, %new, asked_by = %peer, asked_at = node, "setting changed");
                 }
@@ -74,15 +76,15 @@ fn log_topic(revision: u64, event: &Event, leading: bool) {
             write = queues.write,
             perm = queues.perm,
             resurrected,
-            "topic new"
+            "topic created"
         ),
         Event::TopicChanged { topic, broker, old, new } => {
             log_at!(leading, revision, %topic, %broker, %old, %new, "topic changed");
         }
         Event::TopicGone { topic, broker: Some(broker) } => {
-            log_at!(leading, revision, %topic, %broker, "topic gone from a broker name");
+            log_at!(leading, revision, %topic, %broker, "topic removed from a broker name");
         }
-        Event::TopicGone { topic, broker: None } => log_at!(leading, revision, %topic, "topic gone"),
+        Event::TopicGone { topic, broker: None } => log_at!(leading, revision, %topic, "topic removed"),
         _ => {}
     }
 }
@@ -113,9 +115,9 @@ fn log_other(revision: u64, event: &Event, leading: bool) {
             "broker removed"
         ),
         Event::NameGone { cluster, broker } => {
-            log_at!(leading, revision, %cluster, %broker, "broker name gone")
+            log_at!(leading, revision, %cluster, %broker, "broker name removed")
         }
-        Event::ClusterGone { cluster } => log_at!(leading, revision, %cluster, "cluster gone"),
+        Event::ClusterGone { cluster } => log_at!(leading, revision, %cluster, "cluster removed"),
         Event::PermissionChanged { broker, writable, why, topics } => {
             let why = match why {
                 PermissionCause::Asked => "asked",
@@ -141,22 +143,24 @@ fn log_eviction_guard(revision: u64, active: bool, leading: bool) {
     match (active, leading) {
         (true, true) => tracing::warn!(
             revision,
-            "the mass eviction guard begins: most brokers are gone at once, so those above the share are kept until \
-             their timeout and the hold time have passed; massEvictionGuard=false lets them go"
+            "mass eviction guard activated: most brokers disappeared at once, so those beyond the allowed share are kept \
+             until their timeout and the hold time have passed; set massEvictionGuard=false to remove them"
         ),
-        (true, false) => tracing::debug!(revision, "the mass eviction guard begins"),
-        (false, _) => log_at!(leading, revision, "the mass eviction guard ends: it keeps no broker any more"),
+        (true, false) => tracing::debug!(revision, "mass eviction guard activated"),
+        (false, _) => {
+            log_at!(leading, revision, "mass eviction guard deactivated: no brokers are being kept")
+        }
     }
 }
 
 fn log_conflict(revision: u64, event: &Event, leading: bool, conflicts: &WarnLimits) {
     let Event::Conflict { kind, broker, id, holder, claimant } = event else { return };
-    let what = describe_conflict(*kind);
+    let description = describe_conflict(*kind);
     match conflicts.allow(broker).filter(|_| leading) {
         Some(held_back) => {
-            tracing::warn!(revision, %broker, id, %holder, %claimant, held_back, "conflict: {what}");
+            tracing::warn!(revision, %broker, id, %holder, %claimant, held_back, "conflict: {description}");
         }
-        None => tracing::debug!(revision, %broker, id, %holder, %claimant, "conflict: {what}"),
+        None => tracing::debug!(revision, %broker, id, %holder, %claimant, "conflict: {description}"),
     }
 }
 
@@ -170,7 +174,7 @@ fn removal_cause(cause: RemovedBy) -> &'static str {
     }
 }
 
-/// Idle time of a broker that expired, milliseconds; 0 for other causes.
+/// Returns the idle time of an expired broker in milliseconds, or 0 for other causes.
 fn idle_ms(cause: RemovedBy) -> u64 {
     match cause {
         RemovedBy::Removal(Cause::Expired { idle_ms }) => idle_ms,

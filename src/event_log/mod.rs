@@ -1,4 +1,5 @@
-//! The events of applied entries as log lines and counters: the leader logs at info, the other nodes at debug.
+//! Turns the events of applied entries into log lines and counters. The leader logs at info level, other
+//! nodes at debug level.
 
 mod conflicts;
 mod lines;
@@ -14,10 +15,10 @@ use storage::RouteInfo;
 use storage::outcome::Event;
 use tokio::sync::broadcast::error::RecvError;
 
-/// Between two lines with the sizes of the KV namespaces.
+/// How often the sizes of the KV namespaces are logged.
 const KV_SIZES_INTERVAL: Duration = Duration::from_secs(600);
 
-/// Logs and counts the events of each applied entry until the node ends.
+/// Logs and counts the events of each applied entry until the node stops.
 pub(crate) async fn log_events(node: Node, counters: Arc<ConflictCounters>) {
     let mut entries = node.entries();
     let leadership = node.leadership();
@@ -31,22 +32,25 @@ pub(crate) async fn log_events(node: Node, counters: Arc<ConflictCounters>) {
     }
 }
 
-/// What was logged so far.
+/// State of the [`log_events`] task.
 struct EventLog {
     counters: Arc<ConflictCounters>,
     conflicts: WarnLimits,
-    /// Index of the last entry that was no replay.
+    /// Index of the last entry that was not a replay.
     last: Option<u64>,
-    /// Entries that were applied faster than this task received them, since the last received one.
+    /// Number of entries missed since the last one received, because this task lagged behind.
     missed: u64,
 }
 
 impl EventLog {
     fn add(&mut self, entry: &AppliedEntry, table: &RouteInfo, leading: bool) {
         let missed = std::mem::take(&mut self.missed);
-        // The entries of a replay are not logged, so none of them is missed.
+        // Replayed entries are not logged anyway, so missing them does not matter.
         if let (Some(last), 1..) = (self.last, missed) {
-            tracing::warn!(missed, "too much happened at once to log each entry; the history has it");
+            tracing::warn!(
+                missed,
+                "entries were applied too fast to log them all; see the history for their changes"
+            );
             self.count_missed(table, last, entry.id.index);
         }
         if !entry.replay {
@@ -55,7 +59,7 @@ impl EventLog {
         }
     }
 
-    /// Counts the conflicts between two entries from the history, as far as it reaches back.
+    /// Counts the conflicts between two log indexes, as far as the history still covers them.
     fn count_missed(&self, table: &RouteInfo, after: u64, before: u64) {
         let missed = table.audit().filter(|record| after < record.at.index && record.at.index < before);
         for record in missed {
@@ -66,7 +70,7 @@ impl EventLog {
     }
 }
 
-/// Logs the KV namespaces with their sizes every 10 minutes.
+/// Logs the size of each KV namespace every 10 minutes.
 pub(crate) async fn log_kv_sizes(node: Node) {
     loop {
         tokio::time::sleep(KV_SIZES_INTERVAL).await;
@@ -93,7 +97,8 @@ mod tests {
 
     #[test]
     fn conflicts_in_missed_entries_are_counted_from_the_history() {
-        let (mut table, counters) = (RouteInfo::default(), Arc::new(ConflictCounters::default()));
+        let mut table = RouteInfo::default();
+        let counters = Arc::new(ConflictCounters::default());
         let conflicts = WarnLimits::default();
         let mut log = EventLog { counters: Arc::clone(&counters), conflicts, last: None, missed: 0 };
         let mut apply = |index: u64, replay: bool| {
@@ -102,7 +107,7 @@ mod tests {
             let events = table.apply_entry(id, &[registered(address)]).events;
             (AppliedEntry { id, events, origins: Vec::new(), replay, replaced: false }, table.clone())
         };
-        // Every entry but the first is a conflict. Conflicts of a replay are not counted, missed or not.
+        // Every entry but the first is a conflict. Replayed conflicts are never counted, even if missed.
         for index in 1..=4 {
             let (entry, table) = apply(index, true);
             log.add(&entry, &table, false);
@@ -116,7 +121,7 @@ mod tests {
         assert_eq!(counters.address.get(), 2);
         log.missed = 4;
         log.add(&applied[6].0, newest, false);
-        assert_eq!(counters.address.get(), 7, "the four, and its own");
+        assert_eq!(counters.address.get(), 7, "four missed conflicts plus the one in this entry");
         log.add(&applied[7].0, newest, false);
         assert_eq!(counters.address.get(), 8);
     }

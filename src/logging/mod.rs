@@ -1,5 +1,5 @@
-//! The log of a node, on stderr. Logging never blocks the node: lines wait in a bounded queue for a thread of their own,
-//! and a line that finds no room is dropped and counted. The CLI writes its results without this module.
+//! Logging to stderr. It never blocks the node: lines go through a bounded queue to a dedicated thread, and
+//! are dropped and counted when the queue is full. The CLI does not use this module for its output.
 
 mod stderr;
 #[cfg(test)]
@@ -22,44 +22,44 @@ use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
-/// The environment variable that says how much is logged.
+/// The environment variable that sets the log level.
 pub(crate) const LOG_VARIABLE: &str = "RAFT_NAMESRV_LOG";
 
-/// Lines that wait for stderr: with the next limit 32 MiB at most.
+/// Queue capacity in lines. With [`LINE_BYTES_MAX`], this bounds the queue at 32 MiB.
 const LINES_MAX: usize = 2_048;
-/// A longer line is cut.
+/// Longer lines are truncated.
 const LINE_BYTES_MAX: usize = 16 << 10;
-/// How long the end of the process waits for a stderr that takes nothing.
-const END_MAX: Duration = Duration::from_millis(1_500);
+/// How long the process waits for a blocked stderr when it exits.
+const EXIT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// openraft repeats the same line for each message that a dead member does not take, and calls it an error that its own
-/// parts end one after the other. The node itself says what matters of this: a member that is not reached, a leader, the
-/// end of openraft's core with the reason.
+/// openraft logs the same line for every message that a dead member fails to receive, and logs errors as its
+/// own tasks shut down one by one. The node reports the important events itself: an unreachable member, a new
+/// leader, and the exit of openraft's core with its reason.
 const OPENRAFT: &str = "openraft=off";
 
-/// The crates that log.
+/// The crates that can be named in a filter.
 const CRATES: [&str; 5] = ["raft_namesrv", "raft", "storage", "openraft", "sled"];
 
-/// The node that this process is.
+/// The id of this node, added to every line.
 static NODE: OnceLock<u64> = OnceLock::new();
 
-/// How a line looks.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Text,
     /// One JSON document per line.
     Json,
 }
 
-/// The log of this process. When this is dropped, what waits is written, as far as stderr takes it in time.
+/// Keeps logging alive. Dropping it flushes the queued lines, with a timeout in case stderr is blocked.
 #[must_use]
 pub(crate) struct Logging(Option<WorkerGuard>);
 
-/// Starts to log what `RAFT_NAMESRV_LOG` asks for; by default all but details.
+/// Starts logging at the level set by `RAFT_NAMESRV_LOG`, or at info level by default.
 ///
 /// # Errors
-/// The variable cannot be understood.
+/// The variable is invalid.
 pub(crate) fn start(format: LogFormat, node_id: u64) -> Result<Logging, String> {
     NODE.get_or_init(|| node_id);
     let filter = filter(&std::env::var_os(LOG_VARIABLE).unwrap_or_default().to_string_lossy())?;
@@ -68,56 +68,57 @@ pub(crate) fn start(format: LogFormat, node_id: u64) -> Result<Logging, String> 
         .lossy(true)
         .thread_name("log")
         .finish(Stderr::new(io::stderr(), dropped_lines));
-    // A process starts its log once.
+    // Logging is started only once per process.
     let dropped = lines.error_counter();
     let _ = DROPPED.set(Box::new(move || dropped.dropped_lines() as u64));
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(Lines { format, lines });
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(LineQueue { format, lines });
     match format {
         LogFormat::Text => log.with_ansi(false).init(),
         LogFormat::Json => log.json().init(),
     }
-    // The hook of the standard library would wait for stderr.
+    // The default panic hook would block on stderr.
     panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
     Ok(Logging(Some(guard)))
 }
 
-/// What to log: info, unless the text says otherwise; openraft speaks only when the text names it.
+/// Builds the log filter. The default level is info, and openraft is silent unless it is named explicitly.
 ///
-/// The library takes any word for the name of a module, so a mistyped level would silence the node.
-fn filter(asked: &str) -> Result<EnvFilter, String> {
-    let wrong = |why: String| {
+/// `EnvFilter` treats any unknown word as a module name, so without validation a mistyped level would silence
+/// the node.
+fn filter(spec: &str) -> Result<EnvFilter, String> {
+    let invalid = |why: String| {
         format!(
-            "set {LOG_VARIABLE} to off, error, warn, info, debug or trace, or to a list like info,raft::leader=debug: {why}"
+            "invalid {LOG_VARIABLE}: {why}; use off, error, warn, info, debug or trace, or a list like info,raft::leader=debug"
         )
     };
     let mut directives = vec![OPENRAFT, "info"];
-    for directive in asked.split(',').map(str::trim).filter(|directive| !directive.is_empty()) {
+    for directive in spec.split(',').map(str::trim).filter(|directive| !directive.is_empty()) {
         let (module, level) =
             directive.split_once('=').map_or((None, directive), |(module, level)| (Some(module), level));
         if level.is_empty() || level.parse::<LevelFilter>().is_err() {
-            return Err(wrong(format!("'{level}' is not a level")));
+            return Err(invalid(format!("'{level}' is not a level")));
         }
         if let Some(name) =
             module.and_then(|module| module.split("::").next()).filter(|name| !CRATES.contains(name))
         {
-            return Err(wrong(format!("'{name}' is none of {}", CRATES.join(", "))));
+            return Err(invalid(format!("'{name}' is not one of {}", CRATES.join(", "))));
         }
         directives.push(directive);
     }
-    EnvFilter::try_new(directives.join(",")).map_err(|error| wrong(error.to_string()))
+    EnvFilter::try_new(directives.join(",")).map_err(|error| invalid(error.to_string()))
 }
 
-/// A message in the form of the JSON lines, for what must be said whatever the level is.
+/// Formats a message as a JSON log line, for output that must appear regardless of the log level.
 pub(crate) fn json_line(level: Level, message: &str) -> String {
     let mut timestamp = String::new();
-    // A string takes every write.
+    // Writing to a `String` cannot fail.
     let _ = SystemTime.format_time(&mut Writer::new(&mut timestamp));
     let event =
         serde_json::json!({"timestamp": timestamp, "level": level.as_str(), "fields": {"message": message}});
     printable_json(&with_node(&event.to_string(), LogFormat::Json)).into_owned()
 }
 
-/// Adds the node id. A span would do that only for the tasks and threads that enter it.
+/// Adds the node id to a line. A span would cover only the tasks and threads that enter it.
 fn with_node(event: &str, format: LogFormat) -> Cow<'_, str> {
     match (NODE.get(), format) {
         (None, _) => event.into(),
@@ -126,43 +127,43 @@ fn with_node(event: &str, format: LogFormat) -> Cow<'_, str> {
     }
 }
 
-/// Runs something that may wait for a terminal or a pipe, and goes on without its end after a while.
+/// Runs `work`, which may block on a terminal or a pipe, and stops waiting for it after [`EXIT_TIMEOUT`].
 pub(crate) fn briefly(work: impl FnOnce() + Send + 'static) {
-    let (done, ended) = channel();
+    let (done, finished) = channel();
     std::thread::spawn(move || {
         work();
-        // After the time limit there is no receiver any more.
+        // The receiver is gone if the timeout has expired.
         let _ = done.send(());
     });
-    let _ = ended.recv_timeout(END_MAX);
+    let _ = finished.recv_timeout(EXIT_TIMEOUT);
 }
 
 impl Drop for Logging {
     fn drop(&mut self) {
         let guard = self.0.take();
-        // Its own time limits do not hold when stdout is the same pipe.
+        // The guard's own timeouts are ineffective when stdout is the same pipe.
         briefly(move || drop(guard));
     }
 }
 
-/// Gives each event to the queue, as one line.
-struct Lines {
+/// Enqueues each event as a single line.
+struct LineQueue {
     format: LogFormat,
     lines: NonBlocking,
 }
 
-/// Takes one event.
-struct Line<'a>(&'a Lines);
+/// The writer for a single event.
+struct EventWriter<'a>(&'a LineQueue);
 
-impl<'a> MakeWriter<'a> for Lines {
-    type Writer = Line<'a>;
+impl<'a> MakeWriter<'a> for LineQueue {
+    type Writer = EventWriter<'a>;
 
-    fn make_writer(&'a self) -> Line<'a> {
-        Line(self)
+    fn make_writer(&'a self) -> EventWriter<'a> {
+        EventWriter(self)
     }
 }
 
-impl Write for Line<'_> {
+impl Write for EventWriter<'_> {
     /// The formatter writes an event in one call.
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
         let line = line(&String::from_utf8_lossy(event), self.0.format);
@@ -176,7 +177,7 @@ impl Write for Line<'_> {
     }
 }
 
-/// An event as one line of limited length, without anything that a terminal would obey.
+/// Formats an event as a single line of bounded length, with terminal control characters escaped.
 fn line(event: &str, format: LogFormat) -> String {
     let event = &*with_node(event.trim_end_matches('\n'), format);
     let bytes = event.len();
@@ -186,9 +187,9 @@ fn line(event: &str, format: LogFormat) -> String {
             Cow::Owned(format!("{} … ({bytes} bytes)", printable(cut, Keep::Nothing)))
         }
         LogFormat::Text => printable(event, Keep::Nothing),
-        // A part of a document is none.
+        // Truncated JSON would be invalid.
         LogFormat::Json if bytes > LINE_BYTES_MAX => {
-            Cow::Owned(json_line(Level::WARN, &format!("a line of {bytes} bytes is left out")))
+            Cow::Owned(json_line(Level::WARN, &format!("omitted a log line of {bytes} bytes")))
         }
         LogFormat::Json => printable_json(event),
     };

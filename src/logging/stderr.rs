@@ -1,18 +1,18 @@
-//! Where the lines go, on the thread of the log.
+//! The writer that runs on the logging thread.
 
 use std::io::{self, Write};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// At most one line about dropped ones in this time.
+/// Minimum interval between reports of dropped lines.
 const NOTICE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Writes lines, and logs how many were dropped once the next one is written.
+/// Writes log lines, and reports dropped lines after the next successful write.
 pub(super) struct Stderr<W, D> {
     out: W,
-    /// Lines dropped since the start.
+    /// Returns the number of lines dropped since startup.
     dropped: D,
-    /// How many of these were logged.
+    /// How many of the dropped lines have been reported.
     reported: u64,
     reported_at: Option<Instant>,
 }
@@ -22,7 +22,8 @@ impl<W: Write, D: Fn() -> u64> Stderr<W, D> {
         Self { out, dropped, reported: 0, reported_at: None }
     }
 
-    /// The line about them goes the way of all lines: it stands where the dropped ones would stand.
+    /// The report goes through the queue like any other line, so it appears where the dropped lines would
+    /// have.
     fn report_dropped(&mut self) {
         let dropped = (self.dropped)();
         let is_recent = self.reported_at.is_some_and(|at| at.elapsed() < NOTICE_INTERVAL);
@@ -30,7 +31,7 @@ impl<W: Write, D: Fn() -> u64> Stderr<W, D> {
             return;
         }
         tracing::warn!("{} log lines dropped: stderr was not read in time", dropped - self.reported);
-        // When that line found no room either, it is said again.
+        // If the report itself was dropped, repeat it later.
         if (self.dropped)() == dropped {
             self.reported = dropped;
             self.reported_at = Some(Instant::now());

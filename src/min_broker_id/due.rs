@@ -1,4 +1,4 @@
-//! Which notices this node has to send.
+//! Decides which notices this node must send.
 
 use super::MinBrokerIdNotice;
 use raft::AppliedEntry;
@@ -9,14 +9,14 @@ use storage::command::Name;
 use storage::outcome::Event;
 use tokio::time::Instant;
 
-/// A new leader sends again what changed within this time: its predecessor may have died before it sent.
-const SEND_AGAIN_FOR: Duration = Duration::from_secs(10);
+/// A new leader resends notices up to this old, because its predecessor may have died before sending them.
+const RESEND_WINDOW: Duration = Duration::from_secs(10);
 
-/// The last notice of each broker name, as every node applies them; only the leader sends them.
+/// The latest notice for each broker name. Every node tracks them, but only the leader sends them.
 #[derive(Debug, Default)]
 pub(super) struct DueNotices {
     recent: HashMap<Name, (Instant, MinBrokerIdNotice, Sent)>,
-    led: Option<u64>,
+    leading_term: Option<u64>,
 }
 
 /// Whether this process has sent a notice.
@@ -27,12 +27,12 @@ enum Sent {
 }
 
 impl DueNotices {
-    /// An entry was applied. `leads`: this node leads. Gives the notices to send now, in order.
+    /// Records an applied entry and returns the notices to send, in order.
     pub(super) fn applied(
         &mut self,
         now: Instant,
         entry: &AppliedEntry,
-        leads: bool,
+        is_leader: bool,
     ) -> Vec<MinBrokerIdNotice> {
         let mut due = Vec::new();
         if entry.replay {
@@ -46,8 +46,8 @@ impl DueNotices {
             self.forget_old(now);
         }
         for notice in notices {
-            let sent = if leads { Sent::Yes } else { Sent::No };
-            if leads {
+            let sent = if is_leader { Sent::Yes } else { Sent::No };
+            if is_leader {
                 due.push(notice.clone());
             }
             self.recent.insert(notice.broker.clone(), (now, notice, sent));
@@ -55,12 +55,13 @@ impl DueNotices {
         due
     }
 
-    /// The leadership changed: the term that this node leads in, if it does. Gives what a new leader sends again.
-    pub(super) fn leads(&mut self, now: Instant, term: Option<u64>) -> Vec<MinBrokerIdNotice> {
+    /// Records a leadership change. `term` is `Some` while this node leads. Returns the notices that a new
+    /// leader must resend.
+    pub(super) fn leadership_changed(&mut self, now: Instant, term: Option<u64>) -> Vec<MinBrokerIdNotice> {
         self.forget_old(now);
-        let new = term.is_some() && term != self.led;
-        self.led = term;
-        if !new {
+        let is_new_leader = term.is_some() && term != self.leading_term;
+        self.leading_term = term;
+        if !is_new_leader {
             return Vec::new();
         }
         let mut due = BTreeMap::new();
@@ -74,7 +75,7 @@ impl DueNotices {
     }
 
     fn forget_old(&mut self, now: Instant) {
-        self.recent.retain(|_, (at, ..)| now < *at + SEND_AGAIN_FOR);
+        self.recent.retain(|_, (at, ..)| now < *at + RESEND_WINDOW);
     }
 }
 
@@ -123,25 +124,30 @@ mod tests {
     }
 
     #[test]
-    fn only_the_leader_sends_once_and_never_on_replay() {
-        let (mut notices, now) = (DueNotices::default(), Instant::now());
-        assert!(notices.leads(now, Some(1)).is_empty());
+    fn leader_sends_each_notice_once_and_never_on_replay() {
+        let mut notices = DueNotices::default();
+        let now = Instant::now();
+        assert!(notices.leadership_changed(now, Some(1)).is_empty());
         assert_eq!(indexes(&notices.applied(now, &entry(4, false), true)), [4]);
         assert!(notices.applied(now, &entry(5, true), true).is_empty());
-        assert!(notices.leads(now, Some(1)).is_empty());
-        assert!(notices.leads(now, None).is_empty());
-        assert!(notices.leads(now, Some(3)).is_empty(), "sent already by this process");
+        assert!(notices.leadership_changed(now, Some(1)).is_empty());
+        assert!(notices.leadership_changed(now, None).is_empty());
+        assert!(notices.leadership_changed(now, Some(3)).is_empty(), "already sent by this process");
     }
 
     #[test]
-    fn a_new_leader_sends_the_last_change_of_each_name_again() {
-        let (mut notices, now) = (DueNotices::default(), Instant::now());
+    fn new_leader_resends_the_latest_notice_per_broker_name() {
+        let mut notices = DueNotices::default();
+        let now = Instant::now();
         assert!(notices.applied(now, &entry(4, false), false).is_empty());
         assert!(notices.applied(now, &entry(6, false), false).is_empty());
-        assert_eq!(indexes(&notices.leads(now + Duration::from_secs(9), Some(2))), [6]);
-        assert!(notices.leads(now + Duration::from_secs(9), Some(2)).is_empty());
+        assert_eq!(indexes(&notices.leadership_changed(now + Duration::from_secs(9), Some(2))), [6]);
+        assert!(notices.leadership_changed(now + Duration::from_secs(9), Some(2)).is_empty());
 
         notices.applied(now, &entry(7, false), false);
-        assert!(notices.leads(now + Duration::from_secs(10), Some(3)).is_empty(), "too long ago");
+        assert!(
+            notices.leadership_changed(now + Duration::from_secs(10), Some(3)).is_empty(),
+            "outside the resend window"
+        );
     }
 }

@@ -1,7 +1,7 @@
-//! NOTIFY_MIN_BROKER_ID_CHANGE (code 905): the brokers of a name learn that the lowest broker id of it has changed.
+//! NOTIFY_MIN_BROKER_ID_CHANGE (code 905): notifies the brokers of a group when its lowest broker id changes.
 //!
-//! Every node follows the applied entries and knows which notices are [`due`]; the leader alone hands them to the
-//! [`sender`].
+//! Every node follows the applied entries and tracks which notices are [`due`]. Only the leader passes them
+//! to the [`sender`].
 
 mod due;
 mod sender;
@@ -20,47 +20,48 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio::time::Instant;
 
-/// Notices that wait to be sent; more are dropped, with a warning.
+/// Capacity of the notice queue. Further notices are dropped with a warning.
 const WAITING_MAX: usize = 1_024;
 
-/// A notice to send: one request to each of `targets`, side by side, oneway.
+/// A notice, sent concurrently to each of `targets` as a oneway request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MinBrokerIdNotice {
-    /// Entry and place of the change.
+    /// Log position of the change.
     pub at: Position,
     /// Broker name.
     pub broker: Name,
-    /// The lowest id now.
+    /// The new lowest id.
     pub min_id: i64,
-    /// Its address.
+    /// Address of the broker with the lowest id.
     pub min_address: Name,
-    /// HA address of the newcomer, when a lower id registered.
+    /// HA address of the new broker, if the change was caused by a lower id registering.
     pub ha_address: Option<Name>,
-    /// Address that left, when the lowest id left.
+    /// Address of the removed broker, if the change was caused by the lowest id leaving.
     pub offline_address: Option<Name>,
-    /// Addresses of the brokers that must hear it.
+    /// Addresses of the brokers to notify.
     pub targets: Vec<Name>,
 }
 
-/// Notices by what became of them, for metrics.
+/// Notice counts by outcome, for metrics.
 #[derive(Debug, Default)]
 pub struct NoticeCounters {
-    /// Given to the sender.
+    /// Passed to the sender.
     pub due: Counter,
-    /// Written to the socket of the broker.
+    /// Written to the broker's socket.
     pub sent: Counter,
-    /// Not sent: no connection, or the broker did not take the notice in time.
+    /// Not sent, because the connection failed or the send timed out.
     pub failed: Counter,
 }
 
-/// Follows the entries that a node applies from now on. Gives the notices that it has to send, while the future runs;
-/// that ends with the node. When the receiver is slow, notices are dropped and the log says so.
+/// Subscribes to the entries that `node` applies. Returns a receiver of the notices to send, and a future
+/// that produces them until the node stops. If the receiver falls behind, notices are dropped with a warning.
 pub fn follow(
     node: &Node,
     counters: Arc<NoticeCounters>,
 ) -> (mpsc::Receiver<MinBrokerIdNotice>, impl Future<Output = ()> + Send + use<>) {
     let (outbox, notices) = mpsc::channel(WAITING_MAX);
-    let (mut entries, mut leadership) = (node.entries(), node.leadership());
+    let mut entries = node.entries();
+    let mut leadership = node.leadership();
     leadership.mark_changed();
     let outbox = Outbox { outbox, counters, warnings: WarnLimit::new() };
     let following = async move {
@@ -69,19 +70,19 @@ pub fn follow(
             tokio::select! {
                 biased;
                 changed = leadership.changed() => {
-                    let now = *leadership.borrow_and_update();
+                    let state = *leadership.borrow_and_update();
                     if changed.is_err() {
                         return;
                     }
-                    outbox.put(due.leads(Instant::now(), now.leading.then_some(now.term)));
+                    outbox.put(due.leadership_changed(Instant::now(), state.leading.then_some(state.term)));
                 }
                 entry = entries.recv() => match entry {
                     Ok(entry) => {
-                        let leads = leadership.borrow().leading;
-                        outbox.put(due.applied(Instant::now(), &entry, leads));
+                        let is_leader = leadership.borrow().leading;
+                        outbox.put(due.applied(Instant::now(), &entry, is_leader));
                     }
                     Err(RecvError::Lagged(missed)) => {
-                        tracing::warn!("{missed} entries were applied unseen: no min-broker-id notices go out for them");
+                        tracing::warn!("missed {missed} applied entries; their min-broker-id notices will not be sent");
                     }
                     Err(RecvError::Closed) => return,
                 },
@@ -91,7 +92,7 @@ pub fn follow(
     (notices, following)
 }
 
-/// Towards the sender.
+/// The queue that feeds the sender.
 struct Outbox {
     outbox: mpsc::Sender<MinBrokerIdNotice>,
     counters: Arc<NoticeCounters>,
@@ -105,7 +106,7 @@ impl Outbox {
                 Ok(()) => self.counters.due.add_one(),
                 Err(TrySendError::Full(notice)) => {
                     if let Some(held_back) = self.warnings.allow() {
-                        tracing::warn!(broker = %notice.broker, held_back, "min-broker-id notice dropped: too many wait");
+                        tracing::warn!(broker = %notice.broker, held_back, "min-broker-id notice dropped: the queue is full");
                     }
                 }
                 Err(TrySendError::Closed(_)) => {}

@@ -1,4 +1,4 @@
-//! Sends notices to brokers, over a connection of its own to each.
+//! Sends notices to brokers, opening a separate connection for each.
 
 use super::{MinBrokerIdNotice, NoticeCounters};
 use crate::credentials::{Current, tls};
@@ -15,52 +15,53 @@ use storage::command::Name;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{Semaphore, mpsc};
 
-/// Time limit of a connect, and of a send.
+/// Timeout for connecting, and again for sending.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The addresses with a send in progress, each with the newest notice that waits behind it. So an unreachable broker
-/// takes one permit, however often its broker name changes.
+/// The addresses with a send in progress, each with the newest notice queued behind it. This limits an
+/// unreachable broker to one permit, no matter how often its group changes.
 #[derive(Debug, Default)]
 struct PendingSends(Mutex<HashMap<Name, Option<Bytes>>>);
 
 impl PendingSends {
-    fn begin(&self, target: &Name, frame: &Bytes) -> Begin {
-        let mut all = self.all();
-        match all.get_mut(target) {
-            Some(next) => Begin::Queued { replaced: next.replace(frame.clone()).is_some() },
+    fn begin(&self, target: &Name, frame: &Bytes) -> SendDecision {
+        let mut by_target = self.lock();
+        match by_target.get_mut(target) {
+            Some(next) => SendDecision::Queued { replaced: next.replace(frame.clone()).is_some() },
             None => {
-                all.insert(Name::clone(target), None);
-                Begin::Send
+                by_target.insert(Name::clone(target), None);
+                SendDecision::Send
             }
         }
     }
 
-    /// The notice that waited behind a send that has ended.
+    /// Called when a send has finished. Returns the notice queued behind it, if any.
     fn next(&self, target: &Name) -> Option<Bytes> {
-        let mut all = self.all();
-        let next = all.get_mut(target).and_then(Option::take);
+        let mut by_target = self.lock();
+        let next = by_target.get_mut(target).and_then(Option::take);
         if next.is_none() {
-            all.remove(target);
+            by_target.remove(target);
         }
         next
     }
 
-    fn all(&self) -> MutexGuard<'_, HashMap<Name, Option<Bytes>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Name, Option<Bytes>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What to do with a notice.
-enum Begin {
+/// Whether a notice can be sent immediately.
+enum SendDecision {
     Send,
-    /// It waits behind the send in progress, perhaps in place of an older one.
+    /// Queued behind the send in progress, possibly replacing an older notice.
     Queued {
         replaced: bool,
     },
 }
 
-/// Sends each notice to its targets, to so many at one time, until the sender is dropped. An unreachable broker delays no other,
-/// and this node does not try it again: the broker learns of the change with the reply to its next registration.
+/// Sends each notice to its targets, at most `concurrent_max` at a time, until the channel closes. An
+/// unreachable broker does not delay the others. Failed sends are not retried, because the broker learns of
+/// the change from the response to its next registration.
 pub async fn send_all(
     mut notices: mpsc::Receiver<MinBrokerIdNotice>,
     serialization: Serialization,
@@ -75,15 +76,18 @@ pub async fn send_all(
     while let Some(notice) = notices.recv().await {
         opaque += 1;
         let frame = frame(&notice, opaque, serialization);
-        let (broker, targets) = (&notice.broker, notice.targets.len());
+        let broker = &notice.broker;
+        let targets = notice.targets.len();
         tracing::debug!(%broker, min_id = notice.min_id, targets, "min-broker-id notice");
         for target in &notice.targets {
-            if let Begin::Queued { replaced } = sender.pending.begin(target, &frame) {
+            if let SendDecision::Queued { replaced } = sender.pending.begin(target, &frame) {
                 sender.counters.failed.add(u64::from(replaced));
                 continue;
             }
             let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-            let (sender, target, frame) = (Arc::clone(&sender), Name::clone(target), frame.clone());
+            let sender = Arc::clone(&sender);
+            let target = Name::clone(target);
+            let frame = frame.clone();
             tokio::spawn(async move {
                 let _permit = permit;
                 sender.send(&target, frame).await;
@@ -92,7 +96,7 @@ pub async fn send_all(
     }
 }
 
-/// What all sends share.
+/// State shared by all send tasks.
 struct Sender {
     tls: Option<Current<ClientConfig>>,
     counters: Arc<NoticeCounters>,
@@ -101,7 +105,7 @@ struct Sender {
 }
 
 impl Sender {
-    /// Sends a notice to one broker, and then the notices that waited behind it.
+    /// Sends a notice to one broker, followed by any that were queued behind it.
     async fn send(&self, target: &Name, first: Bytes) {
         let mut next = Some(first);
         while let Some(frame) = next {
@@ -110,7 +114,7 @@ impl Sender {
                 Err(error) => {
                     self.counters.failed.add_one();
                     if let Some(held_back) = self.warnings.allow() {
-                        tracing::warn!(%target, %error, held_back, "a min-broker-id notice could not be sent");
+                        tracing::warn!(%target, %error, held_back, "failed to send a min-broker-id notice");
                     }
                 }
             }
@@ -143,7 +147,8 @@ async fn send(target: &str, frame: &[u8], tls: Option<Arc<ClientConfig>>) -> io:
     if !is_encrypted {
         return Ok(());
     }
-    // TLS 1.3 refuses a client's certificate only now. And a close with unread bytes would reset the connection.
+    // With TLS 1.3, a rejected client certificate is only reported at this point. Also, closing with unread
+    // data would reset the connection.
     match tokio::time::timeout(STEP_TIMEOUT, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await {
         Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => Err(error),
         _ => Ok(()),
@@ -170,7 +175,7 @@ mod tests {
         }
     }
 
-    /// A port of every loopback address on which connections are neither taken nor refused.
+    /// Opens a port on all loopback addresses where connections are neither accepted nor refused.
     async fn black_hole() -> (u16, TcpListener, Vec<TcpStream>) {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("0.0.0.0:0".parse().unwrap()).unwrap();
@@ -185,31 +190,37 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn hundreds_of_black_holes_delay_no_other_broker_and_take_one_permit_each() {
-        // While a socket is awaited, the paused clock jumps to the next timer. Keep one near.
+    async fn unreachable_brokers_use_one_permit_each_and_delay_no_others() {
+        // The paused clock jumps to the next timer while a socket is awaited, so always keep one close.
         tokio::spawn(async {
             loop {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         });
         let (port, _listener, _waiting) = black_hole().await;
-        let begun = Instant::now();
+        let started = Instant::now();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (to, notices) = mpsc::channel(16);
+        let (queue, notices) = mpsc::channel(16);
         let counters = Arc::new(NoticeCounters::default());
         let sending =
             tokio::spawn(send_all(notices, Serialization::Json, None, 1_024, Arc::clone(&counters)));
         let holes: Vec<_> =
             (0..300).map(|n| format!("127.0.{}.{}:{port}", 1 + n / 200, 1 + n % 200)).collect();
         for _ in 0..4 {
-            to.send(notice(holes.clone())).await.unwrap();
+            queue.send(notice(holes.clone())).await.unwrap();
         }
-        to.send(notice(vec![listener.local_addr().unwrap().to_string()])).await.unwrap();
-        let (mut stream, _) =
-            timeout(STEP_TIMEOUT * 2, listener.accept()).await.expect("no notice in time").unwrap();
+        queue.send(notice(vec![listener.local_addr().unwrap().to_string()])).await.unwrap();
+        let (mut stream, _) = timeout(STEP_TIMEOUT * 2, listener.accept())
+            .await
+            .expect("timed out waiting for the notice")
+            .unwrap();
         assert!(stream.read_u32().await.unwrap() > 0);
-        assert!(begun.elapsed() < STEP_TIMEOUT, "no other had ended: {:?}", begun.elapsed());
-        assert_eq!(counters.failed.get(), 600, "the newest waits behind the first, instead of two others");
+        assert!(
+            started.elapsed() < STEP_TIMEOUT,
+            "the notice waited for another send to time out: {:?}",
+            started.elapsed()
+        );
+        assert_eq!(counters.failed.get(), 600, "two queued notices per broker should have been replaced");
         sending.abort();
     }
 }

@@ -1,10 +1,10 @@
-//! The two JSON dialects that Java's name server writes.
+//! The two JSON dialects that Java's nameserver writes.
 
-/// How a body is written.
+/// The JSON dialect of a response body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum JsonStyle {
-    /// Standard JSON, for clients since 4.9.4: integer keys quoted, text beyond ASCII escaped.
+    /// Standard JSON, for clients since 4.9.4: integer keys are quoted and non-ASCII characters are escaped.
     Standard,
-    /// The old style: integer keys unquoted, UTF-8.
+    /// The legacy style: integer keys are unquoted and strings are raw UTF-8.
     Old,
 }

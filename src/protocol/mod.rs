@@ -1,13 +1,14 @@
-//! [`RemotingCommand`](crate::wire::RemotingCommand) ⇄ [`Request`] and [`Reply`], and the JSON bodies exactly as Java
-//! writes them. Pure; knows no socket, no clock and no Raft.
+//! Converts between [`RemotingCommand`](crate::wire::RemotingCommand) and [`Request`] or [`Reply`], and
+//! encodes JSON bodies exactly as Java does. This module is pure: no sockets, clocks or Raft.
 //!
-//! - [`Request::parse`] reads a command once, at the edge, or returns the [`Reply`] that refuses it.
-//! - [`registration`] has the stages of REGISTER_BROKER: header, checksum, body digest, and only then the body.
-//! - [`body`] writes the bodies of responses from the tables, in name order; [`notice`] writes the min-broker-id
-//!   notice.
-//! - [`properties`] reads and writes the text of codes 318 and 319.
-//! - `name_limits` refuses names and values that are longer than any that a deployment has.
-//! - [`remarks`] holds the texts beside the result codes, as Java gives them.
+//! - [`Request::parse`] parses a command once, at the edge, or returns the [`Reply`] that rejects it.
+//! - [`registration`] parses REGISTER_BROKER in stages: header, checksum, body digest, and only then the
+//!   body.
+//! - [`body`] encodes response bodies from the tables, sorted by name.
+//! - [`notice`] builds the min-broker-id notice.
+//! - [`properties`] reads and writes the properties format of codes 318 and 319.
+//! - `name_limits` rejects names and values that are longer than any real deployment uses.
+//! - [`remarks`] holds the messages that accompany result codes, worded as in Java.
 
 pub mod body;
 pub mod notice;

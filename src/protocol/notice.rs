@@ -1,10 +1,10 @@
-//! The min-broker-id notice: the one request that a nameserver sends to brokers.
+//! The min-broker-id notice, the only request that a nameserver sends to brokers.
 
 use crate::wire::RemotingCommand;
 use crate::wire::codes::request::NOTIFY_MIN_BROKER_ID_CHANGE;
 
-/// The notice that the lowest id of a broker name has changed (code 905, oneway). It carries `ha_address` when a lower
-/// id registered, and `offline_address` when the broker with the lowest id is gone.
+/// Builds the oneway notice (code 905) that the lowest id in a broker group has changed. `ha_address` is set
+/// when a lower id has registered, and `offline_address` when the broker with the lowest id has been removed.
 #[must_use]
 pub fn min_broker_id_changed(
     opaque: i32,

@@ -1,4 +1,4 @@
-//! Java's properties text: codes 318 and 319, and configuration files.
+//! Java's properties format, used by codes 318 and 319 and by configuration files.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -6,16 +6,16 @@ use std::iter::Peekable;
 use std::str::Chars;
 use storage::command::Name;
 
-/// The text is no properties text.
+/// The input is not in valid properties format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a broken unicode escape")]
+#[error("invalid unicode escape")]
 pub struct BadProperties;
 
-/// Parses a text into keys and values, sorted by key; of several with one key the last counts. Comments, continued
-/// lines, escapes and the separators `=`, `:` and white space are those of `java.util.Properties`; the text is UTF-8.
+/// Parses UTF-8 input into key-value pairs, sorted by key. The last occurrence of a key wins. Comments,
+/// continuation lines, escapes and separators (`=`, `:` and whitespace) follow `java.util.Properties`.
 ///
 /// # Errors
-/// A unicode escape is broken. Every other text is valid.
+/// A unicode escape is malformed. All other input is valid.
 pub fn parse(text: &[u8]) -> Result<Vec<(Name, Name)>, BadProperties> {
     let text = String::from_utf8_lossy(text);
     let mut entries = BTreeMap::new();
@@ -34,8 +34,8 @@ pub fn parse(text: &[u8]) -> Result<Vec<(Name, Name)>, BadProperties> {
     Ok(entries.into_iter().collect())
 }
 
-/// Writes `key=value` lines in the given order. Unlike Java's answer to code 319, values are escaped where they would not
-/// read back as they are: a line break would forge further lines.
+/// Writes `key=value` lines in the given order. Unlike Java's response to code 319, this escapes values that
+/// would not round-trip, because a line break could forge additional entries.
 pub fn write<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Bytes {
     let mut text = String::new();
     for (key, value) in entries {
@@ -53,7 +53,7 @@ pub fn write<'a>(entries: impl IntoIterator<Item = (&'a str, &'a str)>) -> Bytes
     Bytes::from(text)
 }
 
-/// A key and its value, up to the end of the logical line.
+/// Reads a key and its value, up to the end of the logical line.
 fn entry(rest: &mut Peekable<Chars<'_>>) -> Result<(String, String), BadProperties> {
     let key = token(rest, |c| is_space(c) || matches!(c, '=' | ':'))?;
     skip_blank(rest);
@@ -64,7 +64,7 @@ fn entry(rest: &mut Peekable<Chars<'_>>) -> Result<(String, String), BadProperti
     Ok((key, value))
 }
 
-/// Characters up to the end of the logical line or to a character that `ends` the token, with escapes resolved.
+/// Reads and unescapes a token, up to the end of the logical line or the first character that matches `ends`.
 fn token(rest: &mut Peekable<Chars<'_>>, ends: impl Fn(char) -> bool) -> Result<String, BadProperties> {
     let mut token = String::new();
     while let Some(character) = rest.next_if(|c| !is_line_end(*c) && !ends(*c)) {
@@ -86,7 +86,7 @@ fn token(rest: &mut Peekable<Chars<'_>>, ends: impl Fn(char) -> bool) -> Result<
     Ok(token)
 }
 
-/// Blanks, and the ends of lines that are continued.
+/// Skips whitespace and line continuations.
 fn skip_blank(rest: &mut Peekable<Chars<'_>>) {
     loop {
         skip_while(rest, is_space);
@@ -104,7 +104,7 @@ fn skip_blank(rest: &mut Peekable<Chars<'_>>) {
     }
 }
 
-/// Called after a backslash and the end of a line: skips the leading blanks of the next line.
+/// Skips the leading whitespace of a continuation line. `end` is the line terminator after the backslash.
 fn continue_line(end: char, rest: &mut Peekable<Chars<'_>>) {
     if end == '\r' {
         rest.next_if_eq(&'\n');
@@ -112,7 +112,7 @@ fn continue_line(end: char, rest: &mut Peekable<Chars<'_>>) {
     skip_while(rest, is_space);
 }
 
-/// Reads four hexadecimal digits, and the second half of a surrogate pair if they are the first half.
+/// Reads the four hex digits of a unicode escape, and the low surrogate that follows a high one.
 fn unicode(rest: &mut Peekable<Chars<'_>>) -> Result<char, BadProperties> {
     let first = hex(rest)?;
     if !(0xD800..0xDC00).contains(&first) {

@@ -1,4 +1,4 @@
-//! Requests: one variant per request code.
+//! Typed requests, with one variant per request code.
 
 use super::registration::{self, RegistrationHeader};
 use super::{JsonStyle, Reply, name_limits, properties, remarks};
@@ -6,126 +6,127 @@ use crate::wire::RemotingCommand;
 use crate::wire::codes::request as code;
 use storage::command::{DataVersion, Name, QueueConfig};
 
-/// A request with its parsed header. Texts are borrowed from the command.
+/// A parsed request. Strings are borrowed from the command.
 ///
-/// A header field that is missing, null, or not a number where one is expected is `None`; the handler decides what that
-/// means. [`Request::parse`] refuses requests that cannot do without the field.
+/// A header field that is missing, null or not a valid number is `None`, and the handler decides what that
+/// means. [`Request::parse`] rejects requests that lack a required field.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request<'a> {
-    /// 100.
+    /// Code 100.
     PutKv(PutKv<'a>),
-    /// 101.
+    /// Code 101.
     GetKv(GetKv<'a>),
-    /// 102.
+    /// Code 102.
     DeleteKv(DeleteKv<'a>),
-    /// 219: a namespace.
+    /// Code 219, with the namespace.
     ListKv(Option<&'a str>),
-    /// 103, owned, since it outlives the command. Its body is parsed later: see [`super::registration`].
+    /// Code 103. Owned, because it outlives the command. The body is parsed later; see
+    /// [`super::registration`].
     RegisterBroker(RegistrationHeader),
-    /// 104.
+    /// Code 104.
     UnregisterBroker(UnregisterBroker<'a>),
-    /// 904.
+    /// Code 904.
     BrokerHeartbeat(BrokerHeartbeat<'a>),
-    /// 322. Also a heartbeat.
+    /// Code 322. Also counts as a heartbeat.
     QueryDataVersion(QueryDataVersion<'a>),
-    /// 901.
+    /// Code 901.
     GetMemberGroup(GetMemberGroup<'a>),
-    /// 105.
+    /// Code 105.
     GetRoute(GetRoute<'a>),
-    /// 106.
+    /// Code 106.
     GetClusterInfo,
-    /// 205: a broker name (unknown or missing: no topic).
+    /// Code 205, with the broker name. An unknown or missing name affects no topics.
     WipeWritePermission(Option<&'a str>),
-    /// 327: a broker name (unknown or missing: no topic).
+    /// Code 327, with the broker name. An unknown or missing name affects no topics.
     AddWritePermission(Option<&'a str>),
-    /// 206, 311, 312, 313.
+    /// Codes 206, 311, 312 and 313.
     ListTopics(TopicFilter),
-    /// 224: a cluster (unknown or missing: no topic).
+    /// Code 224, with the cluster name. An unknown or missing cluster has no topics.
     ListClusterTopics(Option<&'a str>),
-    /// 304.
+    /// Code 304.
     ListSystemTopics,
-    /// 216.
+    /// Code 216.
     DeleteTopic(DeleteTopic<'a>),
-    /// 217.
+    /// Code 217.
     RegisterTopic(RegisterTopic<'a>),
-    /// 318: keys and texts, sorted by key, no key twice. Not yet checked against any list of keys.
+    /// Code 318, with key-value pairs that are sorted and unique by key. The keys are not yet validated.
     UpdateConfig(Vec<(Name, Name)>),
-    /// 319.
+    /// Code 319.
     GetConfig,
-    /// Anything else.
+    /// Any other code.
     Unsupported(i32),
 }
 
 /// Sets a KV entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PutKv<'a> {
-    /// Namespace.
+    /// The namespace of the entry.
     pub namespace: &'a str,
-    /// Key.
+    /// The key within the namespace.
     pub key: &'a str,
-    /// Value.
+    /// The new value; `None` for null.
     pub value: Option<&'a str>,
 }
 
 /// Gets a KV entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GetKv<'a> {
-    /// Namespace.
+    /// The namespace of the entry.
     pub namespace: Option<&'a str>,
-    /// Key.
+    /// The key within the namespace.
     pub key: Option<&'a str>,
 }
 
-/// Deletes a KV entry; success whatever is missing.
+/// Deletes a KV entry. Succeeds even if the entry or a field is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeleteKv<'a> {
-    /// Namespace.
+    /// The namespace of the entry.
     pub namespace: Option<&'a str>,
-    /// Key.
+    /// The key within the namespace.
     pub key: Option<&'a str>,
 }
 
-/// Removes a broker; success whatever is missing.
+/// Removes a broker. Succeeds even if the broker or a field is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UnregisterBroker<'a> {
-    /// Cluster.
+    /// Cluster name.
     pub cluster: Option<&'a str>,
     /// Broker name.
     pub broker: Option<&'a str>,
-    /// Address.
+    /// Broker address.
     pub address: Option<&'a str>,
-    /// Broker id. Broker name and address decide; the id does not.
+    /// Broker id. The broker is identified by its name and address, not by this id.
     pub id: Option<i64>,
 }
 
-/// A broker's heartbeat. Cluster and address identify the broker; the rest of the header is not used.
+/// A broker heartbeat. The cluster name and address identify the broker; other header fields are ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BrokerHeartbeat<'a> {
-    /// Cluster.
+    /// Cluster name.
     pub cluster: &'a str,
-    /// Address.
+    /// Broker address.
     pub address: &'a str,
 }
 
-/// Asks whether the table has the topics of a broker.
+/// Asks whether the nameserver's copy of a broker's topics is up to date.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QueryDataVersion<'a> {
-    /// Cluster.
+    /// Cluster name.
     pub cluster: &'a str,
-    /// Address.
+    /// Broker address.
     pub address: &'a str,
-    /// Broker name; if the broker is registered under another, the reply is "changed".
+    /// Broker name. If it differs from the registered one, the reply is "changed".
     pub broker: Option<&'a str>,
-    /// Broker id; likewise.
+    /// Broker id. If it differs from the registered one, the reply is "changed".
     pub id: Option<i64>,
-    /// The version that the broker has; without one the reply is "changed".
+    /// The broker's data version. If it is missing, the reply is "changed".
     pub data_version: Option<DataVersion>,
 }
 
-/// Gets ids and addresses of a broker name.
+/// Gets the ids and addresses in a broker group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GetMemberGroup<'a> {
-    /// Cluster: only echoed.
+    /// Cluster name, which is only echoed in the response.
     pub cluster: Option<&'a str>,
     /// Broker name.
     pub broker: Option<&'a str>,
@@ -134,50 +135,50 @@ pub struct GetMemberGroup<'a> {
 /// Looks up the route of a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GetRoute<'a> {
-    /// Topic.
+    /// Topic name.
     pub topic: Option<&'a str>,
-    /// How the body is to be written. (A route that is filtered by zone has the old style in any case.)
+    /// The JSON dialect of the response. A zone-filtered route always uses the old style.
     pub style: JsonStyle,
-    /// Return only brokers of this zone, and broker names without a master.
+    /// Restricts the route to brokers in this zone and to broker groups without a master.
     pub zone: Option<&'a str>,
 }
 
 /// Which topics to list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TopicFilter {
-    /// 206: all.
+    /// Code 206: all topics.
     All,
-    /// 311: of units.
+    /// Code 311: unit topics.
     Unit,
-    /// 312: with unit subscriptions.
+    /// Code 312: topics with unit subscriptions.
     UnitSubscription,
-    /// 313: with unit subscriptions, and not of a unit.
+    /// Code 313: non-unit topics with unit subscriptions.
     UnitSubscriptionOnly,
 }
 
-/// Deletes a topic; success whatever is missing.
+/// Deletes a topic. Succeeds even if the topic or a field is missing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeleteTopic<'a> {
-    /// Topic.
+    /// Topic name.
     pub topic: Option<&'a str>,
-    /// Only on the brokers of this cluster; never empty.
+    /// Restricts the deletion to the brokers of this cluster. Never an empty string.
     pub cluster: Option<&'a str>,
 }
 
 /// Registers one topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisterTopic<'a> {
-    /// Topic; a request without one succeeds and does nothing.
+    /// Topic name. A request without one succeeds and does nothing.
     pub topic: Option<&'a str>,
-    /// Queues per broker name, in the order of the request.
+    /// Queues per broker name, in request order.
     pub queues: Vec<(Name, QueueConfig)>,
 }
 
 impl<'a> Request<'a> {
-    /// Parses a command's header and, but for registrations, its body.
+    /// Parses a command's header and, except for registrations, its body.
     ///
     /// # Errors
-    /// The reply that says what is missing or unreadable.
+    /// Returns the reply to send if a required field is missing or the request is malformed.
     pub fn parse(command: &'a RemotingCommand) -> Result<Self, Reply> {
         let field = |key| command.field(key);
         Ok(match command.code {
@@ -245,7 +246,8 @@ fn put_kv(command: &RemotingCommand) -> Result<PutKv<'_>, Reply> {
 }
 
 fn register_topic(command: &RemotingCommand) -> Result<RegisterTopic<'_>, Reply> {
-    let (topic, queues) = (command.field("topic"), registration::parse_queues(&command.body)?);
+    let topic = command.field("topic");
+    let queues = registration::parse_queues(&command.body)?;
     name_limits::check_topic(topic, &queues)?;
     Ok(RegisterTopic { topic, queues })
 }
@@ -255,7 +257,7 @@ fn update_config(command: &RemotingCommand) -> Result<Vec<(Name, Name)>, Reply> 
     properties::parse(&command.body).map_err(|_| Reply::error(remarks::BAD_PROPERTIES))
 }
 
-/// Version of the client from which routes are standard JSON (5.x calls it 4.9.4).
+/// The first client version that receives routes as standard JSON (5.x labels it 4.9.4).
 const STANDARD_JSON_SINCE: i32 = 401;
 
 fn get_route(command: &RemotingCommand) -> GetRoute<'_> {

@@ -4,7 +4,8 @@ fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
     text.encode_utf16().flat_map(bytes).collect()
 }
 
-/// A file of at least two lines, in each form that an editor, a shell or a paste produces. All must mean the same.
+/// Returns `clean`, which must have at least two lines, in every form that an editor, a shell or a paste may
+/// produce. All forms must parse the same.
 pub(crate) fn saved_forms(clean: &str) -> Vec<(&'static str, Vec<u8>)> {
     let crlf = clean.replace('\n', "\r\n");
     let each_line = |before: &str, after: &str| -> Vec<u8> {
@@ -49,21 +50,21 @@ pub(crate) fn saved_forms(clean: &str) -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// The same, and with a leading comment in UTF-8, UTF-16 and GBK.
+/// Like [`saved_forms`], plus forms with a leading comment in UTF-8, UTF-16 and GBK.
 pub(crate) fn saved_forms_with_comments(clean: &str) -> Vec<(&'static str, Vec<u8>)> {
-    // The UTF-16 form of the last character has the byte of a newline.
+    // In UTF-16, the last character contains a newline byte.
     let commented = format!("# 注释 线上\n{clean}");
     let mut forms = saved_forms(clean);
     forms.push(("UTF-16 comment", utf16(&format!("\u{feff}{commented}"), u16::to_le_bytes)));
     forms.push(("UTF-8 comment", commented.into()));
     forms.push(("full-width comment", format!("＃ 注释\n{clean}").into()));
-    // The last character ends with the byte of a backslash.
+    // The last character ends with a backslash byte.
     forms.push(("GBK comment", [b"# \xd7\xa2\xca\xcd \xd5\x5c\r\n", clean.as_bytes()].concat()));
     forms
 }
 
 #[test]
-fn every_form_has_the_same_lines() {
+fn all_saved_forms_yield_the_same_lines() {
     for (form, bytes) in saved_forms_with_comments("first=1\nsecond=2\n") {
         let mut lines = lines(&bytes);
         lines.retain(|line| !line.is_comment() && !line.trimmed().is_empty());
@@ -79,7 +80,7 @@ fn binary_lines_keep_their_bytes() {
 }
 
 #[test]
-fn appended_text_has_the_encoding_of_the_file() {
+fn appended_text_matches_the_file_encoding() {
     for (form, bytes) in saved_forms("a\nb\n") {
         let lines = lines(&[bytes.clone(), encode_like(&bytes, "\nlast\n")].concat());
         assert!(lines.iter().any(|line| line.trimmed() == b"last"), "{form}");
@@ -89,14 +90,14 @@ fn appended_text_has_the_encoding_of_the_file() {
 #[test]
 fn comments_and_quotes_are_recognized() {
     for value in ["a # b", "a\t#b", "a // b", "\"a\"", "' a '", "“a”", "\"a\" # b"] {
-        assert_eq!((undecorated(value), oddity(value).is_some()), ("a", true), "{value}");
+        assert_eq!((undecorated(value), suspicious_content(value).is_some()), ("a", true), "{value}");
     }
     for value in ["", "a#b", "http://a", "//a", "a\"b\"", "\"", "a b", "路径"] {
-        assert_eq!((undecorated(value), oddity(value)), (value, None));
+        assert_eq!((undecorated(value), suspicious_content(value)), (value, None));
     }
 }
 
 #[test]
-fn an_endless_file_is_refused() {
-    assert!(read_bounded(io::repeat(0), 8).unwrap_err().to_string().contains("more than 8 bytes"));
+fn endless_file_is_rejected() {
+    assert!(read_bounded(io::repeat(0), 8).unwrap_err().to_string().contains("larger than 8 bytes"));
 }

@@ -1,4 +1,4 @@
-//! Request codes and results, by RocketMQ's numbers.
+//! RocketMQ's request and result codes.
 
 /// Request codes.
 pub mod request {
@@ -16,7 +16,7 @@ pub mod request {
     pub const GET_ROUTEINFO_BY_TOPIC: i32 = 105;
     /// Lists all brokers and clusters.
     pub const GET_BROKER_CLUSTER_INFO: i32 = 106;
-    /// Takes write permission from all topics of a broker name.
+    /// Revokes write permission from all topics of a broker group.
     pub const WIPE_WRITE_PERM_OF_BROKER: i32 = 205;
     /// Lists all topics.
     pub const GET_ALL_TOPIC_LIST_FROM_NAMESERVER: i32 = 206;
@@ -28,41 +28,41 @@ pub mod request {
     pub const GET_KVLIST_BY_NAMESPACE: i32 = 219;
     /// Lists the topics of a cluster.
     pub const GET_TOPICS_BY_CLUSTER: i32 = 224;
-    /// Lists the names of clusters and brokers, which are topics too.
+    /// Lists cluster and broker names, which are also system topics.
     pub const GET_SYSTEM_TOPIC_LIST_FROM_NS: i32 = 304;
-    /// Lists the topics of units.
+    /// Lists unit topics.
     pub const GET_UNIT_TOPIC_LIST: i32 = 311;
     /// Lists the topics with unit subscriptions.
     pub const GET_HAS_UNIT_SUB_TOPIC_LIST: i32 = 312;
-    /// Lists the topics with unit subscriptions that are not of a unit.
+    /// Lists non-unit topics with unit subscriptions.
     pub const GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST: i32 = 313;
     /// Changes settings.
     pub const UPDATE_NAMESRV_CONFIG: i32 = 318;
     /// Lists all settings.
     pub const GET_NAMESRV_CONFIG: i32 = 319;
-    /// Asks whether the table has the topics of a broker.
+    /// Asks whether the nameserver's copy of a broker's topics is up to date.
     pub const QUERY_DATA_VERSION: i32 = 322;
-    /// Gives write permission to all topics of a broker name.
+    /// Grants write permission to all topics of a broker group.
     pub const ADD_WRITE_PERM_OF_BROKER: i32 = 327;
-    /// Gets ids and addresses of a broker name.
+    /// Gets the ids and addresses in a broker group.
     pub const GET_BROKER_MEMBER_GROUP: i32 = 901;
-    /// A heartbeat of a broker.
+    /// Reports that a broker is alive.
     pub const BROKER_HEARTBEAT: i32 = 904;
-    /// Sent to brokers: the lowest id of their name changed.
+    /// Notifies brokers that the lowest id in their group has changed.
     pub const NOTIFY_MIN_BROKER_ID_CHANGE: i32 = 905;
 }
 
 /// Result codes.
 pub mod result {
-    /// Success.
+    /// The request succeeded.
     pub const SUCCESS: i32 = 0;
-    /// Refused or failed; the remark says why.
+    /// The request was rejected or failed; the remark gives the reason.
     pub const SYSTEM_ERROR: i32 = 1;
-    /// Overloaded: a limit is reached.
+    /// The server is overloaded: a limit has been reached.
     pub const SYSTEM_BUSY: i32 = 2;
     /// Unknown request code.
     pub const REQUEST_CODE_NOT_SUPPORTED: i32 = 3;
-    /// Not allowed.
+    /// The client is not allowed to make this request.
     pub const NO_PERMISSION: i32 = 16;
     /// No such topic.
     pub const TOPIC_NOT_EXIST: i32 = 17;

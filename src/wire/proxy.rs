@@ -2,13 +2,11 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-/// Signature of version 2.
 const V2_SIGNATURE: [u8; 12] = *b"\r\n\r\n\0\r\nQUIT\n";
-/// Size of the fixed part of version 2: signature, version and command, family, length.
+/// Size of the fixed part of a version 2 header: signature, version and command, family, and length.
 const V2_HEADER_BYTES: usize = 16;
-/// First bytes of version 1.
 const V1_PREFIX: &[u8] = b"PROXY ";
-/// Longest line of version 1, its end included.
+/// Maximum length of a version 1 line, including CRLF.
 const V1_MAX_BYTES: usize = 108;
 
 /// The result of parsing the first bytes of a connection.
@@ -20,17 +18,17 @@ pub(super) enum Parsed {
     Incomplete,
     /// There is a PROXY header.
     Present {
-        /// Its length, bytes.
+        /// Length of the header in bytes.
         length: usize,
-        /// Address of the peer, if the header has one.
+        /// The original client address, if the header has one.
         source: Option<SocketAddr>,
     },
 }
 
-/// Parses the first bytes of a connection: 12 or more.
+/// Parses the start of a connection. `bytes` must hold at least 12 bytes.
 ///
 /// # Errors
-/// The bytes begin like a PROXY header and do not parse.
+/// The input starts like a PROXY header but is malformed.
 pub(super) fn parse(bytes: &[u8]) -> Result<Parsed, &'static str> {
     if bytes.starts_with(&V2_SIGNATURE) {
         parse_v2(bytes)
@@ -44,20 +42,20 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Parsed, &'static str> {
 fn parse_v1(bytes: &[u8]) -> Result<Parsed, &'static str> {
     let head = bytes.get(..V1_MAX_BYTES).unwrap_or(bytes);
     let Some(end) = head.windows(2).position(|pair| pair == b"\r\n") else {
-        return if head.len() < V1_MAX_BYTES { Ok(Parsed::Incomplete) } else { Err("line without an end") };
+        return if head.len() < V1_MAX_BYTES { Ok(Parsed::Incomplete) } else { Err("line too long") };
     };
     let line = head.get(V1_PREFIX.len()..end).and_then(|line| std::str::from_utf8(line).ok());
-    let mut fields = line.ok_or("line that is no text")?.split(' ');
+    let mut fields = line.ok_or("line is not valid UTF-8")?.split(' ');
     let source = match fields.next() {
         Some("UNKNOWN") => None,
         Some("TCP4" | "TCP6") => {
-            let mut field = || fields.next().ok_or("line with too few words");
+            let mut field = || fields.next().ok_or("too few fields");
             let (address, _destination, port) = (field()?, field()?, field()?);
-            let address: IpAddr = address.parse().map_err(|_| "source that is no address")?;
-            let port: u16 = port.parse().map_err(|_| "source port that is no port")?;
+            let address: IpAddr = address.parse().map_err(|_| "invalid source address")?;
+            let port: u16 = port.parse().map_err(|_| "invalid source port")?;
             Some(SocketAddr::new(address, port))
         }
-        _ => return Err("unknown family"),
+        _ => return Err("unknown address family"),
     };
     Ok(Parsed::Present { length: end + 2, source })
 }
@@ -83,12 +81,12 @@ fn source_v2(family: u8, addresses: &[u8]) -> Result<Option<SocketAddr>, &'stati
     let (ip, port) = match family >> 4 {
         1 => (addresses.first_chunk::<4>().map(|ip| IpAddr::V4(Ipv4Addr::from(*ip))), port_at(8)),
         2 => (addresses.first_chunk::<16>().map(|ip| IpAddr::V6(Ipv6Addr::from(*ip))), port_at(32)),
-        // Unix sockets and "unspecified" have no address to show.
+        // Unix sockets and the unspecified family have no IP address.
         _ => return Ok(None),
     };
     match (ip, port) {
         (Some(ip), Some(port)) => Ok(Some(SocketAddr::new(ip, port))),
-        _ => Err("addresses cut short"),
+        _ => Err("truncated addresses"),
     }
 }
 

@@ -1,4 +1,5 @@
-//! `docs/settings.md` is written from the tables. `WRITE_DOCS=1 cargo test --lib settings_page` writes it anew.
+//! Generates `docs/settings.md` from the settings tables. Update it with
+//! `WRITE_DOCS=1 cargo test --lib settings_page`.
 
 use super::config;
 use crate::config::setting::{Group, Setting};
@@ -29,7 +30,7 @@ Every setting has an environment variable: `RAFT_NAMESRV_` and the key in upper 
 ignored, and misspelled ones cause a warning at startup. Where a table lists a flag's own variable, that one overrides both.
 ";
 
-/// A row of a table; `|` would end a cell.
+/// Formats a table row, escaping `|` so that it does not end a cell.
 fn row(cells: &[&str]) -> String {
     let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
     format!("| {} |\n", cells.join(" | "))
@@ -40,11 +41,12 @@ fn code(text: &str) -> String {
 }
 
 fn values(setting: &Setting) -> String {
-    let (form, unit) = (setting.form.describe(), setting.form.unit());
+    let form = setting.form.describe();
+    let unit = setting.form.unit();
     if unit.is_empty() { form } else { format!("{form}, {unit}") }
 }
 
-fn of_a_node(page: &mut String, defaults: &Config) {
+fn node_settings(page: &mut String, defaults: &Config) {
     page.push_str(
         "\n## Settings of a node\n\nCode 319 shows those marked with *, since Java's nameserver has them too, and \
          `configBlackList` with Java's own keys.\n",
@@ -75,7 +77,7 @@ fn aliases(page: &mut String) {
     }
 }
 
-fn of_the_cluster(page: &mut String) {
+fn cluster_settings(page: &mut String) {
     page.push_str("\n## Settings of the cluster\n\n");
     page.push_str(&row(&["key", "default", "values", "what it does"]));
     page.push_str(&row(&["---", "---", "---", "---"]));
@@ -96,23 +98,26 @@ fn without_effect(page: &mut String) {
     let replicated: Vec<String> = replicated.map(|(key, text)| format!("`{key}={text}`")).collect();
     let _ = write!(page, "{}.\n\n", replicated.join(", "));
     let _ = write!(page, "These are accepted in the file; code 319 shows them as the file has them:\n\n");
-    let of_a_node = JAVA_PATHS.iter().chain(&java_keys::UNUSED_KEYS);
-    let of_a_node: Vec<String> = of_a_node.map(|key| code(key)).collect();
-    let _ = writeln!(page, "{}.", of_a_node.join(", "));
+    let node_local = JAVA_PATHS.iter().chain(&java_keys::UNUSED_KEYS);
+    let node_local: Vec<String> = node_local.map(|key| code(key)).collect();
+    let _ = writeln!(page, "{}.", node_local.join(", "));
 }
 
 #[test]
-fn the_settings_page_has_what_the_tables_have() {
+fn settings_page_is_up_to_date() {
     let defaults = config(Flags::default(), "").unwrap();
     let mut page = INTRODUCTION.to_owned();
-    of_a_node(&mut page, &defaults);
+    node_settings(&mut page, &defaults);
     aliases(&mut page);
-    of_the_cluster(&mut page);
+    cluster_settings(&mut page);
     without_effect(&mut page);
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/settings.md");
     if std::env::var_os("WRITE_DOCS").is_some() {
         std::fs::write(&path, &page).unwrap();
     }
-    let there = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(there == page, "docs/settings.md is old: WRITE_DOCS=1 cargo test --lib settings_page");
+    let on_disk = std::fs::read_to_string(&path).unwrap_or_default();
+    assert!(
+        on_disk == page,
+        "docs/settings.md is out of date; run WRITE_DOCS=1 cargo test --lib settings_page"
+    );
 }

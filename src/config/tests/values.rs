@@ -1,18 +1,18 @@
-//! Files as people save them, and values as they type them.
+//! Tests for tolerated variations in file encoding and value syntax.
 
 use super::{config, shown};
 use crate::config::{Config, Flags, PropertiesFile, parse_replicated};
 use crate::text::{self, tests::saved_forms_with_comments};
 use std::path::Path;
 
-/// All settings as `key=value`, and the warnings.
+/// Returns all settings as `key=value`, and the warnings.
 fn outcome(config: &Config) -> (Vec<String>, &[String]) {
     let replicated = config.replicated.iter().map(|(key, value)| format!("{key}={value}"));
     (shown(config).into_iter().chain(replicated).collect(), &config.warnings)
 }
 
 #[test]
-fn every_form_of_a_file_has_the_same_settings() {
+fn file_encoding_does_not_affect_settings() {
     let clean = "aclMode=enforce\nwriteNetworks=10.0.0.0/8\norderMessageEnable=true\ndataDirectory=/d/x\n";
     let expected = config(Flags::default(), clean).unwrap();
     for (form, bytes) in saved_forms_with_comments(clean) {
@@ -37,7 +37,7 @@ fn case_and_full_width_punctuation_do_not_matter() {
 }
 
 #[test]
-fn an_ambiguous_value_is_named_with_its_line_and_its_effect() {
+fn ambiguous_value_warns_with_its_line_and_effect() {
     for (line, effect, warning) in [
         ("enableAllTopicList=true # note", "enableAllTopicList=true", "is read as enableAllTopicList=true"),
         ("orderMessageEnable=\"true\"", "orderMessageEnable=true", "is read as"),
@@ -47,8 +47,8 @@ fn an_ambiguous_value_is_named_with_its_line_and_its_effect() {
         ("aclMode='enforce' // note", "aclMode=enforce", "is read as"),
         ("listenPort=1234 # note", "listenPort=1234", "is read as"),
         ("adoptFrom=a:1;#b:2", "adoptFrom=a:1", "is read as"),
-        ("enableTopicList=ture", "enableTopicList=false", "so a new cluster gets enableTopicList=false"),
-        ("waitSecondsForService=10s", "waitSecondsForService=45", "gets waitSecondsForService=45"),
+        ("enableTopicList=ture", "enableTopicList=false", "so a new cluster would use enableTopicList=false"),
+        ("waitSecondsForService=10s", "waitSecondsForService=45", "would use waitSecondsForService=45"),
         ("dataDirectory=/d # note", "dataDirectory=/d # note", "includes quotes or an inline comment"),
         ("dataDirectory=C:\\temp", "dataDirectory=C:\temp", "includes an invisible character"),
         ("tls.protocols= # default", "tls.protocols=", "includes quotes or an inline comment"),
@@ -65,7 +65,7 @@ fn an_ambiguous_value_is_named_with_its_line_and_its_effect() {
 }
 
 #[test]
-fn a_list_that_is_commented_out_does_not_allow_everyone() {
+fn commented_out_network_list_does_not_allow_everyone() {
     for line in ["writeNetworks=# 10.0.0.0/8", "writeNetworks=\"\""] {
         let error = config(Flags::default(), line).unwrap_err();
         assert!(error.starts_with("ns.conf:1: writeNetworks has only a comment or quotes"), "{error}");
@@ -73,7 +73,7 @@ fn a_list_that_is_commented_out_does_not_allow_everyone() {
 }
 
 #[test]
-fn a_replicated_number_must_fit_its_type() {
+fn replicated_number_must_fit_its_type() {
     assert_eq!(parse_replicated("waitSecondsForService", "+07 "), Ok(("7".to_owned(), None)));
     assert!(parse_replicated("waitSecondsForService", "99999999999").is_err());
     assert!(parse_replicated("scanNotActiveBrokerInterval", "99999999999").is_ok());

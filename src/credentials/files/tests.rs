@@ -6,7 +6,7 @@ use std::time::Duration;
 
 type Issuer = CertifiedIssuer<'static, KeyPair>;
 
-/// Runs `read` on a file with this content, which is named `f` in the result.
+/// Runs `read` on a fake file named `f` with the given contents.
 fn with_file<T>(content: &[u8], read: impl Fn(&mut Reader, &str) -> T) -> (T, Reader) {
     let mut reader = Reader::default();
     reader.seen.insert("f".to_owned(), Ok((Secret::new(content), 0o600)));
@@ -14,7 +14,8 @@ fn with_file<T>(content: &[u8], read: impl Fn(&mut Reader, &str) -> T) -> (T, Re
 }
 
 fn identity(reader: &mut Reader, path: &str) -> Result<usize, String> {
-    let (certificate, key, key_password) = (path.to_owned(), path.to_owned(), Secret::new("server"));
+    let (certificate, key) = (path.to_owned(), path.to_owned());
+    let key_password = Secret::new("server");
     let identity = reader.identity(&TlsFiles { certificate, key, key_password, trust: String::new() });
     identity.map(|identity| identity.cert.len())
 }
@@ -23,8 +24,8 @@ fn parameters(name: &str, years: std::ops::Range<i32>) -> CertificateParams {
     let mut parameters = CertificateParams::default();
     parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     parameters.distinguished_name.push(DnType::CommonName, name);
-    (parameters.not_before, parameters.not_after) =
-        (date_time_ymd(years.start, 1, 1), date_time_ymd(years.end, 1, 1));
+    parameters.not_before = date_time_ymd(years.start, 1, 1);
+    parameters.not_after = date_time_ymd(years.end, 1, 1);
     parameters
 }
 
@@ -42,7 +43,7 @@ fn at(date: &str) -> Duration {
 const CERTIFICATE: &str = include_str!("../../../tests/processes/data/tls/version-1.pem");
 
 #[test]
-fn every_form_of_a_pem_file_has_the_same_chain_and_key() {
+fn pem_formatting_does_not_affect_chain_or_key() {
     let keys = [
         include_str!("../../../tests/processes/data/tls/pkcs1.key"),
         include_str!("../../../tests/processes/data/tls/pbes2.key"),
@@ -77,25 +78,33 @@ fn every_form_of_a_pem_file_has_the_same_chain_and_key() {
 }
 
 #[test]
-fn a_damaged_block_is_reported_with_its_line() {
-    let after_good = |damaged: &str| {
+fn damaged_block_is_reported_with_its_line() {
+    let load_before_valid_block = |damaged: &str| {
         let (result, reader) =
             with_file(format!("\n{damaged}{CERTIFICATE}").as_bytes(), Reader::certificates);
         result.map(|_| reader.warnings.concat())
     };
     let truncated = CERTIFICATE.split_once("-----END").unwrap().0;
-    assert!(after_good(truncated).unwrap_err().starts_with("f:2: the CERTIFICATE block has no END"));
     assert!(
-        after_good(&CERTIFICATE.replacen('M', "?", 1))
+        load_before_valid_block(truncated).unwrap_err().starts_with("f:2: the CERTIFICATE block has no END")
+    );
+    assert!(
+        load_before_valid_block(&CERTIFICATE.replacen('M', "?", 1))
             .unwrap_err()
             .contains("f:2: the CERTIFICATE block is not")
     );
-    assert!(after_good(&CERTIFICATE[1..]).unwrap().contains("skipped a block without a valid BEGIN line"));
+    assert!(
+        load_before_valid_block(&CERTIFICATE[1..])
+            .unwrap()
+            .contains("skipped a block without a valid BEGIN line")
+    );
     let trusted = CERTIFICATE.replace("CERTIFICATE", "TRUSTED CERTIFICATE");
-    assert!(after_good(&trusted).unwrap().starts_with("f:2: skipped a TRUSTED CERTIFICATE block"));
+    assert!(
+        load_before_valid_block(&trusted).unwrap().starts_with("f:2: skipped a TRUSTED CERTIFICATE block")
+    );
 }
 
-/// The certificates of a node with this chain and these authorities.
+/// Builds a node's certificates from its chain and trusted CAs.
 fn certificates(chain: &[&Issuer], trusted: &[&Issuer]) -> Certificates {
     let read = |all: &[&Issuer]| {
         let pem: String = all.iter().map(|one| one.pem()).collect();
@@ -110,8 +119,10 @@ fn issued(name: &str, years: std::ops::Range<i32>, by: &Issuer) -> Issuer {
 
 #[test]
 fn expiry_covers_intermediates_and_authorities() {
-    let (root, short_root) = (authority("root", 2100), authority("root", 2030));
-    let (own, short) = (issued("own", 2000..2100, &root), issued("middle", 2000..2030, &root));
+    let root = authority("root", 2100);
+    let short_root = authority("root", 2030);
+    let own = issued("own", 2000..2100, &root);
+    let short = issued("middle", 2000..2030, &root);
     let other = authority("other", 2030);
     // Well before, shortly before and after 2030.
     let warned = |chain: &[&Issuer], trusted: &[&Issuer]| {
@@ -123,12 +134,12 @@ fn expiry_covers_intermediates_and_authorities() {
     assert_eq!(warned(&[&own, &short], &[&root]), [false, true, true]);
     assert_eq!(warned(&[&own], &[&short_root]), [false, true, true]);
     assert_eq!(warned(&[&own], &[&short_root, &root]), [false; 3], "the authority was renewed");
-    assert_eq!(warned(&[&own], &[&other, &root]), [false, true, false], "it only lingers in the bundle");
+    assert_eq!(warned(&[&own], &[&other, &root]), [false, true, false], "an unused expired CA is ignored");
     assert_eq!(certificates(&[&own, &short], &[&root]).expires_at(at("2020-01-01")), Some(at("2030-01-01")));
 }
 
 #[test]
-fn a_short_lived_certificate_has_no_warning_for_most_of_its_life() {
+fn short_lived_certificate_warns_only_near_expiry() {
     let mut parameters = parameters("own", 2030..2031);
     parameters.not_after = date_time_ymd(2030, 1, 11);
     let own = CertifiedIssuer::self_signed(parameters, KeyPair::generate().unwrap()).unwrap();
@@ -144,7 +155,7 @@ fn a_short_lived_certificate_has_no_warning_for_most_of_its_life() {
 }
 
 #[test]
-fn a_directly_trusted_certificate_is_accepted_only_while_it_is_valid() {
+fn directly_trusted_certificate_is_accepted_only_while_valid() {
     let (own, other) = (authority("own", 2030), authority("own", 2030));
     let trust = certificates(&[&own], &[&own]).trust.unwrap();
     let accepts = |certificate: &Issuer, date| {

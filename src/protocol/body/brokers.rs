@@ -1,4 +1,4 @@
-//! Broker names with their addresses.
+//! Response bodies that list broker groups and their addresses.
 
 use super::writer::Writer;
 use crate::protocol::JsonStyle;
@@ -7,7 +7,7 @@ use storage::RouteInfo;
 use storage::command::Name;
 use storage::route_info::BrokerData;
 
-/// GET_BROKER_CLUSTER_INFO.
+/// Encodes the response body for GET_BROKER_CLUSTER_INFO.
 #[must_use]
 pub fn cluster_info(table: &RouteInfo) -> Bytes {
     let mut writer = Writer::new(JsonStyle::Old, 64 + 160 * table.groups().len());
@@ -27,7 +27,8 @@ pub fn cluster_info(table: &RouteInfo) -> Bytes {
     writer.finish()
 }
 
-/// GET_BROKER_MEMBER_GROUP: registered ids and addresses, none for an unknown name; the cluster is only echoed.
+/// Encodes the response body for GET_BROKER_MEMBER_GROUP: the registered ids and addresses, or none for an
+/// unknown broker name. `cluster` is only echoed.
 #[must_use]
 pub fn member_group(table: &RouteInfo, cluster: Option<&str>, broker: Option<&str>) -> Bytes {
     let group = broker.and_then(|broker| table.group(broker));
@@ -46,7 +47,8 @@ pub fn member_group(table: &RouteInfo, cluster: Option<&str>, broker: Option<&st
     writer.finish()
 }
 
-/// A broker name in routes and in the cluster info; `brokers` are the ids and addresses to write.
+/// Writes a broker group as it appears in routes and in the cluster info, with the ids and addresses in
+/// `brokers`.
 pub(super) fn broker_data(w: &mut Writer, broker: &str, group: &BrokerData, brokers: &[(i64, Name)]) {
     w.object(|w| {
         addresses(w, brokers);

@@ -1,12 +1,12 @@
-//! Reads the body of GET_BROKER_CLUSTER_INFO that another nameserver wrote.
+//! Parses another nameserver's response to GET_BROKER_CLUSTER_INFO.
 
 use crate::wire::json::{Event, Reader};
 use storage::route_info::BrokerKey;
 
-/// The brokers in the body, masters and slaves.
+/// Returns all brokers listed in the body, both masters and slaves.
 ///
 /// # Errors
-/// The text is no such body.
+/// The body is not valid cluster info.
 pub fn brokers_of_cluster_info(body: &str) -> Result<Vec<BrokerKey>, &'static str> {
     let mut brokers = None;
     each_entry(&mut Reader::new(body), |key, reader| match key {
@@ -20,7 +20,8 @@ pub fn brokers_of_cluster_info(body: &str) -> Result<Vec<BrokerKey>, &'static st
 }
 
 fn read_broker_name(reader: &mut Reader<'_>, brokers: &mut Vec<BrokerKey>) -> Result<(), &'static str> {
-    let (mut cluster, mut addresses) = (None, Vec::new());
+    let mut cluster = None;
+    let mut addresses = Vec::new();
     each_entry(reader, |key, reader| match key {
         "cluster" => reader.text().map(|text| cluster = text),
         "brokerAddrs" => each_entry(reader, |_, reader| reader.text().map(|text| addresses.extend(text))),
@@ -38,7 +39,7 @@ fn each_entry<'a>(
     mut read: impl FnMut(&str, &mut Reader<'a>) -> Result<(), &'static str>,
 ) -> Result<(), &'static str> {
     if reader.value()? != Event::Object {
-        return Err("an object is missing");
+        return Err("expected an object");
     }
     while let Some(key) = reader.key()? {
         read(&key, reader)?;
@@ -51,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slaves_count_and_a_part_of_a_body_is_no_list() {
+    fn slaves_are_listed_and_truncated_bodies_are_rejected() {
         let body = r#"{"brokerAddrTable":{"a":{"brokerAddrs":{0:"m:1","1":"s:1"},"brokerName":"a","cluster":"C"}},"clusterAddrTable":{"C":["a"]}}"#;
         let expected =
             ["m:1", "s:1"].map(|address| BrokerKey { cluster: "C".into(), address: address.into() });

@@ -1,11 +1,11 @@
-//! Lists and small tables.
+//! Response bodies for topic lists, KV tables and data versions.
 
 use super::writer::Writer;
 use crate::protocol::JsonStyle;
 use bytes::Bytes;
 use storage::command::{DataVersion, Name};
 
-/// A list of topics, in the given order. The list of system topics has a `broker_address` too.
+/// Encodes a topic list in the given order. Only the system topic list has a `broker_address`.
 pub fn topic_list<'a>(topics: impl IntoIterator<Item = &'a str>, broker_address: Option<&str>) -> Bytes {
     let mut writer = Writer::new(JsonStyle::Old, 1024);
     writer.object(|w| {
@@ -17,8 +17,8 @@ pub fn topic_list<'a>(topics: impl IntoIterator<Item = &'a str>, broker_address:
     writer.finish()
 }
 
-/// Entries of a KV namespace without null values: the body of GET_KVLIST_BY_NAMESPACE, and of the response to a
-/// registration.
+/// Encodes the entries of a KV namespace, omitting null values. Used in the responses to
+/// GET_KVLIST_BY_NAMESPACE and REGISTER_BROKER.
 pub fn kv_table<'a>(entries: impl IntoIterator<Item = (&'a Name, &'a Option<Name>)>) -> Bytes {
     let mut writer = Writer::new(JsonStyle::Old, 256);
     writer.object(|w| {
@@ -33,7 +33,7 @@ pub fn kv_table<'a>(entries: impl IntoIterator<Item = (&'a Name, &'a Option<Name
     writer.finish()
 }
 
-/// QUERY_DATA_VERSION.
+/// Encodes the response body for QUERY_DATA_VERSION.
 #[must_use]
 pub fn data_version(version: DataVersion) -> Bytes {
     let mut writer = Writer::new(JsonStyle::Old, 96);

@@ -1,4 +1,4 @@
-//! Bodies of responses, written from the tables exactly as Java writes them, lists in name order.
+//! Response bodies, encoded from the tables exactly as Java encodes them. Lists are sorted by name.
 
 mod brokers;
 mod listed_brokers;
@@ -12,7 +12,7 @@ pub use lists::{data_version, kv_table, topic_list};
 pub(crate) use route::SYNC_MEMBERS_PREFIX;
 pub use route::{route, route_follows_from_queues};
 
-/// KV namespace of the order configuration: routes show it, and brokers get it with the response to a registration.
+/// The KV namespace that configures ordered topics. It is included in routes and in registration responses.
 pub const ORDER_TOPIC_NAMESPACE: &str = "ORDER_TOPIC_CONFIG";
 
 #[cfg(test)]

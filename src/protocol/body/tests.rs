@@ -5,7 +5,7 @@ use crate::wire::RemotingCommand;
 use storage::command::{Change, DataVersion, Origin, PutKv, SetWritePermission, UpdateSettings};
 use storage::{Command, LogId, RouteInfo};
 
-/// Applies changes one by one, each in an entry of its own.
+/// A route table that applies each change as a separate log entry.
 struct Table {
     info: RouteInfo,
     index: u64,
@@ -40,15 +40,15 @@ impl Table {
     }
 
     fn route(&self, topic: &str, style: JsonStyle, zone: Option<&str>) -> String {
-        let ask = GetRoute { topic: Some(topic), style, zone };
-        String::from_utf8(route(&self.info, &ask).unwrap().to_vec()).unwrap()
+        let request = GetRoute { topic: Some(topic), style, zone };
+        String::from_utf8(route(&self.info, &request).unwrap().to_vec()).unwrap()
     }
 }
 
 const TOPICS: &str = r#"{"topicConfigSerializeWrapper":{"dataVersion":{"counter":1},"topicConfigTable":{"t":{"topicName":"t","readQueueNums":4,"writeQueueNums":4},"u":{"topicName":"u"}}}}"#;
 
 #[test]
-fn a_route_has_two_styles() {
+fn routes_are_encoded_in_both_json_styles() {
     let mut table = Table::new();
     table.register("é", "0", 1, &[("__ZONE_NAME", "a/b")], TOPICS);
     table.register("é", "10", 2, &[("__ZONE_NAME", "a/b")], TOPICS);
@@ -69,34 +69,34 @@ fn a_route_has_two_styles() {
         "}",
     ];
     assert_eq!(table.route("t", JsonStyle::Old, None), expected.concat());
-    // A route filtered by zone has the old style for every client.
+    // A zone-filtered route uses the old style for every client.
     assert_eq!(table.route("t", JsonStyle::Standard, Some("A/B")), expected.concat());
 }
 
 #[test]
-fn an_unknown_topic_has_no_route() {
-    let ask = GetRoute { topic: Some("t"), style: JsonStyle::Old, zone: None };
-    assert_eq!(route(&Table::new().info, &ask), None);
-    assert_eq!(route(&Table::new().info, &GetRoute { topic: None, ..ask }), None);
+fn unknown_topic_has_no_route() {
+    let request = GetRoute { topic: Some("t"), style: JsonStyle::Old, zone: None };
+    assert_eq!(route(&Table::new().info, &request), None);
+    assert_eq!(route(&Table::new().info, &GetRoute { topic: None, ..request }), None);
 }
 
 #[test]
-fn a_zone_keeps_its_brokers_and_names_without_a_master() {
+fn zone_filter_keeps_local_brokers_and_masterless_groups() {
     let mut table = Table::new();
     table.register("a", "0", 1, &[("__ZONE_NAME", "z1")], TOPICS);
     table.register("b", "0", 2, &[("__ZONE_NAME", "z2")], TOPICS);
     table.register("d", "1", 3, &[("enableActingMaster", "true")], TOPICS);
-    let near = |zone| {
+    let mentions_in_zone = |zone| {
         let route = table.route("t", JsonStyle::Old, Some(zone));
         ["a", "b", "d"].map(|broker| route.matches(&format!("\"brokerName\":\"{broker}\"")).count())
     };
-    assert_eq!(near("Z1"), [2, 0, 2]);
-    assert_eq!(near("z2"), [0, 2, 2]);
-    assert_eq!(near("nowhere"), [0, 0, 2]);
+    assert_eq!(mentions_in_zone("Z1"), [2, 0, 2]);
+    assert_eq!(mentions_in_zone("z2"), [0, 2, 2]);
+    assert_eq!(mentions_in_zone("nowhere"), [0, 0, 2]);
 }
 
 #[test]
-fn a_zone_without_brokers_gives_an_empty_route() {
+fn zone_without_brokers_yields_an_empty_route() {
     let mut table = Table::new();
     table.register("a", "0", 1, &[("__ZONE_NAME", "z1")], TOPICS);
     assert_eq!(
@@ -106,7 +106,7 @@ fn a_zone_without_brokers_gives_an_empty_route() {
 }
 
 #[test]
-fn the_lowest_id_acts_as_master_where_no_broker_can_be_written() {
+fn lowest_id_acts_as_master_when_no_broker_is_writable() {
     let mut table = Table::new();
     let topics = TOPICS.replace("\"u\"", "\"rmq_sys_SYNC_BROKER_MEMBER_b\"");
     table.register("b", "1", 1, &[("enableActingMaster", "true")], &topics);
@@ -120,13 +120,13 @@ fn the_lowest_id_acts_as_master_where_no_broker_can_be_written() {
     assert!(shows(&table, "rmq_sys_SYNC_BROKER_MEMBER_b", real));
     table.apply(Change::SetWritePermission(SetWritePermission { broker: "b".into(), writable: true }));
     assert!(shows(&table, "t", real));
-    // The member group and the cluster info show registered ids.
+    // The member group and the cluster info report the ids as registered.
     assert!(String::from_utf8_lossy(&member_group(&table.info, Some("x"), Some("b"))).contains(real));
     assert!(String::from_utf8_lossy(&cluster_info(&table.info)).contains(real));
 }
 
 #[test]
-fn the_order_of_a_topic_is_shown_when_it_is_switched_on() {
+fn order_config_is_included_only_when_enabled() {
     let mut table = Table::new();
     table.register("b", "0", 1, &[], TOPICS);
     let put = PutKv { namespace: ORDER_TOPIC_NAMESPACE.into(), key: "t".into(), value: Some("b:4".into()) };
@@ -142,7 +142,7 @@ fn the_order_of_a_topic_is_shown_when_it_is_switched_on() {
 }
 
 #[test]
-fn filter_servers_and_static_topics_are_shown() {
+fn routes_include_filter_servers_and_static_topics() {
     let mut table = Table::new();
     let body = r#"{"filterServerList":["f2","f1"],"topicConfigSerializeWrapper":{"topicConfigTable":{"t":{"topicName":"t"},"u":{"topicName":"u"}},"topicQueueMappingInfoMap":{"t":{"bname":"b","topic":"t","currIdMap":{"0":3},"totalQueues":4}}}}"#;
     table.register("b", "0", 1, &[], body);
@@ -155,7 +155,7 @@ fn filter_servers_and_static_topics_are_shown() {
 }
 
 #[test]
-fn clusters_and_members_are_in_name_order() {
+fn clusters_and_members_are_sorted_by_name() {
     let mut table = Table::new();
     for (broker, id, port) in [("b", "0", 1), ("a", "3", 2), ("a", "0", 3)] {
         table.register(broker, id, port, &[], TOPICS);
@@ -174,7 +174,7 @@ fn clusters_and_members_are_in_name_order() {
 }
 
 #[test]
-fn lists_and_tables_are_plain() {
+fn lists_and_tables_encode_as_plain_json() {
     assert_eq!(topic_list(["a", "é"], None), r#"{"topicList":["a","é"]}"#);
     assert_eq!(topic_list([], Some("127.0.0.1:1")), r#"{"brokerAddr":"127.0.0.1:1","topicList":[]}"#);
     let entries = [("a".into(), Some("1".into())), ("b".into(), None), ("c".into(), Some("".into()))];
@@ -183,9 +183,9 @@ fn lists_and_tables_are_plain() {
     assert_eq!(data_version(version), r#"{"counter":1,"stateVersion":-2,"timestamp":3}"#);
 }
 
-/// A KV namespace is limited by it, so it must never be too low.
+/// The size limit of a KV namespace relies on this bound, so it must never be too low.
 #[test]
-fn no_text_takes_more_bytes_than_are_counted() {
+fn json_bytes_max_never_underestimates() {
     let characters = (0..0x3000).chain([0xFEFF, 0xFFFD, 0xFFFF, 0x1_0000, 0x1_F980, 0x10_FFFF]);
     for character in characters.filter_map(char::from_u32) {
         let text = String::from(character);

@@ -1,11 +1,10 @@
-//! Writes JSON objects and lists of one style, commas included.
+//! A streaming JSON writer for response bodies.
 
 use crate::protocol::JsonStyle;
 use crate::wire::json::{self, Charset};
 use bytes::{Bytes, BytesMut};
 
-/// A body that is being written. The writer puts a comma before every key and element but the first of its object or
-/// list.
+/// Builds a body in one [`JsonStyle`], inserting commas between keys and between elements automatically.
 pub(super) struct Writer {
     out: BytesMut,
     style: JsonStyle,
@@ -25,14 +24,14 @@ impl Writer {
         self.out.freeze()
     }
 
-    /// An object with the fields that `fields` writes.
+    /// Writes an object whose contents are written by `fields`.
     pub(super) fn object(&mut self, fields: impl FnOnce(&mut Self)) {
         self.out.extend_from_slice(b"{");
         fields(self);
         self.out.extend_from_slice(b"}");
     }
 
-    /// A list; `element` writes each item.
+    /// Writes an array, calling `element` for each item.
     pub(super) fn list<I: IntoIterator>(&mut self, items: I, mut element: impl FnMut(&mut Self, I::Item)) {
         self.out.extend_from_slice(b"[");
         for item in items {
@@ -42,7 +41,7 @@ impl Writer {
         self.out.extend_from_slice(b"]");
     }
 
-    /// A fixed key, of plain letters.
+    /// Writes a constant key that needs no escaping.
     pub(super) fn key(&mut self, key: &str) -> &mut Self {
         self.separate();
         self.out.extend_from_slice(b"\"");
@@ -51,7 +50,7 @@ impl Writer {
         self
     }
 
-    /// A key from the tables.
+    /// Writes an arbitrary key, escaping it as needed.
     pub(super) fn text_key(&mut self, key: &str) -> &mut Self {
         self.separate();
         self.text(key);
@@ -59,7 +58,7 @@ impl Writer {
         self
     }
 
-    /// A number as key: quoted or not, depending on the style.
+    /// Writes an integer key, quoted or not depending on the style.
     pub(super) fn int_key(&mut self, key: i64) -> &mut Self {
         self.separate();
         let quote: &[u8] = match self.style {
@@ -85,7 +84,7 @@ impl Writer {
         self.out.extend_from_slice(if value { b"true" } else { b"false" });
     }
 
-    /// Writes a comma, unless this is the first key or element of its object or list.
+    /// Writes a comma, unless this is the first key or element of its container.
     fn separate(&mut self) {
         if !matches!(self.out.last(), Some(b'{' | b'[')) {
             self.out.extend_from_slice(b",");

@@ -4,8 +4,8 @@ use crate::protocol::registration::parse_registration;
 use crate::wire::RemotingCommand;
 use crate::wire::codes::result::SYSTEM_ERROR;
 
-/// Where a request takes a name or value: makes the request with a text there.
-type Place = fn(&str) -> RemotingCommand;
+/// Builds a request with the given string in one length-limited field.
+type BuildRequest = fn(&str) -> RemotingCommand;
 
 fn put(namespace: &str, key: &str, value: &str) -> RemotingCommand {
     RemotingCommand::request(100, 1).with("namespace", namespace).with("key", key).with("value", value)
@@ -21,7 +21,6 @@ fn register(field: &str, text: &str, body: &str) -> RemotingCommand {
     command.with_body(body.as_bytes().to_vec())
 }
 
-/// A registration with a body.
 fn with_body(body: &str) -> RemotingCommand {
     register("", "", body)
 }
@@ -31,7 +30,7 @@ fn with_static_info(topic: &str, fields: &str) -> RemotingCommand {
     with_body(&format!("{{\"topicConfigSerializeWrapper\":{{\"topicConfigTable\":{{}},{map}}}}}"))
 }
 
-const PLACES: [(&str, usize, Place); 16] = [
+const LIMITED_FIELDS: [(&str, usize, BuildRequest); 16] = [
     ("namespace", KV_NAME_BYTES_MAX, |text| put(text, "k", "v")),
     ("key", KV_NAME_BYTES_MAX, |text| put("n", text, "v")),
     ("value", KV_VALUE_BYTES_MAX, |text| put("n", "k", text)),
@@ -63,7 +62,7 @@ const PLACES: [(&str, usize, Place); 16] = [
     ("scope of a static topic", NAME_BYTES_MAX, |text| {
         with_static_info("t", &format!("\"scope\":\"{text}\""))
     }),
-    // A part of a light message queue's name: the longest of all that tools make.
+    // Light message queues have the longest names that any tool generates.
     ("topic", TOPIC_BYTES_MAX, |text| {
         RemotingCommand::request(217, 1).with("topic", &format!("%LMQ%{}", text.get(5..).unwrap_or_default()))
     }),
@@ -78,21 +77,21 @@ fn parse(command: &RemotingCommand) -> Result<(), Reply> {
 }
 
 #[test]
-fn a_name_over_its_limit_is_refused_by_its_length_and_one_at_the_limit_is_not() {
-    for (number, (what, bytes_max, place)) in PLACES.into_iter().enumerate() {
-        assert_eq!(parse(&place(&"n".repeat(bytes_max))), Ok(()), "{number}: {what}");
-        let refused = parse(&place(&"n".repeat(bytes_max + 1))).unwrap_err();
-        let remark = refused.remark.unwrap();
-        assert_eq!(refused.code, SYSTEM_ERROR, "{number}: {what}");
-        assert!(remark.starts_with(what), "{number}: {what}: {remark}");
+fn names_are_accepted_at_the_limit_and_rejected_above_it() {
+    for (index, (what, bytes_max, build)) in LIMITED_FIELDS.into_iter().enumerate() {
+        assert_eq!(parse(&build(&"n".repeat(bytes_max))), Ok(()), "{index}: {what}");
+        let rejected = parse(&build(&"n".repeat(bytes_max + 1))).unwrap_err();
+        let remark = rejected.remark.unwrap();
+        assert_eq!(rejected.code, SYSTEM_ERROR, "{index}: {what}");
+        assert!(remark.starts_with(what), "{index}: {what}: {remark}");
         let lengths = format!("have {} bytes, at most {bytes_max} are allowed", bytes_max + 1);
-        assert!(remark.replace(" has ", " have ").ends_with(&lengths), "{number}: {what}: {remark}");
-        assert!(remark.len() < 200, "the remark does not repeat all of it");
+        assert!(remark.replace(" has ", " have ").ends_with(&lengths), "{index}: {what}: {remark}");
+        assert!(remark.len() < 200, "the remark must not echo the whole name");
     }
 }
 
 #[test]
-fn what_an_earlier_version_has_taken_can_be_read_and_removed() {
+fn oversized_names_can_still_be_read_and_removed() {
     let long = "n".repeat(1 << 20);
     for code in [101, 102, 104, 105, 205, 216, 219, 224, 327] {
         let fields = ["namespace", "key", "topic", "brokerName", "brokerAddr", "clusterName", "cluster"];
@@ -106,7 +105,7 @@ fn what_an_earlier_version_has_taken_can_be_read_and_removed() {
 }
 
 #[test]
-fn a_kv_name_that_no_tool_can_name_is_refused() {
+fn empty_or_nul_kv_names_are_rejected() {
     for (namespace, key, what) in [
         ("n", "", "key"),
         ("", "k", "namespace"),

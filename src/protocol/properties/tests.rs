@@ -1,4 +1,4 @@
-//! The expected values are those of `java.util.Properties`.
+//! The expected values come from `java.util.Properties`.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn parsed(text: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn keys_and_values_are_those_of_java() {
+fn parsing_matches_java() {
     for (text, expected) in [
         ("a=1\nb=2\n", vec![("a", "1"), ("b", "2")]),
         ("b=2\na=1", vec![("a", "1"), ("b", "2")]),
@@ -44,7 +44,7 @@ fn keys_and_values_are_those_of_java() {
 }
 
 #[test]
-fn a_broken_unicode_escape_is_the_only_error() {
+fn malformed_unicode_escape_is_the_only_error() {
     for text in ["a=\\u00zz", "a=\\u00", "\\u", "a=\\uD83D\\u"] {
         assert!(parse(text.as_bytes()).is_err(), "{text}");
     }
@@ -52,7 +52,7 @@ fn a_broken_unicode_escape_is_the_only_error() {
 }
 
 #[test]
-fn written_values_read_back_and_stay_on_their_lines() {
+fn written_values_round_trip_and_stay_on_one_line() {
     assert_eq!(write([("a", "1"), ("b", "x=y ä")]), "a=1\nb=x=y ä\n");
     for value in ["ends with \\", "x\nforged=1", "x\rforged=1", " indented", "\0\t\u{85}", "C:\\users"] {
         let text = write([("a", value), ("b", "2")]);

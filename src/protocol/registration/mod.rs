@@ -1,8 +1,8 @@
-//! REGISTER_BROKER in stages: header, body digest, and only then checksum and body.
+//! Parses REGISTER_BROKER in stages: the header, the body digest, and only then the checksum and the body.
 //!
-//! A broker registers in full every 10 to 30 s with every node, and nearly always with the bytes that it sent before.
-//! So a node computes the digest first ([`RegistrationHeader::body_digest`]) and parses ([`parse_part`]) only a body
-//! that it has not seen.
+//! A broker sends its full registration to every node every 10 to 30 s, and the bytes are nearly always
+//! unchanged. A node therefore computes the digest first ([`RegistrationHeader::body_digest`]) and parses the
+//! body ([`parse_part`]) only if the digest is new.
 
 mod blocks;
 mod compressed;
@@ -17,12 +17,12 @@ use crate::wire::RemotingCommand;
 use blocks::SkippedTopics;
 use storage::command::{Basis, DataVersion, Name, QueueConfig, Registration, StaticTopicInfo, TopicConfig};
 
-/// Limits of one registration. A larger one is refused whole.
+/// Size limits for a registration. One that exceeds them is rejected entirely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RegistrationLimits {
-    /// Largest body once inflated, bytes.
+    /// Maximum size of the inflated body, in bytes.
     pub inflated_bytes: u64,
-    /// Most topics, and most static-topic infos.
+    /// Maximum number of topics. The same limit applies separately to static topics.
     pub topics: usize,
 }
 
@@ -32,50 +32,50 @@ impl Default for RegistrationLimits {
     }
 }
 
-/// Most filter servers of one broker.
+/// Maximum number of filter servers per broker.
 pub const FILTER_SERVERS_MAX: usize = 1_000;
 
-/// Version of RocketMQ (3.0.11) since which the topic table is wrapped together with the filter servers.
+/// The first RocketMQ version (3.0.11) that wraps the topic table together with the filter servers.
 const WRAPPED_SINCE: i32 = 37;
-/// Version of RocketMQ (5.0.0) since which a compressed body ends with static-topic infos.
+/// The first RocketMQ version (5.0.0) whose compressed bodies end with a static-topic section.
 const STATIC_TOPICS_SINCE: i32 = 413;
 
-/// The content of a body.
+/// A parsed registration body.
 #[derive(Debug, Default)]
 struct Body {
     data_version: DataVersion,
     topics: Vec<TopicConfig>,
-    /// The blocks of the topic table, and the topics in it that were skipped.
+    /// The blocks of the topic table, and the topics that were skipped.
     table: (Blocks, SkippedTopics),
-    /// As sent: `None` for a null, which keeps the servers that the table has.
+    /// `None` for an explicit null, which keeps the currently registered servers.
     filter_servers: Option<Vec<Name>>,
     static_infos: Vec<(Name, StaticTopicInfo)>,
 }
 
-/// A registration, perhaps without the topics that stand in known blocks.
+/// A registration that may omit the topics in known blocks.
 #[derive(Debug)]
 pub struct PartialRegistration {
-    /// What was read. If topics were skipped, `topics` lacks them.
+    /// The parsed registration. Its `topics` exclude the skipped ones.
     pub registration: Registration,
-    /// The blocks of its topic table; `None` when a name stands in it twice, or it has no table in JSON.
+    /// The blocks of the topic table; `None` if the table has duplicate names or is not JSON.
     pub blocks: Option<Blocks>,
     skipped: SkippedTopics,
 }
 
 impl PartialRegistration {
-    /// Topics in the body, the skipped ones included.
+    /// Returns the number of topics in the body, including skipped ones.
     #[must_use]
     pub fn topic_count(&self) -> usize {
         self.registration.topics.len() + self.skipped.topics
     }
 
-    /// Whether all its topics were read.
+    /// Returns whether every topic was parsed.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         self.skipped.topics == 0
     }
 
-    /// Whether one of these topics may be among the skipped ones; never false for a topic that was skipped.
+    /// Returns whether any of `topics` may have been skipped. There are no false negatives.
     #[must_use]
     pub fn may_have_skipped(&self, topics: &[Name]) -> bool {
         !self.is_whole()
@@ -83,20 +83,20 @@ impl PartialRegistration {
     }
 }
 
-/// Reads a registration whole, or refuses it, by the default limits. Does not check the checksum.
+/// Parses a complete registration with the default limits. Does not verify the checksum.
 ///
 /// # Errors
-/// The reply that says what is missing, unreadable, or too much.
+/// Returns the reply to send if the registration is incomplete, malformed or too large.
 pub fn parse_registration(command: &RemotingCommand) -> Result<Registration, Reply> {
     let header = RegistrationHeader::parse(command);
     Ok(parse_part(&header, &command.body, None, RegistrationLimits::default())?.registration)
 }
 
-/// Reads a registration, but skips the topics in known blocks. The result is that of reading everything and leaving the
-/// skipped topics out: no skipped name stands among the topics that were read.
+/// Parses a registration, skipping the topics in known blocks. The result is the same as parsing everything
+/// and then removing the skipped topics: no name is both skipped and parsed.
 ///
 /// # Errors
-/// The reply that says what is missing, unreadable, or too much.
+/// Returns the reply to send if the registration is incomplete, malformed or too large.
 pub fn parse_part(
     header: &RegistrationHeader,
     body: &[u8],
@@ -108,9 +108,9 @@ pub fn parse_part(
         .map_err(|why| Reply::error(remarks::bad_body("registration", why)))?;
     let (blocks, skipped) = parsed.table;
     let topics = sorted(parsed.topics, |topic| &topic.topic);
-    let each_once = topics.len() + skipped.topics == blocks.topics()
+    let names_are_unique = topics.len() + skipped.topics == blocks.topics()
         && !skipped.may_contain(&blocks, topics.iter().map(|topic| &topic.topic));
-    if !each_once && skipped.topics > 0 {
+    if !names_are_unique && skipped.topics > 0 {
         return parse_part(header, body, None, limits);
     }
     let registration = Registration {
@@ -128,15 +128,15 @@ pub fn parse_part(
         basis: Basis::Whole,
         static_infos: sorted(parsed.static_infos, |(topic, _)| topic),
     };
-    // A skipped topic was read, and checked, when its block became known.
+    // Skipped topics were already checked when their block was first parsed.
     name_limits::check_registration(&registration)?;
-    Ok(PartialRegistration { registration, blocks: each_once.then_some(blocks), skipped })
+    Ok(PartialRegistration { registration, blocks: names_are_unique.then_some(blocks), skipped })
 }
 
-/// How many bytes a body has when it is inflated. Parsing takes about as much memory.
+/// Returns the inflated size of a body in bytes. Parsing it needs about as much memory.
 ///
 /// # Errors
-/// The reply that refuses a body that is no zlib stream, or too large.
+/// Returns the reply to send if the body is not a valid zlib stream or is too large.
 pub fn inflated_bytes(
     header: &RegistrationHeader,
     body: &[u8],
@@ -161,7 +161,7 @@ fn parse_body(
 ) -> Result<Body, &'static str> {
     let wrapped = header.version >= WRAPPED_SINCE;
     if body.is_empty() {
-        // A missing wrapper counts as one with an empty list of filter servers, not as one without a list.
+        // A missing wrapper means an empty filter server list, not an absent one.
         return Ok(Body { filter_servers: wrapped.then(Vec::new), ..Body::default() });
     }
     if !wrapped {
@@ -173,7 +173,7 @@ fn parse_body(
     plain::parse_wrapper(body, known, limits.topics)
 }
 
-/// Sorts by name; of several with one name the last stays, as in a Java map.
+/// Sorts by name and removes duplicates. As in a Java map, the last occurrence wins.
 fn sorted<T>(mut items: Vec<T>, name: impl Fn(&T) -> &Name) -> Vec<T> {
     if items.is_sorted_by(|a, b| name(a) < name(b)) {
         return items;
@@ -184,10 +184,10 @@ fn sorted<T>(mut items: Vec<T>, name: impl Fn(&T) -> &Name) -> Vec<T> {
     items
 }
 
-/// Reads the body of QUERY_DATA_VERSION; `None` without a body, and for a null.
+/// Parses the body of QUERY_DATA_VERSION. Returns `None` if it is empty or null.
 ///
 /// # Errors
-/// The reply that says that the body is no data version.
+/// Returns the reply to send if the body is not a data version.
 pub(super) fn parse_data_version(body: &[u8]) -> Result<Option<DataVersion>, Reply> {
     if body.is_empty() {
         return Ok(None);
@@ -195,10 +195,10 @@ pub(super) fn parse_data_version(body: &[u8]) -> Result<Option<DataVersion>, Rep
     plain::parse_data_version(body).map_err(|why| Reply::error(remarks::bad_body("data version", why)))
 }
 
-/// Reads the queues in the body of REGISTER_TOPIC; none without a body.
+/// Parses the queues in the body of REGISTER_TOPIC. An empty body has none.
 ///
 /// # Errors
-/// The reply that says that the body is no topic route.
+/// Returns the reply to send if the body is not a topic route.
 pub(super) fn parse_queues(body: &[u8]) -> Result<Vec<(Name, QueueConfig)>, Reply> {
     if body.is_empty() {
         return Ok(Vec::new());

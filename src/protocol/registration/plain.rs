@@ -1,4 +1,4 @@
-//! Bodies in JSON.
+//! Parses uncompressed JSON bodies.
 
 use super::blocks::{BlockWalk, Blocks, SkippedTopics};
 use super::{Body, FILTER_SERVERS_MAX};
@@ -9,18 +9,18 @@ use storage::command::{DataVersion, Name, QueueConfig, StaticTopicInfo, TopicCon
 
 type Parsed<T> = Result<T, &'static str>;
 
-/// Queues of a topic that does not name its own.
+/// Defaults for the fields that a topic omits.
 const DEFAULT_QUEUES: QueueConfig = QueueConfig { read: 16, write: 16, perm: 6, sys_flag: 0 };
-/// Most queues of one REGISTER_TOPIC.
+/// Maximum number of `queueDatas` in a REGISTER_TOPIC request.
 const QUEUES_MAX: usize = 10_000;
-/// Most queues of a static topic on one broker: a route carries all of them.
+/// Maximum number of queues of a static topic on one broker. A route must carry all of them.
 const STATIC_QUEUES_MAX: usize = 32_768;
 
-/// The body of brokers since 3.0.11: filter servers and the wrapped topic table.
+/// Parses the body sent by brokers since 3.0.11: the filter servers and the wrapped topic table.
 pub(super) fn parse_wrapper(body: &[u8], known: Option<&Blocks>, topics_max: usize) -> Parsed<Body> {
     let text = lossy(body);
     let mut reader = Reader::new(&text);
-    // As in Java, a body without a list has an empty one, which removes the servers; an explicit null keeps them.
+    // As in Java, a missing list is treated as empty and removes the servers. An explicit null keeps them.
     let mut parsed = Body { filter_servers: Some(Vec::new()), ..Body::default() };
     enter(&mut reader)?;
     while let Some(key) = reader.key()? {
@@ -37,7 +37,7 @@ pub(super) fn parse_wrapper(body: &[u8], known: Option<&Blocks>, topics_max: usi
     Ok(parsed)
 }
 
-/// The body of older brokers: the topic table itself.
+/// Parses the body sent by brokers before 3.0.11: the bare topic table.
 pub(super) fn parse_table(body: &[u8], topics_max: usize) -> Parsed<Body> {
     let text = lossy(body);
     let mut reader = Reader::new(&text);
@@ -49,7 +49,7 @@ pub(super) fn parse_table(body: &[u8], topics_max: usize) -> Parsed<Body> {
     Ok(parsed)
 }
 
-/// A data version; `None` for a null or an empty list, as in Java.
+/// Parses a data version. As in Java, null and an empty array yield `None`.
 pub(super) fn parse_data_version(body: &[u8]) -> Parsed<Option<DataVersion>> {
     let text = lossy(body);
     let mut reader = Reader::new(&text);
@@ -63,7 +63,7 @@ pub(super) fn parse_data_version(body: &[u8]) -> Parsed<Option<DataVersion>> {
     Ok(version)
 }
 
-/// A list of filter servers; `None` for a null.
+/// Parses a list of filter servers. Null yields `None`.
 pub(super) fn parse_filter_servers(body: &[u8]) -> Parsed<Option<Vec<Name>>> {
     let text = lossy(body);
     let mut reader = Reader::new(&text);
@@ -72,7 +72,7 @@ pub(super) fn parse_filter_servers(body: &[u8]) -> Parsed<Option<Vec<Name>>> {
     Ok(servers)
 }
 
-/// A static-topic info; `None` for a null.
+/// Parses the mapping info of a static topic. Null yields `None`.
 pub(super) fn parse_static_info(body: &[u8]) -> Parsed<Option<StaticTopicInfo>> {
     let text = lossy(body);
     let mut reader = Reader::new(&text);
@@ -81,7 +81,7 @@ pub(super) fn parse_static_info(body: &[u8]) -> Parsed<Option<StaticTopicInfo>> 
     Ok(info)
 }
 
-/// `queueDatas` of a topic route.
+/// Parses the `queueDatas` of a topic route.
 pub(super) fn parse_queues(body: &[u8]) -> Parsed<Vec<(Name, QueueConfig)>> {
     let text = lossy(body);
     let mut reader = Reader::new(&text);
@@ -105,16 +105,16 @@ fn queue_datas(reader: &mut Reader<'_>) -> Parsed<Vec<(Name, QueueConfig)>> {
     match reader.value()? {
         Event::Null => return Ok(queues),
         Event::Array => {}
-        _ => return Err("queueDatas is no list"),
+        _ => return Err("queueDatas is not an array"),
     }
     while reader.element()? {
         if queues.len() == QUEUES_MAX {
             return Err("too many queueDatas");
         }
         enter(reader)?;
-        let unset = QueueConfig { read: 0, write: 0, perm: 0, sys_flag: 0 };
-        let (broker, config) = queue_config(reader, "brokerName", unset)?;
-        queues.push((broker.ok_or("queue data without brokerName")?, config));
+        let defaults = QueueConfig { read: 0, write: 0, perm: 0, sys_flag: 0 };
+        let (broker, config) = queue_config(reader, "brokerName", defaults)?;
+        queues.push((broker.ok_or("a queueDatas entry has no brokerName")?, config));
     }
     Ok(queues)
 }
@@ -152,13 +152,14 @@ fn data_version(reader: &mut Reader<'_>) -> Parsed<DataVersion> {
     Ok(version)
 }
 
-/// The topics of a table but for those in known blocks; its blocks, and the topics that were skipped.
+/// Parses a topic table. Returns the topics outside known blocks, the table's blocks, and the skipped topics.
 fn topics(
     reader: &mut Reader<'_>,
     known: Option<&Blocks>,
     max: usize,
 ) -> Parsed<(Vec<TopicConfig>, (Blocks, SkippedTopics))> {
-    let (mut topics, mut walk) = (Vec::new(), BlockWalk::new(known));
+    let mut topics = Vec::new();
+    let mut walk = BlockWalk::new(known);
     if !enter_or_null(reader)? {
         return Ok((topics, walk.end()));
     }
@@ -175,7 +176,7 @@ fn topics(
         reader.name()?;
         enter(reader)?;
         let (topic, queues) = queue_config(reader, "topicName", DEFAULT_QUEUES)?;
-        let topic = topic.ok_or("a topic without topicName")?;
+        let topic = topic.ok_or("a topic has no topicName")?;
         let bytes = text.len() - reader.rest().len();
         if let Some(bytes) = walk.read(&topic, text, bytes) {
             *reader = before;
@@ -190,19 +191,20 @@ fn topics(
     Ok((topics, walk.end()))
 }
 
-/// The queues of a topic or a broker, and the name in the field `name_key`.
+/// Parses the queue configuration of a topic or broker, along with the name in the `name_key` field.
 fn queue_config(
     reader: &mut Reader<'_>,
     name_key: &str,
-    unset: QueueConfig,
+    defaults: QueueConfig,
 ) -> Parsed<(Option<Name>, QueueConfig)> {
-    let (mut name, mut config) = (None, unset);
+    let mut name = None;
+    let mut config = defaults;
     while let Some(key) = reader.key()? {
         match &*key {
-            "readQueueNums" => config.read = reader.int()?.unwrap_or(unset.read),
-            "writeQueueNums" => config.write = reader.int()?.unwrap_or(unset.write),
-            "perm" => config.perm = reader.int()?.unwrap_or(unset.perm),
-            "topicSysFlag" => config.sys_flag = reader.int()?.unwrap_or(unset.sys_flag),
+            "readQueueNums" => config.read = reader.int()?.unwrap_or(defaults.read),
+            "writeQueueNums" => config.write = reader.int()?.unwrap_or(defaults.write),
+            "perm" => config.perm = reader.int()?.unwrap_or(defaults.perm),
+            "topicSysFlag" => config.sys_flag = reader.int()?.unwrap_or(defaults.sys_flag),
             key if key == name_key => name = reader.text()?.as_deref().map(Name::new),
             _ => reader.skip()?,
         }
@@ -261,8 +263,8 @@ fn queue_ids(reader: &mut Reader<'_>) -> Parsed<Option<BTreeMap<i32, i32>>> {
     }
     let mut ids = BTreeMap::new();
     while let Some(logical) = reader.key()? {
-        let logical = logical.parse().map_err(|_| "a queue id that is no number")?;
-        ids.insert(logical, reader.int()?.ok_or("a queue id that is null")?);
+        let logical = logical.parse().map_err(|_| "a queue id is not a number")?;
+        ids.insert(logical, reader.int()?.ok_or("a queue id is null")?);
         if ids.len() > STATIC_QUEUES_MAX {
             return Err("a static topic with more than 32768 queues");
         }
@@ -274,34 +276,34 @@ fn filter_servers(reader: &mut Reader<'_>) -> Parsed<Option<Vec<Name>>> {
     match reader.value()? {
         Event::Null => return Ok(None),
         Event::Array => {}
-        _ => return Err("filterServerList is no list"),
+        _ => return Err("filterServerList is not an array"),
     }
     let mut servers = Vec::new();
     while reader.element()? {
         if servers.len() == FILTER_SERVERS_MAX {
             return Err("too many filter servers");
         }
-        servers.push(Name::new(reader.text()?.ok_or("a filter server that is null")?));
+        servers.push(Name::new(reader.text()?.ok_or("a filter server is null")?));
     }
     Ok(Some(servers))
 }
 
-/// The body as text; bytes that are no UTF-8 are replaced.
+/// Decodes the body as UTF-8, replacing invalid bytes.
 fn lossy(body: &[u8]) -> Cow<'_, str> {
-    // The check is ten times as fast as the replacement, and nearly all bodies pass it.
+    // Validation is ten times as fast as lossy conversion, and nearly all bodies are valid.
     std::str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body), Cow::Borrowed)
 }
 
-/// Enters an object.
+/// Consumes the opening brace of an object.
 fn enter(reader: &mut Reader<'_>) -> Parsed<()> {
-    if reader.value()? == Event::Object { Ok(()) } else { Err("an object is missing") }
+    if reader.value()? == Event::Object { Ok(()) } else { Err("expected an object") }
 }
 
-/// Enters an object; false for a null.
+/// Like [`enter`], but returns `false` for null.
 fn enter_or_null(reader: &mut Reader<'_>) -> Parsed<bool> {
     match reader.value()? {
         Event::Object => Ok(true),
         Event::Null => Ok(false),
-        _ => Err("an object is missing"),
+        _ => Err("expected an object"),
     }
 }

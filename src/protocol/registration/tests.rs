@@ -1,11 +1,11 @@
-//! The expected values are those of Java's own decoder, except where the project decides otherwise.
+//! The expected values come from Java's decoder, except where we deviate on purpose.
 
 use super::*;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use std::io::Write;
 
-/// Header fields that a registration reads, all but the checksum.
+/// The header fields that affect a registration, except the checksum.
 const FIELDS: [&str; 9] = [
     "brokerName",
     "brokerAddr",
@@ -88,7 +88,7 @@ fn topics_have_defaults_and_numbers_are_cast() {
 }
 
 #[test]
-fn fields_of_the_wrong_type_are_refused() {
+fn fields_of_the_wrong_type_are_rejected() {
     for config in [
         "null",
         "5",
@@ -157,7 +157,7 @@ fn nulls_read_as_empty_or_zero() {
 }
 
 #[test]
-fn topics_are_sorted_and_the_last_of_a_name_stays() {
+fn topics_are_sorted_and_the_last_duplicate_wins() {
     let table = r#""topicConfigTable":{"x":{"topicName":"b","perm":1},"y":{"topicName":"a","perm":2},"z":{"topicName":"b","perm":3}}"#;
     let topics = wrapped(table).unwrap().topics;
     let found: Vec<_> = topics.iter().map(|topic| (&*topic.topic, topic.queues.perm)).collect();
@@ -180,13 +180,13 @@ fn static_infos_are_kept_as_sent() {
 }
 
 #[test]
-fn the_header_identifies_the_broker() {
+fn header_identifies_the_broker() {
     for (key, value) in
         [("brokerId", "abc"), ("brokerId", ""), ("clusterName", ""), ("brokerName", ""), ("brokerAddr", "")]
     {
-        let refused = parse_registration(&command("{}").with(key, value)).unwrap_err();
-        assert_eq!(refused.code, 1, "{key}");
-        assert!(refused.remark.unwrap().contains(key));
+        let rejected = parse_registration(&command("{}").with(key, value)).unwrap_err();
+        assert_eq!(rejected.code, 1, "{key}");
+        assert!(rejected.remark.unwrap().contains(key));
     }
     let registration = parse("{}").unwrap();
     assert_eq!(
@@ -212,7 +212,7 @@ fn the_header_identifies_the_broker() {
 }
 
 #[test]
-fn brokers_before_3_0_11_send_the_table_alone() {
+fn brokers_before_3_0_11_send_a_bare_table() {
     let body = r#"{"dataVersion":{"counter":7},"topicConfigTable":{"t":{"topicName":"t"}}}"#;
     for (version, topics, counter) in [(35, 1, 7), (36, 1, 7), (37, 0, 0), (479, 0, 0)] {
         let mut sent = command(body);
@@ -242,9 +242,9 @@ fn compressed_bodies_are_read_part_by_part() {
     assert_eq!((registration.static_infos.len(), &*registration.static_infos[0].0), (1, "s"));
 }
 
-/// So do brokers of 5.x with `compressedRegister=true`; Java's nameserver fails.
+/// 5.x brokers with `compressedRegister=true` send such requests. Java's nameserver fails on them.
 #[test]
-fn a_compressed_body_is_recognised_though_the_header_denies_it() {
+fn compressed_body_is_detected_despite_the_header_flag() {
     let mut sent =
         deflated(&[&part(VERSION), &COUNT_1, &part(b"t 8 4 6 SINGLE_TAG {}"), &part(b"[]"), &COUNT_0]);
     for text in ["false", ""] {
@@ -254,7 +254,7 @@ fn a_compressed_body_is_recognised_though_the_header_denies_it() {
 }
 
 #[test]
-fn the_last_part_is_there_since_5_0_0() {
+fn static_topic_section_is_required_since_5_0_0() {
     let mut sent = deflated(&[&part(VERSION), &COUNT_0, &part(b"[]")]);
     assert_eq!(parse_registration(&sent).map_err(|reply| reply.code), Err(1));
     sent.version = 412;
@@ -268,14 +268,14 @@ fn the_last_part_is_there_since_5_0_0() {
 }
 
 #[test]
-fn broken_streams_are_refused() {
+fn malformed_streams_are_rejected() {
     let whole =
         deflated(&[&part(VERSION), &COUNT_1, &part(b"t 8 4 6 SINGLE_TAG {}"), &part(b"[]"), &COUNT_0]);
     assert!(parse_registration(&whole).is_ok());
     for cut in 0..whole.body.len() - 4 {
         let mut short = whole.clone();
         short.body = whole.body.slice(..cut);
-        // Without any byte left it is a registration without a body.
+        // With no bytes left, this is a valid registration without a body.
         assert_eq!(parse_registration(&short).is_ok(), cut == 0, "{cut}");
     }
     for topic in ["", "t", "t 8 4 6", "t 8 x 6 SINGLE_TAG", "a t 8 4 6 SINGLE_TAG"] {
@@ -290,7 +290,7 @@ fn read_part(command: &RemotingCommand, known: Option<&Blocks>) -> Result<Partia
 }
 
 #[test]
-fn registrations_over_the_limits_are_refused() {
+fn registrations_over_the_limits_are_rejected() {
     let limits = RegistrationLimits { inflated_bytes: 500, topics: 2 };
     let read = |command: &RemotingCommand| parse_with(command, None, limits).map(|p| p.topic_count());
     assert!(read(&table_of(&[(1, 6), (2, 6)], "")).is_ok());
@@ -324,7 +324,7 @@ fn claimed_counts_and_lengths_are_limited() {
 
 #[test]
 fn inflating_stops_at_the_limit() {
-    // 300 MiB of blanks in parts that are each allowed, from 300 KB.
+    // 300 KB that inflate to 300 MiB of spaces, in parts that are each within the limit.
     let blanks = part(&vec![b' '; 15 << 20]);
     let mut parts: Vec<&[u8]> = vec![&COUNT_0; 0];
     let version = part(VERSION);
@@ -337,16 +337,16 @@ fn inflating_stops_at_the_limit() {
 }
 
 #[test]
-fn the_checksum_is_checked_unless_it_is_zero_absent_or_unreadable() {
+fn checksum_is_verified_unless_zero_absent_or_malformed() {
     let body = "a body";
     let right = (crc32fast::hash(body.as_bytes()) & 0x7FFF_FFFF).to_string();
-    for (sum, taken) in
+    for (sum, accepted) in
         [(Some(&*right), true), (Some("0"), true), (None, true), (Some("abc"), true), (Some("12345"), false)]
     {
         let sent = command(body);
         let sent = sum.map_or(sent.clone(), |sum| sent.with("bodyCrc32", sum));
         let checked = check_crc(&sent);
-        assert_eq!(checked.is_ok(), taken, "{sum:?}");
+        assert_eq!(checked.is_ok(), accepted, "{sum:?}");
         if let Err(reply) = checked {
             assert_eq!(reply, Reply::error("crc32 not match").with_ext());
         }
@@ -356,28 +356,28 @@ fn the_checksum_is_checked_unless_it_is_zero_absent_or_unreadable() {
 }
 
 #[test]
-fn the_body_digest_covers_everything_that_a_registration_reads_and_nothing_else() {
+fn body_digest_covers_exactly_what_affects_a_registration() {
     let base = command("{}");
-    let of = body_digest;
+    let digest = body_digest;
     let mut other = base.clone();
     other.opaque = 99;
     other.serialization = crate::wire::Serialization::RocketMq;
-    assert_eq!(of(&base), of(&other.with("unknown", "x")));
+    assert_eq!(digest(&base), digest(&other.with("unknown", "x")));
     assert_ne!(
-        of(&base),
-        of(&base.clone().with("bodyCrc32", "5")),
-        "a known digest stands for a right checksum"
+        digest(&base),
+        digest(&base.clone().with("bodyCrc32", "5")),
+        "a known digest must imply a valid checksum"
     );
     for key in FIELDS {
-        assert_ne!(of(&base), of(&base.clone().with(key, "other")), "{key}");
+        assert_ne!(digest(&base), digest(&base.clone().with(key, "other")), "{key}");
     }
     let mut older = base.clone();
     older.version = 35;
-    assert_ne!(of(&base), of(&older));
-    assert_ne!(of(&base), of(&command("{} ")));
+    assert_ne!(digest(&base), digest(&older));
+    assert_ne!(digest(&base), digest(&command("{} ")));
     let shifted = RemotingCommand::request(103, 1).with("brokerName", "ab").with("brokerAddr", "c");
     let other = RemotingCommand::request(103, 1).with("brokerName", "a").with("brokerAddr", "bc");
-    assert_ne!(of(&shifted), of(&other));
+    assert_ne!(digest(&shifted), digest(&other));
 }
 
 fn table_of(topics: &[(u16, u8)], blank: &str) -> RemotingCommand {
@@ -390,21 +390,21 @@ fn table_of(topics: &[(u16, u8)], blank: &str) -> RemotingCommand {
 }
 
 proptest::proptest! {
-    /// The skipped topics are those that both tables have alike; all others are read; no name is skipped and read.
+    /// Only topics that are identical in both tables are skipped, and no name is both skipped and parsed.
     #[test]
-    fn a_part_lacks_only_known_topics(
+    fn partial_parse_omits_only_known_topics(
         known in proptest::collection::vec((0u16..300, 0u8..2), 0..200),
         edits in proptest::collection::vec((0usize..200, 0u8..4, (0u16..300, 0u8..2)), 0..6),
         blank in proptest::sample::select(vec!["", " "]),
     ) {
         let mut next = known.clone();
-        for (place, edit, topic) in edits {
-            let place = place % (next.len() + 1);
-            match (edit, next.get_mut(place)) {
+        for (index, edit, topic) in edits {
+            let index = index % (next.len() + 1);
+            match (edit, next.get_mut(index)) {
                 (0, Some(old)) => *old = topic,
-                (1, Some(_)) => drop(next.remove(place)),
-                (2, Some(_)) => next.truncate(place),
-                _ => next.insert(place, topic),
+                (1, Some(_)) => drop(next.remove(index)),
+                (2, Some(_)) => next.truncate(index),
+                _ => next.insert(index, topic),
             }
         }
         let before = read_part(&table_of(&known, ""), None).unwrap();
@@ -425,7 +425,7 @@ proptest::proptest! {
             }
         }
         proptest::prop_assert!(read.iter().all(|topic| whole.topics.contains(topic)));
-        // The blocks of a part work as well as the blocks of the whole.
+        // Blocks from a partial parse work as well as those from a full parse.
         if let Some(blocks) = &part.blocks {
             let again = read_part(&command, Some(blocks)).unwrap();
             proptest::prop_assert!(again.registration.topics.is_empty() && again.topic_count() == next.len());
@@ -434,7 +434,7 @@ proptest::proptest! {
 }
 
 #[test]
-fn around_a_change_only_its_block_is_read() {
+fn only_changed_blocks_are_parsed() {
     let topics: Vec<(u16, u8)> = (0..1000).map(|topic| (topic, 6)).collect();
     let blocks = read_part(&table_of(&topics, ""), None).unwrap().blocks.unwrap();
     let read = |topics: &[(u16, u8)]| {
@@ -448,13 +448,13 @@ fn around_a_change_only_its_block_is_read() {
     changed.remove(100);
     assert!((2..=72).contains(&read(&changed)));
     changed.drain(200..230);
-    assert!((2..=96).contains(&read(&changed)), "blocks that are missing are passed by");
+    assert!((2..=96).contains(&read(&changed)), "missing blocks must not prevent later matches");
     changed.reverse();
     assert_eq!(read(&changed), changed.len());
 }
 
 #[test]
-fn a_table_with_a_name_twice_is_always_read_whole() {
+fn table_with_duplicate_names_is_parsed_in_full() {
     let mut topics: Vec<(u16, u8)> = (0..100).map(|topic| (topic, 6)).collect();
     let blocks = read_part(&table_of(&topics, ""), None).unwrap().blocks.unwrap();
     topics.push((3, 4));
@@ -462,11 +462,11 @@ fn a_table_with_a_name_twice_is_always_read_whole() {
     assert!(part.is_whole() && part.blocks.is_none());
     assert_eq!(part.registration.topics.len(), 100);
     let read = part.registration.topics.iter().find(|topic| &*topic.topic == "3").unwrap();
-    assert_eq!(read.queues.perm, 4, "the last one counts");
+    assert_eq!(read.queues.perm, 4, "the last duplicate wins");
 }
 
 #[test]
-fn a_static_topic_has_no_more_queues_than_a_route_can_carry() {
+fn static_topic_queue_count_is_limited() {
     let with_queues = |count: usize| {
         let ids: Vec<String> = (0..count).map(|id| format!("\"{id}\":{id}")).collect();
         let map = format!("\"topicQueueMappingInfoMap\":{{\"t\":{{\"currIdMap\":{{{}}}}}}}", ids.join(","));

@@ -13,7 +13,7 @@ fn style(version: i32, fields: &[(&str, &str)]) -> JsonStyle {
 }
 
 #[test]
-fn routes_are_standard_json_by_version_or_by_wish() {
+fn standard_json_is_selected_by_version_or_header() {
     for (version, accept, expected) in [
         (399, None, JsonStyle::Old),
         (401, None, JsonStyle::Standard),
@@ -30,7 +30,7 @@ fn routes_are_standard_json_by_version_or_by_wish() {
 }
 
 #[test]
-fn a_zone_counts_only_with_its_mode() {
+fn zone_applies_only_in_zone_mode() {
     let zone = |fields: &[(&str, &str)]| get_route(&command(105, fields)).zone.map(ToOwned::to_owned);
     assert_eq!(zone(&[("__ZONE_NAME", "z")]), None);
     assert_eq!(zone(&[("__ZONE_NAME", "z"), ("__ZONE_MODE", "True")]), Some("z".to_owned()));
@@ -39,7 +39,7 @@ fn a_zone_counts_only_with_its_mode() {
 }
 
 #[test]
-fn a_request_without_a_required_field_is_refused() {
+fn missing_required_field_is_rejected() {
     for (code, fields) in [
         (904, &[("clusterName", "c")][..]),
         (904, &[("brokerAddr", "a")]),
@@ -48,14 +48,14 @@ fn a_request_without_a_required_field_is_refused() {
         (100, &[("namespace", "n"), ("value", "v")]),
         (100, &[]),
     ] {
-        let refused = command(code, fields);
-        let reply = Request::parse(&refused).unwrap_err();
+        let invalid = command(code, fields);
+        let reply = Request::parse(&invalid).unwrap_err();
         assert_eq!((reply.code, reply.ext.is_none()), (result::SYSTEM_ERROR, true), "{code} {fields:?}");
     }
 }
 
 #[test]
-fn everything_else_may_be_missing() {
+fn all_other_fields_are_optional() {
     for code in
         [101, 102, 104, 105, 106, 205, 206, 216, 217, 219, 224, 304, 311, 312, 313, 318, 319, 327, 901]
     {
@@ -65,13 +65,13 @@ fn everything_else_may_be_missing() {
 }
 
 #[test]
-fn bodies_are_read() {
+fn request_bodies_are_parsed() {
     let with = |code, body: &str| {
         command(code, &[("clusterName", "c"), ("brokerAddr", "a")]).with_body(body.as_bytes().to_vec())
     };
     let queues =
         with(217, r#"{"queueDatas":[{"brokerName":"b","perm":"6","readQueueNums":4}],"brokerDatas":[]}"#);
-    let Ok(Request::RegisterTopic(parsed)) = Request::parse(&queues) else { panic!("refused") };
+    let Ok(Request::RegisterTopic(parsed)) = Request::parse(&queues) else { panic!("rejected") };
     assert_eq!(parsed.queues, [(Name::from("b"), QueueConfig { read: 4, write: 0, perm: 6, sys_flag: 0 })]);
     for body in [
         "junk",
@@ -84,14 +84,16 @@ fn bodies_are_read() {
         assert!(Request::parse(&with(217, body)).is_err(), "{body}");
     }
     let version = with(322, r#"{"counter":1,"timestamp":"2","stateVersion":3}"#);
-    let Ok(Request::QueryDataVersion(parsed)) = Request::parse(&version) else { panic!("refused") };
+    let Ok(Request::QueryDataVersion(parsed)) = Request::parse(&version) else { panic!("rejected") };
     assert_eq!(parsed.data_version, Some(DataVersion { state_version: 3, timestamp: 2, counter: 1 }));
     for body in ["not json", "5", "\"x\"", r#"{"counter":"x"}"#, "[1]"] {
         assert!(Request::parse(&with(322, body)).is_err(), "{body}");
     }
     for body in ["", "null", "[]"] {
         let query = with(322, body);
-        let Ok(Request::QueryDataVersion(parsed)) = Request::parse(&query) else { panic!("refused: {body}") };
+        let Ok(Request::QueryDataVersion(parsed)) = Request::parse(&query) else {
+            panic!("rejected: {body}")
+        };
         assert_eq!(parsed.data_version, None);
     }
     let settings = with(318, "b=2\n#x\na=1");
@@ -101,23 +103,23 @@ fn bodies_are_read() {
 }
 
 #[test]
-fn reads_say_how_they_want_to_be_answered() {
-    let of = |fields: &[(&str, &str)]| {
+fn read_options_are_parsed_from_the_header() {
+    let parse = |fields: &[(&str, &str)]| {
         let options = ReadOptions::of(&command(105, fields));
         (options.mode, options.wants_revision)
     };
-    assert_eq!(of(&[]), (None, false));
-    assert_eq!(of(&[("__READ_MODE", "local")]), (Some(ReadMode::Local), true));
-    assert_eq!(of(&[("__READ_MODE", "Linearizable")]), (Some(ReadMode::Linearizable), true));
-    assert_eq!(of(&[("__READ_MODE", "odd")]), (None, true));
-    assert_eq!(of(&[("__MIN_REVISION", "7")]), (Some(ReadMode::MinRevision(7)), true));
-    assert_eq!(of(&[("__MIN_REVISION", "x")]), (None, true));
+    assert_eq!(parse(&[]), (None, false));
+    assert_eq!(parse(&[("__READ_MODE", "local")]), (Some(ReadMode::Local), true));
+    assert_eq!(parse(&[("__READ_MODE", "Linearizable")]), (Some(ReadMode::Linearizable), true));
+    assert_eq!(parse(&[("__READ_MODE", "odd")]), (None, true));
+    assert_eq!(parse(&[("__MIN_REVISION", "7")]), (Some(ReadMode::MinRevision(7)), true));
+    assert_eq!(parse(&[("__MIN_REVISION", "x")]), (None, true));
     assert_eq!(
-        of(&[("__MIN_REVISION", "7"), ("__READ_MODE", "local")]),
+        parse(&[("__MIN_REVISION", "7"), ("__READ_MODE", "local")]),
         (Some(ReadMode::MinRevision(7)), true)
     );
     assert_eq!(
-        of(&[("__MIN_REVISION", "7"), ("__READ_MODE", "linearizable")]),
+        parse(&[("__MIN_REVISION", "7"), ("__READ_MODE", "linearizable")]),
         (Some(ReadMode::Linearizable), true)
     );
 }

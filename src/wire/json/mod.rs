@@ -1,5 +1,5 @@
-//! JSON as RocketMQ's peers use it: a reader that accepts what Java's fastjson accepts, and a writer that writes as it
-//! does. The reader builds no tree: it walks over the text, and the caller keeps what it needs.
+//! A JSON reader and writer compatible with Java's fastjson, which RocketMQ uses. The reader is a pull
+//! parser: it builds no tree, and the caller keeps what it needs.
 
 pub(super) mod compact;
 mod reader;

@@ -1,48 +1,48 @@
-//! The lenient reader.
+//! A lenient JSON pull parser.
 
 use super::compact;
 use std::borrow::Cow;
 
-/// Deepest nesting of a skipped value.
+/// Maximum nesting depth of a skipped value.
 const SKIP_DEPTH_MAX: u32 = 64;
 
-/// The beginning of a value.
+/// The start of a value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event<'a> {
-    /// `{`: go on with [`Reader::key`] until it returns none.
+    /// `{`. Call [`Reader::key`] until it returns `None`.
     Object,
-    /// `[`: go on with [`Reader::element`] until there is none.
+    /// `[`. Call [`Reader::element`] until it returns `false`.
     Array,
     /// `null`.
     Null,
-    /// A text.
+    /// A string, unescaped.
     Text(Cow<'a, str>),
-    /// A number, `true` or `false`, as written.
+    /// A number, `true` or `false`, verbatim.
     Scalar(&'a str),
 }
 
-/// Walks over a JSON text without building a tree. Beside standard JSON it accepts unquoted keys, single quotes,
-/// repeated commas, and raw control characters in texts. An error is a short reason; the reader must not be used after
-/// it.
+/// Parses JSON without building a tree. In addition to standard JSON, it accepts unquoted keys, single
+/// quotes, repeated commas, and raw control characters in strings. Errors are short descriptions, and the
+/// reader must not be used after one.
 #[derive(Debug, Clone)]
 pub struct Reader<'a> {
     text: &'a str,
     at: usize,
-    /// A value ended, so a comma or the end of its container must follow.
+    /// A value has just ended, so a comma or the end of its container must follow.
     after_value: bool,
 }
 
 impl<'a> Reader<'a> {
-    /// A reader at the beginning of a text.
+    /// Creates a reader positioned at the start of `text`.
     #[must_use]
     pub fn new(text: &'a str) -> Self {
         Self { text, at: 0, after_value: false }
     }
 
-    /// The next value. The reader enters an object or array, and consumes any other value.
+    /// Reads the next value. An object or array is entered; any other value is consumed.
     ///
     /// # Errors
-    /// No value begins here.
+    /// No valid value starts here.
     pub fn value(&mut self) -> Result<Event<'a>, &'static str> {
         let event = match self.peek().ok_or("a value is missing")? {
             b'{' => Event::Object,
@@ -57,10 +57,11 @@ impl<'a> Reader<'a> {
         Ok(event)
     }
 
-    /// The next key of the entered object, with the reader before its value; `None` at the end of the object.
+    /// Reads the next key of the current object and stops before its value. Returns `None` at the end of the
+    /// object.
     ///
     /// # Errors
-    /// Neither a key nor the end is here.
+    /// Neither a key nor the end of the object follows.
     #[inline(always)]
     pub fn key(&mut self) -> Result<Option<Cow<'a, str>>, &'static str> {
         let rest = if self.after_value { self.rest().strip_prefix(b",") } else { Some(self.rest()) };
@@ -75,55 +76,56 @@ impl<'a> Reader<'a> {
         if self.entry()? { self.name().map(Some) } else { Ok(None) }
     }
 
-    /// Whether the entered object has another entry, with the reader before its key.
+    /// Returns whether the current object has another entry, and stops before its key.
     ///
     /// # Errors
-    /// Neither a key nor the end is here.
+    /// Neither a key nor the end of the object follows.
     pub fn entry(&mut self) -> Result<bool, &'static str> {
-        Ok(!self.separated(b'}')?)
+        Ok(!self.skip_commas_or_close(b'}')?)
     }
 
-    /// The key that [`Reader::entry`] found, with the reader before its value.
+    /// Reads the key found by [`Reader::entry`] and stops before its value.
     ///
     /// # Errors
-    /// No key is here.
+    /// No valid key starts here.
     pub fn name(&mut self) -> Result<Cow<'a, str>, &'static str> {
-        let key = match self.peek().ok_or("an object has no end")? {
+        let key = match self.peek().ok_or("unterminated object")? {
             quote @ (b'"' | b'\'') => self.quoted(quote)?,
             _ => Cow::Borrowed(self.token()),
         };
         if self.peek() != Some(b':') {
-            return Err("a key without a value");
+            return Err("expected a colon after a key");
         }
         self.at += 1;
         Ok(key)
     }
 
-    /// The rest of the text.
+    /// Returns the unread input.
     #[inline]
     #[must_use]
     pub fn rest(&self) -> &'a [u8] {
         self.text.as_bytes().get(self.at..).unwrap_or_default()
     }
 
-    /// Skips bytes that the caller knows to be whole entries of the object that was entered, from its next key on.
+    /// Skips `bytes` bytes, which must be complete entries of the current object, starting at its next key.
     pub fn advance(&mut self, bytes: usize) {
         self.at += bytes;
         self.after_value = true;
     }
 
-    /// Whether the entered array has another element, with the reader before it.
+    /// Returns whether the current array has another element, and stops before it.
     ///
     /// # Errors
-    /// Neither an element nor the end is here.
+    /// Neither an element nor the end of the array follows.
     pub fn element(&mut self) -> Result<bool, &'static str> {
-        Ok(!self.separated(b']')?)
+        Ok(!self.skip_commas_or_close(b']')?)
     }
 
-    /// The next value as text: numbers, booleans, objects and arrays as written; `None` for null.
+    /// Reads the next value as a string. Numbers, booleans, objects and arrays are returned verbatim, and
+    /// null as `None`.
     ///
     /// # Errors
-    /// No value is here.
+    /// No valid value starts here.
     #[inline(always)]
     pub fn text(&mut self) -> Result<Option<Cow<'a, str>>, &'static str> {
         let Some(length) = compact::text(self.rest()) else { return self.lenient_text() };
@@ -138,16 +140,16 @@ impl<'a> Reader<'a> {
             Event::Null => Ok(None),
             Event::Text(text) => Ok(Some(text)),
             Event::Scalar(text) => Ok(Some(Cow::Borrowed(text))),
-            Event::Object => self.leave(b'}').map(|()| Some(Cow::Borrowed(self.since(start)))),
-            Event::Array => self.leave(b']').map(|()| Some(Cow::Borrowed(self.since(start)))),
+            Event::Object => self.skip_container(b'}').map(|()| Some(Cow::Borrowed(self.since(start)))),
+            Event::Array => self.skip_container(b']').map(|()| Some(Cow::Borrowed(self.since(start)))),
         }
     }
 
-    /// The next value as a whole number, as Java casts it: also a number in quotes, a fraction cut off, booleans as 1
-    /// and 0; `None` for null and for an empty text.
+    /// Reads the next value as an integer, with Java's coercions: quoted numbers are parsed, fractions are
+    /// truncated, and booleans become 1 or 0. Returns `None` for null or an empty string.
     ///
     /// # Errors
-    /// The value is no number, or does not fit.
+    /// The value is not a number, or does not fit in `N`.
     #[inline]
     pub fn int<N: TryFrom<i64>>(&mut self) -> Result<Option<N>, &'static str> {
         let number = match compact::number(self.rest()) {
@@ -157,11 +159,11 @@ impl<'a> Reader<'a> {
             }
             None => self.lenient_int()?,
         };
-        number.map(N::try_from).transpose().map_err(|_| "a number that is too large")
+        number.map(N::try_from).transpose().map_err(|_| "number out of range")
     }
 
     fn lenient_int(&mut self) -> Result<Option<i64>, &'static str> {
-        const NOT_A_NUMBER: &str = "not a whole number";
+        const NOT_A_NUMBER: &str = "expected an integer";
         Ok(Some(match self.value()? {
             Event::Null => return Ok(None),
             Event::Text(text) if text.is_empty() || text == "null" => return Ok(None),
@@ -169,17 +171,17 @@ impl<'a> Reader<'a> {
             Event::Scalar("true") => 1,
             Event::Scalar("false") => 0,
             Event::Scalar(number) => {
-                number.parse().or_else(|_| whole_part(number)).map_err(|()| NOT_A_NUMBER)?
+                number.parse().or_else(|_| integer_part(number)).map_err(|()| NOT_A_NUMBER)?
             }
             Event::Object | Event::Array => return Err(NOT_A_NUMBER),
         }))
     }
 
-    /// The next value as a boolean: also in quotes, 1 for true, other numbers for false; `None` for null and for an
-    /// empty text.
+    /// Reads the next value as a boolean, which may be quoted. The number 1 is true and other numbers are
+    /// false. Returns `None` for null or an empty string.
     ///
     /// # Errors
-    /// The value is no boolean.
+    /// The value is not a boolean.
     pub fn boolean(&mut self) -> Result<Option<bool>, &'static str> {
         Ok(match self.value()? {
             Event::Null => None,
@@ -188,14 +190,14 @@ impl<'a> Reader<'a> {
             Event::Text(text) if text.eq_ignore_ascii_case("false") || text == "0" => Some(false),
             Event::Scalar("true" | "1") => Some(true),
             Event::Scalar(_) => Some(false),
-            _ => return Err("neither true nor false"),
+            _ => return Err("expected a boolean"),
         })
     }
 
     /// Skips the next value.
     ///
     /// # Errors
-    /// No value is here, or it is nested more than 64 deep.
+    /// No valid value starts here, or it is nested more than 64 levels deep.
     #[inline]
     pub fn skip(&mut self) -> Result<(), &'static str> {
         if let Some(length) = compact::text(self.rest()) {
@@ -203,32 +205,34 @@ impl<'a> Reader<'a> {
             return Ok(());
         }
         match self.value()? {
-            Event::Object => self.leave(b'}'),
-            Event::Array => self.leave(b']'),
+            Event::Object => self.skip_container(b'}'),
+            Event::Array => self.skip_container(b']'),
             _ => Ok(()),
         }
     }
 
-    /// Checks that only white space is left.
+    /// Checks that only whitespace remains.
     ///
     /// # Errors
-    /// Something else is left.
+    /// There are trailing characters.
     pub fn end(&mut self) -> Result<(), &'static str> {
         match self.peek() {
             None => Ok(()),
-            Some(_) => Err("something follows the value"),
+            Some(_) => Err("trailing characters"),
         }
     }
 
-    /// Skips to the end of the object or array that was just entered and that `closer` ends. Not recursive: the bits of
-    /// a number hold the open levels, 1 for an object.
-    fn leave(&mut self, closer: u8) -> Result<(), &'static str> {
-        let (mut depth, mut objects) = (1u32, u64::from(closer == b'}'));
+    /// Skips to the end of the container that was just entered and that ends with `closer`. To avoid
+    /// recursion, the open containers are tracked in a bit stack, with 1 for an object.
+    fn skip_container(&mut self, closer: u8) -> Result<(), &'static str> {
+        let mut depth = 1u32;
+        let mut objects = u64::from(closer == b'}');
         while depth > 0 {
             let in_object = objects & 1 == 1;
             let more = if in_object { self.key()?.is_some() } else { self.element()? };
             if !more {
-                (depth, objects) = (depth - 1, objects >> 1);
+                depth -= 1;
+                objects >>= 1;
                 continue;
             }
             let entered = match self.value()? {
@@ -237,22 +241,23 @@ impl<'a> Reader<'a> {
                 _ => continue,
             };
             if depth == SKIP_DEPTH_MAX {
-                return Err("nested too deep");
+                return Err("nested too deeply");
             }
-            (depth, objects) = (depth + 1, objects << 1 | entered);
+            depth += 1;
+            objects = objects << 1 | entered;
         }
         Ok(())
     }
 
-    /// Skips the commas before the next key or element; true when the container ends instead.
-    fn separated(&mut self, closer: u8) -> Result<bool, &'static str> {
+    /// Skips the commas before the next key or element. Returns `true` if the container ends instead.
+    fn skip_commas_or_close(&mut self, closer: u8) -> Result<bool, &'static str> {
         let mut commas = 0;
         while self.peek() == Some(b',') {
             self.at += 1;
             commas += 1;
         }
         match self.peek() {
-            None => Err("an object or array has no end"),
+            None => Err("unterminated object or array"),
             Some(byte) if byte == closer => {
                 self.at += 1;
                 self.after_value = true;
@@ -263,7 +268,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Skips white space, and returns the next byte, which stays unread.
+    /// Skips whitespace and returns the next byte without consuming it.
     #[inline]
     fn peek(&mut self) -> Option<u8> {
         let rest = self.rest();
@@ -272,7 +277,7 @@ impl<'a> Reader<'a> {
         rest.get(blanks?).copied()
     }
 
-    /// Takes a text of this length with its two quotes.
+    /// Consumes a string of `length` bytes and its two quotes.
     #[inline]
     fn take_quoted(&mut self, length: usize) -> &'a str {
         self.at += length + 2;
@@ -283,10 +288,11 @@ impl<'a> Reader<'a> {
         self.text.get(start..self.at).unwrap_or_default()
     }
 
-    /// Everything up to the next byte that ends a token.
+    /// Consumes everything up to the next delimiter.
     #[inline]
     fn token(&mut self) -> &'a str {
-        let (start, rest) = (self.at, self.rest());
+        let start = self.at;
+        let rest = self.rest();
         let ends = |byte: &u8| {
             matches!(
                 byte,
@@ -302,16 +308,17 @@ impl<'a> Reader<'a> {
             "null" => Ok(Event::Null),
             token @ ("true" | "false") => Ok(Event::Scalar(token)),
             token if is_number(token) => Ok(Event::Scalar(token)),
-            _ => Err("neither a text nor a number"),
+            _ => Err("expected a string or a number"),
         }
     }
 
-    /// A quoted text, with the reader on its first quote. Borrowed unless something in it is escaped.
+    /// Reads a string, starting at its opening quote. The result is borrowed unless it contains escapes.
     #[inline]
     fn quoted(&mut self, quote: u8) -> Result<Cow<'a, str>, &'static str> {
         self.at += 1;
-        let (start, rest) = (self.at, self.rest());
-        let stop = compact::text_end(rest, quote).ok_or("a text has no end")?;
+        let start = self.at;
+        let rest = self.rest();
+        let stop = compact::text_end(rest, quote).ok_or("unterminated string")?;
         self.at += stop;
         if rest.get(stop) == Some(&b'\\') {
             return self.escaped(start, quote).map(Cow::Owned);
@@ -321,13 +328,13 @@ impl<'a> Reader<'a> {
         Ok(Cow::Borrowed(text))
     }
 
-    /// The rest of a quoted text that began at `start`, from its first backslash on.
+    /// Finishes reading a string that began at `start`, with the reader at its first backslash.
     fn escaped(&mut self, start: usize, quote: u8) -> Result<String, &'static str> {
         let mut text = self.since(start).to_owned();
         loop {
             let plain = self.at;
             let rest = self.text.as_bytes().get(plain..).unwrap_or_default();
-            let length = compact::text_end(rest, quote).ok_or("a text has no end")?;
+            let length = compact::text_end(rest, quote).ok_or("unterminated string")?;
             self.at += length;
             text.push_str(self.since(plain));
             let stop = rest.get(length).copied();
@@ -339,9 +346,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The character of the escape after a backslash.
+    /// Decodes the escape sequence after a backslash.
     fn escape(&mut self) -> Result<char, &'static str> {
-        let letter = *self.text.as_bytes().get(self.at).ok_or("a text has no end")?;
+        let letter = *self.text.as_bytes().get(self.at).ok_or("unterminated string")?;
         self.at += 1;
         Ok(match letter {
             b'"' | b'\'' | b'\\' | b'/' => char::from(letter),
@@ -354,11 +361,11 @@ impl<'a> Reader<'a> {
             b'0'..=b'7' => char::from(letter - b'0'),
             b'x' => char::from_u32(self.hex(2)?).unwrap_or(char::REPLACEMENT_CHARACTER),
             b'u' => self.unicode()?,
-            _ => return Err("an unknown escape"),
+            _ => return Err("unknown escape sequence"),
         })
     }
 
-    /// The character after `\u`. UTF-8 cannot express half of a surrogate pair, so it is replaced.
+    /// Decodes a `\u` escape. A lone surrogate has no UTF-8 encoding, so it becomes U+FFFD.
     fn unicode(&mut self) -> Result<char, &'static str> {
         let unit = self.hex(4)?;
         if !(0xD800..0xDC00).contains(&unit) {
@@ -378,19 +385,19 @@ impl<'a> Reader<'a> {
     }
 
     fn hex(&mut self, digits: usize) -> Result<u32, &'static str> {
-        let text = self.text.get(self.at..self.at + digits).ok_or("an escape is cut short")?;
+        let text = self.text.get(self.at..self.at + digits).ok_or("truncated escape sequence")?;
         if !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            return Err("an escape that is no number");
+            return Err("invalid hex digits in an escape sequence");
         }
         self.at += digits;
-        u32::from_str_radix(text, 16).map_err(|_| "an escape that is no number")
+        u32::from_str_radix(text, 16).map_err(|_| "invalid hex digits in an escape sequence")
     }
 }
 
-/// The whole part of a decimal fraction.
-fn whole_part(number: &str) -> Result<i64, ()> {
+/// Truncates a decimal number to an integer.
+fn integer_part(number: &str) -> Result<i64, ()> {
     let fraction: f64 = number.parse().map_err(|_| ())?;
-    // Beyond 2^53 a fraction is no longer exact, and no such number is meant.
+    // An `f64` is not exact beyond 2^53, and no legitimate value is that large.
     if fraction.abs() > 9_007_199_254_740_992.0 {
         return Err(());
     }
@@ -399,7 +406,7 @@ fn whole_part(number: &str) -> Result<i64, ()> {
     Ok(whole)
 }
 
-/// Digits, with a sign, a point or an exponent.
+/// Returns whether `token` consists of digits with an optional sign, decimal point or exponent.
 fn is_number(token: &str) -> bool {
     token.bytes().any(|byte| byte.is_ascii_digit())
         && token.bytes().all(|byte| byte.is_ascii_digit() || matches!(byte, b'-' | b'+' | b'.' | b'e' | b'E'))

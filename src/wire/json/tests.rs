@@ -8,7 +8,7 @@ fn written(text: &str, charset: Charset) -> String {
 }
 
 #[test]
-fn texts_are_escaped_as_fastjson_does() {
+fn strings_are_escaped_like_fastjson() {
     let low: String = ('\0'..=' ').collect();
     let escaped = concat!(
         r#""\u0000\u0001\u0002\u0003\u0004\u0005\u0006\u0007\b\t\n\u000B\f\r\u000E\u000F"#,
@@ -34,7 +34,7 @@ fn texts_are_escaped_as_fastjson_does() {
 }
 
 #[test]
-fn numbers_are_written_whole() {
+fn integers_are_written_in_decimal() {
     for number in [0, 1, -1, 9, 10, 99, 1_700_000_000_000, i64::MAX, i64::MIN] {
         let mut out = BytesMut::new();
         put_int(number, &mut out);
@@ -43,7 +43,7 @@ fn numbers_are_written_whole() {
 }
 
 #[test]
-fn a_value_is_walked_through() {
+fn reader_walks_nested_values() {
     let mut reader = Reader::new(r#" {"a":[1,"x",{"b":null},[]],c:'y', "d":{}} "#);
     assert_eq!(reader.value(), Ok(Event::Object));
     assert_eq!(reader.key().unwrap().as_deref(), Some("a"));
@@ -86,20 +86,22 @@ fn numbers_and_booleans_are_cast() {
 }
 
 #[test]
-fn deep_nesting_is_refused_without_a_deep_stack() {
+fn deep_nesting_is_rejected_without_stack_overflow() {
     let nested = |depth: usize| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
     assert_eq!(Reader::new(&nested(64)).skip(), Ok(()));
-    assert_eq!(Reader::new(&nested(65)).skip(), Err("nested too deep"));
+    assert_eq!(Reader::new(&nested(65)).skip(), Err("nested too deeply"));
     assert!(Reader::new(&"[".repeat(1_000_000)).skip().is_err());
     assert!(Reader::new(&"{\"a\":".repeat(1_000_000)).text().is_err());
 }
 
-/// Reads the entries of an object, each value in the way that its number names.
-fn entries(text: &str, ways: &[u8]) -> Result<Vec<String>, &'static str> {
-    let (mut reader, mut read) = (Reader::new(text), Vec::new());
+/// Reads the entries of an object. `methods` selects how each value is read: as text, as an integer, or
+/// skipped.
+fn entries(text: &str, methods: &[u8]) -> Result<Vec<String>, &'static str> {
+    let mut reader = Reader::new(text);
+    let mut read = Vec::new();
     reader.value()?;
     while let Some(key) = reader.key()? {
-        read.push(match ways[read.len() % ways.len()] {
+        read.push(match methods[read.len() % methods.len()] {
             0 => format!("{key}: {:?}", reader.text()?),
             1 => format!("{key}: {:?}", reader.int::<i64>()?),
             _ => format!("{key}: {:?}", reader.skip()?),
@@ -111,24 +113,24 @@ fn entries(text: &str, ways: &[u8]) -> Result<Vec<String>, &'static str> {
 proptest::proptest! {
     #![proptest_config(proptest::test_runner::Config::with_cases(2_000))]
 
-    /// White space before each piece keeps the shortcuts away from it.
+    /// Whitespace before each token disables the fast paths.
     #[test]
-    fn compact_json_reads_as_it_does_with_white_space(
+    fn fast_paths_agree_with_the_lenient_reader(
         pairs in proptest::collection::vec(
             (r#""([a-z,:é]|\\n|\\"){0,20}""#, r#""([a-z0-9,}é]|\\n|\\"){0,20}"|-?[0-9]{0,20}|1\.5|null"#, ",|,|,|,,|"),
             0..5,
         ),
-        ways in proptest::collection::vec(0u8..3, 1..5),
+        methods in proptest::collection::vec(0u8..3, 1..5),
     ) {
         let object = |blank: &str| {
             let pairs = pairs.iter().map(|(key, value, comma)| format!("{blank}{key}:{blank}{value}{comma}"));
             format!("{{{}}}", pairs.collect::<String>())
         };
-        proptest::prop_assert_eq!(entries(&object(""), &ways), entries(&object(" "), &ways), "{}", object(""));
+        proptest::prop_assert_eq!(entries(&object(""), &methods), entries(&object(" "), &methods), "{}", object(""));
     }
 
     #[test]
-    fn the_end_of_a_text_is_its_first_quote_or_backslash(
+    fn text_end_finds_the_first_quote_or_backslash(
         bytes in proptest::collection::vec(proptest::sample::select(b"\"'\\!#&[]\xa2\xdc\0\xffaaaaaaaaaaaaaaaaaaaa".to_vec()), 0..40),
         quote in proptest::sample::select(b"\"'".to_vec()),
     ) {

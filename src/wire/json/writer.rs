@@ -1,17 +1,17 @@
-//! Writes texts and numbers as Java's fastjson does.
+//! Writes strings and numbers the way Java's fastjson does.
 
 use bytes::BytesMut;
 
-/// How characters beyond ASCII are written.
+/// How non-ASCII characters are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Charset {
     /// As UTF-8.
     Utf8,
-    /// As `\uXXXX`, in UTF-16 units; `/` is escaped as well ("browser compatible").
+    /// As `\uXXXX` escapes of UTF-16 code units. `/` is escaped too (fastjson's "browser compatible" mode).
     Ascii,
 }
 
-/// Appends a number.
+/// Appends an integer in decimal.
 #[inline]
 pub fn put_int(number: i64, out: &mut BytesMut) {
     match u8::try_from(number) {
@@ -26,11 +26,11 @@ fn put_digits(number: i64, out: &mut BytesMut) {
     let mut rest = number.unsigned_abs();
     loop {
         start -= 1;
-        // A remainder of ten fits a byte.
+        // A single digit fits in a byte.
         #[allow(clippy::cast_possible_truncation)]
         let digit = (rest % 10) as u8;
-        if let Some(place) = digits.get_mut(start) {
-            *place = b'0' + digit;
+        if let Some(slot) = digits.get_mut(start) {
+            *slot = b'0' + digit;
         }
         rest /= 10;
         if rest == 0 {
@@ -43,11 +43,12 @@ fn put_digits(number: i64, out: &mut BytesMut) {
     out.extend_from_slice(digits.get(start..).unwrap_or_default());
 }
 
-/// Appends a text in double quotes.
+/// Appends an escaped, double-quoted string.
 pub fn put_text(text: &str, charset: Charset, out: &mut BytesMut) {
     out.reserve(text.len() + 2);
     out.extend_from_slice(b"\"");
-    // Names and addresses are nearly always plain ASCII: one check per byte, one copy.
+    // Fast path: names and addresses are nearly always plain ASCII, which needs one check per byte and one
+    // copy.
     if text.bytes().all(is_plain) {
         out.extend_from_slice(text.as_bytes());
     } else {
@@ -56,7 +57,7 @@ pub fn put_text(text: &str, charset: Charset, out: &mut BytesMut) {
     out.extend_from_slice(b"\"");
 }
 
-/// Whether a byte is never escaped. (`/` sometimes is.)
+/// Returns whether a byte never needs escaping. `/` does in [`Charset::Ascii`].
 fn is_plain(byte: u8) -> bool {
     matches!(byte, b' '..b'\x7f') && !matches!(byte, b'"' | b'\\' | b'/')
 }

@@ -6,7 +6,7 @@ fn v2(version_command: u8, family: u8, addresses: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn version_1_gives_source_and_length() {
+fn version_1_yields_source_and_length() {
     for (line, source) in [
         ("PROXY TCP4 10.1.2.3 10.4.5.6 1111 9876\r\n", Some("10.1.2.3:1111")),
         ("PROXY TCP6 2001:db8::1 2001:db8::2 1111 9876\r\n", Some("[2001:db8::1]:1111")),
@@ -22,7 +22,7 @@ fn version_1_gives_source_and_length() {
 }
 
 #[test]
-fn version_1_is_awaited_up_to_its_longest_line_and_no_longer() {
+fn version_1_waits_only_up_to_the_maximum_line_length() {
     assert_eq!(parse(b"PROXY TCP4 10.1.2.3 10."), Ok(Parsed::Incomplete));
     let long = ["PROXY ", &"x".repeat(101)].concat();
     assert_eq!(parse(long.as_bytes()), Ok(Parsed::Incomplete));
@@ -30,7 +30,7 @@ fn version_1_is_awaited_up_to_its_longest_line_and_no_longer() {
 }
 
 #[test]
-fn version_1_refuses_unknown_families() {
+fn version_1_rejects_malformed_lines() {
     for line in [
         "PROXY TCP5 10.1.2.3 10.4.5.6 1111 9876\r\n",
         "PROXY TCP4 10.1.2 10.4.5.6 1111 9876\r\n",
@@ -43,7 +43,7 @@ fn version_1_refuses_unknown_families() {
 }
 
 #[test]
-fn version_2_gives_source_and_length() {
+fn version_2_yields_source_and_length() {
     let v4 = [10, 1, 2, 3, 10, 4, 5, 6, 4, 87, 38, 148];
     assert_eq!(
         parse(&v2(0x21, 0x11, &v4)),
@@ -55,13 +55,13 @@ fn version_2_gives_source_and_length() {
         parse(&v2(0x21, 0x21, &v6)),
         Ok(Parsed::Present { length: 57, source: Some("[::1]:1111".parse().unwrap()) })
     );
-    // Health checks of the balancer itself, and families without addresses.
+    // The load balancer's own health checks, and families without IP addresses.
     assert_eq!(parse(&v2(0x20, 0, &[])), Ok(Parsed::Present { length: 16, source: None }));
     assert_eq!(parse(&v2(0x21, 0x31, &[0; 216])), Ok(Parsed::Present { length: 232, source: None }));
 }
 
 #[test]
-fn version_2_is_awaited_whole_and_checked() {
+fn version_2_waits_for_the_full_header_and_validates_it() {
     let whole = v2(0x21, 0x11, &[0; 12]);
     for cut in 12..whole.len() {
         assert_eq!(parse(&whole[..cut]), Ok(Parsed::Incomplete), "{cut}");
@@ -72,7 +72,7 @@ fn version_2_is_awaited_whole_and_checked() {
 }
 
 #[test]
-fn frames_are_no_proxy_header() {
+fn frames_are_not_mistaken_for_a_proxy_header() {
     assert_eq!(parse(b"\0\0\0\x48\0\0\0\x44{\"code"), Ok(Parsed::Absent));
     assert_eq!(parse(b"PROXX TCP4 1.2.3.4 "), Ok(Parsed::Absent));
 }

@@ -1,4 +1,4 @@
-//! Which user may use a data directory: the one of the node, and no other.
+//! Ownership and permissions of the data directory, which only the node's user may access.
 
 use crate::node::RunError;
 use std::fs::{self, Permissions};
@@ -6,27 +6,28 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::Path;
 
-/// Rights of all users but the owner.
-const OF_OTHERS: u32 = 0o077;
-/// Made by the file system, not by a node.
+/// Permission bits for group and others.
+const GROUP_AND_OTHERS: u32 = 0o077;
+/// Created by the file system, not by the node.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// Removes other users' permissions from a data directory and its contents; format 1 does not restrict them.
+/// Removes group and other permissions from a data directory and its contents. Format 1 does not restrict
+/// them.
 pub(super) fn keep_private(path: &Path) {
     if let Err(error) = restrict(path) {
-        tracing::warn!(path = %path.display(), %error, "other users may read the data directory");
+        tracing::warn!(path = %path.display(), %error, "failed to restrict permissions; other users may be able to read the data directory");
     }
 }
 
 fn restrict(path: &Path) -> io::Result<()> {
     let metadata = fs::symlink_metadata(path)?;
-    // A link has no rights of its own, and what it leads to may be shared.
+    // A symlink has no permissions of its own, and its target may be shared.
     if metadata.is_symlink() {
         return Ok(());
     }
     let mode = metadata.permissions().mode();
-    if mode & OF_OTHERS != 0 {
-        fs::set_permissions(path, Permissions::from_mode(mode & !OF_OTHERS))?;
+    if mode & GROUP_AND_OTHERS != 0 {
+        fs::set_permissions(path, Permissions::from_mode(mode & !GROUP_AND_OTHERS))?;
     }
     if metadata.is_dir() {
         for entry in fs::read_dir(path)? {
@@ -39,8 +40,8 @@ fn restrict(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives what root has made, and all in it, to the owner of `model`: operators run `restore` and `recover` with sudo, and
-/// the node runs as a user of its own.
+/// When running as root, recursively changes the owner of `path` to that of `model`. Operators run `restore`
+/// and `recover` with sudo, while the node runs as its own user.
 pub(crate) fn give_to_owner_of(model: &Path, path: &Path) -> io::Result<()> {
     let owner = fs::metadata(model)?;
     if !rustix::process::geteuid().is_root() || owner.uid() == 0 {
@@ -52,14 +53,15 @@ pub(crate) fn give_to_owner_of(model: &Path, path: &Path) -> io::Result<()> {
     lchown(path, Some(owner.uid()), Some(owner.gid()))
 }
 
-/// An error of the file system: the operator must act when the directory is not this user's, everything else is the disk.
+/// Classifies a file system error. A permission or path problem needs the operator to act; anything else is a
+/// disk failure.
 pub(super) fn explain(path: &Path, kind: ErrorKind, error: String) -> RunError {
     match kind {
         ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem | ErrorKind::NotADirectory => {
             let user = rustix::process::geteuid().as_raw();
             RunError::Refused(format!(
-                "data directory {} cannot be used: {error}; it and all in it must belong to the user of this process (uid \
-                 {user}) on a file system that can be written: change its owner (chown -R), or name another with --data",
+                "data directory {} cannot be used: {error}; it and its contents must belong to the user of this process (uid \
+                 {user}) and be on a writable file system: change the owner (chown -R), or use a different --data",
                 path.display()
             ))
         }
@@ -72,12 +74,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_of_another_user_is_refused_and_a_broken_disk_is_a_failure() {
+    fn permission_errors_are_refusals_and_disk_errors_are_failures() {
         let path = Path::new("/var/lib/ns");
         for kind in [ErrorKind::PermissionDenied, ErrorKind::ReadOnlyFilesystem] {
-            let RunError::Refused(text) = explain(path, kind, "cannot make x".into()) else { panic!() };
+            let RunError::Refused(text) = explain(path, kind, "cannot create x".into()) else { panic!() };
             assert!(
-                text.contains("/var/lib/ns") && text.contains("cannot make x") && text.contains("chown"),
+                text.contains("/var/lib/ns") && text.contains("cannot create x") && text.contains("chown"),
                 "{text}"
             );
         }
@@ -87,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rights_of_others_go_and_links_are_not_followed() {
+    fn permissions_are_restricted_without_following_symlinks() {
         let dir = tempfile::tempdir().unwrap();
         let shared = dir.path().join("shared");
         fs::write(&shared, "").unwrap();

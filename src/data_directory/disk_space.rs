@@ -1,4 +1,4 @@
-//! Watches the free space of the data directory's disk.
+//! Monitors free space on the data directory's disk.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -7,10 +7,9 @@ use storage::disk::{DiskGuard, SpaceLevel};
 use tokio::sync::watch::Sender;
 use tokio::time::sleep;
 
-/// Between two samples of the free space.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The last sampled level, shared by the watch and consensus. Clones are the same.
+/// The most recently sampled level, shared between the sampling task and consensus. Clones share the value.
 #[derive(Debug, Clone)]
 pub(super) struct SharedLevel(Arc<AtomicU8>);
 
@@ -27,7 +26,7 @@ impl SharedLevel {
         }
     }
 
-    /// Sets the level, and returns whether it was another.
+    /// Sets the level and returns whether it changed.
     fn set(&self, level: SpaceLevel) -> bool {
         let byte = to_byte(level);
         self.0.swap(byte, Ordering::Relaxed) != byte
@@ -41,8 +40,8 @@ pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel, free_bytes: 
             let sampled = guard.sample();
             (guard, sampled)
         });
-        let Ok((back, sampled)) = sampling.await else { return };
-        guard = back;
+        let Ok((returned, sampled)) = sampling.await else { return };
+        guard = returned;
         match sampled {
             Ok(status) => {
                 free_bytes.send_replace(Some(status.free_bytes));
@@ -57,7 +56,7 @@ pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel, free_bytes: 
                     }
                 }
             }
-            Err(error) => tracing::warn!(%error, "the free space cannot be looked at"),
+            Err(error) => tracing::warn!(%error, "failed to query free disk space"),
         }
         sleep(SAMPLE_INTERVAL).await;
     }

@@ -1,4 +1,4 @@
-//! Reads all of a stopped node's data directory by the rules of a start, and changes nothing.
+//! Verifies a stopped node's data directory with the same checks as at startup, without modifying it.
 
 use super::{check_complete, refused};
 use crate::node::RunError;
@@ -12,28 +12,28 @@ use storage::marker::Marker;
 use storage::snapshots::{RUNBOOK, SledSnapshots};
 use storage::{ClusterVersion, LogId};
 
-/// A data directory that no node can open while this lives.
+/// A locked data directory. No node can open it until this is dropped.
 pub(crate) struct LockedDirectory {
     pub(super) path: PathBuf,
     _lock: Lock,
 }
 
-/// What a data directory holds that is whole.
+/// The contents of an intact data directory.
 pub(crate) struct Inspection {
     pub(crate) marker: Marker,
     pub(crate) log: LogState,
-    /// Length of a torn tail of the log; 0 without one.
+    /// Length of the log's torn tail, or 0 if there is none.
     pub(crate) torn_bytes: usize,
     /// The last entry in each snapshot, oldest first.
     pub(crate) snapshots: Vec<LogId>,
-    /// With every entry of the log applied, whether the node knew it to be committed or not.
+    /// The state after applying every log entry, including those not known to be committed.
     pub(crate) state: StoredState,
 }
 
 impl LockedDirectory {
-    /// Locks the directory of a node that does not run.
+    /// Locks the directory of a stopped node.
     pub(crate) fn existing(path: &Path) -> Result<Self, RunError> {
-        // A mistyped path gets no lock file.
+        // Avoid creating a lock file at a mistyped path.
         if !path.join(LOCK_FILE).exists() {
             marker(path)?;
         }
@@ -51,10 +51,11 @@ impl LockedDirectory {
         Ok(Self { path: path.to_owned(), _lock: lock })
     }
 
-    /// Checks the marker, each record of the log and each snapshot, and applies the log to the newest snapshot.
+    /// Verifies the marker, every log record and every snapshot, then replays the log onto the newest
+    /// snapshot.
     ///
     /// # Errors
-    /// One line for the log and for each snapshot that is not whole.
+    /// The message has one line for a corrupt log and one for each corrupt snapshot.
     pub(crate) fn inspect(&self) -> Result<Inspection, RunError> {
         let path = &self.path;
         Directory::check_version(path, &SystemFiles, ClusterVersion::KNOWN).map_err(|e| refused(path, e))?;
@@ -88,9 +89,12 @@ fn marker(path: &Path) -> Result<Marker, RunError> {
     })
 }
 
-/// Loads each snapshot. Gives their last entries and the newest state, or one line for each that is not whole.
+/// Loads every snapshot. Returns their last log ids and the newest state, or one error line per corrupt
+/// snapshot.
 fn load_snapshots(dir: &Path) -> Result<(Vec<LogId>, StoredState), String> {
-    let (mut found, mut newest, mut problems) = (Vec::new(), StoredState::default(), Vec::new());
+    let mut found = Vec::new();
+    let mut newest = StoredState::default();
+    let mut problems = Vec::new();
     for path in SledSnapshots::list(dir).map_err(|error| error.to_string())? {
         let opened = SledSnapshots::read(&path).map_err(|error| error.to_string());
         let loaded = opened.and_then(|(meta, chunks)| {

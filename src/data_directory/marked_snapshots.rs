@@ -1,4 +1,4 @@
-//! Notes the newest durable snapshot in the marker file, so that a directory that lost it refuses to start.
+//! Records the newest durable snapshot in the marker file, so that a node that has lost it refuses to start.
 
 use std::io;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use storage::marker::MarkerFile;
 use storage::snapshots::{SledSnapshots, SnapshotMeta, SnapshotReader, SnapshotWriter, Snapshots};
 use storage::{ClusterVersion, LogId};
 
-/// The snapshots in sled, with the newest noted in the marker.
+/// A sled snapshot store that records its newest snapshot in the marker.
 pub(super) struct MarkedSnapshots {
     snapshots: SledSnapshots,
     marker: Arc<MarkerFile>,
@@ -43,7 +43,7 @@ impl Snapshots for MarkedSnapshots {
     }
 }
 
-/// Writes one snapshot, and notes it once it is durable.
+/// Writes a snapshot and records it in the marker once it is durable.
 struct MarkedWriter {
     writer: Box<dyn SnapshotWriter>,
     marker: Arc<MarkerFile>,

@@ -1,5 +1,5 @@
-//! Opens a node's data directory: log, snapshots, marker and disk guard. For a node that is stopped, `inspection` checks
-//! it and `new_cluster` replaces what it holds.
+//! Opens a node's data directory: the log, snapshots, marker and disk guard. For a stopped node, `inspection`
+//! verifies the directory and `new_cluster` replaces its contents.
 
 mod access;
 mod disk_space;
@@ -31,25 +31,25 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
-/// How long opening waits for another process that has the directory open.
+/// How long to wait for another process to release the directory.
 const LOCK_WAIT: Duration = Duration::from_secs(1);
-/// Between two attempts.
+/// Delay between attempts to lock the directory.
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
 
-/// An open data directory: what consensus stands on.
+/// An open data directory, which provides the storage for consensus.
 pub(crate) struct DataDirectory {
     /// Random id of this directory.
     pub(crate) id: u128,
     pub(crate) log: Arc<dyn Log>,
     pub(crate) snapshots: Arc<dyn Snapshots>,
-    /// The marker and the free space, as consensus asks for them.
+    /// The marker and the free space level, behind the interface that consensus uses.
     pub(crate) state: Arc<dyn raft::Directory>,
-    /// The last sample of the free space.
+    /// The most recent free space sample.
     pub(crate) free_bytes: watch::Receiver<Option<u64>>,
     _space_watch: AbortOnDropHandle<()>,
 }
 
-/// Opens a node's data directory, and creates it if there is none.
+/// Opens a node's data directory, creating it if necessary.
 pub(crate) async fn open(
     data: &Path,
     node_id: NodeId,
@@ -57,14 +57,16 @@ pub(crate) async fn open(
     runtime: Arc<dyn Runtime>,
     log: LogOptions,
 ) -> Result<DataDirectory, RunError> {
-    let asked = Instant::now();
+    let started = Instant::now();
     loop {
-        let (path, runtime, log) = (data.to_owned(), Arc::clone(&runtime), log.clone());
-        let wait_for_lock = asked.elapsed() < LOCK_WAIT;
+        let path = data.to_owned();
+        let runtime = Arc::clone(&runtime);
+        let log = log.clone();
+        let wait_for_lock = started.elapsed() < LOCK_WAIT;
         let opening = move || {
             let checked = Directory::check_version(&path, &SystemFiles, known_version);
             checked.map_err(|error| refused(&path, error))?;
-            Opening::open(&path, node_id, runtime, log, wait_for_lock)
+            OpenedFiles::open(&path, node_id, runtime, log, wait_for_lock)
         };
         let opening = tokio::task::spawn_blocking(opening).await;
         match opening.map_err(|error| RunError::Failed(error.to_string()))?? {
@@ -75,22 +77,23 @@ pub(crate) async fn open(
 }
 
 impl DataDirectory {
-    /// Ends the log's writer.
+    /// Stops the log writer.
     pub(crate) async fn close(&self) {
         let log = Arc::clone(&self.log);
         let _ = tokio::task::spawn_blocking(move || log.close()).await;
     }
 }
 
-/// The opened files, before any task runs.
-struct Opening {
+/// The opened files, before any task is spawned.
+struct OpenedFiles {
     opened: Opened,
     snapshots: SledSnapshots,
     guard: DiskGuard,
 }
 
-impl Opening {
-    /// `None` when another process has the directory open and `wait_for_lock` is set: that process may be about to end.
+impl OpenedFiles {
+    /// Returns `None` if the directory is locked and `wait_for_lock` is set, since the holder may be about to
+    /// exit.
     fn open(
         path: &Path,
         node_id: NodeId,
@@ -98,8 +101,8 @@ impl Opening {
         log: LogOptions,
         wait_for_lock: bool,
     ) -> Result<Option<Self>, RunError> {
-        // On a full disk the guard must give its reserve back before anything else can be opened. A directory without
-        // a reserve is new, and must still be empty when the node creates its files.
+        // On a full disk, the guard must release the reserve before anything else can be opened. A directory
+        // without a reserve is new, and must still be empty when the node creates its files.
         let early = path.join(DiskGuard::RESERVE_FILE).exists().then(|| guard(path)).transpose()?;
         let opened = match Directory::open(path, node_id, Arc::new(SystemFiles), runtime, log) {
             Err(OpenError::Locked { .. }) if wait_for_lock => return Ok(None),
@@ -132,7 +135,11 @@ impl Opening {
 fn guard(path: &Path) -> Result<DiskGuard, RunError> {
     let source = Arc::new(FileSystemSpace::new(PathBuf::from(path)));
     DiskGuard::open(path, SpaceLimits::default(), source).map_err(|error| {
-        access::explain(path, error.kind(), format!("cannot look at the disk of {}: {error}", path.display()))
+        access::explain(
+            path,
+            error.kind(),
+            format!("cannot check the disk space of {}: {error}", path.display()),
+        )
     })
 }
 
@@ -150,11 +157,12 @@ fn snapshots_refused(path: &Path, error: SnapshotError) -> RunError {
     }
 }
 
-/// The snapshots must reach the entries that were purged from the log, or entries are lost. If an operator moved a
-/// damaged newest snapshot away, an older one and the log behind it lead to the same tables.
+/// Checks that the snapshots cover every entry purged from the log. If an operator removed a corrupt newest
+/// snapshot, the older one plus the log after it yield the same tables.
 fn check_snapshot(opened: &Opened, snapshots: &SledSnapshots) -> Result<(), RunError> {
     let newest = snapshots.latest().map(|meta| meta.last);
-    let (log, marked) = (opened.log.state(), opened.directory.marker().get().snapshot);
+    let log = opened.log.state();
+    let marked = opened.directory.marker().get().snapshot;
     let directory = opened.directory.snapshots();
     check_complete(&directory, newest, &log, marked)?;
     if newest < marked {
@@ -162,7 +170,7 @@ fn check_snapshot(opened: &Opened, snapshots: &SledSnapshots) -> Result<(), RunE
             directory = %directory.display(),
             newest = %show(newest),
             expected = %show(marked),
-            "the newest snapshot is not there any more: this node goes on from an older state and the log behind it"
+            "the newest snapshot is missing; recovering from an older state and the log"
         );
     }
     Ok(())
@@ -176,8 +184,8 @@ fn check_complete(
 ) -> Result<(), RunError> {
     if !is_complete(newest, log, marked) {
         return Err(RunError::Refused(format!(
-            "the snapshots in {} and the log do not meet: the newest snapshot stands at {}, the log begins after {} and ends \
-             at {}, this node has had everything up to {}, and what is between them is lost here; nothing was changed; \
+            "entries are missing between the snapshots in {} and the log: the newest snapshot is at {}, and the log \
+             starts after {} and ends at {}, but this node had every entry up to {}; nothing was changed; \
              see {RUNBOOK} or `raft-namesrv docs damaged-snapshot`",
             directory.display(),
             show(newest),
@@ -193,8 +201,8 @@ fn show(id: Option<LogId>) -> String {
     id.map_or("none".to_owned(), |id| id.to_string())
 }
 
-/// Whether a snapshot and the log hold every entry that this node has ever had. `marked`: the newest snapshot that was
-/// ever durable.
+/// Returns whether the newest snapshot and the log together cover every entry that this node has ever had.
+/// `marked` is the newest snapshot that was ever durable.
 fn is_complete(newest: Option<LogId>, log: &LogState, marked: Option<LogId>) -> bool {
     newest >= log.purged && newest.max(log.last) >= marked
 }
@@ -208,14 +216,14 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_and_the_log_must_reach_every_entry_that_the_node_ever_had() {
+    fn snapshot_and_log_must_cover_every_entry() {
         let log = |purged, last| LogState { purged, last, ..LogState::default() };
         assert!(is_complete(None, &log(None, None), None));
         assert!(is_complete(at(40), &log(at(20), at(45)), at(40)));
-        assert!(is_complete(at(20), &log(at(20), at(45)), at(40)), "the log behind the older one");
-        assert!(is_complete(at(40), &log(at(20), at(30)), at(40)), "received, and not yet purged up to it");
+        assert!(is_complete(at(20), &log(at(20), at(45)), at(40)), "older snapshot plus the log");
+        assert!(is_complete(at(40), &log(at(20), at(30)), at(40)), "snapshot installed, log not yet purged");
         assert!(!is_complete(at(20), &log(at(30), at(45)), at(40)), "a gap");
-        assert!(!is_complete(at(20), &log(at(20), at(30)), at(40)), "the log never had what was received");
+        assert!(!is_complete(at(20), &log(at(20), at(30)), at(40)), "installed snapshot is lost");
         assert!(!is_complete(None, &log(at(20), at(45)), at(40)));
     }
 }

@@ -1,4 +1,4 @@
-//! What consensus asks the data directory for.
+//! Implements [`raft::Directory`] for the data directory.
 
 use super::disk_space::SharedLevel;
 use std::io;
@@ -7,7 +7,7 @@ use storage::disk::SpaceLevel;
 use storage::log_place::TruncatedTail;
 use storage::marker::{MarkerFile, OutdatedStart, SeenStart};
 
-/// Answers from the marker file and from the last sample of the free space.
+/// Backed by the marker file and the most recent free space sample.
 pub(super) struct RaftDirectory {
     marker: Arc<MarkerFile>,
     level: SharedLevel,

@@ -1,11 +1,12 @@
-//! A backup: the tables at one revision, as one stream of bytes that proves that it is whole.
+//! Backups: the tables at one revision, as a self-verifying byte stream.
 //!
 //! ```text
-//! backup = magic [u8; 8] · format u16 LE · frame of the head · frame of each chunk · empty frame
+//! backup = magic [u8; 8] · format u16 LE · header frame · one frame per chunk · empty frame
 //! frame  = length u32 LE · checksum u64 LE · bytes
 //! ```
-//! The chunks are those of a snapshot, and end with the hash of the state. Each checksum (XXH3) is seeded with the one
-//! before it, so a frame that is missing, moved or of another backup shows as well as a changed bit.
+//!
+//! The chunks are snapshot chunks and end with the state hash. Each checksum (XXH3) is seeded with the
+//! previous one, which detects missing, reordered and foreign frames as well as flipped bits.
 
 use crate::route_info::{LoadError, Loader};
 use crate::snapshots::CHUNK_BYTES_MAX;
@@ -14,59 +15,59 @@ use serde::{Deserialize, Serialize};
 use std::io::{self, Read};
 use twox_hash::XxHash3_64;
 
-/// Format of a backup.
+/// The backup format version.
 pub const BACKUP_FORMAT: u16 = 1;
 const MAGIC: [u8; 8] = *b"rnsback\n";
-const HEAD: &str = "head of a backup";
+const HEAD: &str = "backup header";
 
-/// Where and when a backup was made.
+/// The backup header, which records where and when the backup was taken.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupHead {
-    /// The cluster whose tables it holds.
+    /// The cluster that was backed up.
     pub cluster_id: u128,
-    /// The node that made it.
+    /// The node that took the backup.
     pub node_id: u64,
-    /// Last entry in the tables.
+    /// Last entry applied to the tables.
     pub revision: LogId,
-    /// Wall clock of that node, milliseconds since 1970.
+    /// That node's wall-clock time, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
-    /// No leader confirmed the revision: the cluster may have acknowledged more by then.
+    /// Set if no leader confirmed the revision, so the cluster may already have acknowledged later writes.
     pub stale: bool,
-    /// The release that the node ran.
+    /// The release that the node was running.
     pub release: String,
 }
 
-/// Why bytes are not a backup that this build can use.
+/// An error reading a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// Some other file.
+    /// The input is not a backup.
     #[error("it is not a backup of raft-namesrv")]
     Foreign,
-    /// Written by a later release.
+    /// The backup was written by a newer release.
     #[error(
         "it has format {0}, and this build reads {BACKUP_FORMAT}: use the release that made it, or a later one"
     )]
     Format(u16),
-    /// Not what was written.
+    /// The backup is corrupt or truncated.
     #[error("it is damaged at offset {offset}: {reason}")]
     Damaged {
-        /// Where the frame begins, bytes.
+        /// Byte offset of the affected frame.
         offset: u64,
-        /// What is wrong there.
+        /// The check that failed.
         reason: String,
     },
-    /// The frames are whole, and their tables are refused.
+    /// The frames are intact, but the tables in them are invalid.
     #[error(transparent)]
     Tables(#[from] Box<LoadError>),
-    /// The source failed.
+    /// Reading the input failed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// Gives a backup of the tables to `out`, one frame at a time.
+/// Writes a backup of the tables to `out`, one frame at a time.
 ///
 /// # Errors
-/// `out` fails, or the tables do not encode.
+/// Fails if `out` fails or the tables cannot be encoded.
 pub fn write(
     head: &BackupHead,
     table: &RouteInfo,
@@ -83,7 +84,7 @@ pub fn write(
     Ok(())
 }
 
-/// Reads a backup to its end, and checks all of it.
+/// Reads and verifies a whole backup.
 ///
 /// # Errors
 /// See [`BackupError`].
@@ -105,20 +106,20 @@ pub fn read(source: impl Read) -> Result<(BackupHead, RouteInfo), BackupError> {
         loader.chunk(&chunk).map_err(Box::new)?;
     }
     if frames.source.read(&mut [0])? > 0 {
-        return Err(frames.damaged("bytes follow its end"));
+        return Err(frames.damaged("unexpected data after the last frame"));
     }
     let table = loader.finish().map_err(Box::new)?;
     if table.revision() != Some(head.revision) {
-        return Err(frames.damaged("its tables are of another revision than its head names"));
+        return Err(frames.damaged("the revision of the tables does not match the header"));
     }
     Ok((head, table))
 }
 
-/// Reads frames and compares their checksums.
+/// Reads frames and verifies their checksums.
 struct Frames<R> {
     source: R,
     offset: u64,
-    /// Where the last frame began.
+    /// Offset of the most recent frame.
     frame_offset: u64,
     checksum: u64,
 }
@@ -129,12 +130,12 @@ impl<R: Read> Frames<R> {
         let length = u32::from_le_bytes(self.array()?) as usize;
         let written = u64::from_le_bytes(self.array()?);
         if length > CHUNK_BYTES_MAX {
-            return Err(self.damaged("a frame is longer than any that is written"));
+            return Err(self.damaged("frame exceeds the maximum length"));
         }
         let mut bytes = vec![0; length];
         self.fill(&mut bytes)?;
         self.checksum = XxHash3_64::oneshot_with_seed(self.checksum, &bytes);
-        if self.checksum == written { Ok(bytes) } else { Err(self.damaged("a checksum does not match")) }
+        if self.checksum == written { Ok(bytes) } else { Err(self.damaged("checksum mismatch")) }
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], BackupError> {
@@ -145,7 +146,7 @@ impl<R: Read> Frames<R> {
     fn fill(&mut self, bytes: &mut [u8]) -> Result<(), BackupError> {
         self.offset += bytes.len() as u64;
         self.source.read_exact(bytes).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => self.damaged("it ends too early"),
+            io::ErrorKind::UnexpectedEof => self.damaged("unexpected end of file"),
             _ => error.into(),
         })
     }
@@ -161,7 +162,8 @@ mod tests {
     use crate::command::{Change, Command, Origin, PutKv};
 
     fn frames(value: &str) -> (BackupHead, Vec<Vec<u8>>) {
-        let (mut table, revision) = (RouteInfo::default(), LogId { term: 2, index: 7 });
+        let mut table = RouteInfo::default();
+        let revision = LogId { term: 2, index: 7 };
         let put = PutKv { namespace: "n".into(), key: "k".into(), value: Some(value.into()) };
         table.apply_entry(revision, &[Command { origin: Origin::default(), change: Change::PutKv(put) }]);
         let unix_ms = value.len() as u64;
@@ -177,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_of_several_chunks_is_read_as_it_was_written() {
+    fn multi_chunk_backup_round_trips() {
         let value = "v".repeat(3 * CHUNK_BYTES_MAX);
         let (head, frames) = frames(&value);
         let (found, table) = read(&frames.concat()[..]).unwrap();
@@ -185,10 +187,10 @@ mod tests {
     }
 
     #[test]
-    fn each_changed_bit_each_cut_and_each_addition_is_refused() {
+    fn bit_flips_truncation_and_trailing_bytes_are_rejected() {
         let bytes = frames("v").1.concat();
         for at in 0..bytes.len() {
-            assert!(read(&bytes[..at]).is_err(), "cut at {at}");
+            assert!(read(&bytes[..at]).is_err(), "truncated at {at}");
             for bit in 0..8 {
                 let mut changed = bytes.clone();
                 changed[at] ^= 1 << bit;
@@ -199,13 +201,13 @@ mod tests {
     }
 
     #[test]
-    fn the_tables_of_one_backup_do_not_pass_behind_the_head_of_another() {
+    fn frames_from_another_backup_are_rejected() {
         let mixed = [&frames("v").1[..2], &frames("other").1[2..]].concat().concat();
         assert!(matches!(read(&mixed[..]), Err(BackupError::Damaged { .. })));
     }
 
     #[test]
-    fn a_later_format_is_not_called_damage() {
+    fn newer_format_is_not_reported_as_corruption() {
         assert!(matches!(read(&b"rnsback\n\x02\0"[..]), Err(BackupError::Format(2))));
     }
 }

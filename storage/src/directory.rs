@@ -1,11 +1,11 @@
-//! A node's data directory. Opening locks it and checks that it is whole and belongs to this node.
+//! A node's data directory. Opening it takes the lock and checks that it is intact and belongs to this node.
 //!
 //! ```text
 //! <data>/lock        held while a process has it open
-//! <data>/marker      which node it belongs to and what must be in it (see [`crate::marker`])
-//! <data>/log/        segments of the log, copies of torn tails
+//! <data>/marker      the owning node and the expected contents (see [`crate::marker`])
+//! <data>/log/        log segments, copies of torn tails
 //! <data>/snapshots/  snapshots
-//! <data>/reserve     space that is given back when the disk is full
+//! <data>/reserve     space that is released when the disk is full
 //! ```
 
 pub use crate::open_error::OpenError;
@@ -15,51 +15,51 @@ use crate::files::{Files, Lock};
 use crate::log::{FileLog, LogEnvironment, LogOptions};
 use crate::log_place::{LogPlace, TruncatedTail};
 use crate::marker::{self, Marker, MarkerError, MarkerFile};
-use crate::open_error::{RUNBOOK_DIRECTORY, START_THE_VERSION};
+use crate::open_error::{RUNBOOK_DIRECTORY, USE_NEWER_VERSION};
 use crate::runtime::Runtime;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// Folder of the log.
+/// Subdirectory for the log.
 pub const LOG_DIR: &str = "log";
-/// Folder of the snapshots.
+/// Subdirectory for snapshots.
 pub const SNAPSHOTS_DIR: &str = "snapshots";
-/// File that keeps space for the day that the disk is full.
+/// File that reserves space for when the disk fills up.
 pub const RESERVE_FILE: &str = "reserve";
 /// File that a process locks while it has the directory open.
 pub const LOCK_FILE: &str = "lock";
-/// The hashes of HTTP tokens, unless the settings name another file. An operator may put it there before the first start.
+/// Default file for HTTP token hashes. An operator may create it before the node first starts.
 pub const TOKENS_FILE: &str = "http-tokens";
-/// Folder in which `restore` and `recover` write a new cluster before they rename it into place.
+/// Subdirectory where `restore` and `recover` stage a new cluster before renaming it into place.
 pub const STAGING_DIR: &str = "new-cluster";
 
-/// A data directory that is open. It stays locked until this and the log are dropped.
+/// An open data directory. It stays locked until both this value and the log are dropped.
 #[derive(Debug, Clone)]
 pub struct Directory {
     path: PathBuf,
     marker: Arc<MarkerFile>,
 }
 
-/// What opening gives.
+/// The result of [`Directory::open`].
 #[derive(Debug)]
 pub struct Opened {
-    /// The directory.
+    /// The locked directory.
     pub directory: Directory,
-    /// The log.
+    /// The recovered log.
     pub log: Arc<FileLog>,
-    /// A torn tail that was truncated now, or earlier and the node has not caught up since
-    /// ([`MarkerFile::forget_truncated_tail`]): this node tells the other nodes of it.
+    /// A torn tail truncated by this open, or by an earlier one if the node has not caught up since (see
+    /// [`MarkerFile::forget_truncated_tail`]). The node reports it to its peers.
     pub truncated_tail: Option<TruncatedTail>,
-    /// The directory was made just now.
+    /// Whether this call created the directory.
     pub created: bool,
 }
 
 impl Directory {
-    /// Opens a node's data directory, and makes it if there is none.
+    /// Opens a node's data directory, creating it if necessary.
     ///
     /// # Errors
-    /// See [`OpenError`]. But for [`OpenError::Io`], nothing was changed.
+    /// See [`OpenError`]. Nothing has been modified unless the error is [`OpenError::Io`].
     pub fn open(
         path: &Path,
         node_id: u64,
@@ -67,21 +67,22 @@ impl Directory {
         runtime: Arc<dyn Runtime>,
         options: LogOptions,
     ) -> Result<Opened, OpenError> {
-        files.create_dir(path).map_err(OpenError::io("make", path))?;
+        files.create_dir(path).map_err(OpenError::io("create", path))?;
         let lock = files.lock(&path.join(LOCK_FILE)).map_err(|source| match source.kind() {
             io::ErrorKind::WouldBlock => OpenError::Locked { path: path.into() },
             _ => OpenError::Io { attempted: "lock", path: path.into(), source },
         })?;
         let (marker, created) = match find_marker(path, node_id, &*files)? {
             Some(marker) => (MarkerFile::existing(Arc::clone(&files), path.into(), lock, marker), false),
-            None => (make(path, node_id, &files, lock, &*runtime)?, true),
+            None => (create_marker(path, node_id, &files, lock, &*runtime)?, true),
         };
-        // Also an existing one: the process that made it may have been killed before the sync.
-        sync_place(path, &*files).map_err(OpenError::io("sync", path))?;
-        let (dir, marker) = (path.join(LOG_DIR), Arc::new(marker));
+        // Sync an existing directory too: its creator may have been killed before syncing it.
+        sync_with_parent(path, &*files).map_err(OpenError::io("sync", path))?;
+        let dir = path.join(LOG_DIR);
+        let marker = Arc::new(marker);
         if marker.get().last_segment == 0 {
-            let made = files.create_dir(&dir).and_then(|()| files.sync_dir(path));
-            made.map_err(OpenError::io("make", &dir))?;
+            let result = files.create_dir(&dir).and_then(|()| files.sync_dir(path));
+            result.map_err(OpenError::io("create", &dir))?;
         }
         let segment_bytes = options.segment_bytes;
         let environment = LogEnvironment { files, dir, marker: Arc::clone(&marker), runtime, segment_bytes };
@@ -95,15 +96,15 @@ impl Directory {
         Ok(Opened { directory, log: Arc::new(log), truncated_tail, created })
     }
 
-    /// Checks that a node which knows the cluster versions up to `known` can read what is in a directory. Opens nothing:
-    /// to open the snapshots changes their files.
+    /// Checks that a node supporting cluster versions up to `known` can read the directory. Reads only the
+    /// marker, because opening the snapshots modifies their files.
     ///
     /// # Errors
-    /// It cannot, or the marker cannot be read.
+    /// Fails if the directory requires a newer version, or if the marker cannot be read.
     pub fn check_version(path: &Path, files: &dyn Files, known: ClusterVersion) -> Result<(), OpenError> {
         let bytes = match MarkerFile::read(files, path) {
             Ok(Some(bytes)) => bytes,
-            // A directory that is new, or none. What else is wrong with it shows when it is opened.
+            // The directory is new or missing. Any other problem is reported when it is opened.
             Ok(None) => return Ok(()),
             Err(e) => return Err(OpenError::io("read the marker of", path)(e)),
         };
@@ -111,7 +112,7 @@ impl Directory {
             Ok(Marker { cluster_version: found, .. }) if found > known => Err(OpenError::Refused {
                 path: path.into(),
                 reason: format!(
-                    "its file {} says that the cluster has version {found}, and this build knows {known}",
+                    "according to its {} file, the cluster has version {found}, and this build knows {known}",
                     marker::MARKER_FILE
                 ),
                 advice: found.build_needed(),
@@ -120,16 +121,16 @@ impl Directory {
         }
     }
 
-    /// The marker of a directory; `None` if nothing is there yet. Changes nothing.
+    /// Reads a directory's marker without modifying anything. Returns `None` if the directory is unused.
     ///
     /// # Errors
-    /// The marker is missing beside other files, damaged, of a later format, or cannot be read.
+    /// Fails if the marker is corrupt, unreadable, in a newer format, or missing although other files exist.
     pub fn read_marker(path: &Path, files: &dyn Files) -> Result<Option<Marker>, OpenError> {
         let refused =
             |reason: String, advice: String| OpenError::Refused { path: path.into(), reason, advice };
-        let lost = || {
+        let lost_advice = || {
             format!(
-                "put the directory back from where it was moved, or give this node a new id and an empty directory and \
+                "restore the original directory, or give this node a new id and an empty directory and \
                  run `raft-namesrv members replace` on the cluster (see {RUNBOOK_DIRECTORY})"
             )
         };
@@ -137,51 +138,53 @@ impl Directory {
         else {
             let names = files.list(path).map_err(OpenError::io("list", path))?;
             if names.iter().any(|name| name == STAGING_DIR) {
-                let advice = "run `raft-namesrv recover --yes` on it again, or after a restore empty it and restore again";
+                let advice = "rerun `raft-namesrv recover --yes`, or, if it was a restore, empty the directory and restore again";
                 return Err(refused("a recover or a restore was interrupted".to_owned(), advice.to_owned()));
             }
             let foreign = names.iter().find(|name| !is_leftover(name));
             return match foreign {
                 None => Ok(None),
-                Some(name) => Err(refused(format!("it has {name} but no marker file"), lost())),
+                Some(name) => Err(refused(format!("it has {name} but no marker file"), lost_advice())),
             };
         };
         let marker = Marker::decode(&bytes).map_err(|e| match e {
-            MarkerError::Damaged => refused(e.to_string(), lost()),
-            MarkerError::Format(_) => refused(e.to_string(), START_THE_VERSION.to_owned()),
+            MarkerError::Damaged => refused(e.to_string(), lost_advice()),
+            MarkerError::Format(_) => refused(e.to_string(), USE_NEWER_VERSION.to_owned()),
         })?;
         Ok(Some(marker))
     }
 
-    /// Where it is.
+    /// Returns the directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where the snapshots are.
+    /// Returns the path of the snapshots subdirectory.
     #[must_use]
     pub fn snapshots(&self) -> PathBuf {
         self.path.join(SNAPSHOTS_DIR)
     }
 
-    /// Random id of this directory.
+    /// Returns the directory's random id.
     #[must_use]
     pub fn id(&self) -> u128 {
         self.marker.get().directory_id
     }
 
-    /// The marker.
+    /// Returns the directory's marker file.
     #[must_use]
     pub fn marker(&self) -> &Arc<MarkerFile> {
         &self.marker
     }
 }
 
-/// The marker of a directory that is this node's, or that no cluster has taken yet; `None` if nothing is there yet.
+/// Reads the marker and checks that the directory belongs to this node or has not joined a cluster yet.
+/// Returns `None` if the directory is unused.
 fn find_marker(path: &Path, node_id: u64, files: &dyn Files) -> Result<Option<Marker>, OpenError> {
     let Some(marker) = Directory::read_marker(path, files)? else { return Ok(None) };
-    // A node saves the cluster id before its first vote or entry: without one it has promised nothing under its id.
+    // A node saves the cluster id before its first vote or entry. Without one, it has made no promises under
+    // its node id.
     if marker.node_id != node_id && marker.cluster_id.is_some() {
         let reason = format!("it belongs to node {}, and this is node {node_id}", marker.node_id);
         let owner = marker.node_id;
@@ -193,25 +196,25 @@ fn find_marker(path: &Path, node_id: u64, files: &dyn Files) -> Result<Option<Ma
     Ok(Some(marker))
 }
 
-/// Syncs the directory and its name.
-fn sync_place(path: &Path, files: &dyn Files) -> io::Result<()> {
+/// Syncs the directory and its entry in the parent.
+fn sync_with_parent(path: &Path, files: &dyn Files) -> io::Result<()> {
     files.sync_dir(path)?;
     match path.parent().map(|parent| files.sync_dir(parent)) {
-        // This node has made nothing in a parent that it may not even list.
+        // If this node cannot even read the parent, it did not create anything there.
         Some(Err(e)) if e.kind() != io::ErrorKind::PermissionDenied => Err(e),
         _ => Ok(()),
     }
 }
 
-/// What may lie in a directory that is new, or whose making was interrupted.
+/// Returns whether a file may exist in a directory that is new or whose creation was interrupted.
 #[must_use]
 pub fn is_leftover(name: &str) -> bool {
     name == TOKENS_FILE
-        || [LOCK_FILE, RESERVE_FILE, "lost+found"].contains(&name)
+        || [LOCK_FILE, RESERVE_FILE, "lost_advice+found"].contains(&name)
         || marker::is_marker_leftover(name)
 }
 
-fn make(
+fn create_marker(
     path: &Path,
     node_id: u64,
     files: &Arc<dyn Files>,
@@ -233,5 +236,5 @@ fn make(
         outdated: None,
         cluster_version: ClusterVersion::FIRST,
     };
-    MarkerFile::create(Arc::clone(files), path.into(), lock, marker).map_err(OpenError::io("make", path))
+    MarkerFile::create(Arc::clone(files), path.into(), lock, marker).map_err(OpenError::io("create", path))
 }

@@ -1,6 +1,7 @@
-//! How commands, outcomes and records become bytes. The only file that names bincode.
+//! Serialization of commands, outcomes and records. This is the only module that uses bincode directly.
 //!
-//! Everything stored or sent starts with a format number, so that a later version can refuse or upgrade it.
+//! Every stored or transmitted value starts with a format number, so that another version can reject or
+//! upgrade it.
 
 use crate::limits::VALUE_BYTES_MAX;
 use bincode::de::read::{BorrowReader, Reader};
@@ -11,81 +12,81 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io::{self, Write};
 
-/// Format of encoded values: the first byte of each.
+/// The format number, which is the first byte of every encoded value.
 pub const FORMAT: u8 = 1;
 
-/// Bytes that are not what they should be.
+/// An encoding or decoding error.
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
-    /// Nothing there.
+    /// The input is empty.
     #[error("empty {what}")]
     Empty {
-        /// What was to be read.
+        /// Name of the value being decoded.
         what: &'static str,
     },
-    /// Written by another version.
+    /// The format number is not supported.
     #[error("{what} has format {found}, this version reads up to {known}")]
     Version {
-        /// What was to be read.
+        /// Name of the value being decoded.
         what: &'static str,
-        /// Its format number.
+        /// The format number in the input.
         found: u8,
-        /// The newest that is read.
+        /// The newest supported format number.
         known: u8,
     },
-    /// Too many bytes.
-    #[error("{what} is too large: at most {bytes_max} bytes are encoded or decoded")]
+    /// The value exceeds the size limit.
+    #[error("{what} is too large: the limit is {bytes_max} bytes")]
     TooLarge {
-        /// What was to be written or read.
+        /// Name of the value being encoded or decoded.
         what: &'static str,
-        /// The limit.
+        /// The size limit in bytes.
         bytes_max: usize,
     },
-    /// Broken.
-    #[error("{what} does not decode: {reason}")]
+    /// The data is malformed.
+    #[error("malformed {what}: {reason}")]
     Broken {
-        /// What was to be read.
+        /// Name of the value being encoded or decoded.
         what: &'static str,
-        /// Why.
+        /// A description of the problem.
         reason: String,
     },
 }
 
-/// Decoding may claim this much memory per encoded byte. bincode allocates a string before it checks that the bytes are
-/// there, so the limit has to follow the size of the input.
+/// Bytes of memory that decoding may claim per input byte. bincode allocates a string before checking that
+/// its bytes are present, so the limit must scale with the input size.
 ///
-/// To ensure correctness: all that [`encode`] writes decodes. bincode counts a number by its size in memory; a `u128` takes
-/// 16 bytes there and may take one here. No type grows by more.
+/// To ensure correctness, everything that [`encode`] writes must decode. bincode counts an integer by its
+/// in-memory size, and the worst case is a `u128`: 16 bytes in memory, as little as one byte encoded.
 const GROWTH: usize = 16;
 
-/// The limit for short inputs.
+/// The memory limit for short inputs.
 const MEMORY_BYTES_MIN: usize = 64 << 10;
-/// The limit for the longest input.
+/// The memory limit for the longest input.
 const MEMORY_BYTES_MAX: usize = GROWTH * VALUE_BYTES_MAX;
 
-/// Most values fit, so that their buffers need not grow.
-const USUAL_BYTES: usize = 256;
+/// Initial buffer capacity, large enough for most values.
+const INITIAL_CAPACITY: usize = 256;
 
-/// Encodes a value behind its format number.
+/// Encodes a value, prefixed with the format number.
 ///
 /// # Errors
-/// When the value is larger than [`VALUE_BYTES_MAX`].
+/// Fails if the value is larger than [`VALUE_BYTES_MAX`].
 pub fn encode<T: Serialize>(what: &'static str, value: &T) -> Result<Vec<u8>, FormatError> {
     encode_as(FORMAT, what, value)
 }
 
-/// As [`encode`], behind another format number.
+/// Like [`encode`], with a different format number.
 ///
 /// # Errors
-/// As [`encode`].
+/// See [`encode`].
 pub fn encode_as<T: Serialize>(format: u8, what: &'static str, value: &T) -> Result<Vec<u8>, FormatError> {
     encode_bytes(format, what, value, VALUE_BYTES_MAX)
 }
 
-/// As [`encode`], with a smaller limit. Encoding ends at the limit: a value that is much larger takes no more memory.
+/// Like [`encode`], with a smaller limit. Encoding stops at the limit, which bounds memory use.
 ///
 /// # Errors
-/// When the value is larger than `bytes_max`.
+/// Fails if the value is larger than `bytes_max`.
 pub fn encode_within<T: Serialize>(
     what: &'static str,
     value: &T,
@@ -100,7 +101,7 @@ fn encode_bytes<T: Serialize>(
     value: &T,
     bytes_max: usize,
 ) -> Result<Vec<u8>, FormatError> {
-    let mut out = Within { bytes: Vec::with_capacity(USUAL_BYTES), left: bytes_max, full: false };
+    let mut out = LimitedBuffer { bytes: Vec::with_capacity(INITIAL_CAPACITY), left: bytes_max, full: false };
     out.bytes.push(format);
     match bincode::serde::encode_into_std_write(value, &mut out, bincode::config::standard()) {
         Ok(_) => Ok(out.bytes),
@@ -109,15 +110,15 @@ fn encode_bytes<T: Serialize>(
     }
 }
 
-/// Bytes with a limit.
-struct Within {
+/// A buffer that rejects writes beyond a size limit.
+struct LimitedBuffer {
     bytes: Vec<u8>,
     left: usize,
-    /// Whether the limit was met.
+    /// Whether a write exceeded the limit.
     full: bool,
 }
 
-impl Write for Within {
+impl Write for LimitedBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(left) = self.left.checked_sub(bytes.len()) else {
             self.full = true;
@@ -133,18 +134,18 @@ impl Write for Within {
     }
 }
 
-/// Decodes what [`encode`] wrote. Trailing bytes are an error.
+/// Decodes the output of [`encode`].
 ///
 /// # Errors
-/// Another format number, too many bytes, or broken ones.
+/// Fails if the format number is unsupported, or if the input is too large, malformed, or has trailing bytes.
 pub fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, FormatError> {
     decode_up_to(FORMAT, what, bytes)
 }
 
-/// As [`decode`], of any format up to `known`.
+/// Like [`decode`], but accepts any format number up to `known`.
 ///
 /// # Errors
-/// As [`decode`].
+/// See [`decode`].
 pub fn decode_up_to<T: DeserializeOwned>(
     known: u8,
     what: &'static str,
@@ -152,11 +153,12 @@ pub fn decode_up_to<T: DeserializeOwned>(
 ) -> Result<T, FormatError> {
     match decode_front(known, what, bytes)? {
         (value, []) => Ok(value),
-        (_, rest) => Err(FormatError::Broken { what, reason: format!("{} bytes too many", rest.len()) }),
+        (_, rest) => Err(FormatError::Broken { what, reason: format!("{} trailing bytes", rest.len()) }),
     }
 }
 
-/// As [`decode_up_to`], of the first fields of a value. Gives the bytes of its other fields too.
+/// Like [`decode_up_to`], but decodes only the leading fields of a value and also returns the remaining
+/// bytes.
 pub(crate) fn decode_front<'a, T: DeserializeOwned>(
     known: u8,
     what: &'static str,
@@ -171,8 +173,8 @@ pub(crate) fn decode_front<'a, T: DeserializeOwned>(
 }
 
 fn decode_bounded<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), DecodeError> {
-    // bincode's limit is a type parameter, and each value of it compiles every decoder again. So there is one limit, and
-    // the part that this input is not entitled to is claimed up front.
+    // bincode's limit is a const parameter, and each distinct value instantiates every decoder again. So use
+    // a single limit, and claim up front the part that this input is not entitled to.
     let config = bincode::config::standard().with_limit::<MEMORY_BYTES_MAX>();
     let mut decoder = DecoderImpl::new(Unread(bytes), config, ());
     decoder.claim_bytes_read(MEMORY_BYTES_MAX - (GROWTH * bytes.len()).max(MEMORY_BYTES_MIN))?;
@@ -180,7 +182,7 @@ fn decode_bounded<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Decod
     Ok((value, decoder.reader().0))
 }
 
-/// The bytes not decoded yet. bincode's own reader of slices does not expose them.
+/// The remaining input. bincode's own slice reader does not expose it.
 struct Unread<'a>(&'a [u8]);
 
 impl Reader for Unread<'_> {
@@ -212,7 +214,7 @@ impl<'a> BorrowReader<'a> for Unread<'a> {
     }
 }
 
-/// Checks the size of a value without its format number.
+/// Checks the size of a value, excluding its format number.
 pub(crate) fn check_size(what: &'static str, bytes: usize) -> Result<(), FormatError> {
     let bytes_max = VALUE_BYTES_MAX;
     if bytes > bytes_max { Err(FormatError::TooLarge { what, bytes_max }) } else { Ok(()) }
@@ -222,7 +224,7 @@ pub(crate) fn check_size(what: &'static str, bytes: usize) -> Result<(), FormatE
 mod tests {
     use super::*;
 
-    /// A text of which only the length is there.
+    /// An encoded string that declares a length of `bytes` but contains only `after` bytes.
     fn claimed(bytes: u32, after: usize) -> Vec<u8> {
         let mut encoded = vec![FORMAT, 252];
         encoded.extend_from_slice(&bytes.to_le_bytes());
@@ -231,24 +233,24 @@ mod tests {
     }
 
     #[test]
-    fn a_length_that_is_only_claimed_takes_no_memory() {
+    fn bogus_length_does_not_allocate() {
         for (bytes, after) in [(100_000, 0), (60 << 20, 4_000), (60 << 20, 5_000), (5 << 20, 200_000)] {
             let error = decode::<String>("text", &claimed(bytes, after)).unwrap_err().to_string();
-            // Refused by its length; `UnexpectedEnd` means that room was made for it first.
-            assert!(error.contains("LimitExceeded"), "{bytes} claimed, {after} there: {error}");
+            // The length must be rejected up front. `UnexpectedEnd` would mean that it was allocated first.
+            assert!(error.contains("LimitExceeded"), "{bytes} claimed, {after} present: {error}");
         }
     }
 
     #[test]
-    fn what_was_written_is_read_though_it_takes_much_more_memory() {
-        // As in a registration whose static topics have many queues: encoded 9 MiB, counted by bincode 72 MiB.
+    fn value_much_larger_in_memory_round_trips() {
+        // Like a registration whose static topics have many queues: 9 MiB encoded, 72 MiB by bincode's count.
         let numbers = vec![0_i64; 9 << 20];
         let bytes = encode("numbers", &numbers).unwrap();
         assert!(decode::<Vec<i64>>("numbers", &bytes).unwrap() == numbers);
     }
 
     #[test]
-    fn no_more_is_written_than_is_read() {
+    fn encode_and_decode_share_the_size_limit() {
         let text = "a".repeat(VALUE_BYTES_MAX - 5);
         let bytes = encode("text", &text).unwrap();
         assert_eq!(bytes.len() - 1, VALUE_BYTES_MAX);
@@ -261,22 +263,22 @@ mod tests {
     }
 
     #[test]
-    fn encoding_ends_at_its_limit() {
+    fn encoding_stops_at_the_limit() {
         let texts = vec!["a".repeat(100); 1_000];
         let bytes = encode("texts", &texts).unwrap();
         assert!(encode_within("texts", &texts, bytes.len() - 1).unwrap() == bytes);
         let refused = encode_within("texts", &texts, bytes.len() - 2).unwrap_err();
         assert!(matches!(refused, FormatError::TooLarge { bytes_max, .. } if bytes_max == bytes.len() - 2));
-        let mut out = Within { bytes: Vec::new(), left: 50_000, full: false };
+        let mut out = LimitedBuffer { bytes: Vec::new(), left: 50_000, full: false };
         bincode::serde::encode_into_std_write(&texts, &mut out, bincode::config::standard()).unwrap_err();
         assert!(out.full && out.bytes.capacity() < 101_000, "{} bytes", out.bytes.capacity());
     }
 
     #[test]
-    fn the_most_that_so_many_bytes_can_hold_is_read() {
+    fn worst_case_expansion_decodes() {
         let at_minimum = MEMORY_BYTES_MIN / GROWTH;
         for count in [0, 1, at_minimum - 10, at_minimum, at_minimum + 1, 1 << 18] {
-            // In memory each takes 16 bytes, encoded one.
+            // Each takes 16 bytes in memory and one byte encoded.
             let numbers = vec![0_u128; count];
             let bytes = encode("numbers", &numbers).unwrap();
             assert_eq!(decode::<Vec<u128>>("numbers", &bytes).unwrap(), numbers, "{count} numbers");

@@ -1,14 +1,14 @@
-//! Log ids and votes: what Raft must not forget in a crash.
+//! Log ids and votes, the Raft state that must survive a crash.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Names a log entry: the term of the leader that wrote it and its index. Ordered by term, then index.
+/// Identifies a log entry. Ordered by term, then index.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LogId {
     /// Term of the leader that wrote the entry.
     pub term: u64,
-    /// Index of the entry, from 0.
+    /// Zero-based index of the entry.
     pub index: u64,
 }
 
@@ -18,13 +18,13 @@ impl fmt::Display for LogId {
     }
 }
 
-/// The last vote of this node.
+/// This node's most recent vote.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
-    /// The term voted in.
+    /// The term of the vote.
     pub term: u64,
     /// The node voted for.
     pub node: u64,
-    /// Whether a quorum granted it: that node is (or was) the leader of the term.
+    /// Whether a quorum granted the vote, making `node` the leader of the term.
     pub committed: bool,
 }

@@ -1,15 +1,15 @@
-//! A place in the log's files, and the torn tail that was truncated there.
+//! Positions in the log's files, and the record of a truncated torn tail.
 
 use crate::LogId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A place in the log's files. Ordered.
+/// A byte position in the log's files. Ordered by segment, then offset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogPlace {
-    /// Number of the segment, from 1.
+    /// Segment number, starting at 1.
     pub segment: u64,
-    /// Offset in its file, bytes.
+    /// Byte offset in the segment file.
     pub offset: u64,
 }
 
@@ -19,16 +19,16 @@ impl fmt::Display for LogPlace {
     }
 }
 
-/// A torn tail that was truncated when the log was opened: a write that had not finished when the power went or the
-/// process was killed. Nothing in it had been acknowledged, unless the disk lied about a sync.
+/// A torn tail that was truncated when the log was opened. It is a write that was interrupted by a power loss
+/// or a kill. None of it was acknowledged, unless the disk lied about a sync.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TruncatedTail {
-    /// Where the log ends since.
+    /// Where the log was truncated.
     pub place: LogPlace,
-    /// How many bytes were removed.
+    /// Number of bytes removed.
     pub bytes: u64,
     /// The last entry that was kept.
     pub last: Option<LogId>,
-    /// Name of the file in the log's directory that keeps a copy.
+    /// Name of the file in the log directory that holds a copy of the removed bytes.
     pub copy: String,
 }

@@ -1,12 +1,13 @@
-//! The marker: a small synced file that says which node a data directory belongs to and what must be in it.
+//! The marker file records which node owns a data directory and what the directory must contain.
 //!
 //! ```text
-//! magic [u8; 8] · format u16 · cluster version u16 · body (bincode) · checksum of all before u64
+//! magic [u8; 8] · format u16 · cluster version u16 · body (bincode) · checksum u64 (of all the above)
 //! ```
-//! The cluster version is 0 for the first one. Builds that know no cluster version read both as one format number of 32
-//! bits, and refuse any later version as a format that they do not know.
 //!
-//! It is replaced as a whole: written beside, synced, renamed, the directory synced.
+//! The first cluster version is stored as 0. Builds that predate cluster versions read both fields as one
+//! 32-bit format number, and so reject any later version as an unknown format.
+//!
+//! The file is replaced atomically: write a temporary file, sync it, rename it, and sync the directory.
 
 use crate::files::{Files, Lock, read_exact_at};
 use crate::log_place::{LogPlace, TruncatedTail};
@@ -17,82 +18,83 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use twox_hash::XxHash3_64;
 
-/// Name of the file.
+/// File name of the marker.
 pub const MARKER_FILE: &str = "marker";
-/// Format of a data directory.
+/// Format version of the data directory.
 pub const DIRECTORY_FORMAT: u16 = 2;
-/// Format before starts were counted. It is read, and written as the current one at the next start.
+/// The format without boot counts. It is still readable, and is upgraded at the next startup.
 const FORMAT_WITHOUT_STARTS: u16 = 1;
 
 const TEMPORARY_FILE: &str = "marker.new";
 const MAGIC: [u8; 8] = *b"rnsmark\n";
-/// No marker is larger, bytes.
+/// Upper bound on the size of a valid marker.
 const MARKER_BYTES_MAX: u64 = 64 << 10;
-/// Starts of other members that are kept.
+/// Maximum number of peers whose last boot is remembered.
 const SEEN_STARTS_MAX: usize = 64;
 
-/// What the marker says.
+/// The contents of the marker file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Marker {
-    /// The node that the directory belongs to.
+    /// The node that owns the directory.
     pub node_id: u64,
     /// Random id of this directory.
     pub directory_id: u128,
-    /// The cluster that it belongs to, once that is initialized.
+    /// The cluster that the directory belongs to, once initialized.
     pub cluster_id: Option<u128>,
-    /// First segment of the log that may be there.
+    /// The oldest log segment that may exist.
     pub first_segment: u64,
-    /// Last segment of the log that must be there; 0 before the first is made.
+    /// The newest log segment, which must exist. 0 until the first one is created.
     pub last_segment: u64,
-    /// The log is on stable storage at least up to here.
+    /// The log is durable at least up to this position.
     pub synced: LogPlace,
     /// Last entry of the newest durable snapshot.
     pub snapshot: Option<LogId>,
-    /// The last torn tail that was truncated, until [`MarkerFile::forget_truncated_tail`].
+    /// The most recently truncated torn tail, until cleared by [`MarkerFile::forget_truncated_tail`].
     pub truncated_tail: Option<TruncatedTail>,
-    /// How often the directory was opened.
+    /// The boot count: how many times the directory has been opened.
     pub starts: u64,
-    /// The newest start that was seen of each other member.
+    /// The most recent boot seen from each peer.
     pub seen_starts: Vec<SeenStart>,
-    /// Why this directory may not take part in Raft any more.
+    /// Set once the directory is fenced and may no longer take part in Raft.
     pub outdated: Option<OutdatedStart>,
-    /// The latest cluster version that anything in the directory needs; noted before that is written. Beside the body.
+    /// The highest cluster version that any data in the directory requires. It is recorded before such data
+    /// is written, and is stored in the header instead of the body.
     #[serde(skip)]
     pub cluster_version: ClusterVersion,
 }
 
-/// Why a data directory may not take part in Raft any more. New variants go at the end.
+/// Why a data directory is fenced from Raft. New variants must go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outdated {
-    /// It is an older copy: other nodes have seen more of it than it knows.
+    /// The directory is an old copy: peers have seen a later state of it.
     OlderCopy,
-    /// It is a copy, and another process ran as this node at the same time.
+    /// The directory is a copy, and another process was running as this node at the same time.
     RunsTwice,
 }
 
-/// The start at which a directory was found to be outdated.
+/// The boot during which a directory was fenced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutdatedStart {
-    /// Why.
+    /// The reason for fencing.
     pub why: Outdated,
-    /// Random id of the process: a node that took it for the member forgets it.
+    /// Random id of the process, so that a peer that accepted it as the member can forget it.
     pub process: u64,
 }
 
-/// A start of another member: one run of its process on its data directory.
+/// One boot of a peer: a single run of its process on its data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeenStart {
-    /// The member.
+    /// The peer's node id.
     pub node_id: u64,
-    /// Its data directory.
+    /// The id of the peer's data directory.
     pub directory_id: u128,
-    /// How often that directory had been opened, this start included.
+    /// That directory's boot count, including this boot.
     pub number: u64,
     /// Random id of the process.
     pub process: u64,
 }
 
-/// The marker of format 1.
+/// The marker in format 1.
 #[derive(Debug, Serialize, Deserialize)]
 struct MarkerWithoutStarts {
     node_id: u64,
@@ -124,22 +126,22 @@ impl From<MarkerWithoutStarts> for Marker {
     }
 }
 
-/// Why a marker is not read.
+/// An error decoding a marker.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MarkerError {
-    /// Not whole.
+    /// The file is empty, truncated or corrupt.
     #[error("its marker file is empty or damaged")]
     Damaged,
-    /// Written by a later version.
+    /// The file was written by a newer version.
     #[error("it has format {0}, and this version reads {DIRECTORY_FORMAT}")]
     Format(u16),
 }
 
 impl Marker {
-    /// Bytes of the file.
+    /// Encodes the marker as file contents.
     ///
     /// # Errors
-    /// It does not encode.
+    /// Fails if serialization fails.
     pub fn encode(&self) -> io::Result<Vec<u8>> {
         let body = crate::format::encode("marker", self).map_err(io::Error::other)?;
         let mut bytes = MAGIC.to_vec();
@@ -152,7 +154,7 @@ impl Marker {
         Ok(bytes)
     }
 
-    /// Reads the bytes of a file.
+    /// Decodes the contents of a marker file.
     ///
     /// # Errors
     /// See [`MarkerError`].
@@ -163,7 +165,8 @@ impl Marker {
             return Err(MarkerError::Damaged);
         }
         let (&[a, b, c, d], body) = rest.split_first_chunk::<4>().ok_or(MarkerError::Damaged)?;
-        let (format, version) = (u16::from_le_bytes([a, b]), u16::from_le_bytes([c, d]));
+        let format = u16::from_le_bytes([a, b]);
+        let version = u16::from_le_bytes([c, d]);
         let decoded = match format {
             DIRECTORY_FORMAT => crate::format::decode("marker", body),
             FORMAT_WITHOUT_STARTS => {
@@ -177,23 +180,23 @@ impl Marker {
     }
 }
 
-/// The marker of a directory that is open.
+/// The marker file of an open data directory.
 #[derive(Debug)]
 pub struct MarkerFile {
     files: Arc<dyn Files>,
     dir: PathBuf,
     marker: Mutex<Marker>,
-    /// Held while the file is replaced: a caller of [`MarkerFile::get`] never waits for the disk.
+    /// Serializes updates. It is separate from `marker` so that [`MarkerFile::get`] never waits for the disk.
     replacing: Mutex<()>,
-    /// The directory's lock, held as long as this node may write.
+    /// The directory lock, held for as long as this node may write.
     _lock: Lock,
 }
 
 impl MarkerFile {
-    /// Bytes of the marker in a directory; `None` when there is no such file.
+    /// Reads the raw marker file in `dir`. Returns `None` if it does not exist.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// Fails if the file cannot be read.
     pub fn read(files: &dyn Files, dir: &Path) -> io::Result<Option<Vec<u8>>> {
         let file = match files.open(&dir.join(MARKER_FILE)) {
             Ok(file) => file,
@@ -204,31 +207,32 @@ impl MarkerFile {
         read_exact_at(&*file, 0, usize::try_from(length).unwrap_or(0)).map(Some)
     }
 
-    /// A marker that is in the directory already.
+    /// Wraps a marker that is already on disk.
     #[must_use]
     pub fn existing(files: Arc<dyn Files>, dir: PathBuf, lock: Lock, marker: Marker) -> Self {
         Self { files, dir, marker: Mutex::new(marker), replacing: Mutex::new(()), _lock: lock }
     }
 
-    /// Writes a new directory's marker.
+    /// Writes the marker of a new directory.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     pub fn create(files: Arc<dyn Files>, dir: PathBuf, lock: Lock, marker: Marker) -> io::Result<Self> {
         replace(&*files, &dir, &marker)?;
         Ok(Self::existing(files, dir, lock, marker))
     }
 
-    /// What it says.
+    /// Returns a copy of the current marker.
     #[must_use]
     pub fn get(&self) -> Marker {
         self.marker.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Changes it. Durable when this returns; blocks for two syncs unless nothing changed.
+    /// Updates the marker durably. Blocks for two syncs, unless nothing changed.
     ///
     /// # Errors
-    /// `StorageFull`: the old marker holds. Anything else: the disk fails, and either may hold.
+    /// After `StorageFull`, the old marker is still in place. After any other error, either the old or the
+    /// new marker may be on disk.
     pub fn update(&self, change: impl FnOnce(&mut Marker)) -> io::Result<()> {
         let _replacing = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
         let old = self.get();
@@ -241,10 +245,10 @@ impl MarkerFile {
         Ok(())
     }
 
-    /// Notes the cluster that the directory belongs to.
+    /// Records the cluster that the directory belongs to.
     ///
     /// # Errors
-    /// It belongs to another one already, or the disk fails.
+    /// Fails if the directory already belongs to another cluster, or on an I/O error.
     pub fn set_cluster_id(&self, cluster_id: u128) -> io::Result<()> {
         if let Some(known) = self.get().cluster_id.filter(|&known| known != cluster_id) {
             let what =
@@ -254,71 +258,69 @@ impl MarkerFile {
         self.update(|marker| marker.cluster_id = Some(cluster_id))
     }
 
-    /// Notes the newest durable snapshot.
+    /// Records the newest durable snapshot.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     pub fn set_snapshot(&self, last: LogId) -> io::Result<()> {
         self.update(|marker| marker.snapshot = Some(last))
     }
 
-    /// Counts a start of the node. Durable before the node says anything to another.
-    ///
-    /// # Errors
-    /// The disk fails.
+    /// Increments the boot count. It must be durable before the node contacts any peer.
     pub(crate) fn count_start(&self) -> io::Result<()> {
         self.update(|marker| marker.starts += 1)
     }
 
-    /// Notes a start of another member.
+    /// Records a peer's boot.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     pub fn set_seen_start(&self, seen: SeenStart) -> io::Result<()> {
         self.update(|marker| {
             marker.seen_starts.retain(|other| other.node_id != seen.node_id);
-            // Members come and go: the oldest notes go first.
+            // Members come and go, so evict the oldest records.
             let too_many = (marker.seen_starts.len() + 1).saturating_sub(SEEN_STARTS_MAX);
             marker.seen_starts.drain(..too_many);
             marker.seen_starts.push(seen);
         })
     }
 
-    /// Forgets what was noted of another member.
+    /// Forgets a peer's recorded boot.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     pub fn forget_seen_start(&self, node_id: u64) -> io::Result<()> {
         self.update(|marker| marker.seen_starts.retain(|other| other.node_id != node_id))
     }
 
-    /// Notes why this directory may not take part in Raft any more, and since which start. The first note stays.
+    /// Marks the directory as fenced. If it already is, the original reason and boot are kept.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     pub fn set_outdated(&self, at: OutdatedStart) -> io::Result<()> {
         self.update(|marker| marker.outdated = marker.outdated.or(Some(at)))
     }
 
-    /// Notes that something in the directory needs this cluster version: before it is written.
+    /// Raises the directory's required cluster version. Call this before writing data that needs `version`.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     pub fn note_cluster_version(&self, version: ClusterVersion) -> io::Result<()> {
         self.update(|marker| marker.cluster_version = marker.cluster_version.max(version))
     }
 
-    /// The node has caught up since the truncation: it tells the other nodes no more.
+    /// Clears the truncated tail once the node has caught up, so that it is no longer reported to peers.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     pub fn forget_truncated_tail(&self) -> io::Result<()> {
         self.update(|marker| marker.truncated_tail = None)
     }
 }
 
 fn replace(files: &dyn Files, dir: &Path, marker: &Marker) -> io::Result<()> {
-    let (temporary, path) = (dir.join(TEMPORARY_FILE), dir.join(MARKER_FILE));
+    let temporary = dir.join(TEMPORARY_FILE);
+    let path = dir.join(MARKER_FILE);
     match files.remove(&temporary) {
         Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
         _ => {}
@@ -326,12 +328,12 @@ fn replace(files: &dyn Files, dir: &Path, marker: &Marker) -> io::Result<()> {
     let file = files.create(&temporary)?;
     file.write_at(&marker.encode()?, 0)?;
     file.sync()?;
-    // From here on a crash may leave either of the two: a full disk is an error like any other.
+    // From here on, a crash may leave either marker, so a full disk must not be reported as `StorageFull`.
     let replaced = files.rename(&temporary, &path).and_then(|()| files.sync_dir(dir));
-    replaced.map_err(|e| io::Error::other(format!("the marker was not replaced for certain: {e}")))
+    replaced.map_err(|e| io::Error::other(format!("the marker may not have been replaced: {e}")))
 }
 
-/// Whether a file of a data directory may be there before the marker is.
+/// Returns whether `name` is the temporary file of an interrupted marker write.
 pub(crate) fn is_marker_leftover(name: &str) -> bool {
     name == TEMPORARY_FILE
 }

@@ -1,60 +1,61 @@
-//! Why a data directory is not opened: one sentence each, with what to do.
+//! Errors from opening a data directory. Each message states the problem and what to do about it.
 
 use std::io;
 use std::path::PathBuf;
 
-/// What to do when a file of the log is damaged.
+/// The runbook for a corrupt log file.
 pub(crate) const RUNBOOK_DAMAGED_LOG: &str =
     "docs/runbooks/damaged-log.md or `raft-namesrv docs damaged-log`";
-/// What to do when a later version wrote it.
-pub(crate) const START_THE_VERSION: &str = "start the version that wrote it, or a later one";
-/// What to do when a data directory is not what it should be.
+/// Advice for data written by a newer version.
+pub(crate) const USE_NEWER_VERSION: &str = "start the version that wrote it, or a later one";
+/// The runbook for a rejected data directory.
 pub(crate) const RUNBOOK_DIRECTORY: &str =
     "docs/runbooks/data-directory.md or `raft-namesrv docs data-directory`";
 
-/// Why a data directory is not opened. Nothing in it was changed.
+/// An error opening a data directory. Except after [`OpenError::Io`], the directory is unmodified.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process has it open.
-    #[error("data directory {} is in use by another process: stop that one first, or give this node another --data", path.display())]
+    /// Another process holds the directory's lock.
+    #[error("data directory {} is in use by another process: stop that process, or use a different --data", path.display())]
     Locked {
-        /// The directory.
+        /// The data directory.
         path: PathBuf,
     },
-    /// It is not this node's, not whole, or of another time or version.
+    /// The directory belongs to another node, is incomplete, mixes old and new files, or needs a newer
+    /// version.
     #[error("data directory {} is refused: {reason}; {advice}", path.display())]
     Refused {
-        /// The directory.
+        /// The data directory.
         path: PathBuf,
-        /// What is wrong.
+        /// The check that failed.
         reason: String,
-        /// What to do.
+        /// What the operator should do.
         advice: String,
     },
-    /// Something that had been on stable storage is not as it was written.
+    /// Data that had been synced is corrupt.
     #[error("{} is damaged at offset {offset}: {reason}; nothing was changed, see {}", file.display(), RUNBOOK_DAMAGED_LOG)]
     Damaged {
-        /// The file.
+        /// The corrupt file.
         file: PathBuf,
-        /// Where in it, bytes.
+        /// Byte offset of the corruption.
         offset: u64,
-        /// What is wrong there.
+        /// The check that failed.
         reason: String,
     },
-    /// The file system failed.
+    /// A file system operation failed.
     #[error("cannot {attempted} {}: {source}", path.display())]
     Io {
-        /// What was attempted.
+        /// The operation that failed.
         attempted: &'static str,
-        /// On what.
+        /// The path it operated on.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
 }
 
 impl OpenError {
-    /// Gives an I/O error its place.
+    /// Returns a `map_err` adapter that adds the operation and path to an I/O error.
     pub(crate) fn io(attempted: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |source| Self::Io { attempted, path, source }

@@ -1,9 +1,9 @@
-//! Where in the log something happened.
+//! Positions of commands in the log.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The place of one command: the index of its log entry and its number within that entry.
+/// The position of a command: the index of its log entry and its number within that entry.
 ///
 /// Positions are totally ordered by the log. The position of the command that created or last changed a
 /// broker's registration is that broker's *incarnation*.
@@ -11,7 +11,7 @@ use std::fmt;
 pub struct Position {
     /// Index of the log entry; the first entry of a cluster has index 0.
     pub index: u64,
-    /// Number of the command within its entry, from 0.
+    /// Zero-based number of the command within its entry.
     pub number: u32,
 }
 
@@ -21,7 +21,7 @@ impl fmt::Display for Position {
     }
 }
 
-/// Where a command is being applied: its position, and the term of its entry.
+/// The position of the command being applied, together with the term of its entry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct At {
     /// Term of the leader that wrote the entry.
@@ -33,7 +33,7 @@ pub struct At {
 }
 
 impl At {
-    /// The position, without the term.
+    /// Returns the position without the term.
     #[must_use]
     pub fn position(self) -> Position {
         Position { index: self.index, number: self.number }

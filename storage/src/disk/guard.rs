@@ -1,4 +1,4 @@
-//! Watches the free space of a disk: levels, and the reserve file that is removed when the disk is full.
+//! Monitors free disk space, and releases the reserve file when the disk is full.
 
 use super::{ReserveFile, Space, SpaceSource};
 use std::fmt;
@@ -6,14 +6,14 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// How much room there is.
+/// How much free space the disk has, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SpaceLevel {
-    /// Enough.
+    /// There is enough free space.
     Ok,
-    /// The leader refuses commands and transfers the leadership.
+    /// The leader rejects commands and transfers leadership.
     Low,
-    /// The node takes no entries.
+    /// The node accepts no more entries.
     Min,
 }
 
@@ -27,16 +27,16 @@ impl fmt::Display for SpaceLevel {
     }
 }
 
-/// Where the levels begin, bytes of free space.
+/// Free space thresholds, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpaceLimits {
-    /// Below this: [`SpaceLevel::Low`].
+    /// Below this, the level is [`SpaceLevel::Low`].
     pub low_bytes: u64,
-    /// Below this: [`SpaceLevel::Min`].
+    /// Below this, the level is [`SpaceLevel::Min`].
     pub min_bytes: u64,
-    /// Below this the reserve is given back: two more segments of the log would not fit.
+    /// Below this, the reserve is released, because two more log segments would not fit.
     pub full_bytes: u64,
-    /// Size of the reserve.
+    /// Size of the reserve file.
     pub reserve_bytes: u64,
 }
 
@@ -52,8 +52,8 @@ impl Default for SpaceLimits {
 }
 
 impl SpaceLimits {
-    /// The limits for a disk of this size: none takes more than a small part of it, so that a small disk (a test, a
-    /// container with a quota) can be used at all.
+    /// Caps each limit to a small fraction of the disk size, so that a small disk (in a test, or a container
+    /// with a quota) remains usable.
     #[must_use]
     pub fn capped_to(self, total_bytes: u64) -> Self {
         Self {
@@ -73,20 +73,20 @@ impl SpaceLimits {
     }
 }
 
-/// The free space at one moment.
+/// One sample of the free space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpaceStatus {
-    /// The level.
+    /// The space level, after hysteresis.
     pub level: SpaceLevel,
-    /// Free space, bytes.
+    /// Free space in bytes.
     pub free_bytes: u64,
-    /// Size of the file system, bytes.
+    /// Size of the file system in bytes.
     pub total_bytes: u64,
-    /// Whether the reserve is whole.
+    /// Whether the reserve file is fully allocated.
     pub reserve_held: bool,
 }
 
-/// Watches the free space of a node's disk. The caller samples it, about once a second, where blocking is allowed.
+/// Monitors the free space on a node's disk. Call [`DiskGuard::sample`] about once a second; it may block.
 pub struct DiskGuard {
     limits: SpaceLimits,
     source: Arc<dyn SpaceSource>,
@@ -98,12 +98,14 @@ impl DiskGuard {
     /// Name of the reserve file in the data directory.
     pub const RESERVE_FILE: &str = "reserve";
 
-    /// Begins to watch a data directory, and creates it if it is missing. Call it before the log and the snapshots are
-    /// opened: on a full disk it removes the reserve file, so that they can be. Limits are
+    /// Starts monitoring a data directory, creating it if necessary. Limits are
     /// [capped](SpaceLimits::capped_to) to the size of the disk.
     ///
+    /// Call this before opening the log and the snapshots: on a full disk, it releases the reserve so that
+    /// they can be opened.
+    ///
     /// # Errors
-    /// The directory cannot be created, the free space or the reserve file not be looked at.
+    /// Fails if the directory cannot be created, or if the free space or the reserve file cannot be queried.
     pub fn open(directory: &Path, limits: SpaceLimits, source: Arc<dyn SpaceSource>) -> io::Result<Self> {
         std::fs::create_dir_all(directory)?;
         let limits = limits.capped_to(source.space()?.total_bytes);
@@ -113,11 +115,12 @@ impl DiskGuard {
         Ok(guard)
     }
 
-    /// Measures the free space; removes the reserve file when the disk is full, and makes it again when there is room.
+    /// Measures the free space. Releases the reserve if the disk is full, and restores it once there is
+    /// enough space.
     ///
     /// # Errors
-    /// The free space cannot be looked at, or the reserve not be given back. A reserve that cannot be made again
-    /// is no error: the next sample tries again.
+    /// Fails if the free space cannot be queried or the reserve cannot be released. Failing to restore the
+    /// reserve is not an error: the next sample retries.
     pub fn sample(&mut self) -> io::Result<SpaceStatus> {
         let mut space = self.source.space()?;
         if self.usable_bytes(space) < self.limits.full_bytes
@@ -125,7 +128,7 @@ impl DiskGuard {
         {
             self.reserve.release()?;
             space = self.source.space()?;
-            tracing::warn!(free_bytes = space.free_bytes, "the disk is full: the reserve was given back");
+            tracing::warn!(free_bytes = space.free_bytes, "the disk is full; released the reserve file");
         }
         self.level = self.next_level(self.usable_bytes(space));
         if self.level == SpaceLevel::Ok && self.reserve.missing_bytes() > 0 {
@@ -142,24 +145,26 @@ impl DiskGuard {
         })
     }
 
-    /// The level that the last sample found.
+    /// Returns the level as of the last sample.
     #[must_use]
     pub fn level(&self) -> SpaceLevel {
         self.level
     }
 
-    /// The limits for this disk.
+    /// Returns the limits, capped to this disk's size.
     #[must_use]
     pub fn limits(&self) -> SpaceLimits {
         self.limits
     }
 
-    /// Free space without the bytes that the reserve will take again: removing the reserve must not look like free space.
+    /// Free space minus the bytes needed to restore the reserve, so that releasing it does not improve the
+    /// level.
     fn usable_bytes(&self, space: Space) -> u64 {
         space.free_bytes.saturating_sub(self.reserve.missing_bytes())
     }
 
-    /// A worse level holds at once, a better one only a quarter above its limit, so that the level does not flap.
+    /// Applies hysteresis to prevent flapping: the level worsens immediately, but improves only at 25% above
+    /// the threshold.
     fn next_level(&self, usable_bytes: u64) -> SpaceLevel {
         let now = self.limits.level(usable_bytes);
         if now >= self.level {
@@ -190,13 +195,13 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    /// A disk of 1 GiB that others fill; the reserve file takes room as on a real one.
-    struct Fake {
+    /// A 1 GiB disk filled by other processes. The reserve file counts as used space.
+    struct FakeDisk {
         others_bytes: Mutex<u64>,
         reserve: PathBuf,
     }
 
-    impl SpaceSource for Fake {
+    impl SpaceSource for FakeDisk {
         fn space(&self) -> io::Result<Space> {
             let total_bytes = 1024 * MIB;
             let reserve = fs::metadata(&self.reserve).map_or(0, |metadata| metadata.len());
@@ -214,14 +219,14 @@ mod tests {
         }
     }
 
-    fn disk() -> (TempDir, Arc<Fake>) {
+    fn disk() -> (TempDir, Arc<FakeDisk>) {
         let directory = TempDir::new().unwrap();
         let reserve = directory.path().join(DiskGuard::RESERVE_FILE);
-        (directory, Arc::new(Fake { others_bytes: Mutex::new(0), reserve }))
+        (directory, Arc::new(FakeDisk { others_bytes: Mutex::new(0), reserve }))
     }
 
-    /// Fills the disk up to so much free space (with the reserve in place) and samples.
-    fn sample(guard: &mut DiskGuard, fake: &Fake, free_bytes: u64) -> SpaceStatus {
+    /// Fills the disk so that `free_bytes` remain with the reserve allocated, then samples.
+    fn sample(guard: &mut DiskGuard, fake: &FakeDisk, free_bytes: u64) -> SpaceStatus {
         *fake.others_bytes.lock().unwrap() = 1024 * MIB - 4 * MIB - free_bytes;
         guard.sample().unwrap()
     }
@@ -250,13 +255,13 @@ mod tests {
     }
 
     #[test]
-    fn the_reserve_is_given_back_when_full_and_made_again_when_there_is_room() {
+    fn reserve_is_released_when_full_and_restored_when_space_returns() {
         let (directory, fake) = disk();
         let mut guard = DiskGuard::open(directory.path(), limits(), fake.clone()).unwrap();
         assert!(sample(&mut guard, &fake, 10 * MIB).reserve_held);
         let full = sample(&mut guard, &fake, 9 * MIB);
         assert_eq!((full.level, full.free_bytes, full.reserve_held), (SpaceLevel::Min, 13 * MIB, false));
-        // Its room must not count: the level stays, and it is not made again at once.
+        // The released space does not count, so the level stays low and the reserve is not restored yet.
         for free_mib in [9, 20, 49, 51, 100, 124] {
             let status = sample(&mut guard, &fake, free_mib * MIB);
             assert!(
@@ -269,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_starts_on_a_full_disk_gets_room_first() {
+    fn opening_on_a_full_disk_releases_the_reserve() {
         let (directory, fake) = disk();
         drop(DiskGuard::open(directory.path(), limits(), fake.clone()).unwrap());
         assert!(fake.reserve.exists());
@@ -290,15 +295,15 @@ mod tests {
     }
 
     #[test]
-    fn no_answer_is_an_error() {
-        struct Silent;
-        impl SpaceSource for Silent {
+    fn open_fails_if_free_space_is_unavailable() {
+        struct Failing;
+        impl SpaceSource for Failing {
             fn space(&self) -> io::Result<Space> {
                 Err(io::Error::other("gone"))
             }
         }
         let directory = TempDir::new().unwrap();
-        assert!(DiskGuard::open(directory.path(), limits(), Arc::new(Silent)).is_err());
+        assert!(DiskGuard::open(directory.path(), limits(), Arc::new(Failing)).is_err());
         assert!(!directory.path().join(DiskGuard::RESERVE_FILE).exists());
     }
 }

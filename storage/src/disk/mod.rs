@@ -1,8 +1,8 @@
-//! The disk below a node: [`DiskGuard`] watches its free space (with a [`ReserveFile`]), [`Watchdog`] whether it still
-//! writes. The consensus crate decides what follows.
+//! Disk health monitoring. [`DiskGuard`] tracks free space and manages a [`ReserveFile`]; [`Watchdog`]
+//! detects stalled writes. The consensus crate decides how to react.
 //!
-//! Limits act before the log: no "no space left" and no endless write may reach consensus, for each of them is the
-//! end of the process.
+//! The limits trigger before the log fails, because either `ENOSPC` or a hung write is fatal to the process
+//! once it reaches consensus.
 
 mod guard;
 mod reserve;

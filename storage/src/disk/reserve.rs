@@ -1,4 +1,4 @@
-//! The reserve file: it only takes up space, which the node frees when the disk is full.
+//! The reserve file, which holds disk space that the node can release when the disk is full.
 
 use rustix::fs::{FallocateFlags, fallocate};
 use std::fs::{self, File};
@@ -6,44 +6,45 @@ use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// Room put aside for a full disk: enough to go on voting, to purge, and to open the log and the snapshots.
+/// Space set aside for a full disk: enough to keep voting, to purge, and to open the log and the snapshots.
 ///
-/// It is allocated on the real disk, so it is not behind the `Files` trait.
+/// It only makes sense on a real disk, so it does not go through the `Files` trait.
 #[derive(Debug)]
 pub struct ReserveFile {
     path: PathBuf,
     bytes: u64,
-    /// Its bytes on disk.
+    /// Bytes currently allocated on disk.
     held_bytes: u64,
 }
 
 impl ReserveFile {
-    /// Usual size, bytes.
+    /// Default size in bytes.
     pub const BYTES: u64 = 64 << 20;
 
-    /// Looks at the file; makes nothing. What a crash left of it is counted as it is.
+    /// Checks how much of the file is allocated, without creating it. A partial file left by a crash counts
+    /// for its actual size.
     ///
     /// # Errors
-    /// The file cannot be looked at.
+    /// Fails if the file's metadata cannot be read.
     pub fn open(path: PathBuf, bytes: u64) -> io::Result<Self> {
-        let held_bytes = held(&path).map_err(|error| explain("look at", &path, error))?;
+        let held_bytes = allocated_bytes(&path).map_err(|error| with_context("stat", &path, error))?;
         Ok(Self { path, bytes, held_bytes: held_bytes.min(bytes) })
     }
 
-    /// Bytes that are missing to its usual size.
+    /// Returns how many bytes the reserve is short of its full size.
     #[must_use]
     pub fn missing_bytes(&self) -> u64 {
         self.bytes - self.held_bytes
     }
 
-    /// Gives the room back.
+    /// Deletes the file to free its space.
     ///
     /// # Errors
-    /// The file cannot be removed.
+    /// Fails if the file cannot be removed.
     pub fn release(&mut self) -> io::Result<()> {
         match fs::remove_file(&self.path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                Err(explain("give back", &self.path, error))
+                Err(with_context("release", &self.path, error))
             }
             _ => {
                 self.held_bytes = 0;
@@ -52,10 +53,10 @@ impl ReserveFile {
         }
     }
 
-    /// Takes the room again.
+    /// Allocates the file at its full size.
     ///
     /// # Errors
-    /// There is not enough; then nothing of it is kept.
+    /// Fails if there is not enough space, in which case the file is removed.
     pub fn restore(&mut self) -> io::Result<()> {
         if self.missing_bytes() == 0 {
             return Ok(());
@@ -67,15 +68,15 @@ impl ReserveFile {
             }
             Err(error) => {
                 self.release()?;
-                Err(explain("make", &self.path, error))
+                Err(with_context("allocate", &self.path, error))
             }
         }
     }
 }
 
-fn held(path: &Path) -> io::Result<u64> {
+fn allocated_bytes(path: &Path) -> io::Result<u64> {
     match fs::metadata(path) {
-        // Blocks, not length: a file with holes holds no room. They are units of 512 bytes by definition.
+        // Count blocks, because a sparse file reserves no space. `st_blocks` is always in 512-byte units.
         Ok(metadata) => Ok(metadata.blocks().saturating_mul(512).min(metadata.len())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
         Err(error) => Err(error),
@@ -86,14 +87,14 @@ fn allocate(path: &Path, bytes: u64) -> io::Result<()> {
     let mut file = File::options().create(true).truncate(false).write(true).open(path)?;
     match fallocate(&file, FallocateFlags::empty(), 0, bytes) {
         Ok(()) => {}
-        // Some file systems cannot; writing does the same.
+        // Some file systems lack `fallocate`. Fall back to writing zeros.
         Err(rustix::io::Errno::OPNOTSUPP) => {
             let zeros = vec![0; 1 << 20];
             let mut left = bytes;
             while left > 0 {
-                let now = left.min(zeros.len() as u64);
-                file.write_all(zeros.get(..usize::try_from(now).unwrap_or(0)).unwrap_or_default())?;
-                left -= now;
+                let length = left.min(zeros.len() as u64);
+                file.write_all(zeros.get(..usize::try_from(length).unwrap_or(0)).unwrap_or_default())?;
+                left -= length;
             }
         }
         Err(errno) => return Err(errno.into()),
@@ -101,7 +102,7 @@ fn allocate(path: &Path, bytes: u64) -> io::Result<()> {
     file.sync_all()
 }
 
-fn explain(attempt: &str, path: &Path, error: io::Error) -> io::Error {
+fn with_context(attempt: &str, path: &Path, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("cannot {attempt} the reserve file {}: {error}", path.display()))
 }
 
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_made_given_back_and_made_again() {
+    fn reserve_can_be_released_and_restored_repeatedly() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("reserve");
         let mut reserve = ReserveFile::open(path.clone(), 1 << 20).unwrap();
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_holes_is_no_reserve() {
+    fn sparse_file_does_not_count_as_reserved() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("reserve");
         File::create(&path).unwrap().set_len(1 << 20).unwrap();
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_leaves_nothing() {
+    fn failed_allocation_leaves_no_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("reserve");
         let mut reserve = ReserveFile::open(path.clone(), 1 << 50).unwrap();

@@ -1,34 +1,34 @@
-//! How much room a file system has.
+//! Queries the free space of a file system.
 
 use std::io;
 use std::path::PathBuf;
 
-/// Room on a file system, bytes.
+/// Free and total space of a file system, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Space {
-    /// What a process without privileges may still write.
+    /// Space available to unprivileged processes.
     pub free_bytes: u64,
     /// Size of the file system.
     pub total_bytes: u64,
 }
 
-/// Tells the room on the node's disk. A test brings its own.
+/// Reports the space on the node's disk. Tests provide their own implementation.
 pub trait SpaceSource: Send + Sync + 'static {
-    /// The room now.
+    /// Returns the current free and total space.
     ///
     /// # Errors
-    /// The operating system does not say.
+    /// Fails if the file system cannot be queried.
     fn space(&self) -> io::Result<Space>;
 }
 
-/// The file system that a path is on.
+/// A [`SpaceSource`] for the file system that contains a path.
 #[derive(Debug, Clone)]
 pub struct FileSystemSpace {
     path: PathBuf,
 }
 
 impl FileSystemSpace {
-    /// The file system of `path`, which must exist when [`SpaceSource::space`] is called.
+    /// Creates a source for `path`, which must exist by the time [`SpaceSource::space`] is called.
     #[must_use]
     pub fn new(path: PathBuf) -> Self {
         Self { path }
@@ -39,7 +39,7 @@ impl SpaceSource for FileSystemSpace {
     fn space(&self) -> io::Result<Space> {
         let stat = rustix::fs::statvfs(&self.path).map_err(|errno| {
             let error = io::Error::from(errno);
-            let message = format!("cannot ask for the free space of {}: {error}", self.path.display());
+            let message = format!("cannot query the free space of {}: {error}", self.path.display());
             io::Error::new(error.kind(), message)
         })?;
         Ok(Space {
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_system_answers() {
+    fn reports_space_and_fails_for_a_missing_path() {
         let directory = tempfile::tempdir().unwrap();
         let space = FileSystemSpace::new(directory.path().to_owned()).space().unwrap();
         assert!(space.total_bytes > 0 && space.free_bytes <= space.total_bytes, "{space:?}");

@@ -1,4 +1,4 @@
-//! Watches whether the disk still writes: a thread outside of the async runtime times the oldest waiting write.
+//! Detects a stalled disk. A thread outside the async runtime monitors the age of the oldest pending write.
 
 use std::collections::VecDeque;
 use std::io;
@@ -8,29 +8,29 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// How the disk writes.
+/// The health of disk writes, from best to worst.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WriteLevel {
-    /// As it should.
+    /// Writes complete in time.
     #[default]
     Ok,
-    /// A write waits longer than a few elections take.
+    /// A write has been pending for several election timeouts.
     Slow,
-    /// A write waits so long that only a restart helps. Final.
+    /// A write has been pending for so long that only a restart can help. This level is final.
     Dead,
 }
 
-/// Where the levels begin.
+/// Thresholds for the age of the oldest pending write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WriteLimits {
-    /// Longer than this: [`WriteLevel::Slow`]. Three election timeouts.
+    /// Above this, the level is [`WriteLevel::Slow`]. Normally three election timeouts.
     pub slow: Duration,
-    /// Longer than this: [`WriteLevel::Dead`].
+    /// Above this, the level is [`WriteLevel::Dead`].
     pub dead: Duration,
 }
 
 impl WriteLimits {
-    /// The limits for an election timeout (the longest that is drawn).
+    /// Derives the limits from the upper bound of the randomized election timeout.
     #[must_use]
     pub fn for_election_timeout(election_timeout: Duration) -> Self {
         let slow = election_timeout * 3;
@@ -38,29 +38,30 @@ impl WriteLimits {
     }
 }
 
-/// When a tick comes this much too late, the process did not run.
+/// A tick that is late by more than this means that the process was paused.
 const LATE_TICK: Duration = Duration::from_millis(200);
 
-/// Pauses that are remembered. One that is forgotten makes a wait look longer, on the safe side.
+/// Number of pauses to remember. Forgetting one only makes a wait look longer, which is the safe direction.
 const PAUSES_MAX: usize = 64;
 
-/// Turns waits into levels. Pure: the caller gives the time.
+/// Maps write latency to a [`WriteLevel`]. It reads no clock; the caller supplies the time.
 ///
-/// Time in which the whole process did not run (stopped, suspended, a frozen container) is no fault of the disk and is
-/// taken off a wait. A level gets better only after the waits were short for as long as `slow`.
+/// Time during which the whole process was paused (stopped, suspended, or in a frozen container) is not the
+/// disk's fault and is subtracted from the wait. The level recovers only after waits have stayed short for
+/// the duration `slow`.
 #[derive(Debug)]
 pub struct WriteGauge {
     limits: WriteLimits,
     interval: Duration,
     level: WriteLevel,
     last_tick: Option<Duration>,
-    /// When a pause ended, and how long it was; oldest first.
+    /// End time and duration of each pause, oldest first.
     pauses: VecDeque<(Duration, Duration)>,
     short_since: Option<Duration>,
 }
 
 impl WriteGauge {
-    /// A gauge that its caller reads every `interval`.
+    /// Creates a gauge that the caller ticks every `interval`.
     #[must_use]
     pub fn new(limits: WriteLimits, interval: Duration) -> Self {
         Self {
@@ -73,8 +74,8 @@ impl WriteGauge {
         }
     }
 
-    /// The level at `now` (any monotonic clock that goes on while the process is stopped), given how long the oldest
-    /// write has been waiting.
+    /// Updates and returns the level, given how long the oldest write has been pending. `now` must come from
+    /// a monotonic clock that keeps running while the process is stopped.
     pub fn tick(&mut self, now: Duration, oldest_wait: Option<Duration>) -> WriteLevel {
         self.note_pause(now);
         let wait = self.without_pauses(now, oldest_wait.unwrap_or_default());
@@ -112,7 +113,7 @@ impl WriteGauge {
         }
     }
 
-    /// The part of a wait in which the process ran.
+    /// Returns the part of a wait during which the process was running.
     fn without_pauses(&self, now: Duration, wait: Duration) -> Duration {
         let began = now.saturating_sub(wait);
         let paused: Duration =
@@ -121,23 +122,24 @@ impl WriteGauge {
     }
 }
 
-/// The thread that watches. It ends when this is dropped.
+/// A handle to the watchdog thread. Dropping it stops the thread.
 #[derive(Debug)]
 pub struct Watchdog {
     levels: watch::Receiver<WriteLevel>,
-    /// Closed to end the thread.
+    /// Dropped to stop the thread.
     stop: Option<mpsc::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Watchdog {
-    /// How often it looks.
+    /// The default polling interval.
     pub const INTERVAL: Duration = Duration::from_millis(250);
 
-    /// Starts the thread. `oldest_wait` is [`Log::oldest_wait`](crate::log::Log::oldest_wait); it must not block.
+    /// Starts the thread. `oldest_wait` is [`Log::oldest_wait`](crate::log::Log::oldest_wait) and must not
+    /// block.
     ///
     /// # Errors
-    /// The thread cannot be started.
+    /// Fails if the thread cannot be spawned.
     pub fn start(
         limits: WriteLimits,
         oldest_wait: impl Fn() -> Option<Duration> + Send + 'static,
@@ -146,10 +148,10 @@ impl Watchdog {
         Self::start_with(limits, Self::INTERVAL, move || begin.elapsed(), oldest_wait)
     }
 
-    /// The same with another interval and clock.
+    /// Like [`Self::start`], with a custom interval and clock.
     ///
     /// # Errors
-    /// The thread cannot be started.
+    /// Fails if the thread cannot be spawned.
     pub fn start_with(
         limits: WriteLimits,
         interval: Duration,
@@ -168,7 +170,7 @@ impl Watchdog {
         Ok(Self { levels, stop: Some(stop), thread: Some(thread) })
     }
 
-    /// The level, as it changes.
+    /// Subscribes to level changes.
     #[must_use]
     pub fn levels(&self) -> watch::Receiver<WriteLevel> {
         self.levels.clone()
@@ -181,7 +183,7 @@ impl Drop for Watchdog {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::error!("the disk watchdog had panicked");
+            tracing::error!("the disk watchdog panicked");
         }
     }
 }
@@ -202,7 +204,7 @@ mod tests {
         WriteLimits::for_election_timeout(ms(500))
     }
 
-    /// Ticks from one time to another while one write is waiting since `since_ms`.
+    /// Ticks from `from_ms` to `to_ms` with one write pending since `since_ms`.
     fn hang(gauge: &mut WriteGauge, from_ms: u64, to_ms: u64, since_ms: u64) -> WriteLevel {
         let mut level = WriteLevel::Ok;
         for now in (from_ms..=to_ms).step_by(INTERVAL_MS as usize) {
@@ -226,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_hangs_is_slow_and_then_dead_for_good() {
+    fn hung_write_becomes_slow_then_permanently_dead() {
         let mut gauge = WriteGauge::new(limits(), ms(INTERVAL_MS));
         assert_eq!(hang(&mut gauge, 0, 1_500, 0), WriteLevel::Ok);
         assert_eq!(hang(&mut gauge, 1_600, 30_000, 0), WriteLevel::Slow);
@@ -235,11 +237,11 @@ mod tests {
     }
 
     #[test]
-    fn it_is_well_again_after_short_waits_for_as_long_as_slow_is() {
+    fn level_recovers_after_a_sustained_period_of_short_waits() {
         let mut gauge = WriteGauge::new(limits(), ms(INTERVAL_MS));
         assert_eq!(hang(&mut gauge, 0, 2_000, 0), WriteLevel::Slow);
         assert_eq!(idle(&mut gauge, 2_100, 2_500), WriteLevel::Slow);
-        // One more write of 1 s starts the time again.
+        // Another write that takes 1 s restarts the recovery period.
         assert_eq!(hang(&mut gauge, 2_600, 3_600, 2_600), WriteLevel::Slow);
         assert_eq!(idle(&mut gauge, 3_700, 5_100), WriteLevel::Slow);
         assert_eq!(idle(&mut gauge, 5_200, 5_200), WriteLevel::Ok);
@@ -257,19 +259,20 @@ mod tests {
     fn a_pause_of_the_process_is_not_a_hung_disk() {
         let mut gauge = WriteGauge::new(limits(), ms(INTERVAL_MS));
         hang(&mut gauge, 0, 500, 0);
-        // Stopped for a minute with a write on the way.
+        // The process is stopped for a minute with a write in flight.
         assert_eq!(gauge.tick(ms(60_600), Some(ms(60_600))), WriteLevel::Ok);
-        // The next one was queued before the pause, too.
+        // The next write was also queued before the pause.
         assert_eq!(gauge.tick(ms(60_700), Some(ms(60_300))), WriteLevel::Ok);
-        // One of after the pause gets nothing taken off.
+        // Nothing is subtracted for a write queued after the pause.
         assert_eq!(hang(&mut gauge, 60_800, 62_600, 60_700), WriteLevel::Slow);
     }
 
     #[tokio::test]
-    async fn the_thread_reports_and_ends() {
+    async fn thread_reports_levels_and_exits_on_drop() {
         let wait_ms = Arc::new(AtomicU64::new(0));
         let now_ms = Arc::new(AtomicU64::new(0));
-        let (clock, source) = (now_ms.clone(), wait_ms.clone());
+        let clock = now_ms.clone();
+        let source = wait_ms.clone();
         let watchdog = Watchdog::start_with(
             limits(),
             ms(1),
@@ -286,6 +289,6 @@ mod tests {
         levels.changed().await.unwrap();
         assert_eq!(*levels.borrow_and_update(), WriteLevel::Dead);
         drop(watchdog);
-        assert!(levels.changed().await.is_err(), "the thread has ended");
+        assert!(levels.changed().await.is_err(), "the thread should have exited");
     }
 }

@@ -1,6 +1,6 @@
-//! Files through a small trait, so that a simulation can lose power, fill the disk and fail any operation.
+//! A small file system abstraction that lets a simulation cut power, fill the disk and fail any operation.
 //!
-//! [`SystemFiles`] is the real thing; [`MemoryFiles`] models what a disk keeps at a power cut.
+//! [`SystemFiles`] is the real file system. [`MemoryFiles`] models what a disk retains after a power loss.
 
 mod memory;
 mod system;
@@ -13,66 +13,65 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// A file system, as the log and the marker use it.
+/// The file system operations that the log and the marker need.
 pub trait Files: Send + Sync + fmt::Debug + 'static {
-    /// Makes a directory and its parents; one that exists is fine. Survives a power cut after [`Files::sync_dir`] of
-    /// its parent.
+    /// Creates a directory and its parents, if missing. Durable after [`Files::sync_dir`] on its parent.
     ///
     /// # Errors
-    /// It cannot be made.
+    /// Fails if the directory cannot be created.
     fn create_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Names in a directory, sorted.
+    /// Returns the sorted names in a directory.
     ///
     /// # Errors
-    /// `NotFound`, or it cannot be read.
+    /// Returns `NotFound` if the directory is missing, or another error if it cannot be read.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
 
-    /// Makes a new, empty file.
+    /// Creates a new, empty file.
     ///
     /// # Errors
-    /// `AlreadyExists`, or it cannot be made.
+    /// Returns `AlreadyExists` if the file exists, or another error if it cannot be created.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>>;
 
-    /// Opens a file that exists.
+    /// Opens an existing file for reading and writing.
     ///
     /// # Errors
-    /// `NotFound`, or it cannot be opened for reading and writing.
+    /// Returns `NotFound` if the file is missing, or another error if it cannot be opened.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>>;
 
-    /// Renames a file, replacing what has the new name. Survives a power cut after [`Files::sync_dir`].
+    /// Renames a file, replacing any file at `to`. Durable after [`Files::sync_dir`].
     ///
     /// # Errors
-    /// The file system refuses.
+    /// Returns any file system error.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
-    /// Unlinks a file; handles that are open keep reading it. Survives a power cut after [`Files::sync_dir`].
+    /// Unlinks a file. Open handles can still read it. Durable after [`Files::sync_dir`].
     ///
     /// # Errors
-    /// `NotFound`, or the file system refuses.
+    /// Returns `NotFound` if the file is missing, or any other file system error.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
-    /// Makes creations, renames and removals in a directory survive a power cut.
+    /// Makes creations, renames and removals in a directory durable.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Takes the exclusive lock of a file (made if missing) until the guard is dropped or the process ends. Waits
-    /// up to a second for another holder.
+    /// Locks a file exclusively, creating it if necessary, until the guard is dropped or the process exits.
+    /// Waits up to a second for another holder to release it.
     ///
     /// # Errors
-    /// `WouldBlock` when another process holds it.
+    /// Returns `WouldBlock` if another process holds the lock.
     fn lock(&self, path: &Path) -> io::Result<Lock>;
 }
 
-/// A lock that is held; dropping it lets go.
+/// A held file lock, released on drop.
 pub struct Lock {
     _guard: Box<dyn Send + Sync>,
 }
 
 impl Lock {
-    /// A lock that the drop of `guard` lets go.
+    /// Wraps a guard that releases the lock when dropped.
     pub fn new(guard: impl Send + Sync + 'static) -> Self {
         Self { _guard: Box::new(guard) }
     }
@@ -86,47 +85,48 @@ impl fmt::Debug for Lock {
 
 /// An open file.
 pub trait File: Send + Sync + fmt::Debug + 'static {
-    /// Writes all bytes at an offset, growing the file as needed.
+    /// Writes all of `bytes` at an offset, growing the file as needed.
     ///
     /// # Errors
-    /// The disk is full or fails; how much was written is unknown.
+    /// Fails on a full disk or an I/O error, after writing an unknown number of bytes.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
-    /// Reads up to the buffer's length at an offset; 0 at the end of the file.
+    /// Reads into `buffer` from an offset. Returns the number of bytes read, which is 0 at the end of the
+    /// file.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
 
-    /// Length, bytes.
+    /// Returns the file size in bytes.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     fn length(&self) -> io::Result<u64>;
 
-    /// Makes the file at least this long, with its space reserved; new bytes read as zero.
+    /// Grows the file to at least `length` bytes and reserves the disk space. New bytes read as zero.
     ///
     /// # Errors
-    /// `StorageFull`, or the disk fails.
+    /// Returns `StorageFull` if there is not enough space, or any other I/O error.
     fn allocate(&self, length: u64) -> io::Result<()>;
 
-    /// Cuts the file, or grows it without reserving space.
+    /// Truncates the file, or extends it without reserving space.
     ///
     /// # Errors
-    /// The disk fails.
+    /// Fails on an I/O error.
     fn set_length(&self, length: u64) -> io::Result<()>;
 
-    /// Makes what was written, and the length, survive a power cut (`fdatasync`).
+    /// Makes the file's contents and length durable (`fdatasync`).
     ///
     /// # Errors
-    /// The disk fails; what was written since the last success may be lost for good.
+    /// Fails on an I/O error. Data written since the last successful sync may be permanently lost.
     fn sync(&self) -> io::Result<()>;
 }
 
 /// Reads exactly `length` bytes at an offset.
 ///
 /// # Errors
-/// `UnexpectedEof` when the file ends before, or the disk fails.
+/// Returns `UnexpectedEof` if the file is too short, or any other I/O error.
 pub fn read_exact_at(file: &dyn File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; length];
     let mut filled = 0;

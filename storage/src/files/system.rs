@@ -1,4 +1,4 @@
-//! The operating system's files.
+//! The real file system.
 
 use super::{File, Files, Lock};
 use std::fs;
@@ -8,13 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How often, and how far apart, a lock held by another process is tried.
+/// Retry count and interval for a lock held by another process.
 const LOCK_TRIES: u32 = 20;
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
-/// Zeros are written in pieces of this size where the file system cannot reserve space.
+/// Write size for zero-filling on file systems that cannot preallocate.
 const ZEROS_BYTES: usize = 64 << 10;
 
-/// The operating system's files.
+/// [`Files`] backed by the operating system.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SystemFiles;
 

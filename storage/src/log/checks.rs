@@ -1,5 +1,5 @@
-//! Any bytes as the files of a log and as a marker: an open log that keeps its promises, or an error that changed
-//! nothing.
+//! Fuzz targets for log segments and the marker. For any input, opening either yields a working log or fails
+//! without modifying a file.
 
 use super::record::{ALIGN, HEADER_BYTES, u64_at};
 use super::segment::{self, SEGMENT_HEADER_BYTES};
@@ -15,21 +15,21 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use twox_hash::XxHash3_64;
 
-/// Makes all checksums right, so that what they guard is looked at.
+/// Flag: fix up the checksums, so that the input reaches the code behind them.
 const SEAL: u8 = 1;
-/// The bytes are those of more segments.
+/// Mask: the number of additional segments to split the input into.
 const SEGMENTS: u8 = 6;
-/// The marker says that all of the first segment is synced.
+/// Flag: the marker claims that the whole first segment is synced.
 const SYNCED: u8 = 8;
 
 const DATA: &str = "/data";
 const DIRECTORY_ID: u128 = 1;
 
-/// Gives the same always: the salt of each segment is 0, and the directory's id is [`DIRECTORY_ID`].
+/// A deterministic runtime: every segment salt is 0, and the directory id is [`DIRECTORY_ID`].
 #[derive(Debug)]
-struct Fixed(Mutex<u64>);
+struct FixedRuntime(Mutex<u64>);
 
-impl Runtime for Fixed {
+impl Runtime for FixedRuntime {
     fn unix_ms(&self) -> u64 {
         0
     }
@@ -41,20 +41,20 @@ impl Runtime for Fixed {
     }
 }
 
-/// The bytes as the files of a log.
+/// Opens the input as log segments. The first byte holds the flags.
 pub fn log(bytes: &[u8]) {
-    let Some((&how, content)) = bytes.split_first() else { return };
-    let count = usize::from(how & SEGMENTS) / 2 + 1;
+    let Some((&flags, content)) = bytes.split_first() else { return };
+    let count = usize::from(flags & SEGMENTS) / 2 + 1;
     let files = MemoryFiles::new();
     let numbers = 1..=count as u64;
     for (number, piece) in numbers.zip(content.chunks(content.len().div_ceil(count).max(1))) {
         let mut piece = piece.to_vec();
-        if how & SEAL != 0 {
+        if flags & SEAL != 0 {
             seal_segment(&mut piece, number);
         }
         files.put(&segment_path(number), piece);
     }
-    let synced = if how & SYNCED != 0 {
+    let synced = if flags & SYNCED != 0 {
         LogPlace { segment: 1, offset: content.len() as u64 }
     } else {
         LogPlace::default()
@@ -66,18 +66,18 @@ pub fn log(bytes: &[u8]) {
     check(&files);
 }
 
-/// The bytes as the marker beside a log.
+/// Opens the input as the marker of a valid log. The first byte holds the flags.
 pub fn marker(bytes: &[u8]) {
-    let Some((&how, content)) = bytes.split_first() else { return };
+    let Some((&flags, content)) = bytes.split_first() else { return };
     let mut content = content.to_vec();
-    if how & SEAL != 0 {
+    if flags & SEAL != 0 {
         content.splice(0..0, *b"rnsmark\n\x01\0\0\0");
         content.extend_from_slice(&XxHash3_64::oneshot(&content).to_le_bytes());
     }
     if let Ok(marker) = Marker::decode(&content) {
         assert_eq!(marker.encode().map(|bytes| Marker::decode(&bytes)).ok(), Some(Ok(marker)));
     }
-    let files = some_log().copy();
+    let files = sample_log().copy();
     files.put(&Path::new(DATA).join(MARKER_FILE), content);
     check(&files);
 }
@@ -103,7 +103,7 @@ fn segment_path(number: u64) -> PathBuf {
     Path::new(DATA).join("log").join(segment::name(number))
 }
 
-/// A segment of anything, with the right owner, number and checksums.
+/// Patches arbitrary bytes to have the right directory id, segment number and checksums.
 fn seal_segment(bytes: &mut [u8], number: u64) {
     let Some((header, mut rest)) = bytes.split_first_chunk_mut::<{ SEGMENT_HEADER_BYTES as usize }>() else {
         return;
@@ -115,7 +115,7 @@ fn seal_segment(bytes: &mut [u8], number: u64) {
     header[56..].copy_from_slice(&checksum.to_le_bytes());
     let mut seed = u64_at(header, 24).wrapping_add(SEGMENT_HEADER_BYTES);
     while let Some((header, payload)) = rest.split_first_chunk_mut::<HEADER_BYTES>() {
-        // Zeros are where the records end.
+        // Zeros mark the end of the records.
         if header.iter().all(|&byte| byte == 0) {
             return;
         }
@@ -140,10 +140,16 @@ fn seal_segment(bytes: &mut [u8], number: u64) {
 
 fn open(files: &MemoryFiles) -> Result<Opened, OpenError> {
     let options = LogOptions { segment_bytes: 1024, cache_bytes: 100, writer: WriterMode::Inline };
-    Directory::open(Path::new(DATA), 1, Arc::new(files.clone()), Arc::new(Fixed(Mutex::default())), options)
+    Directory::open(
+        Path::new(DATA),
+        1,
+        Arc::new(files.clone()),
+        Arc::new(FixedRuntime(Mutex::default())),
+        options,
+    )
 }
 
-/// All that a directory holds.
+/// The contents of every segment and of the marker.
 fn contents(files: &MemoryFiles) -> Vec<(PathBuf, Option<Vec<u8>>)> {
     let dir = Path::new(DATA).join("log");
     let names = files.list(&dir).unwrap_or_default();
@@ -166,17 +172,17 @@ fn check(files: &MemoryFiles) {
                     assert_eq!(again.log.state(), written);
                     check_entries(&again.log);
                 }
-                Err(e) => unreachable!("open, written to, closed, and then refused: {e}"),
+                Err(e) => unreachable!("failed to reopen the log after writing to it: {e}"),
             }
         }
         Err(OpenError::Damaged { .. } | OpenError::Refused { .. }) => {
-            assert_eq!(contents(files), before, "refused and changed");
+            assert_eq!(contents(files), before, "a failed open modified files");
         }
-        Err(e) => unreachable!("the disk did not fail: {e}"),
+        Err(e) => unreachable!("unexpected I/O error: {e}"),
     }
 }
 
-/// The log holds all that it says.
+/// Checks that every entry the log claims to hold can be read.
 fn check_entries(log: &FileLog) {
     let LogState { purged, last, .. } = log.state();
     let first = purged.map_or(0, |id| id.index.saturating_add(1));
@@ -188,11 +194,11 @@ fn check_entries(log: &FileLog) {
             assert!(indexes.by_ref().eq(first..next), "entries {first} to {last}: {entries:?}");
             assert_eq!(entries.last().map(|entry| entry.id), Some(last));
         }
-        Err(e) => unreachable!("entries {first} to {last} are not read: {e}"),
+        Err(e) => unreachable!("failed to read entries {first} to {last}: {e}"),
     }
 }
 
-/// A log that opened goes on.
+/// Checks that a log that opened successfully accepts writes.
 fn check_writes(log: &FileLog, LogState { last, .. }: LogState) {
     let results = Arc::new(Mutex::new(Vec::new()));
     let done = || -> super::Done {
@@ -204,7 +210,7 @@ fn check_writes(log: &FileLog, LogState { last, .. }: LogState) {
     log.save_vote(Vote { term: 9, node: 1, committed: false }, done());
     let next = last.map_or(0, |last| last.index.saturating_add(1));
     if next < u64::MAX - 4 {
-        let entry = |index| some_entry(last.map_or(1, |last| last.term), index);
+        let entry = |index| sample_entry(last.map_or(1, |last| last.term), index);
         log.append((next..next + 3).map(entry).collect(), done());
         check_entries(log);
         log.truncate_after(Some(entry(next + 1).id), done());
@@ -216,23 +222,23 @@ fn check_writes(log: &FileLog, LogState { last, .. }: LogState) {
     assert!(results.iter().all(Result::is_ok), "{results:?}");
 }
 
-/// A log of a few segments with records of each kind, closed.
-fn some_log() -> MemoryFiles {
+/// A closed log of a few segments, with records of every kind.
+fn sample_log() -> MemoryFiles {
     let files = MemoryFiles::new();
     let Ok(Opened { log, .. }) = open(&files) else { return files };
     let ignore = || -> super::Done { Box::new(drop) };
     log.save_vote(Vote { term: 1, node: 1, committed: true }, ignore());
     for index in 0_u64..8 {
         log.save_committed(index.checked_sub(1).map(|index| LogId { term: 1, index }));
-        log.append(vec![some_entry(1, index)], ignore());
+        log.append(vec![sample_entry(1, index)], ignore());
     }
     log.truncate_after(Some(LogId { term: 1, index: 6 }), ignore());
-    log.append(vec![some_entry(2, 7)], ignore());
+    log.append(vec![sample_entry(2, 7)], ignore());
     log.purge(LogId { term: 1, index: 0 }, ignore());
     files
 }
 
-fn some_entry(term: u64, index: u64) -> Entry {
+fn sample_entry(term: u64, index: u64) -> Entry {
     let payload = match index % 4 {
         0 => Payload::Blank,
         1 => Payload::Membership(Bytes::from_static(b"members")),

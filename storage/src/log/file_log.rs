@@ -1,10 +1,10 @@
-//! The log in segment files: what callers see at once, the queue to the writer, and the thread that drives it.
+//! The file-backed log: the in-memory view that callers see, the write queue, and the writer thread.
 
 use super::log_index::LogIndex;
 use super::recovery;
 use super::repair;
 use super::segment_files::LogEnvironment;
-use super::shared_log_state::{Batch, Found, Request, SharedLogState};
+use super::shared_log_state::{Batch, EntrySource, Request, SharedLogState};
 use super::writer::{Operation, Writer, Written};
 use super::{Done, Entry, Log, LogState};
 use crate::open_error::OpenError;
@@ -18,14 +18,14 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How the log works.
+/// Options for a [`FileLog`].
 #[derive(Debug, Clone)]
 pub struct LogOptions {
-    /// Nominal size of a segment, bytes; one record that is larger gets a larger one.
+    /// Nominal segment size in bytes. A segment grows beyond this to hold a single oversized record.
     pub segment_bytes: u64,
-    /// Recent entries kept in memory, bytes.
+    /// Size of the in-memory cache of recent entries, in bytes.
     pub cache_bytes: usize,
-    /// What runs the writer.
+    /// How the writer is driven.
     pub writer: WriterMode,
 }
 
@@ -35,36 +35,37 @@ impl Default for LogOptions {
     }
 }
 
-/// What runs the writer.
+/// How the log's writer is driven.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriterMode {
-    /// A thread of its own.
+    /// By a dedicated thread.
     Thread,
-    /// Each call, before it returns: deterministic.
+    /// By each call, before it returns. Deterministic.
     Inline,
-    /// The caller of [`FileLog::step`]: deterministic, and writes can be left waiting.
+    /// By calls to [`FileLog::step`]. Deterministic, and allows writes to be abandoned pending.
     Stepped,
 }
 
-/// The log in segment files. Dropping it is [`Log::close`].
+/// A [`Log`] stored in segment files. Dropping it calls [`Log::close`].
 pub struct FileLog {
-    shared: Arc<Shared>,
+    shared: Arc<FileLogInner>,
     mode: WriterMode,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
-struct Shared {
+struct FileLogInner {
     state: Mutex<SharedLogState>,
-    /// Something is waiting for the writer.
-    waiting: Condvar,
+    /// Signaled when the writer has work to do.
+    work_available: Condvar,
     writer: Mutex<Writer>,
     dir: PathBuf,
 }
 
 impl FileLog {
-    /// Reads the log back and starts the writer.
+    /// Recovers the log and starts the writer.
     pub(crate) fn open(environment: LogEnvironment, options: &LogOptions) -> Result<Self, OpenError> {
-        let (files, dir) = (Arc::clone(&environment.files), environment.dir.clone());
+        let files = Arc::clone(&environment.files);
+        let dir = environment.dir.clone();
         let scan = recovery::scan(&*files, &dir, &environment.marker.get(), options.cache_bytes)?;
         repair::truncate_tail(&*files, &dir, &environment.marker, &scan)?;
         repair::sync_read(&*files, &dir, &scan)?;
@@ -72,26 +73,28 @@ impl FileLog {
             Writer::new(environment, &scan).map_err(OpenError::io("write to the log in", &dir))?;
         let mut state = SharedLogState::new(scan.log_index);
         state.open_files(writer.take_opened());
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(FileLogInner {
             state: Mutex::new(state),
-            waiting: Condvar::new(),
+            work_available: Condvar::new(),
             writer: Mutex::new(writer),
             dir: dir.clone(),
         });
         let thread = match options.writer {
-            WriterMode::Thread => Some(spawn(&shared).map_err(OpenError::io("start the writer of", dir))?),
+            WriterMode::Thread => {
+                Some(spawn(&shared).map_err(OpenError::io("start the log writer for", dir))?)
+            }
             WriterMode::Inline | WriterMode::Stepped => None,
         };
         Ok(Self { shared, mode: options.writer, thread: Mutex::new(thread) })
     }
 
-    /// Writes and syncs all that is waiting, and calls the callbacks, on this thread. Gives the number of these
-    /// requests. Does nothing when another call is doing it, or in [`WriterMode::Thread`].
+    /// Writes and syncs all queued requests and runs their callbacks on this thread. Returns the number of
+    /// requests processed. Does nothing if another call is already stepping, or in [`WriterMode::Thread`].
     pub fn step(&self) -> usize {
         if self.mode == WriterMode::Thread { 0 } else { self.shared.step() }
     }
 
-    /// Puts a request into the queue, after `change` has made its effect visible.
+    /// Applies `change` to the index, so that the effect is visible immediately, and queues the request.
     fn submit(
         &self,
         operation: Operation,
@@ -116,7 +119,7 @@ impl FileLog {
         };
         state.queue.push_back(Request { sequence, operation, done, since: Instant::now() });
         drop(state);
-        self.shared.waiting.notify_one();
+        self.shared.work_available.notify_one();
         if self.mode == WriterMode::Inline {
             self.shared.step();
         }
@@ -148,9 +151,10 @@ impl Log for FileLog {
 
     fn save_committed(&self, committed: Option<LogId>) {
         let mut state = self.shared.lock();
-        (state.log_index.ends.committed, state.has_new_commit) = (committed, true);
+        state.log_index.ends.committed = committed;
+        state.has_new_commit = true;
         drop(state);
-        self.shared.waiting.notify_one();
+        self.shared.work_available.notify_one();
     }
 
     fn truncate_after(&self, last: Option<LogId>, done: Done) {
@@ -168,7 +172,7 @@ impl Log for FileLog {
 
     fn read_cached(&self, range: Range<u64>, max_bytes: usize) -> Option<Vec<Entry>> {
         let found = self.shared.lock().find(range, max_bytes).ok()?;
-        found.into_iter().map(Found::cached).collect()
+        found.into_iter().map(EntrySource::cached).collect()
     }
 
     fn oldest_wait(&self) -> Option<Duration> {
@@ -181,7 +185,7 @@ impl Log for FileLog {
         let on_writer = self.shared.lock().writer_thread == Some(std::thread::current().id());
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(thread) = thread.filter(|_| !on_writer) {
-            // Only its end matters here; `failed` says why it ended.
+            // A panic of the thread is already recorded in `failed`.
             let _ = thread.join();
         }
     }
@@ -199,12 +203,12 @@ impl fmt::Debug for FileLog {
     }
 }
 
-impl Shared {
+impl FileLogInner {
     fn lock(&self) -> MutexGuard<'_, SharedLogState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs the writer until nothing is waiting. A callback may call the log again: its request is done here too.
+    /// Runs the writer until the queue is empty, including any requests that callbacks submit along the way.
     fn step(&self) -> usize {
         let mut count = 0;
         while let Ok(mut writer) = self.writer.try_lock() {
@@ -219,20 +223,20 @@ impl Shared {
         count
     }
 
-    /// Records the commit index of an idle log. A node that restarts without a majority serves only what its log shows
-    /// to be committed.
+    /// Writes the commit index while the log is idle. A node that restarts without a quorum serves only the
+    /// entries that its own log records as committed.
     fn write_commit(&self, writer: &mut Writer, idle: &Batch) {
         if idle.failure.is_some() || self.lock().closing {
             return;
         }
-        let noted = writer.note_committed(idle.committed);
+        let result = writer.write_committed(idle.committed);
         self.lock().open_files(writer.take_opened());
-        if let Err(e) = noted {
+        if let Err(e) = result {
             self.fail(&e);
         }
     }
 
-    /// One batch: writes, syncs, acknowledges in order, tidies up.
+    /// Processes one batch: writes, syncs, runs the callbacks in order, then does housekeeping.
     fn run(&self, writer: &mut Writer, batch: Batch) {
         let Batch { requests, committed, failure } = batch;
         let operations: Vec<_> =
@@ -241,7 +245,7 @@ impl Shared {
             None => writer.write(&operations, committed),
             Some(e) => Err(e),
         };
-        let outcome = self.written(writer, outcome);
+        let outcome = self.finish_write(writer, outcome);
         let closes = requests.iter().any(|request| matches!(request.operation, Operation::Close));
         for request in requests {
             let result = match (&outcome, request.operation) {
@@ -249,19 +253,19 @@ impl Shared {
                 (Ok(()), Operation::Refused(e)) => Err(e),
                 (Ok(()), _) => Ok(()),
             };
-            // Off the list first: a caller whose write is durable must not be seen waiting for it.
-            self.lock().taken.pop_front();
+            // Pop before the callback, so that a durable write never shows up in `oldest_wait`.
+            self.lock().in_flight.pop_front();
             (request.done)(result);
         }
         if outcome.is_ok() {
-            let tidied = writer.tidy().and_then(|dropped| self.tidied(writer, &dropped, closes));
+            let tidied = writer.tidy().and_then(|dropped| self.finish_tidy(writer, &dropped, closes));
             if let Err(e) = tidied {
                 self.fail(&e);
             }
         }
     }
 
-    fn written(
+    fn finish_write(
         &self,
         writer: &mut Writer,
         outcome: io::Result<Vec<Written>>,
@@ -270,8 +274,8 @@ impl Shared {
         state.open_files(writer.take_opened());
         match outcome {
             Ok(written) => {
-                for Written { sequence, index, place } in written {
-                    state.log_index.written(sequence, index, place);
+                for Written { sequence, index, position } in written {
+                    state.log_index.written(sequence, index, position);
                 }
                 state.log_index.evict();
                 Ok(())
@@ -284,7 +288,7 @@ impl Shared {
         }
     }
 
-    fn tidied(&self, writer: &mut Writer, dropped: &[u64], closes: bool) -> io::Result<()> {
+    fn finish_tidy(&self, writer: &mut Writer, dropped: &[u64], closes: bool) -> io::Result<()> {
         let mut state = self.lock();
         for number in dropped {
             state.files.remove(number);
@@ -294,17 +298,17 @@ impl Shared {
         if closes {
             return writer.close();
         }
-        if idle { writer.note_synced() } else { Ok(()) }
+        if idle { writer.write_watermark() } else { Ok(()) }
     }
 
     fn fail(&self, e: &io::Error) {
-        tracing::error!("the log cannot be written any more: {e}");
+        tracing::error!("the log is no longer writable: {e}");
         self.lock().failed.get_or_insert_with(|| (e.kind(), e.to_string()));
     }
 }
 
-/// Starts the writer's thread. It ends after a close.
-fn spawn(shared: &Arc<Shared>) -> io::Result<JoinHandle<()>> {
+/// Spawns the writer thread, which exits once the log is closed.
+fn spawn(shared: &Arc<FileLogInner>) -> io::Result<JoinHandle<()>> {
     let shared = Arc::clone(shared);
     std::thread::Builder::new().name("log-writer".into()).spawn(move || {
         let guard = ThreadGuard(&shared);
@@ -314,7 +318,7 @@ fn spawn(shared: &Arc<Shared>) -> io::Result<JoinHandle<()>> {
             let idle = |state: &mut SharedLogState| {
                 state.queue.is_empty() && !state.closing && !state.has_new_commit
             };
-            let state = shared.waiting.wait_while(state, idle).unwrap_or_else(PoisonError::into_inner);
+            let state = shared.work_available.wait_while(state, idle).unwrap_or_else(PoisonError::into_inner);
             let ended = state.closing && state.queue.is_empty();
             drop(state);
             if ended {
@@ -326,19 +330,19 @@ fn spawn(shared: &Arc<Shared>) -> io::Result<JoinHandle<()>> {
     })
 }
 
-/// If the thread ends in any other way than by a close (a callback panicked), no caller must wait for it for ever.
-struct ThreadGuard<'a>(&'a Shared);
+/// Fails the queued requests if the writer thread panics in a callback, so that no caller waits forever.
+struct ThreadGuard<'a>(&'a FileLogInner);
 
 impl Drop for ThreadGuard<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.0.fail(&io::Error::other("a callback of the log panicked"));
+            self.0.fail(&io::Error::other("a log callback panicked"));
             let mut state = self.0.lock();
             state.closing = true;
-            let left: Vec<Request> = state.queue.drain(..).collect();
+            let abandoned: Vec<Request> = state.queue.drain(..).collect();
             drop(state);
-            for request in left {
-                (request.done)(Err(io::Error::other("the log's writer has ended")));
+            for request in abandoned {
+                (request.done)(Err(io::Error::other("the log writer has exited")));
             }
         }
     }

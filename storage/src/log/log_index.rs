@@ -1,6 +1,7 @@
-//! The index of the log, as of the last call: its ends, where each entry lies, and the newest entries themselves.
+//! The in-memory index of the log: its bounds, the position of each entry, and a cache of the newest entries.
+//! It reflects every call so far, durable or not.
 //!
-//! Both the open log and recovery change it, by the same rules.
+//! Normal operation and recovery update it through the same methods.
 
 use super::Entry;
 use super::record::{Checkpoint, entry_record_bytes, payload_parts};
@@ -11,38 +12,37 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
 
-/// Where one entry lies.
+/// Metadata and on-disk position of one entry.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Slot {
-    /// Number of the call that appended it: tells it from a later entry of the same index.
+    /// Sequence number of the append call. Distinguishes the entry from a later one with the same index.
     pub(crate) sequence: u64,
     pub(crate) term: u64,
     pub(crate) payload_bytes: u32,
-    /// Unknown until the writer has written it; then it is in `cache`.
-    pub(crate) place: Option<LogPlace>,
+    /// `None` until the writer has written the entry. Until then, the entry stays in `cache`.
+    pub(crate) position: Option<LogPlace>,
 }
 
 impl Slot {
-    /// Length of the record on disk.
+    /// Size of the record on disk.
     pub(crate) fn record_bytes(&self) -> usize {
         entry_record_bytes(self.payload_bytes as usize)
     }
 }
 
-/// The index of the log.
 #[derive(Debug, Default)]
 pub(crate) struct LogIndex {
-    /// Ends and vote.
+    /// The log's bounds and the vote.
     pub(crate) ends: Checkpoint,
-    /// One for each entry that the log holds: the last of them is `ends.last`.
+    /// One slot per entry in the log, ending at `ends.last`.
     slots: VecDeque<Slot>,
-    /// The newest of them in memory: the last of them is `ends.last`.
+    /// The newest entries, ending at `ends.last`.
     cache: VecDeque<Entry>,
     cache_bytes: usize,
     cache_bytes_max: usize,
-    /// Payload bytes of all slots.
+    /// Total payload size of all slots.
     bytes: u64,
-    /// The log should hold entries up to this index, and recovery has not seen their segment.
+    /// Highest index that the log should hold but that recovery has not found in any segment.
     unseen: Option<u64>,
 }
 
@@ -51,40 +51,43 @@ impl LogIndex {
         Self { cache_bytes_max, ..Self::default() }
     }
 
-    /// Starts from a checkpoint whose entries lie in segments that are gone.
+    /// Starts from a checkpoint whose preceding segments no longer exist.
     pub(crate) fn from_checkpoint(ends: Checkpoint, cache_bytes_max: usize) -> Self {
         let unseen = (ends.last > ends.purged).then(|| ends.last.map(|id| id.index)).flatten();
         Self { ends, cache_bytes_max, unseen, ..Self::default() }
     }
 
-    /// The index of the first entry, or of the next when there is none.
+    /// Returns the index of the first entry, or the next index if the log is empty.
     pub(crate) fn first_index(&self) -> u64 {
         self.next_index() - self.slots.len() as u64
     }
 
-    /// The index after the last.
     pub(crate) fn next_index(&self) -> u64 {
         self.ends.last.map_or(0, |last| last.index.saturating_add(1))
     }
 
-    /// Payload bytes of all entries.
+    /// Returns the total payload size of all entries.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// The indexes that are missing between the last purged entry and the first one here.
+    /// Returns the indexes missing between the last purged entry and the first entry present.
     pub(crate) fn hole(&self) -> Option<Range<u64>> {
         let from = self.ends.purged.map_or(0, |id| id.index + 1);
         self.unseen.filter(|&upto| upto >= from).map(|_| from..self.first_index())
     }
 
-    /// Whether these entries may follow.
+    /// Checks that `entries` continue the log without a gap and are within the size limit.
     pub(crate) fn check_append(&self, entries: &[Entry]) -> io::Result<()> {
         let mut expected = self.ends.last.map(|last| last.index.saturating_add(1));
         for entry in entries {
             let index = entry.id.index;
             if expected.is_some_and(|expected| expected != index) || index == u64::MAX {
-                return Err(invalid(format!("append of entry {} after {}", entry.id, show(self.ends.last))));
+                return Err(invalid(format!(
+                    "cannot append entry {} after {}",
+                    entry.id,
+                    show(self.ends.last)
+                )));
             }
             if payload_parts(&entry.payload).1.len() > LOG_PAYLOAD_BYTES_MAX {
                 return Err(invalid(format!(
@@ -97,11 +100,11 @@ impl LogIndex {
         Ok(())
     }
 
-    /// Adds entries that [`LogIndex::check_append`] let pass.
-    pub(crate) fn append(&mut self, entry: Entry, sequence: u64, place: Option<LogPlace>) {
+    /// Adds an entry that has passed [`LogIndex::check_append`].
+    pub(crate) fn append(&mut self, entry: Entry, sequence: u64, position: Option<LogPlace>) {
         let length = payload_parts(&entry.payload).1.len();
         let payload_bytes = u32::try_from(length).unwrap_or(u32::MAX);
-        self.slots.push_back(Slot { sequence, term: entry.id.term, payload_bytes, place });
+        self.slots.push_back(Slot { sequence, term: entry.id.term, payload_bytes, position });
         self.ends.last = Some(entry.id);
         self.bytes += length as u64;
         self.cache_bytes += cached_bytes(&entry);
@@ -115,7 +118,7 @@ impl LogIndex {
             && let Some(term) = self.term(last.index)
             && term != last.term
         {
-            return Err(invalid(format!("truncation after {last}, but the entry there is of term {term}")));
+            return Err(invalid(format!("cannot truncate after {last}: that entry has term {term}")));
         }
         let mut ends = self.ends;
         ends.truncate_after(last);
@@ -127,7 +130,7 @@ impl LogIndex {
             if let Some(entry) = self.cache.pop_back() {
                 self.cache_bytes -= cached_bytes(&entry);
             }
-            // The id proper is in `ends`; only the index matters here.
+            // Only the index matters inside the loop. The correct id is restored from `ends` below.
             self.ends.last =
                 self.ends.last.and_then(|id| Some(LogId { index: id.index.checked_sub(1)?, ..id }));
         }
@@ -136,7 +139,7 @@ impl LogIndex {
         Ok(())
     }
 
-    /// Removes all entries up to and with `upto`.
+    /// Removes all entries up to and including `upto`.
     pub(crate) fn purge(&mut self, upto: LogId) -> io::Result<()> {
         if self.ends.purged.is_some_and(|purged| upto.index <= purged.index) {
             return Ok(());
@@ -144,7 +147,7 @@ impl LogIndex {
         if let Some(term) = self.term(upto.index)
             && term != upto.term
         {
-            return Err(invalid(format!("purge up to {upto}, but the entry there is of term {term}")));
+            return Err(invalid(format!("cannot purge up to {upto}: that entry has term {term}")));
         }
         while !self.slots.is_empty() && self.first_index() <= upto.index {
             if let Some(slot) = self.slots.pop_front() {
@@ -161,28 +164,28 @@ impl LogIndex {
         Ok(())
     }
 
-    /// The writer has written an entry. Ignored when it has been removed since.
-    pub(crate) fn written(&mut self, sequence: u64, index: u64, place: LogPlace) {
+    /// Records where the writer put an entry, unless the entry has been removed in the meantime.
+    pub(crate) fn written(&mut self, sequence: u64, index: u64, position: LogPlace) {
         let first = self.first_index();
         let slot = index.checked_sub(first).and_then(|at| self.slots.get_mut(usize::try_from(at).ok()?));
         if let Some(slot) = slot
             && slot.sequence == sequence
         {
-            slot.place = Some(place);
+            slot.position = Some(position);
         }
     }
 
-    /// Drops the oldest cached entries until the cache is within its limit; those not yet written must stay.
+    /// Evicts the oldest entries until the cache is within its limit. Unwritten entries are never evicted.
     pub(crate) fn evict(&mut self) {
         while self.cache_bytes > self.cache_bytes_max
-            && self.slots.get(self.slots.len() - self.cache.len()).is_some_and(|slot| slot.place.is_some())
+            && self.slots.get(self.slots.len() - self.cache.len()).is_some_and(|slot| slot.position.is_some())
             && let Some(entry) = self.cache.pop_front()
         {
             self.cache_bytes -= cached_bytes(&entry);
         }
     }
 
-    /// The slot of an entry, and the entry itself if it is in memory.
+    /// Returns an entry's slot, along with the entry if it is cached.
     pub(crate) fn get(&self, index: u64) -> Option<(Slot, Option<&Entry>)> {
         let at = usize::try_from(index.checked_sub(self.first_index())?).ok()?;
         let slot = self.slots.get(at)?;
@@ -202,15 +205,15 @@ impl LogIndex {
     }
 }
 
-/// What an entry takes in the cache, about.
+/// Approximate memory used by a cached entry.
 fn cached_bytes(entry: &Entry) -> usize {
     payload_parts(&entry.payload).1.len() + size_of::<Entry>()
 }
 
 fn show(id: Option<LogId>) -> String {
-    id.map_or_else(|| "the beginning".into(), |id| id.to_string())
+    id.map_or_else(|| "the start of the log".into(), |id| id.to_string())
 }
 
 fn invalid(what: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidInput, format!("the log refuses the {what}"))
+    io::Error::new(io::ErrorKind::InvalidInput, format!("invalid log operation: {what}"))
 }

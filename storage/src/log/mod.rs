@@ -1,16 +1,20 @@
-//! The log and the vote. [`Log`] is what consensus asks of them, [`FileLog`] keeps them in segment files.
+//! The Raft log and vote. [`Log`] is the interface that consensus uses; [`FileLog`] implements it with
+//! segment files.
 //!
 //! ```text
-//! append ──▶ LogIndex (readable at once) ──▶ queue ──▶ Writer: records ──▶ write ──▶ fdatasync ──▶ done, in order
+//! append ──▶ LogIndex (visible at once) ──▶ queue ──▶ Writer ──▶ write ──▶ fdatasync ──▶ done, in order
 //!
-//! opening: Scan (reads, refuses damage) ──▶ repair (truncates a torn tail, syncs) ──▶ LogIndex, Writer
+//! opening: Scan (reads, rejects damage) ──▶ repair (truncates a torn tail, syncs) ──▶ LogIndex, Writer
 //! ```
 //!
-//! - `record`, `segment`: the bytes. `log_index`: where each entry lies, and the newest entries.
-//! - `segment_files`: segments made ahead and unlinked after a purge.
-//! - `writer`: the only module that writes; knows no thread. `shared_log_state`: what callers and the writer share.
-//! - `file_log`: the trait, the thread, callbacks.
-//! - `recovery`, `repair`: what survived, and the proof that nothing is missing. `read_only`: the same without a repair.
+//! - `record`, `segment`: the on-disk format.
+//! - `log_index`: the position of each entry, and a cache of the newest entries.
+//! - `segment_files`: preallocates segments and unlinks them after a purge.
+//! - `writer`: the only module that writes records. It has no thread of its own.
+//! - `shared_log_state`: state shared between callers and the writer.
+//! - `file_log`: the trait implementation, the writer thread and the callbacks.
+//! - `recovery`, `repair`: read back what survived and verify that nothing durable is missing.
+//! - `read_only`: recovery without repair.
 
 #[cfg(any(test, fuzzing))]
 pub(crate) mod checks;
@@ -38,83 +42,83 @@ use std::time::Duration;
 /// A log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its term and index.
+    /// The entry's term and index.
     pub id: LogId,
-    /// What it carries.
+    /// The entry's contents.
     pub payload: Payload,
 }
 
-/// What an entry carries.
+/// The contents of a log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Payload {
-    /// Nothing: a new leader's first entry.
+    /// A no-op, written by a new leader as its first entry.
     Blank,
     /// A batch of commands, encoded by [`crate::entry::encode`].
     Commands(Bytes),
-    /// A membership, encoded by the consensus crate.
+    /// A membership configuration, encoded by the consensus crate.
     Membership(Bytes),
 }
 
-/// The ends of the log.
+/// The log's bounds, commit index and vote.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LogState {
     /// Last purged entry.
     pub purged: Option<LogId>,
-    /// Last entry; the last purged one when the log is empty.
+    /// Last entry, or the last purged entry if the log is empty.
     pub last: Option<LogId>,
     /// Last entry known to be committed (written lazily).
     pub committed: Option<LogId>,
-    /// The vote.
+    /// The most recently saved vote.
     pub vote: Option<Vote>,
-    /// Payload bytes of the entries from the first kept to the last.
+    /// Total payload size of the retained entries.
     pub bytes: u64,
 }
 
-/// Called once, from the log's writer, when a write is on stable storage (or failed).
+/// A callback that the log's writer runs once, when a write has become durable or has failed.
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// An ordered, durable log with a vote.
 ///
 /// To ensure correctness:
-/// - Writes take effect in the order of the calls, whatever their kind; `done` is called in that order.
-/// - What was appended, truncated or purged is visible to `read` and `state` when the call returns, before it is
+/// - Writes of all kinds take effect in call order, and `done` is called in the same order.
+/// - An append, truncation or purge is visible to `read` and `state` when the call returns, before it is
 ///   durable.
 /// - `done(Ok)` only after `fdatasync`. After a failed write or sync every later write fails too.
-/// - The log has no holes: `read` of a range that it holds gives every entry of it, up to `max_bytes` (but always
-///   at least one); anything else is an error, never a shorter answer.
+/// - The log has no holes: `read` returns every entry in the range, up to `max_bytes` but always at least
+///   one. If it cannot, it returns an error, never a partial result.
 pub trait Log: Send + Sync + 'static {
-    /// The ends of the log, the vote and the last known commit, as of the last call that wrote.
+    /// Returns the log's bounds, vote and commit index as of the last write call.
     fn state(&self) -> LogState;
 
-    /// Appends entries that follow the last one.
+    /// Appends entries, which must directly follow the last one.
     fn append(&self, entries: Vec<Entry>, done: Done);
 
     /// Saves the vote.
     fn save_vote(&self, vote: Vote, done: Done);
 
-    /// Notes how far the log is committed; written promptly, but without a sync of its own.
+    /// Records the commit index. It is written promptly, but does not trigger a sync.
     fn save_committed(&self, committed: Option<LogId>);
 
-    /// Removes all entries after `last` (all entries with `None`).
+    /// Removes all entries after `last`, or all entries if `last` is `None`.
     fn truncate_after(&self, last: Option<LogId>, done: Done);
 
-    /// Removes all entries up to and with `upto`.
+    /// Removes all entries up to and including `upto`.
     fn purge(&self, upto: LogId, done: Done);
 
-    /// Entries of the index range, in order. May read the disk: call it where blocking is allowed.
+    /// Returns the entries in an index range, in order. May block on disk I/O.
     ///
     /// # Errors
-    /// A part of the range is not held, or the disk gives something else than was written.
+    /// Fails if part of the range is not in the log, or if an entry cannot be read back intact.
     fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>>;
 
-    /// As [`Log::read`], if all that it would give is in memory: answers without blocking, or not at all.
+    /// Like [`Log::read`], but never blocks. Returns `None` unless all the entries are in memory.
     fn read_cached(&self, _range: Range<u64>, _max_bytes: usize) -> Option<Vec<Entry>> {
         None
     }
 
-    /// How long the oldest write that is not yet durable has been waiting.
+    /// Returns how long the oldest write that is not yet durable has been waiting.
     fn oldest_wait(&self) -> Option<Duration>;
 
-    /// Ends the writer after all writes before it are durable; blocks until then. Later writes fail.
+    /// Blocks until all earlier writes are durable, then stops the writer. Later writes fail.
     fn close(&self);
 }

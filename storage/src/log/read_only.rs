@@ -1,4 +1,4 @@
-//! The log of a node that does not run, read without a repair and without a writer.
+//! Reads the log of a stopped node, without repairing it or starting a writer.
 
 use super::shared_log_state::SharedLogState;
 use super::{Entry, LogState, recovery};
@@ -8,7 +8,7 @@ use crate::open_error::OpenError;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A log whose files stay as they are. The caller holds the lock of the data directory.
+/// A log that never modifies its files. The caller must hold the data directory lock.
 pub struct ReadOnlyLog {
     state: SharedLogState,
     dir: PathBuf,
@@ -16,10 +16,10 @@ pub struct ReadOnlyLog {
 }
 
 impl ReadOnlyLog {
-    /// Checks every record, by the rules of a node's start.
+    /// Opens the log and verifies every record, with the same checks as at startup.
     ///
     /// # Errors
-    /// A node would refuse this log, or it cannot be read.
+    /// Fails if the log cannot be read, or if a node would refuse to start with it.
     pub fn open(files: &dyn Files, dir: &Path, marker: &Marker) -> Result<Self, OpenError> {
         let scan = recovery::scan(files, dir, marker, 0)?;
         let mut state = SharedLogState::new(scan.log_index);
@@ -27,19 +27,19 @@ impl ReadOnlyLog {
         Ok(Self { state, dir: dir.to_owned(), torn_bytes: scan.torn.map_or(0, |(_, torn)| torn.len()) })
     }
 
-    /// The ends of the log.
+    /// Returns the log's bounds, commit index and vote.
     #[must_use]
     pub fn state(&self) -> LogState {
         self.state.log_state()
     }
 
-    /// Length of the torn tail that the next start truncates; 0 without one.
+    /// Returns the length of the torn tail that the next startup will truncate, or 0 if there is none.
     #[must_use]
     pub fn torn_bytes(&self) -> usize {
         self.torn_bytes
     }
 
-    /// The entries from an index to the last one, read one at a time.
+    /// Iterates over the entries from index `first` on, reading one at a time.
     pub fn entries_from(&self, first: u64) -> impl Iterator<Item = io::Result<Entry>> {
         (first..self.state.log_index.next_index()).map(|index| {
             let found = self.state.find(index..index + 1, 0)?.pop();

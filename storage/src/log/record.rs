@@ -1,4 +1,4 @@
-//! One record of a segment: a header of 64 bytes, a payload, zeros up to a multiple of 8.
+//! The record format: a 64-byte header, a payload, and zero padding to a multiple of 8 bytes.
 //!
 //! ```text
 //!  0 magic     u32     4 kind u8, variant u8, zero u16      8 payload length u64
@@ -6,10 +6,10 @@
 //! 48 checksum of the payload u64                            56 checksum of bytes 0..56 u64
 //! ```
 //!
-//! All numbers are little endian. Both checksums are seeded with the segment's salt and the record's offset: a
-//! record is valid only in the file and at the place that it was written for. *Synced*, the
-//! synced watermark, says up to where the log was on stable storage when the record was written; by it recovery tells a
-//! torn tail from damage.
+//! All numbers are little endian. Both checksums are seeded with the segment's salt and the record's offset,
+//! so a record is valid only in the file and at the offset it was written for. The *synced* fields hold the
+//! synced watermark: how much of the log was durable when the record was written. Recovery uses it to
+//! distinguish a torn tail from corruption.
 
 use super::{Entry, Payload};
 use crate::limits::LOG_PAYLOAD_BYTES_MAX;
@@ -18,15 +18,13 @@ use crate::{LogId, Vote};
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
-/// Length of a record's header, bytes.
 pub(crate) const HEADER_BYTES: usize = 64;
-/// Records begin at multiples of this.
+/// Records start at multiples of this many bytes.
 pub(crate) const ALIGN: usize = 8;
 
 const MAGIC: u32 = u32::from_le_bytes(*b"rnR1");
 const CHECKPOINT_BYTES: usize = 72;
 
-/// What a record says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Record {
     /// An entry was appended.
@@ -39,15 +37,15 @@ pub(crate) enum Record {
     Purge(LogId),
     /// The log is committed up to this entry.
     Committed(Option<LogId>),
-    /// The state of the log at this place.
+    /// The state of the log at this position.
     Checkpoint(Checkpoint),
-    /// Nothing but the synced watermark in its header.
+    /// Carries only the synced watermark in its header.
     Synced,
-    /// The log goes on in the next segment.
+    /// The log continues in the next segment.
     End,
 }
 
-/// The state of the log at some place in it.
+/// The state of the log at a given position.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Checkpoint {
     pub(crate) vote: Option<Vote>,
@@ -56,13 +54,13 @@ pub(crate) struct Checkpoint {
     pub(crate) last: Option<LogId>,
 }
 
-/// A record's header that has a valid checksum.
+/// A record header with a valid checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Header {
     kind: u8,
     variant: u8,
     payload_length: u64,
-    /// Up to where the log was synced when this was written.
+    /// The synced watermark when this record was written.
     pub(crate) synced: LogPlace,
     term: u64,
     index: u64,
@@ -78,27 +76,27 @@ pub(crate) struct Decoded {
     pub(crate) length: usize,
 }
 
-/// Why bytes are no record.
+/// Why a record failed to decode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RecordError {
-    #[error("no record begins here")]
+    #[error("invalid record magic")]
     Magic,
-    #[error("the file ends within the record")]
-    Short,
-    #[error("the record's header does not match its checksum")]
+    #[error("the record is truncated")]
+    Truncated,
+    #[error("record header checksum mismatch")]
     HeaderChecksum,
-    #[error("the record's payload does not match its checksum")]
+    #[error("record payload checksum mismatch")]
     PayloadChecksum,
-    #[error("the record has an unknown kind or form")]
-    Form,
+    #[error("unknown record kind or layout")]
+    Unrecognized,
 }
 
-/// Length of an entry's record, bytes.
+/// Returns the on-disk size of an entry with a payload of this size.
 pub(crate) fn entry_record_bytes(payload_bytes: usize) -> usize {
     HEADER_BYTES + payload_bytes.next_multiple_of(ALIGN)
 }
 
-/// Payload of an entry, and the number of its kind.
+/// Returns a payload's variant tag and bytes.
 pub(crate) fn payload_parts(payload: &Payload) -> (u8, &[u8]) {
     match payload {
         Payload::Blank => (0, &[]),
@@ -108,7 +106,7 @@ pub(crate) fn payload_parts(payload: &Payload) -> (u8, &[u8]) {
 }
 
 impl Record {
-    /// Length when written, bytes.
+    /// Returns the encoded size in bytes.
     pub(crate) fn length(&self) -> usize {
         match self {
             Self::Entry(entry) => entry_record_bytes(payload_parts(&entry.payload).1.len()),
@@ -117,7 +115,8 @@ impl Record {
         }
     }
 
-    /// Writes the record to the end of `out`. `salt` and `offset` are those of the segment and the place there.
+    /// Appends the encoded record to `out`. `salt` is the segment's, and `offset` is the record's offset in
+    /// it.
     pub(crate) fn encode(&self, salt: u64, offset: u64, synced: LogPlace, out: &mut Vec<u8>) {
         let optional = |id: &Option<LogId>| (u8::from(id.is_some()), id.unwrap_or_default());
         let (kind, (variant, id)) = match self {
@@ -154,15 +153,15 @@ impl Record {
         out.resize(out.len() + payload.len().next_multiple_of(ALIGN) - payload.len(), 0);
     }
 
-    /// Reads the record that `bytes` begin with. Never allocates more than `bytes` hold.
+    /// Decodes the record at the start of `bytes`. Never allocates more than `bytes.len()`.
     pub(crate) fn decode(bytes: &[u8], salt: u64, offset: u64) -> Result<Decoded, RecordError> {
         let header = Header::decode(bytes, salt, offset)?;
-        let length = usize::try_from(header.payload_length).map_err(|_| RecordError::Form)?;
+        let length = usize::try_from(header.payload_length).map_err(|_| RecordError::Unrecognized)?;
         if length > LOG_PAYLOAD_BYTES_MAX {
-            return Err(RecordError::Form);
+            return Err(RecordError::Unrecognized);
         }
         let end = HEADER_BYTES + length.next_multiple_of(ALIGN);
-        let body = bytes.get(HEADER_BYTES..end).ok_or(RecordError::Short)?;
+        let body = bytes.get(HEADER_BYTES..end).ok_or(RecordError::Truncated)?;
         let (payload, padding) = body.split_at(length);
         if XxHash3_64::oneshot_with_seed(seed(salt, offset), payload) != header.payload_checksum {
             return Err(RecordError::PayloadChecksum);
@@ -170,15 +169,15 @@ impl Record {
         if padding.iter().any(|&byte| byte != 0) {
             return Err(RecordError::PayloadChecksum);
         }
-        let record = header.record(payload).ok_or(RecordError::Form)?;
+        let record = header.record(payload).ok_or(RecordError::Unrecognized)?;
         Ok(Decoded { record, synced: header.synced, length: end })
     }
 }
 
 impl Header {
-    /// Reads a header alone; its payload may be anything.
+    /// Decodes a header without checking its payload.
     pub(crate) fn decode(bytes: &[u8], salt: u64, offset: u64) -> Result<Self, RecordError> {
-        let bytes: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or(RecordError::Short)?;
+        let bytes: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or(RecordError::Truncated)?;
         let word = |at: usize| u64_at(bytes, at);
         if bytes[..4] != MAGIC.to_le_bytes() {
             return Err(RecordError::Magic);
@@ -252,7 +251,8 @@ impl Header {
 }
 
 impl Checkpoint {
-    /// What a truncation does to the ends. Nothing when the log ends there or before; never below what was purged.
+    /// Applies a truncation to the bounds. Does nothing if no entry follows `last`, and never moves the end
+    /// below the last purged entry.
     pub(crate) fn truncate_after(&mut self, last: Option<LogId>) {
         let index = |id: Option<LogId>| id.map(|id| id.index);
         if index(last) < index(self.last) {
@@ -260,7 +260,7 @@ impl Checkpoint {
         }
     }
 
-    /// What a purge does to the ends; it may go past the end of the log.
+    /// Applies a purge to the bounds. The purge may extend past the end of the log.
     pub(crate) fn purge(&mut self, upto: LogId) {
         if self.purged.is_none_or(|purged| purged.index < upto.index) {
             self.purged = Some(upto);
@@ -306,7 +306,7 @@ fn seed(salt: u64, offset: u64) -> u64 {
     salt.wrapping_add(offset)
 }
 
-/// The number at a place that the caller knows to be within `bytes`; 0 beyond.
+/// Reads the little-endian `u64` at offset `at`, which should be in bounds. Returns 0 if it is not.
 pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     let word = bytes.get(at..).and_then(|rest| rest.first_chunk::<8>());
     word.map_or(0, |word| u64::from_le_bytes(*word))

@@ -1,9 +1,11 @@
-//! Reading the log back: what survived, and whether all of what must have survived is there.
+//! Reads the log back at startup and verifies that everything that was durable is still there.
 //!
-//! [`scan`] only reads. A record that is not as written is one of two things. If the synced watermark of a later record
-//! or of the marker lies beyond it, or a later segment was begun, it is damage: the node refuses the log and touches
-//! nothing. Otherwise no write there was ever acknowledged: a torn tail, which [`super::repair`] copies aside and
-//! truncates.
+//! [`scan`] never writes. An invalid record is one of two things:
+//!
+//! - Corruption, if it lies below the synced watermark of a later record or of the marker, or if a later
+//!   segment is in use. The node refuses to start and modifies nothing.
+//! - Otherwise, a torn tail. No write there was ever acknowledged, so [`super::repair`] saves a copy and
+//!   truncates it.
 
 use super::log_index::LogIndex;
 use super::record::{Decoded, Record, RecordError};
@@ -11,37 +13,37 @@ use super::segment::{self, SEGMENT_HEADER_BYTES, Segment, SegmentError, highest_
 use crate::files::{File, Files, read_exact_at};
 use crate::log_place::LogPlace;
 use crate::marker::Marker;
-use crate::open_error::{OpenError, START_THE_VERSION};
+use crate::open_error::{OpenError, USE_NEWER_VERSION};
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// What the log's files hold.
+/// The result of scanning the log's files.
 #[derive(Debug)]
 pub(crate) struct Scan {
     pub(crate) log_index: LogIndex,
-    /// Segments with records, oldest first; the log goes on in the last. Empty for a new log.
+    /// Segments with records, oldest first. The last is the active segment. Empty for a new log.
     pub(crate) segments: VecDeque<Segment>,
-    /// Segments made ahead.
+    /// Preallocated, unused segments.
     pub(crate) spares: VecDeque<Segment>,
-    /// Files that were being made when the process ended; nothing is in them.
+    /// Segments that were still being created when the process exited. They hold no records.
     pub(crate) unfinished: Vec<PathBuf>,
-    /// Where the next record goes in the last segment.
+    /// Offset of the next record in the last segment.
     pub(crate) end: u64,
-    /// What lies there, if it is not zeros.
+    /// The decode error and the bytes at `end`, unless they are all zeros.
     pub(crate) torn: Option<(RecordError, Vec<u8>)>,
-    /// The log is known to have been synced up to here.
+    /// The log is known to have been synced up to this position.
     pub(crate) synced_watermark: LogPlace,
-    /// Whether the last record says that all before it is synced.
+    /// Whether the last record is a watermark that covers everything before it.
     pub(crate) ends_synced: bool,
 }
 
-/// How the records of one segment end.
+/// How the records of a segment end.
 enum Tail {
-    /// With a record that says that the log goes on in the next segment.
+    /// With an `End` record: the log continues in the next segment.
     End,
-    /// With zeros, or with something that is no record.
+    /// With zeros (`None`) or an invalid record.
     Open(Option<RecordError>),
 }
 
@@ -53,11 +55,11 @@ struct Scanner<'a> {
     log_index: Option<LogIndex>,
     synced_watermark: LogPlace,
     ends_synced: bool,
-    /// Where the segment before ended, once one was read.
+    /// Where the previous segment ended, if one has been read.
     previous_end: Option<LogPlace>,
 }
 
-/// Reads the log of a directory and changes nothing.
+/// Reads the log in `dir` without modifying it.
 pub(crate) fn scan(
     files: &dyn Files,
     dir: &Path,
@@ -96,20 +98,20 @@ pub(crate) fn scan(
         let (tail, end) = scanner.replay(&mut segment, &bytes)?;
         scan.end = end;
         if let Tail::Open(error) = tail {
-            scan.torn = scanner.tail(&segment, &bytes, end, error)?;
+            scan.torn = scanner.check_tail(&segment, &bytes, end, error)?;
             open = Some(segment.clone());
         }
         scan.segments.push_back(segment);
     }
     if let (None, Some(last)) = (open, scan.segments.back()) {
-        let reason = format!("the log goes on in segment {}, which is missing", last.number + 1);
+        let reason = format!("the log continues in segment {}, which is missing", last.number + 1);
         return Err(OpenError::Damaged { file: last.path.clone(), offset: scan.end, reason });
     }
     scanner.finish(scan)
 }
 
 impl Scanner<'_> {
-    /// Numbers of the segments to read, and the paths of those that were not finished.
+    /// Returns the numbers of the segments to read, and the paths of unfinished segments.
     fn numbers(&self) -> Result<(Vec<u64>, Vec<PathBuf>), OpenError> {
         let Marker { first_segment: first, last_segment: last, .. } = *self.marker;
         let names = match self.files.list(self.dir) {
@@ -125,8 +127,9 @@ impl Scanner<'_> {
             let (_, bytes) = self.load(&path)?;
             let content = bytes.get(SEGMENT_HEADER_BYTES as usize..).unwrap_or_default();
             if number > last + 1 || content.iter().any(|&byte| byte != 0) {
-                let reason =
-                    format!("log segment {number} is newer than its marker, which knows {last} as the last");
+                let reason = format!(
+                    "log segment {number} is newer than its marker, which records {last} as the last segment"
+                );
                 return Err(self.refused(reason));
             }
             unfinished.push(path);
@@ -136,15 +139,15 @@ impl Scanner<'_> {
             return Ok((numbers, unfinished));
         }
         if let Some(&number) = numbers.first().filter(|&&number| number < first) {
-            let reason =
-                format!("log segment {number} is older than its marker, which knows {first} as the first");
+            let reason = format!(
+                "log segment {number} is older than its marker, which records {first} as the first segment"
+            );
             return Err(self.refused(reason));
         }
         let from = numbers.first().copied().unwrap_or(last);
         if let Some(missing) = (from..=last).find(|number| !numbers.contains(number)) {
-            return Err(
-                self.refused(format!("log segment {missing} is missing ({first} to {last} were there)"))
-            );
+            return Err(self
+                .refused(format!("log segment {missing} is missing (expected segments {first} to {last})")));
         }
         Ok((numbers, unfinished))
     }
@@ -152,21 +155,22 @@ impl Scanner<'_> {
     fn refused(&self, reason: String) -> OpenError {
         let path = self.dir.parent().unwrap_or(self.dir).to_path_buf();
         let advice = format!(
-            "files were removed or copied back: put the whole directory back as it was when the node last ran, or \
+            "files were deleted or restored from a copy: restore the whole directory as the node left it, or \
              give the node a new id and an empty directory (see {})",
             crate::open_error::RUNBOOK_DIRECTORY
         );
         OpenError::Refused { path, reason, advice }
     }
 
-    /// The oldest segments are gone, and what follows needs the last of them. A purge removes the oldest first, and may
-    /// have been interrupted before the marker knew: the older ones need not be missing.
+    /// The error for a missing segment just before `first_left`. It names only that segment, because older
+    /// ones may be legitimately gone: a purge unlinks the oldest first and may have been interrupted before
+    /// it updated the marker.
     fn oldest_missing(&self, first_left: u64, why: &str) -> OpenError {
         let path = self.dir.join(segment::name(first_left.saturating_sub(1)));
         self.refused(format!("log segment {} is missing: {why}", path.display()))
     }
 
-    fn of_a_later_version(&self, segment: &Segment, offset: u64) -> OpenError {
+    fn unknown_record(&self, segment: &Segment, offset: u64) -> OpenError {
         let path = segment.path.display();
         self.later_version(format!(
             "the record at offset {offset} of {path} has a kind that this version does not know"
@@ -175,10 +179,10 @@ impl Scanner<'_> {
 
     fn later_version(&self, reason: String) -> OpenError {
         let path = self.dir.parent().unwrap_or(self.dir).to_path_buf();
-        OpenError::Refused { path, reason, advice: START_THE_VERSION.to_owned() }
+        OpenError::Refused { path, reason, advice: USE_NEWER_VERSION.to_owned() }
     }
 
-    /// Opens a file and reads all of it.
+    /// Opens a file and reads it into memory.
     fn load(&self, path: &Path) -> Result<(Arc<dyn File>, Vec<u8>), OpenError> {
         let file = self.files.open(path).map_err(OpenError::io("open", path))?;
         let length = file.length().map_err(OpenError::io("read", path))?;
@@ -187,7 +191,7 @@ impl Scanner<'_> {
         Ok((file, bytes))
     }
 
-    /// Opens a segment that must be there.
+    /// Opens and reads a segment that must exist.
     fn read(&self, number: u64) -> Result<(Segment, Vec<u8>), OpenError> {
         let path = self.dir.join(segment::name(number));
         let (file, bytes) = self.load(&path)?;
@@ -201,7 +205,7 @@ impl Scanner<'_> {
         }
     }
 
-    /// Takes in the records of a segment. Gives how they end, and where.
+    /// Replays the records of a segment. Returns how they end and at which offset.
     fn replay(&mut self, segment: &mut Segment, bytes: &[u8]) -> Result<(Tail, u64), OpenError> {
         let mut at = SEGMENT_HEADER_BYTES as usize;
         loop {
@@ -210,13 +214,13 @@ impl Scanner<'_> {
             let decoded = match Record::decode(rest, segment.salt, offset) {
                 Ok(decoded) => decoded,
                 Err(_) if rest.iter().all(|&byte| byte == 0) => return Ok((Tail::Open(None), offset)),
-                // Its checksums hold, so it was written whole.
-                Err(RecordError::Form) => return Err(self.of_a_later_version(segment, offset)),
+                // The checksums match, so this is not a torn write.
+                Err(RecordError::Unrecognized) => return Err(self.unknown_record(segment, offset)),
                 Err(e) => return Ok((Tail::Open(Some(e)), offset)),
             };
             let length = decoded.length;
             let ended = decoded.record == Record::End;
-            self.take(segment, offset, decoded).map_err(|reason| OpenError::Damaged {
+            self.apply(segment, offset, decoded).map_err(|reason| OpenError::Damaged {
                 file: segment.path.clone(),
                 offset,
                 reason,
@@ -233,14 +237,14 @@ impl Scanner<'_> {
         match bytes[at..].iter().position(|&byte| byte != 0) {
             None => Ok(()),
             Some(more) => {
-                let reason = "bytes follow the record that ends the segment".into();
+                let reason = "unexpected data after the segment's end record".into();
                 Err(OpenError::Damaged { file: segment.path.clone(), offset: (at + more) as u64, reason })
             }
         }
     }
 
-    /// Takes in one record; the error says what contradicts it.
-    fn take(&mut self, segment: &mut Segment, offset: u64, decoded: Decoded) -> Result<(), String> {
+    /// Applies one record. The error describes how it is inconsistent with the earlier ones.
+    fn apply(&mut self, segment: &mut Segment, offset: u64, decoded: Decoded) -> Result<(), String> {
         let here = LogPlace { segment: segment.number, offset };
         let Decoded { record, synced, .. } = decoded;
         if synced > here || synced < self.synced_watermark {
@@ -250,7 +254,9 @@ impl Scanner<'_> {
         self.ends_synced = matches!(record, Record::Synced) && synced == here;
         let first_record = offset == SEGMENT_HEADER_BYTES;
         if first_record && synced != here && self.previous_end.is_some_and(|end| end != synced) {
-            return Err(format!("the segment does not follow the one before: it claims {synced}"));
+            return Err(format!(
+                "the segment does not follow the previous one, which it expects to end at {synced}"
+            ));
         }
         let cache_bytes = self.cache_bytes;
         let log_index = match (&mut self.log_index, &record) {
@@ -259,7 +265,7 @@ impl Scanner<'_> {
             (none @ None, Record::Checkpoint(state)) if first_record => {
                 none.insert(LogIndex::from_checkpoint(*state, cache_bytes))
             }
-            _ => return Err("the checkpoint here does not agree with the records before it".into()),
+            _ => return Err("the checkpoint does not match the preceding records".into()),
         };
         match record {
             Record::Entry(entry) => {
@@ -276,8 +282,8 @@ impl Scanner<'_> {
         Ok(())
     }
 
-    /// The tail of the last segment that has records: gives the torn bytes, if it is torn.
-    fn tail(
+    /// Checks the tail of the last segment in use, and returns the torn bytes if there are any.
+    fn check_tail(
         &self,
         segment: &Segment,
         bytes: &[u8],
@@ -292,41 +298,42 @@ impl Scanner<'_> {
             highest_synced(bytes, at, segment.salt).filter(|(_, watermark)| *watermark > here)
         {
             return Err(damaged(format!(
-                "{what}, but the record at {later} says that it was synced up to {watermark}"
+                "{what}, but the record at offset {later} shows that the log was synced up to {watermark}"
             )));
         }
         if self.marker.synced > here {
             let watermark = self.marker.synced;
             return Err(damaged(format!(
-                "{what}, but the marker says that the log was synced up to {watermark}"
+                "{what}, but the marker shows that the log was synced up to {watermark}"
             )));
         }
         if (bytes.len() as u64) < segment.size {
-            return Err(damaged(format!("the file has {} bytes of {}", bytes.len(), segment.size)));
+            return Err(damaged(format!("the file has only {} of {} bytes", bytes.len(), segment.size)));
         }
         if self.log_index.is_none() && segment.number > self.marker.first_segment {
             return Err(self.oldest_missing(segment.number, &what));
         }
         if self.log_index.is_none() && segment.number > 1 {
-            return Err(damaged(format!("{what}, and no segment before it is left")));
+            return Err(damaged(format!("{what}, and no earlier segment exists")));
         }
         let torn = bytes.get(at..).unwrap_or_default();
         let length = torn.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1);
         Ok(error.map(|e| (e, torn[..length].to_vec())))
     }
 
-    /// A segment after the one where the log goes on was made ahead: nothing is in it.
+    /// Checks that a segment after the active one is an intact, empty spare.
     fn check_empty(segment: &Segment, bytes: &[u8], scan: &Scan, tail: &Segment) -> Result<(), OpenError> {
         let content = bytes.get(SEGMENT_HEADER_BYTES as usize..).unwrap_or_default();
         let length = bytes.len() as u64;
         if length < segment.size {
-            let reason = format!("the file has {length} bytes of {}", segment.size);
+            let reason = format!("the file has only {length} of {} bytes", segment.size);
             return Err(OpenError::Damaged { file: segment.path.clone(), offset: length, reason });
         }
         if content.iter().all(|&byte| byte == 0) {
             return Ok(());
         }
-        let reason = format!("the records end here, but segment {} was begun after this one", segment.number);
+        let reason =
+            format!("the records end here, but the later segment {} is already in use", segment.number);
         Err(OpenError::Damaged { file: tail.path.clone(), offset: scan.end, reason })
     }
 
@@ -338,7 +345,7 @@ impl Scanner<'_> {
         }
         if let (Some(hole), Some(first)) = (scan.log_index.hole(), scan.segments.front()) {
             let reason =
-                format!("entries {} to {} are in no segment", hole.start, hole.end.saturating_sub(1));
+                format!("entries {} to {} are not in any segment", hole.start, hole.end.saturating_sub(1));
             if first.number > self.marker.first_segment {
                 return Err(self.oldest_missing(first.number, &reason));
             }

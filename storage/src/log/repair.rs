@@ -1,5 +1,5 @@
-//! Makes what recovery found durable before the log goes on: copies a torn tail aside, truncates it, and syncs what may
-//! not have been synced.
+//! Makes the recovered state durable before the log accepts writes: saves and truncates a torn tail, and
+//! syncs anything that may not have been synced.
 
 use super::recovery::Scan;
 use super::segment::SEGMENT_HEADER_BYTES;
@@ -10,12 +10,12 @@ use crate::open_error::OpenError;
 use std::io;
 use std::path::Path;
 
-/// So many copies of torn tails are kept at most.
+/// Maximum number of torn tail copies to keep.
 const COPIES_MAX: usize = 16;
 const COPY_PREFIX: &str = "cut-";
 
-/// Truncates a torn tail: copies it aside, notes it in the marker, then overwrites it with zeros; each step is synced.
-/// Repeating it after a crash at any point is safe.
+/// Truncates a torn tail: saves a copy, records it in the marker, then overwrites it with zeros, syncing
+/// after each step. Safe to repeat after a crash at any point.
 pub(crate) fn truncate_tail(
     files: &dyn Files,
     dir: &Path,
@@ -23,7 +23,7 @@ pub(crate) fn truncate_tail(
     scan: &Scan,
 ) -> Result<(), OpenError> {
     let (Some((error, torn)), Some(segment)) = (&scan.torn, scan.segments.back()) else { return Ok(()) };
-    let copy = copy_aside(files, dir, (segment.number, scan.end), torn)
+    let copy = save_copy(files, dir, (segment.number, scan.end), torn)
         .map_err(OpenError::io("copy the torn tail of the log into", dir))?;
     tracing::warn!(
         segment = segment.number,
@@ -31,7 +31,7 @@ pub(crate) fn truncate_tail(
         bytes = torn.len(),
         last = scan.log_index.ends.last.map(tracing::field::display),
         copy,
-        "the log ends in a write that was never finished ({error}): it is cut off there",
+        "truncating an incomplete write at the end of the log ({error})",
     );
     let truncated = TruncatedTail {
         place: LogPlace { segment: segment.number, offset: scan.end },
@@ -41,20 +41,20 @@ pub(crate) fn truncate_tail(
     };
     marker
         .update(|marker| marker.truncated_tail = Some(truncated))
-        .map_err(OpenError::io("write the marker beside", dir))?;
+        .map_err(OpenError::io("update the marker for", dir))?;
     let zeros = vec![0; torn.len()];
     let truncated = segment.file.write_at(&zeros, scan.end).and_then(|()| segment.file.sync());
-    truncated.map_err(OpenError::io("cut the torn tail off", &segment.path))
+    truncated.map_err(OpenError::io("truncate the torn tail of", &segment.path))
 }
 
-/// Copies a torn tail to a file of its own and gives its name. A crash between copy and truncation makes a
-/// second copy, of what is left; the oldest copies of all go when there are many.
-fn copy_aside(files: &dyn Files, dir: &Path, (segment, end): (u64, u64), torn: &[u8]) -> io::Result<String> {
+/// Copies a torn tail to a new file and returns the file's name. A crash between the copy and the truncation
+/// leads to a second copy of whatever remains. The oldest copies are deleted to stay within [`COPIES_MAX`].
+fn save_copy(files: &dyn Files, dir: &Path, (segment, end): (u64, u64), torn: &[u8]) -> io::Result<String> {
     let mut copies = files.list(dir)?;
     copies.retain(|name| name.starts_with(COPY_PREFIX));
-    let of_place = format!("{COPY_PREFIX}{segment:020}-{end:012}-");
-    let number = copies.iter().filter_map(|name| name.strip_prefix(&of_place)?.parse::<u32>().ok()).max();
-    let name = format!("{of_place}{:06}", number.map_or(0, |number| number.saturating_add(1)));
+    let prefix = format!("{COPY_PREFIX}{segment:020}-{end:012}-");
+    let number = copies.iter().filter_map(|name| name.strip_prefix(&prefix)?.parse::<u32>().ok()).max();
+    let name = format!("{prefix}{:06}", number.map_or(0, |number| number.saturating_add(1)));
     for oldest in copies.iter().take((copies.len() + 1).saturating_sub(COPIES_MAX)) {
         files.remove(&dir.join(oldest))?;
     }
@@ -65,11 +65,11 @@ fn copy_aside(files: &dyn Files, dir: &Path, (segment, end): (u64, u64), torn: &
     Ok(name)
 }
 
-/// Makes everything that was read durable. What lies beyond the synced watermark is written again first: after a failed
-/// sync the kernel may hold pages that it takes for clean and never wrote.
+/// Makes everything that recovery read durable. Data past the synced watermark is rewritten first, because
+/// after a failed sync the kernel may consider pages clean that it never wrote.
 pub(crate) fn sync_read(files: &dyn Files, dir: &Path, scan: &Scan) -> Result<(), OpenError> {
     for path in &scan.unfinished {
-        files.remove(path).map_err(OpenError::io("remove the unfinished", path))?;
+        files.remove(path).map_err(OpenError::io("remove the unfinished segment", path))?;
     }
     for segment in scan.segments.iter().filter(|segment| segment.number >= scan.synced_watermark.segment) {
         let from =

@@ -1,12 +1,12 @@
-//! A segment: one file of the log. It begins with 64 bytes that identify it:
+//! A segment is one file of the log. It starts with a 64-byte header:
 //!
 //! ```text
 //!  0 magic [u8; 8]   8 format u32, zero u32   16 number u64   24 salt u64   32 directory id u128
 //! 48 size u64       56 checksum of bytes 0..56 u64
 //! ```
 //!
-//! A file is made in its full size, synced with its directory and noted in the marker before a record goes into
-//! it, so another process has shortened a file that is shorter than `size`.
+//! A segment is allocated at full size, synced along with its directory, and recorded in the marker before it
+//! receives a record. A file shorter than `size` was therefore truncated by another process.
 
 use super::Entry;
 use super::record::{Header, Record, RecordError, u64_at};
@@ -18,28 +18,28 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use twox_hash::XxHash3_64;
 
-/// Length of a segment's header, bytes; the first record follows.
+/// Size of the segment header, and thus the offset of the first record.
 pub(crate) const SEGMENT_HEADER_BYTES: u64 = 64;
-/// Format of segments and their records.
+/// Format version of segments and their records.
 pub(crate) const LOG_FORMAT: u32 = 1;
 
 const MAGIC: [u8; 8] = *b"rnslog\r\n";
 const SUFFIX: &str = ".log";
 
-/// A segment that is open.
+/// An open segment.
 #[derive(Debug, Clone)]
 pub(crate) struct Segment {
     pub(crate) number: u64,
     pub(crate) path: PathBuf,
     pub(crate) file: Arc<dyn File>,
     pub(crate) salt: u64,
-    /// The length that it was made with, bytes.
+    /// Size at creation, in bytes.
     pub(crate) size: u64,
-    /// Highest index of any entry that was ever written to it.
+    /// Highest entry index ever written to this segment.
     pub(crate) index_max: Option<u64>,
 }
 
-/// Why a file is no segment of this log.
+/// Why a file is not a valid segment of this log.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SegmentError {
     #[error("its header is damaged")]
@@ -52,19 +52,19 @@ pub(crate) enum SegmentError {
     Name(u64),
 }
 
-/// Name of a segment's file.
+/// Returns the file name of a segment.
 pub(crate) fn name(number: u64) -> String {
     format!("{number:020}{SUFFIX}")
 }
 
-/// Number of the segment with this file name.
+/// Parses the segment number from a file name.
 pub(crate) fn number(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(SUFFIX)?;
     let number = digits.parse().ok()?;
     (digits.len() == 20 && digits.bytes().all(|b| b.is_ascii_digit())).then_some(number)
 }
 
-/// What identifies a segment.
+/// The header fields that identify a segment.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Identity {
     pub(crate) number: u64,
@@ -73,7 +73,7 @@ pub(crate) struct Identity {
 }
 
 impl Segment {
-    /// Makes the file, in its full size and synced, but not its directory.
+    /// Creates the file at full size and syncs it. The caller must sync the directory.
     pub(crate) fn create(files: &dyn Files, dir: &Path, identity: Identity, size: u64) -> io::Result<Self> {
         let Identity { number, salt, directory_id } = identity;
         let path = dir.join(name(number));
@@ -94,7 +94,7 @@ impl Segment {
         Ok(Self { number, path, file, salt, size, index_max: None })
     }
 
-    /// Reads the header of a file that is open.
+    /// Decodes and validates the header of an open file.
     pub(crate) fn decode(
         path: PathBuf,
         file: Arc<dyn File>,
@@ -110,8 +110,8 @@ impl Segment {
         if word != u64::from(LOG_FORMAT) {
             return Err(SegmentError::Format(u32::try_from(word).unwrap_or(u32::MAX)));
         }
-        let owner = u128::from(u64_at(header, 32)) | u128::from(u64_at(header, 40)) << 64;
-        if owner != directory_id {
+        let found_id = u128::from(u64_at(header, 32)) | u128::from(u64_at(header, 40)) << 64;
+        if found_id != directory_id {
             return Err(SegmentError::Foreign);
         }
         if u64_at(header, 16) != number {
@@ -120,36 +120,36 @@ impl Segment {
         Ok(Self { number, path, file, salt: u64_at(header, 24), size: u64_at(header, 48), index_max: None })
     }
 
-    /// Remembers that an entry went into this segment.
+    /// Records that an entry was written to this segment.
     pub(crate) fn note_entry(&mut self, index: u64) {
         self.index_max = self.index_max.max(Some(index));
     }
 }
 
-/// Where an entry lies.
+/// Everything needed to read an entry from disk.
 #[derive(Debug, Clone)]
-pub(crate) struct EntryPlace {
+pub(crate) struct EntryLocation {
     pub(crate) id: LogId,
-    pub(crate) place: LogPlace,
+    pub(crate) position: LogPlace,
     pub(crate) length: usize,
     pub(crate) file: Arc<dyn File>,
     pub(crate) salt: u64,
 }
 
-impl EntryPlace {
-    /// Reads the entry and checks that it is the one that was written there.
+impl EntryLocation {
+    /// Reads the entry and verifies that it has the expected id.
     pub(crate) fn read(&self, dir: &Path) -> io::Result<Entry> {
-        let bytes = read_exact_at(&*self.file, self.place.offset, self.length)
+        let bytes = read_exact_at(&*self.file, self.position.offset, self.length)
             .map_err(|e| self.damage(dir, e.kind(), &e.to_string()))?;
         let invalid = |e: RecordError| self.damage(dir, io::ErrorKind::InvalidData, &e.to_string());
-        match Record::decode(&bytes, self.salt, self.place.offset).map_err(invalid)?.record {
+        match Record::decode(&bytes, self.salt, self.position.offset).map_err(invalid)?.record {
             Record::Entry(entry) if entry.id == self.id => Ok(entry),
-            _ => Err(self.damage(dir, io::ErrorKind::InvalidData, "another record is there")),
+            _ => Err(self.damage(dir, io::ErrorKind::InvalidData, "found a different record")),
         }
     }
 
     fn damage(&self, dir: &Path, kind: io::ErrorKind, reason: &str) -> io::Error {
-        let LogPlace { segment, offset } = self.place;
+        let LogPlace { segment, offset } = self.position;
         let file = dir.join(name(segment)).display().to_string();
         io::Error::new(
             kind,
@@ -162,12 +162,13 @@ impl EntryPlace {
     }
 }
 
-/// The highest synced watermark of any record header in `bytes`, looked for at every place where one could begin.
+/// Finds the highest synced watermark in any record header from `from` on, trying every aligned offset.
+/// Returns the header's offset and the watermark.
 pub(crate) fn highest_synced(bytes: &[u8], from: usize, salt: u64) -> Option<(usize, LogPlace)> {
     let mut highest: Option<(usize, LogPlace)> = None;
     for at in (from.next_multiple_of(super::record::ALIGN)..bytes.len()).step_by(super::record::ALIGN) {
         if let Ok(header) = Header::decode(&bytes[at..], salt, at as u64)
-            && highest.is_none_or(|(_, place)| place < header.synced)
+            && highest.is_none_or(|(_, position)| position < header.synced)
         {
             highest = Some((at, header.synced));
         }

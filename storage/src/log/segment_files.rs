@@ -1,4 +1,4 @@
-//! The segments of an open log as files: made ahead, taken into use, unlinked when all their entries are purged.
+//! The life cycle of segment files: preallocated, activated, and unlinked once all their entries are purged.
 
 use super::recovery::Scan;
 use super::segment::{Identity, Segment, name};
@@ -12,7 +12,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// What the log needs from outside.
+/// The log's dependencies.
 #[derive(Clone)]
 pub(crate) struct LogEnvironment {
     pub(crate) files: Arc<dyn Files>,
@@ -20,7 +20,7 @@ pub(crate) struct LogEnvironment {
     pub(crate) dir: PathBuf,
     pub(crate) marker: Arc<MarkerFile>,
     pub(crate) runtime: Arc<dyn Runtime>,
-    /// Nominal size of a segment.
+    /// Nominal segment size.
     pub(crate) segment_bytes: u64,
 }
 
@@ -28,18 +28,18 @@ pub(crate) struct LogEnvironment {
 pub(crate) struct SegmentFiles {
     environment: LogEnvironment,
     directory_id: u128,
-    /// Segments with records, oldest first; the log goes on in the last.
+    /// Segments with records, oldest first. The last is the active segment.
     used: VecDeque<Segment>,
-    /// Segments made ahead.
+    /// Preallocated, unused segments.
     spares: VecDeque<Segment>,
-    /// Making a segment ahead failed: not tried again before it is needed.
+    /// Set when preallocation fails. It is not retried until the segment is needed.
     spare_failed: bool,
-    /// Segments that came into use since [`SegmentFiles::take_opened`].
+    /// Segments activated since the last [`SegmentFiles::take_opened`].
     opened: Vec<Segment>,
 }
 
 impl SegmentFiles {
-    /// The segments that recovery found.
+    /// Takes over the segments that recovery found.
     pub(crate) fn new(environment: LogEnvironment, scan: &Scan) -> Self {
         Self {
             directory_id: environment.marker.get().directory_id,
@@ -51,7 +51,7 @@ impl SegmentFiles {
         }
     }
 
-    /// The segment that the log goes on in; `None` before the first is made.
+    /// Returns the active segment, or `None` if none has been created yet.
     pub(crate) fn current(&self) -> Option<&Segment> {
         self.used.back()
     }
@@ -60,12 +60,12 @@ impl SegmentFiles {
         self.used.back_mut()
     }
 
-    /// The segments that came into use since the last such call.
+    /// Returns the segments activated since the last call.
     pub(crate) fn take_opened(&mut self) -> Vec<Segment> {
         std::mem::take(&mut self.opened)
     }
 
-    /// Takes the next segment into use.
+    /// Activates the next segment.
     pub(crate) fn start_next(&mut self, synced: LogPlace) -> io::Result<Option<&Segment>> {
         self.ensure_spare(synced)?;
         if let Some(segment) = self.spares.pop_front() {
@@ -76,40 +76,41 @@ impl SegmentFiles {
         Ok(self.used.back())
     }
 
-    /// Makes a segment if none was made ahead.
+    /// Creates a spare segment if there is none.
     pub(crate) fn ensure_spare(&mut self, synced: LogPlace) -> io::Result<()> {
-        if self.spares.is_empty() { self.make_spare(synced) } else { Ok(()) }
+        if self.spares.is_empty() { self.create_spare(synced) } else { Ok(()) }
     }
 
-    /// Makes a segment ahead, if there is none. A full disk is no error before the log needs the space.
-    pub(crate) fn make_ahead(&mut self, synced: LogPlace) -> io::Result<()> {
+    /// Like [`Self::ensure_spare`], but tolerates a full disk, since the log does not need the space yet.
+    pub(crate) fn preallocate(&mut self, synced: LogPlace) -> io::Result<()> {
         if self.spare_failed {
             return Ok(());
         }
         match self.ensure_spare(synced) {
             Err(e) if matches!(e.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
-                tracing::warn!("no log segment could be made ahead: {e}");
+                tracing::warn!("failed to preallocate a log segment: {e}");
                 self.spare_failed = true;
                 Ok(())
             }
-            made => made,
+            result => result,
         }
     }
 
-    /// Makes the next segment: the file in its full size, its directory, the marker, each synced before the next.
-    fn make_spare(&mut self, synced: LogPlace) -> io::Result<()> {
+    /// Creates the next segment. The order matters: sync the full-size file, then its directory, then the
+    /// marker.
+    fn create_spare(&mut self, synced: LogPlace) -> io::Result<()> {
         let LogEnvironment { files, dir, marker, runtime, segment_bytes } = &self.environment;
         let number = marker.get().last_segment + 1;
         let identity = Identity { number, salt: runtime.random_u64(), directory_id: self.directory_id };
         let path = dir.join(name(number));
-        // A failed attempt may have left a file behind: no marker has named it.
+        // A failed attempt may have left a file behind. The marker never referenced it.
         match files.remove(&path) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
             _ => {}
         }
         let segment = match Segment::create(&**files, dir, identity, *segment_bytes) {
             Err(e) => {
-                // The file takes space; if it cannot be removed now, the next attempt removes it.
+                // Free the space. If this fails, the next attempt removes the file.
                 let _ = files.remove(&path);
                 return Err(e);
             }
@@ -124,8 +125,8 @@ impl SegmentFiles {
         Ok(())
     }
 
-    /// Unlinks the oldest segments as long as all their entries are purged, and gives their numbers. The purge and the
-    /// checkpoint of the last segment are durable by now.
+    /// Unlinks the leading segments whose entries are all purged, and returns their numbers. The purge and
+    /// the active segment's checkpoint must already be durable.
     pub(crate) fn drop_purged(&mut self, purged: Option<u64>, synced: LogPlace) -> io::Result<Vec<u64>> {
         let mut dropped = Vec::new();
         while self.used.len() > 1
@@ -147,13 +148,13 @@ impl SegmentFiles {
         Ok(dropped)
     }
 
-    /// Notes in the marker which cluster version the entries need that are about to be written.
+    /// Records in the marker the cluster version required by the entries about to be written.
     pub(crate) fn note_cluster_version(&self, version: ClusterVersion) -> io::Result<()> {
         self.environment.marker.note_cluster_version(version)
     }
 
-    /// Notes in the marker how far the log is synced.
-    pub(crate) fn note_synced(&self, synced: LogPlace) -> io::Result<()> {
+    /// Records the synced watermark in the marker.
+    pub(crate) fn save_watermark(&self, synced: LogPlace) -> io::Result<()> {
         self.environment.marker.update(|marker| marker.synced = synced)
     }
 }

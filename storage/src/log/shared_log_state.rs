@@ -1,7 +1,7 @@
-//! What callers of the log and its writer share, behind one lock.
+//! State shared between the log's callers and its writer, behind a single lock.
 
 use super::log_index::LogIndex;
-use super::segment::{EntryPlace, Segment};
+use super::segment::{EntryLocation, Segment};
 use super::writer::Operation;
 use super::{Done, Entry, LogState};
 use crate::LogId;
@@ -14,20 +14,20 @@ use std::sync::Arc;
 use std::thread::ThreadId;
 use tokio::time::Instant;
 
-/// The log as callers see it, and the queue to the writer. Locked for moments only, never while the disk works.
+/// The callers' view of the log, and the write queue. The lock is held only briefly, never across disk I/O.
 pub(crate) struct SharedLogState {
     pub(crate) log_index: LogIndex,
     /// File and salt of each segment.
     pub(crate) files: BTreeMap<u64, (Arc<dyn File>, u64)>,
     pub(crate) queue: VecDeque<Request>,
-    /// When the requests that the writer has taken were made.
-    pub(crate) taken: VecDeque<Instant>,
-    /// Number of the last call that wrote.
+    /// Submission times of the requests that the writer is processing.
+    pub(crate) in_flight: VecDeque<Instant>,
+    /// Sequence number of the last write call.
     pub(crate) sequence: u64,
     pub(crate) closing: bool,
-    /// The commit index has moved since the writer took its last batch.
+    /// Whether the commit index has changed since the writer took its last batch.
     pub(crate) has_new_commit: bool,
-    /// Why nothing can be written any more.
+    /// The error that made the log unwritable.
     pub(crate) failed: Option<(io::ErrorKind, String)>,
     pub(crate) writer_thread: Option<ThreadId>,
 }
@@ -39,22 +39,22 @@ pub(crate) struct Request {
     pub(crate) since: Instant,
 }
 
-/// An entry that a caller reads: itself, or where it lies.
-pub(crate) enum Found {
+/// A cached entry, or the location to read it from.
+pub(crate) enum EntrySource {
     Cached(Entry),
-    OnDisk(EntryPlace),
+    OnDisk(EntryLocation),
 }
 
-impl Found {
-    /// The entry itself; reads the disk if need be.
+impl EntrySource {
+    /// Returns the entry, reading it from disk if necessary.
     pub(crate) fn read(self, dir: &Path) -> io::Result<Entry> {
         match self {
             Self::Cached(entry) => Ok(entry),
-            Self::OnDisk(place) => place.read(dir),
+            Self::OnDisk(location) => location.read(dir),
         }
     }
 
-    /// The entry itself, if no disk is needed for it.
+    /// Returns the entry if it is cached.
     pub(crate) fn cached(self) -> Option<Entry> {
         match self {
             Self::Cached(entry) => Some(entry),
@@ -69,7 +69,7 @@ impl SharedLogState {
             log_index,
             files: BTreeMap::new(),
             queue: VecDeque::new(),
-            taken: VecDeque::new(),
+            in_flight: VecDeque::new(),
             sequence: 0,
             closing: false,
             has_new_commit: false,
@@ -85,36 +85,37 @@ impl SharedLogState {
     }
 
     pub(crate) fn log_state(&self) -> LogState {
-        let (ends, bytes) = (self.log_index.ends, self.log_index.bytes());
+        let ends = self.log_index.ends;
+        let bytes = self.log_index.bytes();
         LogState { purged: ends.purged, last: ends.last, committed: ends.committed, vote: ends.vote, bytes }
     }
 
     pub(crate) fn failure(&self) -> Option<io::Error> {
         let (kind, reason) = self.failed.as_ref()?;
-        Some(io::Error::new(*kind, format!("the log cannot be written any more: {reason}")))
+        Some(io::Error::new(*kind, format!("the log is no longer writable: {reason}")))
     }
 
-    /// When the call of the oldest write that is not yet durable was made.
+    /// Returns the submission time of the oldest write that is not yet durable.
     pub(crate) fn oldest(&self) -> Option<Instant> {
-        self.taken.front().copied().or_else(|| Some(self.queue.front()?.since))
+        self.in_flight.front().copied().or_else(|| Some(self.queue.front()?.since))
     }
 
-    /// All that is waiting, for the writer.
+    /// Drains the queue into a batch for the writer.
     pub(crate) fn take(&mut self) -> Batch {
         let requests: Vec<Request> = self.queue.drain(..).collect();
         self.has_new_commit = false;
-        self.taken = requests.iter().map(|request| request.since).collect();
+        self.in_flight = requests.iter().map(|request| request.since).collect();
         Batch { requests, committed: self.log_index.ends.committed, failure: self.failure() }
     }
 
-    /// The entries of a range, in memory or where they lie: a state that later calls do not change.
-    pub(crate) fn find(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Found>> {
+    /// Locates the entries in a range. The result is a consistent view that later calls do not affect.
+    pub(crate) fn find(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<EntrySource>> {
         let present = self.log_index.first_index()..self.log_index.next_index();
         if range.is_empty() {
             return Ok(Vec::new());
         }
         if range.start < present.start || range.end > present.end {
-            let what = format!("entries {range:?} were asked for, the log holds {present:?}");
+            let what = format!("requested entries {range:?}, but the log holds {present:?}");
             return Err(io::Error::new(io::ErrorKind::InvalidInput, what));
         }
         let mut found = Vec::new();
@@ -127,23 +128,29 @@ impl SharedLogState {
                 break;
             }
             if let Some(entry) = cached {
-                found.push(Found::Cached(entry.clone()));
+                found.push(EntrySource::Cached(entry.clone()));
                 continue;
             }
-            let place = slot.place.ok_or_else(missing)?;
-            let (file, salt) = self.files.get(&place.segment).ok_or_else(missing)?;
+            let position = slot.position.ok_or_else(missing)?;
+            let (file, salt) = self.files.get(&position.segment).ok_or_else(missing)?;
             let id = LogId { term: slot.term, index };
-            let (file, salt, length) = (Arc::clone(file), *salt, slot.record_bytes());
-            found.push(Found::OnDisk(EntryPlace { id, place, length, file, salt }));
+            let length = slot.record_bytes();
+            found.push(EntrySource::OnDisk(EntryLocation {
+                id,
+                position,
+                length,
+                file: Arc::clone(file),
+                salt: *salt,
+            }));
         }
         Ok(found)
     }
 }
 
-/// The requests that the writer carries out with one sync.
+/// Requests that the writer executes with a single sync.
 pub(crate) struct Batch {
     pub(crate) requests: Vec<Request>,
-    /// The last commit that the log knew when the writer took them.
+    /// The commit index when the batch was taken.
     pub(crate) committed: Option<LogId>,
     pub(crate) failure: Option<io::Error>,
 }

@@ -1,5 +1,5 @@
-//! The writer: turns waiting requests into records, writes them, syncs once. Synchronous and without a thread or
-//! queue of its own; [`super::FileLog`] drives it.
+//! The log writer: encodes a batch of requests as records, writes them, and syncs once. It is synchronous and
+//! has no thread or queue of its own; [`super::FileLog`] drives it.
 
 use super::record::{Checkpoint, Record};
 use super::recovery::Scan;
@@ -12,61 +12,61 @@ use crate::log_place::LogPlace;
 use crate::{ClusterVersion, LogId, Vote};
 use std::io;
 
-/// Records are gathered up to about this size before they are written, bytes.
+/// The write buffer is flushed when it reaches this size.
 const WRITE_BYTES: usize = 4 << 20;
-/// Room kept at the end of each segment for the record that ends it, bytes.
+/// Space reserved in each segment for its `End` record.
 const END_BYTES: u64 = 64;
-/// Room for more, bytes, when a segment is made larger for one large record.
+/// Extra space allocated when a segment is enlarged for an oversized record.
 const SLACK_BYTES: u64 = 4096;
 
-/// One call of the log, for the writer.
+/// A queued call to the log.
 #[derive(Debug)]
 pub(crate) enum Operation {
     Append(Vec<Entry>),
     Vote(Vote),
     Truncate(Option<LogId>),
     Purge(LogId),
-    /// Nothing: the log refused the call, and says so in its turn.
+    /// A rejected call. It is queued so that its error is delivered in call order.
     Refused(io::Error),
-    /// Finish, and note that everything is durable.
+    /// Stop writing, and record that everything is durable.
     Close,
 }
 
-/// An entry has been written, and where.
+/// Where an entry was written.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Written {
     pub(crate) sequence: u64,
     pub(crate) index: u64,
-    pub(crate) place: LogPlace,
+    pub(crate) position: LogPlace,
 }
 
-/// The writer.
+/// Appends records to the active segment. After any I/O error it must not be used again.
 pub(crate) struct Writer {
     segments: SegmentFiles,
-    /// Where the next record goes in the last segment, buffered ones included.
+    /// Offset of the next record in the active segment, including buffered records.
     end: u64,
-    /// How far the last segment's file reaches, bytes.
-    room: u64,
-    /// The end of the last record that says that all before it is synced.
-    watermark_noted: LogPlace,
-    /// Records that are not written yet: they end at `end`.
+    /// File size of the active segment, in bytes.
+    capacity: u64,
+    /// The end of the last `Synced` record.
+    last_watermark_end: LogPlace,
+    /// Encoded records that have not been written yet. They end at `end`.
     buffer: Vec<u8>,
-    /// Everything before is on stable storage.
+    /// Everything before this position is durable.
     synced: LogPlace,
     /// State of the log after the last record.
     state: Checkpoint,
-    /// The marker says that the entries may need this version.
+    /// A cluster version that the marker is known to cover.
     cluster_version: ClusterVersion,
 }
 
 impl Writer {
-    /// Goes on where recovery ended, everything there being synced.
+    /// Resumes where recovery ended. Everything up to there must already be synced.
     pub(crate) fn new(environment: LogEnvironment, scan: &Scan) -> io::Result<Self> {
         let mut writer = Self {
             segments: SegmentFiles::new(environment, scan),
             end: scan.end,
-            room: 0,
-            watermark_noted: LogPlace::default(),
+            capacity: 0,
+            last_watermark_end: LogPlace::default(),
             buffer: Vec::new(),
             synced: LogPlace::default(),
             state: scan.log_index.ends,
@@ -74,26 +74,23 @@ impl Writer {
         };
         match writer.segments.current() {
             None => writer.next_segment()?,
-            Some(segment) => writer.room = segment.file.length()?,
+            Some(segment) => writer.capacity = segment.file.length()?,
         }
-        writer.synced = writer.here();
+        writer.synced = writer.next_position();
         if scan.ends_synced {
-            writer.watermark_noted = writer.here();
+            writer.last_watermark_end = writer.next_position();
         } else {
-            writer.note_synced()?;
+            writer.write_watermark()?;
         }
         Ok(writer)
     }
 
-    /// The segments that came into use since the last such call, for readers.
+    /// Returns the segments activated since the last call, for readers.
     pub(crate) fn take_opened(&mut self) -> Vec<Segment> {
         self.segments.take_opened()
     }
 
-    /// Writes a batch and syncs it. Gives where its entries lie.
-    ///
-    /// # Errors
-    /// The disk fails; then nothing may be written any more.
+    /// Writes and syncs a batch. Returns the positions of its entries.
     pub(crate) fn write(
         &mut self,
         batch: &[(u64, &Operation)],
@@ -105,8 +102,8 @@ impl Writer {
                 Operation::Append(entries) => {
                     self.note_cluster_version(entries)?;
                     for entry in entries {
-                        let place = self.put(&Record::Entry(entry.clone()))?;
-                        written.push(Written { sequence: *sequence, index: entry.id.index, place });
+                        let position = self.put(&Record::Entry(entry.clone()))?;
+                        written.push(Written { sequence: *sequence, index: entry.id.index, position });
                     }
                 }
                 Operation::Vote(vote) => {
@@ -122,70 +119,60 @@ impl Writer {
                 Operation::Refused(_) | Operation::Close => {}
             }
         }
-        self.note_committed(committed)?;
+        self.write_committed(committed)?;
         if Bug::SkippedVoteSync.is_on()
             && batch.iter().all(|(_, operation)| matches!(operation, Operation::Vote(_)))
         {
             return Ok(written);
         }
-        if self.synced != self.here() {
+        if self.synced != self.next_position() {
             self.sync()?;
         }
         Ok(written)
     }
 
-    /// What is to be done after a batch was acknowledged: drops segments that are purged, makes the next one ahead.
-    ///
-    /// # Errors
-    /// The disk fails; then nothing may be written any more.
+    /// Housekeeping after a batch is acknowledged: unlinks purged segments and preallocates the next one.
+    /// Returns the numbers of the unlinked segments.
     pub(crate) fn tidy(&mut self) -> io::Result<Vec<u64>> {
         let mut dropped = Vec::new();
-        // Without the checkpoint of the last segment the ones before it must stay.
+        // Earlier segments must stay until the active segment has its checkpoint.
         if self.end > SEGMENT_HEADER_BYTES {
             let purged = self.state.purged.map(|id| id.index);
             dropped = self.segments.drop_purged(purged, self.synced)?;
         }
-        if self.end > self.room / 2 {
-            self.segments.make_ahead(self.synced)?;
+        if self.end > self.capacity / 2 {
+            self.segments.preallocate(self.synced)?;
         }
         Ok(dropped)
     }
 
-    /// Writes the commit index without a sync: it survives a killed process at once, and a power cut once the kernel has
-    /// written it back. No promise depends on it.
-    ///
-    /// # Errors
-    /// The disk fails; then nothing may be written any more.
-    pub(crate) fn note_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
+    /// Writes the commit index without syncing. It survives a process kill immediately, and a power loss once
+    /// the kernel has written it back. No guarantee depends on it.
+    pub(crate) fn write_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         if committed != self.state.committed {
             self.put(&Record::Committed(committed))?;
         }
         self.flush()
     }
 
-    /// Notes, without a sync, that everything before is synced: recovery then knows what must be there.
-    ///
-    /// # Errors
-    /// The disk fails; then nothing may be written any more.
-    pub(crate) fn note_synced(&mut self) -> io::Result<()> {
-        if self.end > SEGMENT_HEADER_BYTES && self.watermark_noted != self.here() {
+    /// Writes a `Synced` record, without syncing, so that recovery knows how much of the log must be intact.
+    pub(crate) fn write_watermark(&mut self) -> io::Result<()> {
+        if self.end > SEGMENT_HEADER_BYTES && self.last_watermark_end != self.next_position() {
             self.put(&Record::Synced)?;
-            self.watermark_noted = self.here();
+            self.last_watermark_end = self.next_position();
         }
         self.flush()
     }
 
-    /// Notes in the marker that everything is synced.
-    ///
-    /// # Errors
-    /// The disk fails.
+    /// Syncs the log and records the final watermark in the marker.
     pub(crate) fn close(&mut self) -> io::Result<()> {
-        self.note_synced()?;
+        self.write_watermark()?;
         self.sync()?;
-        self.segments.note_synced(self.synced)
+        self.segments.save_watermark(self.synced)
     }
 
-    /// A node that cannot read these entries must find that out before it opens the directory.
+    /// Raises the marker's cluster version to cover `entries`, so that a build that cannot read them finds
+    /// out before it opens the directory.
     fn note_cluster_version(&mut self, entries: &[Entry]) -> io::Result<()> {
         let needed = entries.iter().map(|entry| match &entry.payload {
             Payload::Commands(bytes) => needed_version(bytes),
@@ -199,26 +186,26 @@ impl Writer {
         Ok(())
     }
 
-    /// Where the next record goes.
-    fn here(&self) -> LogPlace {
+    /// Returns the position of the next record.
+    fn next_position(&self) -> LogPlace {
         let segment = self.segments.current().map_or(0, |segment| segment.number);
         LogPlace { segment, offset: self.end }
     }
 
-    /// Adds a record; a new segment is begun when it does not fit.
+    /// Buffers a record, rolling over to a new segment if it does not fit.
     fn put(&mut self, record: &Record) -> io::Result<LogPlace> {
         if self.end == SEGMENT_HEADER_BYTES {
             self.encode(&Record::Checkpoint(self.state))?;
         }
         let length = record.length() as u64;
         let empty = self.end <= SEGMENT_HEADER_BYTES + Record::Checkpoint(self.state).length() as u64;
-        if self.end + length + END_BYTES > self.room {
+        if self.end + length + END_BYTES > self.capacity {
             if !empty {
                 self.roll()?;
             }
             self.enlarge(length)?;
         }
-        let place = self.here();
+        let position = self.next_position();
         self.encode(record)?;
         match record {
             Record::Entry(entry) => {
@@ -236,7 +223,7 @@ impl Writer {
         if self.buffer.len() >= WRITE_BYTES {
             self.flush()?;
         }
-        Ok(place)
+        Ok(position)
     }
 
     fn encode(&mut self, record: &Record) -> io::Result<()> {
@@ -247,24 +234,24 @@ impl Writer {
         Ok(())
     }
 
-    /// Makes the segment large enough for a record that no segment of the nominal size holds.
+    /// Grows the segment to fit a record that is too large for the nominal size.
     fn enlarge(&mut self, record_bytes: u64) -> io::Result<()> {
         let needed = self.end + record_bytes + END_BYTES;
-        if let Some(segment) = self.segments.current().filter(|_| needed > self.room) {
+        if let Some(segment) = self.segments.current().filter(|_| needed > self.capacity) {
             segment.file.allocate(needed + SLACK_BYTES)?;
-            self.room = needed + SLACK_BYTES;
+            self.capacity = needed + SLACK_BYTES;
         }
         Ok(())
     }
 
-    /// Ends the segment, synced, and goes on in the next.
+    /// Ends and syncs the active segment, then continues in the next one.
     fn roll(&mut self) -> io::Result<()> {
         self.segments.ensure_spare(self.synced)?;
         self.encode(&Record::End)?;
         self.flush()?;
         self.sync()?;
         if let Some(segment) = self.segments.current()
-            && self.room > self.end
+            && self.capacity > self.end
         {
             segment.file.set_length(self.end)?;
         }
@@ -272,10 +259,9 @@ impl Writer {
         self.encode(&Record::Checkpoint(self.state))
     }
 
-    /// Begins the next segment.
     fn next_segment(&mut self) -> io::Result<()> {
         if let Some(segment) = self.segments.start_next(self.synced)? {
-            self.room = segment.file.length()?;
+            self.capacity = segment.file.length()?;
         }
         self.end = SEGMENT_HEADER_BYTES;
         Ok(())
@@ -297,7 +283,7 @@ impl Writer {
         if let Some(segment) = self.segments.current() {
             segment.file.sync()?;
         }
-        self.synced = self.here();
+        self.synced = self.next_position();
         Ok(())
     }
 }

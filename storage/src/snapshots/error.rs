@@ -1,46 +1,46 @@
-//! What can be wrong with a directory of snapshots.
+//! Snapshot store errors.
 
 use crate::format::FORMAT;
-use crate::open_error::START_THE_VERSION;
+use crate::open_error::USE_NEWER_VERSION;
 use std::io;
 use std::path::PathBuf;
 
-/// Where an operator reads on about damage.
+/// Path of the runbook for damaged snapshots.
 pub const RUNBOOK: &str = "docs/runbooks/damaged-snapshot.md";
 
-/// Snapshots cannot be opened, read or written.
+/// An error opening, reading or writing snapshots.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// What is on disk is not what was written. Nothing was changed or deleted.
+    /// The data on disk is corrupt. Nothing was modified or deleted.
     #[error("the snapshot in {} is damaged: {reason}; nothing was changed; see {RUNBOOK} or `raft-namesrv docs damaged-snapshot`", directory.display())]
     Damaged {
-        /// Directory of the one snapshot.
+        /// The snapshot's directory.
         directory: PathBuf,
-        /// What does not fit.
+        /// The check that failed.
         reason: String,
     },
-    /// A later version wrote it. Nothing was changed or deleted.
-    #[error("the snapshot in {} has format {found}, and this version reads {FORMAT}; {START_THE_VERSION}", directory.display())]
+    /// The snapshot was written by a newer version. Nothing was modified or deleted.
+    #[error("the snapshot in {} has format {found}, and this version reads {FORMAT}; {USE_NEWER_VERSION}", directory.display())]
     Format {
-        /// Directory of the one snapshot.
+        /// The snapshot's directory.
         directory: PathBuf,
-        /// Its format.
+        /// The snapshot's format version.
         found: u8,
     },
-    /// Another process (or another store of this one) has it open.
+    /// Another process, or another store in this process, holds the lock.
     #[error("the snapshots in {} are in use by another process", directory.display())]
     Locked {
-        /// The directory.
+        /// The locked directory.
         directory: PathBuf,
     },
-    /// The operating system, or sled on top of it, refused something.
+    /// An I/O operation failed, either directly or inside sled.
     #[error("cannot {attempt} in {}: {source}", directory.display())]
     Io {
-        /// What was attempted.
+        /// The operation that failed.
         attempt: &'static str,
-        /// The directory.
+        /// The directory it operated on.
         directory: PathBuf,
-        /// Why it failed.
+        /// The underlying error.
         source: io::Error,
     },
 }

@@ -1,4 +1,4 @@
-//! Snapshots in memory, with the rules of the store on disk.
+//! An in-memory snapshot store with the same semantics as the on-disk one.
 
 use super::{
     KEPT_MAX, SnapshotMeta, SnapshotReader, SnapshotWriter, Snapshots, check_chunk_size, no_such_snapshot,
@@ -9,28 +9,28 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Keeps snapshots as long as a clone of it lives: a clone is what a restart finds.
+/// An in-memory snapshot store. Clones share their snapshots, so a clone can model a restart.
 #[derive(Debug, Clone, Default)]
 pub struct MemorySnapshots {
-    kept: Arc<Mutex<Complete>>,
+    kept: Arc<Mutex<SnapshotsByLogId>>,
 }
 
-type Complete = BTreeMap<LogId, (SnapshotMeta, Vec<Bytes>)>;
+type SnapshotsByLogId = BTreeMap<LogId, (SnapshotMeta, Vec<Bytes>)>;
 
 impl MemorySnapshots {
-    /// An empty store.
+    /// Creates an empty store.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A store of its own with the same snapshots.
+    /// Returns an independent store with the same snapshots.
     #[must_use]
     pub fn copy(&self) -> Self {
         Self { kept: Arc::new(Mutex::new(self.kept().clone())) }
     }
 
-    fn kept(&self) -> MutexGuard<'_, Complete> {
+    fn kept(&self) -> MutexGuard<'_, SnapshotsByLogId> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,5 +1,5 @@
-//! Snapshots: whole states at a log id. [`Snapshots`] is what consensus asks of them; [`SledSnapshots`] keeps
-//! them on disk, [`MemorySnapshots`] in memory for tests and simulations.
+//! Snapshots of the full state at a log id. [`Snapshots`] is the interface that consensus uses.
+//! [`SledSnapshots`] stores them on disk, and [`MemorySnapshots`] in memory for tests and simulations.
 
 mod error;
 mod memory;
@@ -15,78 +15,78 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
 
-/// Largest chunk of a snapshot, bytes (sled keeps larger values in files that it never syncs).
+/// Maximum chunk size in bytes. sled stores larger values in files that it never syncs.
 pub const CHUNK_BYTES_MAX: usize = crate::limits::SNAPSHOT_CHUNK_BYTES_MAX;
 
-/// How many complete snapshots are kept.
+/// Number of complete snapshots to retain.
 pub const KEPT_MAX: usize = 2;
 
-/// Describes a snapshot.
+/// Snapshot metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotMeta {
-    /// Last entry that the state contains.
+    /// Last entry included in the snapshot.
     pub last: LogId,
     /// The membership at that entry, encoded by the consensus crate.
     pub membership: Bytes,
     /// Hash of the state (see `RouteInfo`).
     pub state_hash: u128,
-    /// Wall clock when it was made, milliseconds since 1970. Display only.
+    /// Creation time in milliseconds since the Unix epoch. For display only.
     pub unix_ms: u64,
 }
 
-/// Keeps the last two snapshots. *Newest* means the highest log id; a second snapshot of the same log id takes
-/// the place of the first.
+/// A store that retains the two newest snapshots, ordered by log id. A new snapshot with the same log id
+/// replaces the existing one.
 ///
-/// All calls but `latest`, `all` and `open` may read or write the disk: make them where blocking is allowed.
+/// All calls except `latest`, `all` and `open` may block on disk I/O.
 pub trait Snapshots: Send + Sync + 'static {
-    /// The newest complete snapshot.
+    /// Returns the newest complete snapshot.
     fn latest(&self) -> Option<SnapshotMeta>;
 
-    /// All complete snapshots, oldest first (two at most).
+    /// Returns all complete snapshots (at most two), oldest first.
     fn all(&self) -> Vec<SnapshotMeta>;
 
-    /// Begins a new snapshot. Nothing of it counts before [`SnapshotWriter::commit`] has returned.
+    /// Starts a new snapshot. It has no effect until [`SnapshotWriter::commit`] returns.
     ///
     /// # Errors
-    /// The store cannot be written.
+    /// Fails if the store cannot be written.
     fn begin(&self, meta: SnapshotMeta) -> io::Result<Box<dyn SnapshotWriter>>;
 
-    /// A reader of a complete snapshot. While it lives, newer snapshots do not take away what it reads: a transfer to a
-    /// node behind a slow link may last longer than two snapshots are kept.
+    /// Opens a complete snapshot. The reader pins it, because a transfer over a slow link may outlast two
+    /// newer snapshots.
     ///
     /// # Errors
-    /// No such snapshot (`NotFound`: newer ones may have taken its place).
+    /// Returns `NotFound` if there is no such snapshot, for example because newer ones replaced it.
     fn open(&self, last: LogId) -> io::Result<Arc<dyn SnapshotReader>>;
 }
 
-/// A complete snapshot that is being read.
+/// Reads a complete snapshot.
 pub trait SnapshotReader: Send + Sync {
-    /// Chunk `number`, from 0; `None` after the last.
+    /// Returns chunk `number`, counting from 0, or `None` past the last chunk.
     ///
     /// # Errors
-    /// The chunk is damaged (`InvalidData`), or the disk cannot be read.
+    /// Returns `InvalidData` if the chunk is corrupt, or any other I/O error.
     fn chunk(&self, number: u32) -> io::Result<Option<Bytes>>;
 }
 
-/// A snapshot that is being written. Dropping it without `commit` leaves nothing behind that counts.
+/// Writes a snapshot. Dropping it without calling `commit` discards the snapshot.
 pub trait SnapshotWriter: Send {
-    /// Adds a chunk of at most [`CHUNK_BYTES_MAX`].
+    /// Appends a chunk of at most [`CHUNK_BYTES_MAX`] bytes.
     ///
     /// # Errors
-    /// The chunk is too large, or the store cannot be written.
+    /// Fails if the chunk is too large or the store cannot be written.
     fn chunk(&mut self, bytes: &[u8]) -> io::Result<()>;
 
-    /// The snapshot is of this cluster version: call it before the commit. A store that keeps a marker notes it.
+    /// Sets the cluster version that the snapshot requires. Call it before `commit`. A store with a marker
+    /// file records the version there.
     fn of_version(&mut self, _version: ClusterVersion) {}
 
-    /// Makes the snapshot durable; drops all but the newest two.
+    /// Makes the snapshot durable and drops all but the newest two.
     ///
     /// # Errors
-    /// The store cannot be written or synced; then the snapshot does not count.
+    /// Fails if the store cannot be written or synced, in which case the snapshot is not committed.
     fn commit(self: Box<Self>) -> io::Result<()>;
 }
 
-/// Refuses a chunk that is too large.
 fn check_chunk_size(bytes: &[u8]) -> io::Result<()> {
     if bytes.len() > CHUNK_BYTES_MAX {
         let message = format!("a snapshot chunk has {} bytes; the limit is {CHUNK_BYTES_MAX}", bytes.len());
@@ -95,7 +95,6 @@ fn check_chunk_size(bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// That snapshot is not here.
 fn no_such_snapshot(last: LogId) -> io::Error {
     io::Error::new(io::ErrorKind::NotFound, format!("there is no snapshot at log id {last}"))
 }

@@ -1,4 +1,5 @@
-//! A data directory that is not whole, not this node's, or of another time is refused, untouched, with what to do.
+//! A data directory that is incomplete, belongs to another node, or mixes old and new files is rejected with
+//! advice, and left unmodified.
 
 use bytes::Bytes;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,7 @@ fn append(opened: &Opened, count: u64) {
     }
 }
 
-/// A directory with a log of some segments.
+/// A directory whose log has several segments.
 fn directory() -> MemoryFiles {
     let files = MemoryFiles::new();
     append(&open(&files).unwrap(), 20);
@@ -43,8 +44,8 @@ fn segment(number: u64) -> PathBuf {
     format!("/data/log/{number:020}.log").into()
 }
 
-/// It is refused, and the reason says all of this.
-fn refused(files: &MemoryFiles, words: &[&str]) {
+/// Asserts that opening fails with a one-line error containing all of `words`, and modifies nothing.
+fn assert_refused(files: &MemoryFiles, words: &[&str]) {
     let names = (files.list(Path::new("/data")).unwrap(), files.list(Path::new("/data/log")).unwrap());
     let marker = files.bytes(&marker_path());
     let error = open(files).unwrap_err().to_string();
@@ -74,27 +75,27 @@ fn a_directory_keeps_its_identity() {
 }
 
 #[test]
-fn a_missing_or_emptied_or_damaged_marker() {
+fn missing_empty_or_corrupt_marker_is_rejected() {
     let files = directory();
-    let whole = files.bytes(&marker_path()).unwrap();
+    let intact = files.bytes(&marker_path()).unwrap();
     files.remove(&marker_path()).unwrap();
-    refused(&files, &["/data", "no marker file", "members replace"]);
+    assert_refused(&files, &["/data", "no marker file", "members replace"]);
     files.put(&marker_path(), Vec::new());
-    refused(&files, &["empty or damaged", "members replace"]);
-    for at in 0..whole.len() {
-        let mut damaged = whole.clone();
+    assert_refused(&files, &["empty or damaged", "members replace"]);
+    for at in 0..intact.len() {
+        let mut damaged = intact.clone();
         damaged[at] ^= 1;
         files.put(&marker_path(), damaged);
-        refused(&files, &["empty or damaged"]);
-        files.put(&marker_path(), whole[..at].to_vec());
-        refused(&files, &["empty or damaged"]);
+        assert_refused(&files, &["empty or damaged"]);
+        files.put(&marker_path(), intact[..at].to_vec());
+        assert_refused(&files, &["empty or damaged"]);
     }
-    files.put(&marker_path(), whole);
+    files.put(&marker_path(), intact);
     open(&files).unwrap();
 }
 
 #[test]
-fn a_marker_of_a_later_format() {
+fn newer_marker_format_is_rejected() {
     let files = directory();
     let mut bytes = files.bytes(&marker_path()).unwrap();
     let body = bytes.len() - 8;
@@ -102,16 +103,16 @@ fn a_marker_of_a_later_format() {
     let checksum = twox_hash::XxHash3_64::oneshot(&bytes[..body]);
     bytes[body..].copy_from_slice(&checksum.to_le_bytes());
     files.put(&marker_path(), bytes);
-    refused(&files, &["format 3", "this version reads 2", "start the version"]);
+    assert_refused(&files, &["format 3", "this version reads 2", "start the version"]);
 }
 
 fn check_version(files: &MemoryFiles, known: u8) -> Result<(), String> {
     Directory::check_version(Path::new("/data"), files, ClusterVersion(known)).map_err(|e| e.to_string())
 }
 
-/// Its checksums hold, so it is no torn tail, which would be cut off.
+/// The record's checksums are valid, so it must not be truncated as a torn tail.
 #[test]
-fn a_record_of_an_unknown_kind_at_the_end_of_the_log() {
+fn unknown_record_kind_at_the_tail_is_rejected() {
     let files = MemoryFiles::new();
     let opened = open(&files).unwrap();
     append(&opened, 2);
@@ -128,11 +129,14 @@ fn a_record_of_an_unknown_kind_at_the_end_of_the_log() {
     bytes[at + 56..at + 64].copy_from_slice(&checksum.to_le_bytes());
     files.put(&path, bytes);
     let offset = format!("the record at offset {at} of");
-    refused(&files, &[&offset, "a kind that this version does not know", "start the version that wrote it"]);
+    assert_refused(
+        &files,
+        &[&offset, "a kind that this version does not know", "start the version that wrote it"],
+    );
 }
 
 #[test]
-fn a_segment_of_a_later_format() {
+fn newer_segment_format_is_rejected() {
     let files = directory();
     let path = segment(2);
     let mut bytes = files.bytes(&path).unwrap();
@@ -140,13 +144,13 @@ fn a_segment_of_a_later_format() {
     let checksum = twox_hash::XxHash3_64::oneshot(&bytes[..56]);
     bytes[56..64].copy_from_slice(&checksum.to_le_bytes());
     files.put(&path, bytes);
-    refused(&files, &["log segment 2: it has format 2", "start the version that wrote it"]);
+    assert_refused(&files, &["log segment 2: it has format 2", "start the version that wrote it"]);
 }
 
-/// It is noted before the entry is written: so an older build, which looks at the marker first, meets no entry that it
-/// does not know.
+/// The version is recorded before the entry is written. An older build checks the marker first, so it never
+/// encounters an entry that it cannot read.
 #[test]
-fn the_marker_has_the_cluster_version_that_the_entries_need() {
+fn marker_records_the_required_cluster_version() {
     let files = MemoryFiles::new();
     let opened = open(&files).unwrap();
     let write = |index, version| {
@@ -155,8 +159,8 @@ fn the_marker_has_the_cluster_version_that_the_entries_need() {
         opened.log.append(vec![entry], Box::new(|result| result.unwrap()));
     };
     write(0, 1);
-    let of_the_first = files.bytes(&marker_path()).unwrap();
-    assert_eq!(of_the_first[8..12], [2, 0, 0, 0], "as if it knew no version");
+    let first_version = files.bytes(&marker_path()).unwrap();
+    assert_eq!(first_version[8..12], [2, 0, 0, 0], "the first version is stored as 0");
     assert_eq!(check_version(&files, 1), Ok(()));
     write(1, 3);
     write(2, 2);
@@ -165,8 +169,8 @@ fn the_marker_has_the_cluster_version_that_the_entries_need() {
     opened.directory.marker().note_cluster_version(ClusterVersion(2)).unwrap();
     drop(opened);
     assert_eq!(check_version(&files, 3), Ok(()));
-    let refused = "data directory /data is refused: its file marker says that the cluster has version 3, and this build \
-                   knows 2; run a build of raft-namesrv that knows version 3, or a later one";
+    let refused = "data directory /data is refused: according to its marker file, the cluster has version 3, and this \
+        build knows 2; run a build of raft-namesrv that knows version 3, or a later one";
     assert_eq!(check_version(&files, 2).unwrap_err(), refused);
     assert_eq!(check_version(&MemoryFiles::new(), 1), Ok(()), "a new directory");
     let opened = open(&files).unwrap();
@@ -175,7 +179,7 @@ fn the_marker_has_the_cluster_version_that_the_entries_need() {
 }
 
 #[test]
-fn a_directory_of_another_node_is_refused_once_it_belongs_to_a_cluster() {
+fn wrong_node_id_is_rejected_once_the_cluster_id_is_set() {
     let files = directory();
     assert_eq!(open_as(&files, 2).unwrap().directory.marker().get().node_id, 2);
     open(&files).unwrap().directory.marker().set_cluster_id(7).unwrap();
@@ -188,7 +192,7 @@ fn a_directory_of_another_node_is_refused_once_it_belongs_to_a_cluster() {
 }
 
 #[test]
-fn segments_that_are_missing() {
+fn missing_segments_are_detected() {
     let files = directory();
     let names = files.list(Path::new("/data/log")).unwrap();
     let last = names.len() as u64;
@@ -198,22 +202,25 @@ fn segments_that_are_missing() {
         let error = open(&files).unwrap_err().to_string();
         assert!(error.contains("docs/runbooks/"), "{error}");
     }
-    // The oldest: the message names the file, and does not speak of damage in the next one.
+    // If the oldest segment is missing, the error names that file instead of blaming the next one.
     let oldest = files.copy();
     oldest.remove(&segment(1)).unwrap();
-    refused(&oldest, &["log segment /data/log/00000000000000000001.log is missing", "data-directory.md"]);
+    assert_refused(
+        &oldest,
+        &["log segment /data/log/00000000000000000001.log is missing", "data-directory.md"],
+    );
     for number in 1..last {
         oldest.remove(&segment(number)).ok();
     }
-    refused(&oldest, &[&format!("{:020}.log is missing", last - 1), "data-directory.md"]);
+    assert_refused(&oldest, &[&format!("{:020}.log is missing", last - 1), "data-directory.md"]);
     for number in 1..=last {
         files.remove(&segment(number)).unwrap();
     }
-    refused(&files, &["missing", "data-directory.md"]);
+    assert_refused(&files, &["missing", "data-directory.md"]);
 }
 
 #[test]
-fn segments_that_were_copied_back() {
+fn files_restored_from_an_old_copy_are_detected() {
     let files = directory();
     let old = files.copy();
     let opened = open(&files).unwrap();
@@ -221,32 +228,33 @@ fn segments_that_were_copied_back() {
     opened.log.purge(LogId { term: 1, index: 30 }, Box::new(|result| result.unwrap()));
     drop(opened);
 
-    // Segments that were purged are back.
+    // A purged segment reappears.
     let back = files.copy();
     back.put(&segment(1), old.bytes(&segment(1)).unwrap());
-    refused(&back, &["older than its marker", "segment 1"]);
+    assert_refused(&back, &["older than its marker", "segment 1"]);
 
-    // An old marker beside a newer log.
+    // An old marker with a newer log.
     let back = files.copy();
     back.put(&marker_path(), old.bytes(&marker_path()).unwrap());
-    refused(&back, &["newer than its marker"]);
+    assert_refused(&back, &["newer than its marker"]);
 
-    // An old log beside a newer marker.
+    // An old log with a newer marker.
     old.put(&marker_path(), files.bytes(&marker_path()).unwrap());
-    refused(&old, &["marker"]);
+    assert_refused(&old, &["marker"]);
 }
 
 #[test]
-fn a_segment_of_another_directory() {
-    let (files, other) = (directory(), directory());
+fn foreign_or_renamed_segment_is_rejected() {
+    let files = directory();
+    let other = directory();
     files.put(&segment(2), other.bytes(&segment(2)).unwrap());
-    refused(&files, &["belongs to another data directory"]);
+    assert_refused(&files, &["belongs to another data directory"]);
     files.put(&segment(2), files.bytes(&segment(1)).unwrap());
-    refused(&files, &["segment 1 under another name"]);
+    assert_refused(&files, &["segment 1 under another name"]);
 }
 
 #[test]
-fn leftovers_of_an_interrupted_start_are_no_obstacle() {
+fn leftovers_of_an_interrupted_startup_are_tolerated() {
     let files = MemoryFiles::new();
     files.create_dir(Path::new("/data")).unwrap();
     files.put(Path::new("/data/marker.new"), vec![1, 2, 3]);
@@ -267,17 +275,17 @@ fn a_marker_round_trips() {
 }
 
 #[test]
-fn every_start_is_counted_before_the_directory_is_used() {
+fn boot_count_is_persisted_on_open() {
     let files = MemoryFiles::new();
     for start in 1..=3 {
         assert_eq!(open(&files).unwrap().directory.marker().get().starts, start);
         let marker = Marker::decode(&files.bytes(&marker_path()).unwrap()).unwrap();
-        assert_eq!(marker.starts, start, "on the disk");
+        assert_eq!(marker.starts, start, "the count is persisted");
     }
 }
 
 #[test]
-fn what_other_nodes_saw_and_that_the_directory_is_outdated_is_kept() {
+fn peer_boots_and_fencing_survive_reopening() {
     let files = directory();
     let marker = Arc::clone(open(&files).unwrap().directory.marker());
     let seen = |node_id, number| SeenStart { node_id, directory_id: 7, number, process: 8 };
@@ -294,13 +302,13 @@ fn what_other_nodes_saw_and_that_the_directory_is_outdated_is_kept() {
     marker.set_outdated(outdated(Outdated::OlderCopy, 9)).unwrap();
     drop(marker);
     let marker = open(&files).unwrap().directory.marker().get();
-    assert_eq!(marker.outdated, Some(outdated(Outdated::RunsTwice, 8)), "the first reason");
+    assert_eq!(marker.outdated, Some(outdated(Outdated::RunsTwice, 8)), "the first reason is kept");
     assert_eq!((marker.seen_starts.len(), marker.seen_starts.last()), (63, Some(&seen(70, 1))));
 }
 
 #[test]
-fn a_marker_of_the_format_before_is_read_and_written_as_the_current_one() {
-    // As a node of that format left it.
+fn format_1_marker_is_read_and_upgraded() {
+    // A marker written in format 1.
     let old = [
         &b"rnsmark\n\x01\0\0\0\x01\x01\xfe"[..],
         &[

@@ -1,4 +1,5 @@
-//! The log through its trait: order, reopening after each kind of operation, reads beside truncation and purge.
+//! Tests of the `Log` trait: ordering, reopening after each kind of operation, and reads concurrent with
+//! truncation and purge.
 
 use bytes::Bytes;
 use std::path::Path;
@@ -45,7 +46,7 @@ fn entries(term: u64, range: std::ops::Range<u64>) -> Vec<Entry> {
     range.map(|index| entry(term, index)).collect()
 }
 
-/// Calls, and waits until it is durable.
+/// Makes a call and waits for its callback.
 fn wait(call: impl FnOnce(storage::log::Done)) -> std::io::Result<()> {
     let (sender, receiver) = mpsc::channel();
     call(Box::new(move |result| sender.send(result).unwrap()));
@@ -66,7 +67,7 @@ fn a_new_log_is_empty() {
 }
 
 #[test]
-fn everything_is_there_after_reopening_with_and_without_a_close() {
+fn state_survives_reopening_with_or_without_close() {
     type Step = (&'static str, fn(&dyn Log));
     let steps: [Step; 9] = [
         ("vote", |log| {
@@ -111,7 +112,7 @@ fn everything_is_there_after_reopening_with_and_without_a_close() {
 }
 
 #[test]
-fn the_ends_are_those_that_raft_expects() {
+fn bounds_follow_raft_semantics() {
     let log = open(&MemoryFiles::new()).log;
     append(&*log, entries(2, 5..10));
     assert_eq!(log.state().last, Some(id(2, 9)));
@@ -119,7 +120,7 @@ fn the_ends_are_those_that_raft_expects() {
     assert_eq!(log.state().last, Some(id(2, 9)), "a truncation past the end changes nothing");
     wait(|done| log.purge(id(2, 6), done)).unwrap();
     wait(|done| log.purge(id(2, 5), done)).unwrap();
-    assert_eq!(log.state().purged, Some(id(2, 6)), "a purge never goes back");
+    assert_eq!(log.state().purged, Some(id(2, 6)), "the purge point never moves backward");
     wait(|done| log.truncate_after(None, done)).unwrap();
     assert_eq!((log.state().purged, log.state().last), (Some(id(2, 6)), Some(id(2, 6))));
     assert_eq!(log.state().bytes, 0);
@@ -131,7 +132,7 @@ fn the_ends_are_those_that_raft_expects() {
 }
 
 #[test]
-fn what_would_leave_a_hole_is_refused_in_its_turn_and_changes_nothing() {
+fn invalid_operations_fail_without_changing_the_log() {
     let log = open(&MemoryFiles::new()).log;
     append(&*log, entries(1, 0..5));
     let before = log.state();
@@ -161,7 +162,7 @@ fn a_read_is_limited_by_bytes_but_never_empty() {
 }
 
 #[test]
-fn callbacks_come_in_order_and_entries_are_readable_before() {
+fn callbacks_run_in_order_and_entries_are_readable_immediately() {
     let dir = tempfile::tempdir().unwrap();
     let log = open_on_disk(dir.path()).unwrap().log;
     let called = Arc::new(Mutex::new(Vec::new()));
@@ -184,7 +185,7 @@ fn callbacks_come_in_order_and_entries_are_readable_before() {
 }
 
 #[test]
-fn readers_beside_truncate_and_purge_see_whole_states() {
+fn reads_are_consistent_during_truncate_and_purge() {
     let dir = tempfile::tempdir().unwrap();
     let log = open_on_disk(dir.path()).unwrap().log;
     append(&*log, entries(1, 0..100));
@@ -219,7 +220,7 @@ fn readers_beside_truncate_and_purge_see_whole_states() {
 }
 
 #[test]
-fn an_entry_of_16_mib_and_more() {
+fn entries_over_16_mib_round_trip() {
     let files = MemoryFiles::new();
     let big = |index: u64| Entry {
         id: id(1, index),
@@ -236,7 +237,7 @@ fn an_entry_of_16_mib_and_more() {
 }
 
 #[test]
-fn purged_segments_are_unlinked_and_readers_go_on() {
+fn purged_segments_are_unlinked_and_the_rest_stays_readable() {
     let files = MemoryFiles::new();
     let opened = open(&files);
     append(&*opened.log, entries(1, 0..200));
@@ -270,7 +271,7 @@ fn after_a_failed_write_or_sync_every_later_write_fails() {
 }
 
 #[test]
-fn a_stepped_log_leaves_writes_waiting_and_times_them() {
+fn stepped_log_holds_writes_and_reports_their_wait() {
     let files = MemoryFiles::new();
     let log = open_in(&files, WriterMode::Stepped).unwrap().log;
     assert_eq!(log.oldest_wait(), None);

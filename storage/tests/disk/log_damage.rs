@@ -1,4 +1,5 @@
-//! Damage at every place of a log: refused with nothing changed, or truncated where no write was acknowledged.
+//! Corrupts a log at every offset. It must either be rejected unmodified, or be truncated only where no write
+//! was acknowledged.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -26,7 +27,7 @@ fn entry(index: u64) -> Entry {
     Entry { id: LogId { term: 1, index }, payload: Payload::Commands(Bytes::from(bytes)) }
 }
 
-/// A log of several segments, each entry synced by itself.
+/// A log of several segments, with each entry synced separately.
 fn log(closed: bool) -> MemoryFiles {
     log_with(closed, 1024)
 }
@@ -58,8 +59,8 @@ fn contents(files: &MemoryFiles) -> Vec<(PathBuf, Vec<u8>)> {
     paths.into_iter().map(|path| (path.clone(), files.bytes(&path).unwrap())).collect()
 }
 
-/// Opens a damaged log. Gives how many entries it has, or `None` if it is refused.
-fn look(files: &MemoryFiles, what: &str) -> Option<u64> {
+/// Opens and verifies a corrupted log. Returns its number of entries, or `None` if it is rejected.
+fn open_and_verify(files: &MemoryFiles, what: &str) -> Option<u64> {
     let before = contents(files);
     match open(files) {
         Ok(opened) => {
@@ -79,16 +80,16 @@ fn look(files: &MemoryFiles, what: &str) -> Option<u64> {
         Err(e) => {
             assert!(matches!(e, OpenError::Damaged { .. } | OpenError::Refused { .. }), "{what}: {e}");
             assert!(e.to_string().contains("docs/runbooks/"), "{e}");
-            assert_eq!(contents(files), before, "{what}: changed though refused");
+            assert_eq!(contents(files), before, "{what}: a failed open modified files");
             None
         }
     }
 }
 
-/// Damages each place of each segment in three ways.
+/// Corrupts each segment throughout, in three ways: a bit flip, a run of zeros, and truncation.
 fn damage_everywhere(closed: bool, segment_bytes: u64) {
     let intact = log_with(closed, segment_bytes);
-    assert_eq!(look(&intact.copy(), "intact"), Some(LAST));
+    assert_eq!(open_and_verify(&intact.copy(), "intact"), Some(LAST));
     let (mut refused, mut shorter) = (0, 0);
     for path in segments(&intact) {
         let bytes = intact.bytes(&path).unwrap();
@@ -106,11 +107,11 @@ fn damage_everywhere(closed: bool, segment_bytes: u64) {
                 let files = intact.copy();
                 files.put(&path, damaged);
                 let what = format!("{way} at {at} of {}, closed {closed}", path.display());
-                match look(&files, &what) {
+                match open_and_verify(&files, &what) {
                     None => refused += 1,
                     Some(count) => {
                         assert!(way != "cut", "{what}");
-                        // Only the last group, before its "synced" record, may be taken for a torn tail.
+                        // Only the last batch, before its `Synced` record, may be mistaken for a torn tail.
                         assert!(count >= LAST - u64::from(!closed), "{count} entries left: {what}");
                         shorter += usize::from(count < LAST);
                     }
@@ -122,18 +123,18 @@ fn damage_everywhere(closed: bool, segment_bytes: u64) {
 }
 
 #[test]
-fn damage_anywhere_in_a_log_whose_process_was_killed() {
+fn corruption_after_a_kill_is_detected() {
     damage_everywhere(false, 1024);
 }
 
 #[test]
-fn damage_anywhere_in_a_log_that_was_closed() {
+fn corruption_after_a_clean_close_is_detected() {
     damage_everywhere(true, 1024);
 }
 
-/// Here only the records of one segment say what was synced; the marker knows less.
+/// With a single large segment, only its records carry the synced watermark. The marker lags behind.
 #[test]
-fn damage_anywhere_in_a_segment_of_many_groups() {
+fn corruption_in_a_segment_with_many_batches_is_detected() {
     damage_everywhere(false, 12 << 10);
 }
 
@@ -158,7 +159,11 @@ fn a_torn_tail_is_copied_truncated_and_reported_until_it_is_forgotten() {
     drop(opened);
 
     let opened = open(&files).unwrap();
-    assert_eq!(opened.truncated_tail.as_ref(), Some(&cut), "not reported to all yet");
+    assert_eq!(
+        opened.truncated_tail.as_ref(),
+        Some(&cut),
+        "the truncation is reported until it is forgotten"
+    );
     opened.directory.marker().forget_truncated_tail().unwrap();
     drop(opened);
     let opened = open(&files).unwrap();
@@ -167,7 +172,7 @@ fn a_torn_tail_is_copied_truncated_and_reported_until_it_is_forgotten() {
 }
 
 #[test]
-fn a_damaged_entry_on_disk_is_not_read() {
+fn reading_a_corrupt_entry_fails() {
     let files = log(true);
     let opened = open(&files).unwrap();
     let path = segments(&files).remove(0);
@@ -183,9 +188,9 @@ fn a_damaged_entry_on_disk_is_not_read() {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Whatever is written over it, a log gives what was in it, from the beginning, or is refused.
+    /// After any overwrite, the log either returns a prefix of its entries or is rejected.
     #[test]
-    fn any_damage(closed: bool, file: prop::sample::Index, at: prop::sample::Index, from: prop::sample::Index,
+    fn arbitrary_corruption_yields_a_prefix_or_an_error(closed: bool, file: prop::sample::Index, at: prop::sample::Index, from: prop::sample::Index,
                   junk in prop::collection::vec(any::<u8>(), 0..400), copied in 0..600_usize) {
         let files = log(closed);
         let paths = segments(&files);
@@ -196,6 +201,6 @@ proptest! {
         let at = at.index(bytes.len());
         bytes.splice(at..(at + new.len()).min(bytes.len()), new);
         files.put(path, bytes);
-        look(&files, "junk or zeros");
+        open_and_verify(&files, "junk or zeros");
     }
 }

@@ -1,5 +1,5 @@
-//! The power goes at every operation of random histories: what was acknowledged is there, and what is there is a
-//! state that the log once had.
+//! Cuts the power at every operation of random histories. The log must recover to a state that it once had,
+//! and that state must include every acknowledged write.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -12,10 +12,10 @@ use storage::log::{Done, Entry, Log, LogOptions, Payload, WriterMode};
 use storage::runtime::Runtime;
 use storage::{LogId, Vote};
 
-/// Salts and ids that are the same in each run.
-struct Fixed(AtomicUsize);
+/// A runtime with deterministic salts and ids.
+struct FixedRuntime(AtomicUsize);
 
-impl Runtime for Fixed {
+impl Runtime for FixedRuntime {
     fn unix_ms(&self) -> u64 {
         0
     }
@@ -27,7 +27,7 @@ impl Runtime for Fixed {
 
 fn open(files: &MemoryFiles) -> Result<Opened, OpenError> {
     let options = LogOptions { segment_bytes: 1024, cache_bytes: 400, writer: WriterMode::Stepped };
-    let runtime = Arc::new(Fixed(AtomicUsize::new(files.operations() as usize)));
+    let runtime = Arc::new(FixedRuntime(AtomicUsize::new(files.operations() as usize)));
     Directory::open(Path::new("/data"), 1, Arc::new(files.clone()), runtime, options)
 }
 
@@ -39,9 +39,9 @@ enum Action {
     },
     Vote,
     Committed,
-    /// Removes so many entries from the end.
+    /// Removes this many entries from the end.
     Truncate(u64),
-    /// Removes so many entries from the beginning; may go past the end.
+    /// Removes this many entries from the start, possibly going past the end.
     Purge(u64),
     Step,
     Reopen,
@@ -61,7 +61,7 @@ fn actions() -> impl Strategy<Value = Vec<Action>> {
     prop::collection::vec(action, 1..30)
 }
 
-/// What the log should hold.
+/// The expected contents of the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Model {
     vote: Option<Vote>,
@@ -94,7 +94,7 @@ fn payload(entry: &Entry) -> &[u8] {
     }
 }
 
-/// A run of a history: the states that the log went through, and the last one that was acknowledged.
+/// One run of a history: every state that the log went through, and the index of the last acknowledged one.
 struct Run {
     states: Vec<Model>,
     acknowledged: Arc<AtomicUsize>,
@@ -109,9 +109,10 @@ impl Run {
         self.states.last().unwrap().clone()
     }
 
-    /// The callback of a call after which the log is in the last state.
+    /// Returns a callback that marks the current state as acknowledged.
     fn done(&self) -> Done {
-        let (acknowledged, state) = (Arc::clone(&self.acknowledged), self.states.len() - 1);
+        let acknowledged = Arc::clone(&self.acknowledged);
+        let state = self.states.len() - 1;
         Box::new(move |result| {
             if result.is_ok() {
                 let before = acknowledged.swap(state, Ordering::Relaxed);
@@ -120,7 +121,7 @@ impl Run {
         })
     }
 
-    /// Does what it can until the power goes.
+    /// Performs the actions until the power fails.
     fn play(&mut self, files: &MemoryFiles, actions: &[Action]) -> Result<(), TestCaseError> {
         let Ok(mut opened) = open(files) else { return Ok(()) };
         for (term, action) in (1..).zip(actions) {
@@ -128,7 +129,7 @@ impl Run {
                 drop(opened);
                 let Ok(again) = open(files) else { return Ok(()) };
                 opened = again;
-                // After a failed write this may be an earlier state than the last.
+                // After a failed write, this may be an earlier state than the last.
                 let found = Model::of(&*opened.log);
                 self.check(&found)?;
                 self.states.push(found);
@@ -203,12 +204,12 @@ impl Run {
     }
 }
 
-/// Opens after a crash; the power goes again while it opens, at some operation.
+/// Opens the log after a crash, with a second power cut during recovery.
 fn reopen_twice(files: &MemoryFiles, seed: u64) -> Result<Opened, TestCaseError> {
     files.fail_at(files.operations() + 1 + seed % 13, Fault::PowerOff);
     drop(open(files));
     files.power_cut(seed ^ 0xabcd);
-    open(files).map_err(|e| TestCaseError::fail(format!("does not open: {e}")))
+    open(files).map_err(|e| TestCaseError::fail(format!("failed to open: {e}")))
 }
 
 fn survives(actions: &[Action], at: u64, seed: u64, kill: bool) -> Result<(), TestCaseError> {
@@ -225,7 +226,7 @@ fn survives(actions: &[Action], at: u64, seed: u64, kill: bool) -> Result<(), Te
     let found = Model::of(&*opened.log);
     run.check(&found)?;
 
-    // And the log goes on from there, and keeps that too.
+    // The recovered log must accept new writes and keep them through another power cut.
     let mut more = Run { states: vec![found], acknowledged: Arc::default() };
     more.act(&*opened.log, 1000, &Action::Append { count: 3, bytes: 100 });
     more.act(&*opened.log, 1001, &Action::Vote);
@@ -233,7 +234,7 @@ fn survives(actions: &[Action], at: u64, seed: u64, kill: bool) -> Result<(), Te
     prop_assert_eq!(more.acknowledged.load(Ordering::Relaxed), 4);
     files.power_cut(seed.rotate_left(31));
     drop(opened);
-    let opened = open(&files).map_err(|e| TestCaseError::fail(format!("does not open again: {e}")))?;
+    let opened = open(&files).map_err(|e| TestCaseError::fail(format!("failed to reopen: {e}")))?;
     more.check(&Model::of(&*opened.log))
 }
 
@@ -241,7 +242,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, max_shrink_iters: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_was_acknowledged_survives_a_power_cut_at_every_operation(actions in actions(), seed: u64) {
+    fn acknowledged_writes_survive_a_power_cut_at_any_operation(actions in actions(), seed: u64) {
         let files = MemoryFiles::new();
         Run::new().play(&files, &actions)?;
         for at in 1..=files.operations() + 1 {
@@ -251,7 +252,7 @@ proptest! {
     }
 
     #[test]
-    fn what_was_written_survives_a_kill_at_every_operation(actions in actions(), seed: u64) {
+    fn acknowledged_writes_survive_a_kill_at_any_operation(actions in actions(), seed: u64) {
         let files = MemoryFiles::new();
         Run::new().play(&files, &actions)?;
         for at in 1..=files.operations() + 1 {
@@ -266,7 +267,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_full_disk_or_a_failing_one_loses_nothing(actions in actions(), at in 1..200_u64, full: bool) {
+    fn full_or_failing_disk_loses_no_acknowledged_write(actions in actions(), at in 1..200_u64, full: bool) {
         let files = MemoryFiles::new();
         if full {
             files.set_capacity(Some(at * 64));
@@ -277,7 +278,7 @@ proptest! {
         run.play(&files, &actions)?;
         files.set_capacity(None);
         files.power_cut(at);
-        let opened = open(&files).map_err(|e| TestCaseError::fail(format!("does not open: {e}")))?;
+        let opened = open(&files).map_err(|e| TestCaseError::fail(format!("failed to open: {e}")))?;
         run.check(&Model::of(&*opened.log))?;
     }
 }

@@ -1,4 +1,4 @@
-//! The state behind [`super::MemoryFiles`]: names, files and faults.
+//! The state behind [`super::MemoryFiles`]: directory entries, inodes and injected faults.
 
 use super::inode::{Inode, coin};
 use crate::split_mix::SplitMix;
@@ -6,38 +6,38 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What happens at an operation that was chosen to fail.
+/// A fault to inject into an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// That operation fails with this error; a write may have happened in part. Later ones work.
+    /// The operation fails with this error, possibly after a partial write. Later operations succeed.
     Error(io::ErrorKind),
-    /// That operation and all after it fail, until [`super::MemoryFiles::power_cut`].
+    /// The operation and all later ones fail, until [`super::MemoryFiles::power_cut`] is called.
     PowerOff,
 }
 
-/// A disk with one file system.
+/// A simulated disk with a single file system.
 #[derive(Default)]
 pub(super) struct Disk {
-    /// Names as a process sees them.
+    /// Directory entries as seen by a process.
     pub(super) names: BTreeMap<PathBuf, usize>,
     pub(super) dirs: BTreeSet<PathBuf>,
-    /// Names that survive.
+    /// Directory entries that survive a power loss.
     pub(super) durable: BTreeMap<PathBuf, usize>,
     pub(super) durable_dirs: BTreeSet<PathBuf>,
-    /// Changes of names that are not synced, in order.
+    /// Unsynced directory changes, in order.
     pub(super) pending: Vec<NameChange>,
     pub(super) inodes: Vec<Inode>,
     pub(super) locks: BTreeSet<PathBuf>,
-    /// Counts operations that change anything.
+    /// Number of mutating operations so far.
     pub(super) operations: u64,
     pub(super) faults: BTreeMap<u64, Fault>,
     pub(super) off: bool,
-    /// Raised at each power cut: handles of before are dead.
+    /// Incremented on every restart to invalidate older handles.
     pub(super) boot: u64,
     pub(super) capacity: Option<u64>,
 }
 
-/// A change of names that is not synced.
+/// An unsynced change to a directory.
 #[derive(Clone)]
 pub(super) enum NameChange {
     Dir(PathBuf),
@@ -64,7 +64,7 @@ impl Disk {
         }
     }
 
-    pub(super) fn has_room(&self, inode: usize, length: usize) -> io::Result<()> {
+    pub(super) fn check_capacity(&self, inode: usize, length: usize) -> io::Result<()> {
         let Some(capacity) = self.capacity else { return Ok(()) };
         let named: BTreeSet<usize> = self.names.values().copied().collect();
         let others =
@@ -93,7 +93,7 @@ impl Disk {
         }
     }
 
-    /// Of the changes of each directory that were not synced, a prefix survives.
+    /// Simulates a power loss: for each directory, a random prefix of the unsynced changes survives.
     pub(super) fn lose_names(&mut self, random: &mut SplitMix) {
         let mut lost = BTreeSet::new();
         for change in std::mem::take(&mut self.pending) {
@@ -104,7 +104,7 @@ impl Disk {
                 lost.insert(dir);
             }
         }
-        // A file whose directory did not survive is gone with it.
+        // A file is lost if its directory is.
         let mut dirs = self.durable_dirs.clone();
         dirs.retain(|path| path.ancestors().all(|dir| is_root(dir) || self.durable_dirs.contains(dir)));
         self.durable_dirs.clone_from(&dirs);

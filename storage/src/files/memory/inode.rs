@@ -1,22 +1,21 @@
-//! The bytes of one file: those that a process sees, and those that survive a power cut.
+//! The contents of a simulated file, both as seen by a process and as they would survive a power loss.
 
 use crate::split_mix::SplitMix;
 
-/// A write survives a power cut in units of this size.
+/// The unit of atomicity for writes during a power loss.
 const SECTOR_BYTES: usize = 512;
 
-/// The bytes of one file.
 #[derive(Default)]
 pub(super) struct Inode {
-    /// As a process sees them.
+    /// The contents as seen by a process.
     pub(super) bytes: Vec<u8>,
-    /// Those that survive.
+    /// The contents that survive a power loss.
     pub(super) durable: Vec<u8>,
-    /// Changes that are not synced, in order.
+    /// Unsynced changes, in order.
     pub(super) pending: Vec<DataChange>,
 }
 
-/// A change of bytes that is not synced.
+/// An unsynced change to a file's contents.
 pub(super) enum DataChange {
     Write(usize, Vec<u8>),
     Length(usize),
@@ -37,7 +36,8 @@ impl Inode {
         }
     }
 
-    /// Each sector of each write that was not synced survives or not, whatever the order.
+    /// Simulates a power loss: each sector of each unsynced write may or may not survive, regardless of
+    /// order.
     pub(super) fn power_cut(&mut self, random: &mut SplitMix) {
         let whole = coin(random);
         for change in self.pending.drain(..) {
@@ -64,7 +64,7 @@ fn put_bytes(target: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     target[offset..offset + bytes.len()].copy_from_slice(bytes);
 }
 
-/// True or false, with equal chances.
+/// Flips a fair coin.
 pub(super) fn coin(random: &mut SplitMix) -> bool {
     random.next_u64() & 1 == 1
 }

@@ -1,5 +1,5 @@
-//! Files in memory that behave as a disk does when the power goes: what was not synced may be gone, whole, in
-//! part, or out of order. Everything is decided by a seed, so a failure can be repeated.
+//! An in-memory file system that models power loss: unsynced data may be lost entirely, partially, or out of
+//! order. A seed decides the outcome, so failures are reproducible.
 
 mod disk;
 mod inode;
@@ -16,7 +16,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A file system in memory. Clones are the same file system.
+/// An in-memory file system. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct MemoryFiles(Arc<Mutex<Disk>>);
 
@@ -33,30 +33,30 @@ struct MemoryLock {
 }
 
 impl MemoryFiles {
-    /// An empty file system.
+    /// Creates an empty file system.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// How many operations that change anything (or sync) were made so far.
+    /// Returns the number of mutating operations so far, including syncs.
     #[must_use]
     pub fn operations(&self) -> u64 {
         lock(&self.0).operations
     }
 
-    /// Lets an operation fail: the `number`th from the beginning, as [`MemoryFiles::operations`] counts.
+    /// Injects a fault into the `number`th operation, as counted by [`MemoryFiles::operations`].
     pub fn fail_at(&self, number: u64, fault: Fault) {
         lock(&self.0).faults.insert(number, fault);
     }
 
-    /// Limits the bytes that all files may take together; `None` lifts the limit.
+    /// Limits the total size of all files. `None` removes the limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         lock(&self.0).capacity = bytes;
     }
 
-    /// The power goes and comes back. What was synced is there; of the rest, the seed decides. All handles and
-    /// locks of before are dead.
+    /// Simulates a power loss and reboot. Synced data survives, and the seed decides the fate of the rest.
+    /// Invalidates all handles and locks.
     pub fn power_cut(&self, seed: u64) {
         let mut random = SplitMix::new(seed);
         let mut disk = lock(&self.0);
@@ -67,13 +67,13 @@ impl MemoryFiles {
         disk.restart();
     }
 
-    /// The process dies and another starts: everything written is there, synced or not. All handles and locks of
-    /// before are dead.
+    /// Simulates a process kill and restart. All written data survives, synced or not. Invalidates all
+    /// handles and locks.
     pub fn kill(&self) {
         lock(&self.0).restart();
     }
 
-    /// Whether a power cut now would lose no byte of any file.
+    /// Returns whether the contents of every file would survive a power loss.
     #[cfg(feature = "test-kit")]
     #[doc(hidden)]
     #[must_use]
@@ -82,14 +82,14 @@ impl MemoryFiles {
         disk.names.values().all(|inode| disk.inodes[*inode].pending.is_empty())
     }
 
-    /// The bytes of a file, as a process sees them.
+    /// Returns the contents of a file, as seen by a process.
     #[must_use]
     pub fn bytes(&self, path: &Path) -> Option<Vec<u8>> {
         let disk = lock(&self.0);
         disk.names.get(path).map(|&inode| disk.inodes[inode].bytes.clone())
     }
 
-    /// Puts a file there, durably, as damage or an operator's copy would.
+    /// Durably creates or replaces a file, to simulate corruption or an operator's copy.
     pub fn put(&self, path: &Path, bytes: Vec<u8>) {
         let mut disk = lock(&self.0);
         let inode = Inode { durable: bytes.clone(), bytes, pending: Vec::new() };
@@ -99,11 +99,12 @@ impl MemoryFiles {
         disk.durable.insert(path.into(), number);
     }
 
-    /// A copy of the whole file system as it is now.
+    /// Returns an independent copy of the file system's current state.
     #[must_use]
     pub fn copy(&self) -> Self {
         let copy = Self::new();
-        let (disk, mut other) = (lock(&self.0), lock(&copy.0));
+        let disk = lock(&self.0);
+        let mut other = lock(&copy.0);
         for (path, &inode) in &disk.names {
             let bytes = disk.inodes[inode].bytes.clone();
             other.inodes.push(Inode { durable: bytes.clone(), bytes, pending: Vec::new() });
@@ -142,7 +143,7 @@ impl Files for MemoryFiles {
         }
         disk.operation()?;
         for part in dir.ancestors() {
-            // The root is always there.
+            // The root always exists.
             if !is_root(part) && disk.dirs.insert(part.into()) {
                 disk.pending.push(NameChange::Dir(part.into()));
             }
@@ -239,8 +240,8 @@ impl File for MemoryFile {
         let mut disk = self.alive()?;
         disk.powered()?;
         let offset = usize::try_from(offset).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        let outcome = disk.operation().and_then(|()| disk.has_room(self.inode, offset + bytes.len()));
-        // An operation that fails may have written a part.
+        let outcome = disk.operation().and_then(|()| disk.check_capacity(self.inode, offset + bytes.len()));
+        // A failed write may be partial.
         let written = if outcome.is_ok() { bytes } else { &bytes[..bytes.len() / 2] };
         disk.inodes[self.inode].write(offset, written);
         outcome
@@ -273,7 +274,7 @@ impl File for MemoryFile {
         let mut disk = self.alive()?;
         disk.operation()?;
         let length = usize::try_from(length).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        disk.has_room(self.inode, length)?;
+        disk.check_capacity(self.inode, length)?;
         let inode = &mut disk.inodes[self.inode];
         inode.bytes.resize(length, 0);
         inode.pending.push(DataChange::Length(length));
@@ -291,7 +292,11 @@ impl File for MemoryFile {
 impl MemoryFile {
     fn alive(&self) -> io::Result<MutexGuard<'_, Disk>> {
         let disk = lock(&self.disk);
-        if disk.boot == self.boot { Ok(disk) } else { Err(io::Error::other("handle of before the crash")) }
+        if disk.boot == self.boot {
+            Ok(disk)
+        } else {
+            Err(io::Error::other("stale file handle after a crash"))
+        }
     }
 }
 

@@ -35,7 +35,7 @@ fn encode(record: &Record) -> Vec<u8> {
 
 proptest! {
     #[test]
-    fn a_record_reads_as_it_was_written_and_only_at_its_place(record in records()) {
+    fn record_round_trips_only_with_its_salt_and_offset(record in records()) {
         let mut bytes = encode(&record);
         prop_assert_eq!(bytes.len(), record.length());
         bytes.extend_from_slice(&[9; 30]);
@@ -48,7 +48,7 @@ proptest! {
     }
 
     #[test]
-    fn one_changed_byte_or_a_missing_one_is_noticed(record in records(), at: prop::sample::Index, bit in 0..8_u32) {
+    fn bit_flip_or_truncation_is_detected(record in records(), at: prop::sample::Index, bit in 0..8_u32) {
         let bytes = encode(&record);
         let at = at.index(bytes.len());
         let mut changed = bytes.clone();
@@ -58,9 +58,9 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_no_reason_to_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..300), seal: bool) {
+    fn arbitrary_bytes_do_not_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..300), seal: bool) {
         if seal && bytes.len() >= HEADER_BYTES {
-            // A header of anything, with the right checksum.
+            // Give the arbitrary header a valid checksum.
             bytes[..4].copy_from_slice(&MAGIC.to_le_bytes());
             let checksum = XxHash3_64::oneshot_with_seed(seed(42, 640), &bytes[..56]);
             bytes[56..64].copy_from_slice(&checksum.to_le_bytes());
@@ -70,7 +70,7 @@ proptest! {
 }
 
 #[test]
-fn a_length_that_is_only_claimed_takes_no_memory() {
+fn bogus_payload_length_does_not_allocate() {
     for payload_length in [u64::MAX, 1 << 40, 1 << 30, 100] {
         let header = Header {
             kind: 1,
@@ -82,11 +82,11 @@ fn a_length_that_is_only_claimed_takes_no_memory() {
             payload_checksum: 0,
         };
         let error = Record::decode(&header.encode(seed(42, 640)), 42, 640).unwrap_err();
-        assert!(matches!(error, RecordError::Form | RecordError::Short), "{error}");
+        assert!(matches!(error, RecordError::Unrecognized | RecordError::Truncated), "{error}");
     }
 }
 
-/// Format 1. Other bytes here mean that logs of before are no longer read: raise `LOG_FORMAT` instead.
+/// Pins format 1. If these bytes change, existing logs become unreadable: bump `LOG_FORMAT` instead.
 #[test]
 fn golden_bytes() {
     let entry =

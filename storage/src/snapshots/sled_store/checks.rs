@@ -1,4 +1,4 @@
-//! Any bytes as what lies beside and in a snapshot's database: the seal, the pointer, a chunk.
+//! Fuzz target for a snapshot's stored records: the seal, the pointer and chunks.
 
 use super::record::{Pointer, decode_checked, decode_chunk, encode_checked};
 use super::seal::Seal;
@@ -6,15 +6,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 
-/// Makes the checksum right.
+/// Flag: append a valid checksum.
 const SEAL: u8 = 1;
 
-/// The bytes as a seal, a pointer and a chunk: read as they were written, or refused.
+/// Decodes the input as a seal, a pointer and a chunk. Decoding must not panic, and an accepted seal or
+/// pointer must round-trip.
 pub fn stored_records(bytes: &[u8]) {
-    let Some((&how, content)) = bytes.split_first() else { return };
+    let Some((&flags, content)) = bytes.split_first() else { return };
     let mut content = content.to_vec();
-    let _ = decode_chunk(u32::from(how), &content);
-    if how & SEAL != 0 {
+    let _ = decode_chunk(u32::from(flags), &content);
+    if flags & SEAL != 0 {
         content.extend_from_slice(&crc32fast::hash(&content).to_le_bytes());
     }
     check::<Seal>("seal", &content);
@@ -37,12 +38,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
+        fn arbitrary_bytes(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
             stored_records(&bytes);
         }
 
         #[test]
-        fn records_with_changes(record in prop::sample::select(records()), edits in edits()) {
+        fn mutated_records(record in prop::sample::select(records()), edits in edits()) {
             let changed = edited(&record, &edits);
             stored_records(&[&[0], &*changed].concat());
             let changed = edited(&record[..record.len() - 4], &edits);
@@ -54,7 +55,9 @@ mod tests {
     fn seeds_pass() {
         let seeds: Vec<Vec<u8>> =
             records().iter().map(|record| [&[SEAL], &record[..record.len() - 4]].concat()).collect();
-        seeds.iter().for_each(|seed| stored_records(seed));
+        for seed in &seeds {
+            stored_records(seed);
+        }
         seeds::keep("stored_records", &seeds).unwrap();
     }
 

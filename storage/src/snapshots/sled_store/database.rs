@@ -1,4 +1,4 @@
-//! One sled database, holding one snapshot. The only file that calls sled.
+//! A sled database that holds one snapshot. This is the only module that calls sled.
 
 use super::guard::{Failed, guarded};
 use crate::snapshots::SnapshotError;
@@ -7,16 +7,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// sled's segments, bytes. A value or page above a quarter of this goes to a file of its own that sled never
-/// syncs; the largest page (17 chunks, then it splits: 1.1 MiB) stays below. Larger ones cost memory: sled allocates
-/// several buffers of this size.
+/// sled's segment size. A value or page larger than a quarter of this goes to a separate file that sled never
+/// syncs. The largest page (17 chunks before it splits, 1.1 MiB) stays below that. Larger segments cost
+/// memory, because sled allocates several buffers of this size.
 const SEGMENT_BYTES: usize = 8 << 20;
 
-/// sled's page cache, bytes. A snapshot is written and read once, in order.
+/// Size of sled's page cache. It can be small, because a snapshot is written and read sequentially, once.
 const CACHE_BYTES: u64 = 4 << 20;
 
-/// How often a lock that is held is tried again, and the pause between: 1 s in all. sled's own threads may hold
-/// the file for a moment after a database was closed.
+/// Retry count and interval for a held lock, 1 s in total. sled's background threads may hold the file
+/// briefly after a database is closed.
 const LOCK_TRIES: u32 = 20;
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
@@ -24,14 +24,15 @@ const LOCK_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(super) struct Database {
     directory: PathBuf,
-    /// `None` only while it is dropped.
+    /// `None` only during drop.
     sled: Option<sled::Db>,
-    /// sled's data file, to sync it: sled's own flush does not (`docs/design/storage.md`).
+    /// sled's data file, kept open for syncing because sled's flush does not sync it (see
+    /// `docs/design/storage.md`).
     data: File,
 }
 
 impl Database {
-    /// Opens the database in a directory, which is created if it is missing.
+    /// Opens the database in `directory`, creating it if necessary.
     pub(super) fn open(directory: &Path) -> Result<Self, SnapshotError> {
         let config = sled::Config::new()
             .path(directory)
@@ -40,31 +41,29 @@ impl Database {
             .cache_capacity(CACHE_BYTES)
             .flush_every_ms(None);
         let sled = retry_locked(directory, || {
-            guarded(|| config.open()).map_err(|failed| refused("open the snapshot", directory, failed))
+            guarded(|| config.open()).map_err(|failed| sled_error("open the snapshot", directory, failed))
         })?;
         let data = File::open(directory.join("db"));
         let data = data.map_err(|source| io_error("open the snapshot's data file", directory, source))?;
         Ok(Self { directory: directory.to_owned(), sled: Some(sled), data })
     }
 
-    /// Stores a value.
     pub(super) fn put(&self, key: &[u8], value: Vec<u8>) -> Result<(), SnapshotError> {
         self.call("write the snapshot", |sled| sled.insert(key, value).map(|_| ()))
     }
 
-    /// Reads a value.
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<sled::IVec>, SnapshotError> {
         self.call("read the snapshot", |sled| sled.get(key))
     }
 
-    /// How many values there are.
+    /// Returns the number of stored values.
     pub(super) fn count(&self) -> Result<usize, SnapshotError> {
         self.call("count the snapshot's chunks", |sled| {
             sled.iter().keys().try_fold(0, |count, key| key.map(|_| count + 1))
         })
     }
 
-    /// Brings all that was put to stable storage.
+    /// Makes all stored values durable.
     pub(super) fn sync(&self) -> Result<(), SnapshotError> {
         self.call("flush the snapshot", |sled| sled.flush().map(|_| ()))?;
         self.data.sync_data().map_err(|source| io_error("sync the snapshot", &self.directory, source))
@@ -79,7 +78,7 @@ impl Database {
             let source = io::Error::other("the database is closed");
             return Err(io_error(attempt, &self.directory, source));
         };
-        guarded(|| call(sled)).map_err(|failed| refused(attempt, &self.directory, failed))
+        guarded(|| call(sled)).map_err(|failed| sled_error(attempt, &self.directory, failed))
     }
 }
 
@@ -92,13 +91,13 @@ impl Drop for Database {
             Ok(())
         });
         if let Err(failed) = dropped {
-            let error = refused("close the snapshot", &self.directory, failed);
+            let error = sled_error("close the snapshot", &self.directory, failed);
             tracing::warn!("{error}");
         }
     }
 }
 
-/// Tries again for a second while a lock is held.
+/// Retries `attempt` for up to a second while a lock is held.
 pub(super) fn retry_locked<T>(
     directory: &Path,
     mut attempt: impl FnMut() -> Result<T, SnapshotError>,
@@ -114,27 +113,26 @@ pub(super) fn retry_locked<T>(
 
 #[allow(
     clippy::disallowed_methods,
-    reason = "a file lock cannot be awaited, and callers are where blocking is allowed"
+    reason = "a file lock cannot be awaited, and callers are allowed to block"
 )]
 fn pause() {
     std::thread::sleep(LOCK_PAUSE);
 }
 
-fn refused(attempt: &'static str, directory: &Path, failed: Failed) -> SnapshotError {
+fn sled_error(attempt: &'static str, directory: &Path, failed: Failed) -> SnapshotError {
     let damaged = |reason: String| SnapshotError::Damaged { directory: directory.to_owned(), reason };
     match failed {
-        Failed::Panicked(message) => damaged(format!("sled gave up ({message}) trying to {attempt}")),
+        Failed::Panicked(message) => damaged(format!("sled panicked while trying to {attempt}: {message}")),
         Failed::Error(sled::Error::Io(source))
             if source.to_string().starts_with("could not acquire lock") =>
         {
             SnapshotError::Locked { directory: directory.to_owned() }
         }
         Failed::Error(sled::Error::Io(source)) => io_error(attempt, directory, source),
-        Failed::Error(error) => damaged(format!("sled says \"{error}\" trying to {attempt}")),
+        Failed::Error(error) => damaged(format!("sled failed to {attempt}: {error}")),
     }
 }
 
-/// An error of the operating system.
 pub(super) fn io_error(attempt: &'static str, directory: &Path, source: io::Error) -> SnapshotError {
     SnapshotError::Io { attempt, directory: directory.to_owned(), source }
 }

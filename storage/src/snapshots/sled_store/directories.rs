@@ -1,6 +1,8 @@
-//! Names of a snapshot's directory through its life. Each step is one rename, so that no crash turns one into damage.
+//! The life cycle of a snapshot directory. Each transition is a single rename, so a crash cannot leave a
+//! snapshot that looks corrupt.
 //!
-//! `<sequence>.new` while it is written, `<sequence>` once it counts, `<sequence>.old` while it is removed.
+//! The name is `<sequence>.new` while being written, `<sequence>` once committed, and `<sequence>.old` while
+//! being deleted.
 
 use super::database::io_error;
 use super::seal::sync_directory;
@@ -12,21 +14,21 @@ use std::path::{Path, PathBuf};
 const NEW: &str = "new";
 const OLD: &str = "old";
 
-/// Where a snapshot is written.
+/// Returns the directory that a new snapshot is written to.
 pub(super) fn unfinished(root: &Path, sequence: u64) -> PathBuf {
     root.join(format!("{sequence:016x}.{NEW}"))
 }
 
-/// Gives a finished and synced snapshot its lasting name, synced: from here on it counts.
+/// Commits a complete, synced snapshot by durably renaming it to its final name.
 pub(super) fn finish(unfinished: &Path) -> Result<PathBuf, SnapshotError> {
     let finished = unfinished.with_extension("");
     fs::rename(unfinished, &finished)
         .and_then(|()| sync_parent(&finished))
-        .map_err(|source| io_error("make the snapshot count", &finished, source))?;
+        .map_err(|source| io_error("commit the snapshot", &finished, source))?;
     Ok(finished)
 }
 
-/// Deletes a snapshot, finished or not. One that is half deleted counts no more.
+/// Deletes a snapshot. A committed one is renamed first, so that it is never loaded half deleted.
 pub(super) fn remove(directory: &Path) -> Result<(), SnapshotError> {
     let remove = || {
         let mut doomed = directory.to_owned();
@@ -37,27 +39,27 @@ pub(super) fn remove(directory: &Path) -> Result<(), SnapshotError> {
         }
         fs::remove_dir_all(&doomed)
     };
-    remove().map_err(|source| io_error("remove a snapshot that is no longer needed", directory, source))
+    remove().map_err(|source| io_error("remove the obsolete snapshot", directory, source))
 }
 
-/// What a directory of snapshots holds.
+/// The contents of the snapshots directory.
 #[derive(Debug, Default)]
-pub(super) struct Found {
-    /// Snapshots that count, in the order in which they were begun.
+pub(super) struct Listing {
+    /// Committed snapshots, in the order they were started.
     pub(super) finished: Vec<(u64, PathBuf)>,
-    /// What a crash left behind.
+    /// Directories left behind by a crash.
     pub(super) leftovers: Vec<PathBuf>,
-    /// The sequence number after the highest.
+    /// The next unused sequence number.
     pub(super) sequence_next: u64,
 }
 
-/// Looks for snapshots. Other files are left alone.
-pub(super) fn find(root: &Path) -> Result<Found, SnapshotError> {
+/// Lists the snapshots in `root`, ignoring unrelated files.
+pub(super) fn find(root: &Path) -> Result<Listing, SnapshotError> {
     read(root).map_err(|source| io_error("list the snapshots", root, source))
 }
 
-fn read(root: &Path) -> io::Result<Found> {
-    let mut found = Found::default();
+fn read(root: &Path) -> io::Result<Listing> {
+    let mut found = Listing::default();
     for entry in fs::read_dir(root)? {
         let path = entry?.path();
         let stem = path.file_stem().and_then(|stem| stem.to_str()).filter(|stem| stem.len() == 16);

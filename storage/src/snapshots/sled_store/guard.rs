@@ -1,4 +1,5 @@
-//! sled panics on some kinds of damage. Here a panic becomes an error, without a backtrace on the operator's screen.
+//! sled panics on some kinds of corruption. This module turns such panics into errors and suppresses their
+//! backtraces.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -6,22 +7,22 @@ use std::panic::{self, AssertUnwindSafe};
 use std::sync::Once;
 
 thread_local! {
-    /// Whether this thread is inside of [`guarded`].
+    /// Whether this thread is inside [`guarded`].
     static GUARDED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Why a guarded call failed.
 #[derive(Debug)]
 pub(super) enum Failed {
-    /// sled gave an error.
+    /// sled returned an error.
     Error(sled::Error),
     /// sled panicked, with this message.
     Panicked(String),
 }
 
-/// Calls into sled.
+/// Calls into sled, catching panics.
 ///
-/// The closure must not leave anything of ours half changed when it unwinds: it calls sled and nothing else.
+/// The closure must do nothing but call sled, so that unwinding cannot leave our own state inconsistent.
 pub(super) fn guarded<T>(call: impl FnOnce() -> sled::Result<T>) -> Result<T, Failed> {
     mute_guarded_panics();
     GUARDED.with(|guarded| guarded.set(true));
@@ -34,8 +35,8 @@ pub(super) fn guarded<T>(call: impl FnOnce() -> sled::Result<T>) -> Result<T, Fa
     }
 }
 
-/// Adds to the process's panic hook, once: panics of guarded calls print nothing, those of sled's own threads one
-/// line in the log; all others go on to the hook that was there before.
+/// Installs a panic hook, once. Panics in guarded calls print nothing, panics in sled's own threads log one
+/// line, and all others go to the previous hook.
 fn mute_guarded_panics() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
@@ -72,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn values_and_errors_pass() {
+    fn values_and_errors_pass_through() {
         assert_eq!(guarded(|| Ok(1)).unwrap(), 1);
         let failed = guarded::<()>(|| Err(sled::Error::Unsupported("x".into()))).unwrap_err();
         assert!(matches!(failed, Failed::Error(sled::Error::Unsupported(_))));

@@ -1,4 +1,4 @@
-//! Snapshots on disk, in sled.
+//! The on-disk snapshot store, backed by sled.
 //!
 //! ```text
 //! <directory>/lock
@@ -6,12 +6,12 @@
 //! <directory>/<sequence>/seal   length and hash of each of its files
 //! ```
 //!
-//! Each snapshot is a database of its own that is written once, sealed and only read afterwards. So nothing that
-//! counts is ever overwritten, a snapshot goes by deleting its directory, and damage in one does not reach the other.
-//! Why, and what sled does not do by itself: `docs/design/storage.md`.
+//! Each snapshot is a separate database that is written once, sealed, and then only read. Committed data is
+//! therefore never overwritten, deleting a snapshot means deleting its directory, and corruption in one
+//! snapshot cannot affect the other. `docs/design/storage.md` explains the design and sled's limitations.
 //!
-//! sled reads and writes through its own files, so this store does too; a simulation uses
-//! [`MemorySnapshots`](super::MemorySnapshots).
+//! sled does its own file I/O, so this store does not use the `Files` trait. Simulations use
+//! [`MemorySnapshots`](super::MemorySnapshots) instead.
 
 #[cfg(any(test, fuzzing))]
 pub(crate) mod checks;
@@ -37,17 +37,17 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The last two snapshots of a node, in a directory that one process has at a time.
+/// Stores a node's two newest snapshots in a directory that is locked to one process.
 #[derive(Debug, Clone)]
 pub struct SledSnapshots {
-    shared: Arc<Shared>,
+    shared: Arc<StoreInner>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct StoreInner {
     directory: PathBuf,
     state: Mutex<State>,
-    /// Held as long as any part of the store lives.
+    /// Held until the store and all its writers are dropped.
     _lock: File,
 }
 
@@ -55,20 +55,20 @@ struct Shared {
 struct State {
     /// Oldest first.
     kept: Vec<Arc<SealedSnapshot>>,
-    /// No longer kept, and perhaps still read.
+    /// Superseded snapshots that may still have readers.
     retired: Vec<Arc<SealedSnapshot>>,
     sequence_next: u64,
 }
 
 impl SledSnapshots {
-    /// Opens the directory, which is created if it is missing. Snapshots that were never finished are removed; the
-    /// others are compared with what was written, before anything of them is touched.
+    /// Opens the directory, creating it if necessary. Verifies the committed snapshots against their seals
+    /// before touching anything, then removes unfinished ones.
     ///
-    /// The caller knows which snapshot must be there (the node's marker, the last purged entry) and compares it with
-    /// [`Snapshots::latest`].
+    /// The caller knows which snapshot must exist, from the marker and the last purged entry, and should
+    /// compare it with [`Snapshots::latest`].
     ///
     /// # Errors
-    /// A snapshot is damaged, the directory is in use (tried for 1 s), or it cannot be read.
+    /// Fails if a snapshot is corrupt, or if the directory is unreadable or still locked after 1 s.
     pub fn open(directory: &Path) -> Result<Self, SnapshotError> {
         let lock = lock(directory)?;
         let found = directories::find(directory)?;
@@ -78,19 +78,19 @@ impl SledSnapshots {
             .map(|(sequence, path)| SealedSnapshot::open(path, sequence).map(Arc::new));
         let kept = kept.collect::<Result<Vec<_>, _>>()?;
         for path in found.leftovers {
-            tracing::info!("removing {}, which a crash left behind", path.display());
+            tracing::info!("removing {}, left behind by a crash", path.display());
             directories::remove(&path)?;
         }
         let state = State { kept, retired: Vec::new(), sequence_next: found.sequence_next };
-        let shared = Shared { directory: directory.to_owned(), state: Mutex::new(state), _lock: lock };
+        let shared = StoreInner { directory: directory.to_owned(), state: Mutex::new(state), _lock: lock };
         shared.prune(None);
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// The folders of the finished snapshots in a directory that no store has open. Removes nothing.
+    /// Lists the committed snapshots in a directory that no store has open. Removes nothing.
     ///
     /// # Errors
-    /// The directory cannot be read.
+    /// Fails if the directory cannot be read.
     pub fn list(directory: &Path) -> Result<Vec<PathBuf>, SnapshotError> {
         match directories::find(directory) {
             Err(SnapshotError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
@@ -100,18 +100,18 @@ impl SledSnapshots {
         }
     }
 
-    /// One snapshot of [`Self::list`], compared with its seal.
+    /// Opens a snapshot returned by [`Self::list`] and verifies it against its seal.
     ///
     /// # Errors
-    /// It is damaged or cannot be read.
+    /// Fails if the snapshot is corrupt or unreadable.
     pub fn read(folder: &Path) -> Result<(SnapshotMeta, impl SnapshotReader), SnapshotError> {
         SealedSnapshot::open(folder.to_owned(), 0).map(|snapshot| (snapshot.pointer.meta.clone(), snapshot))
     }
 
-    /// Reads every kept snapshot whole.
+    /// Reads every chunk of every retained snapshot.
     ///
     /// # Errors
-    /// One is damaged or cannot be read.
+    /// Fails if a snapshot is corrupt or unreadable.
     pub fn verify(&self) -> io::Result<()> {
         let kept = self.shared.state().kept.clone();
         for snapshot in kept {
@@ -151,13 +151,14 @@ impl Snapshots for SledSnapshots {
     }
 }
 
-impl Shared {
+impl StoreInner {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes in a snapshot that is durable, if any, and drops those beyond the last two. One that is still read goes with
-    /// a later snapshot; what cannot be removed goes at the next start.
+    /// Registers a newly committed snapshot, if any, and deletes all but the newest two. A snapshot that
+    /// still has readers is deleted by a later call. One that cannot be deleted is retried at the next
+    /// startup.
     fn prune(&self, added: Option<SealedSnapshot>) {
         let removed = {
             let mut state = self.state();
@@ -165,18 +166,19 @@ impl Shared {
             state.kept.sort_by_key(|kept| (kept.pointer.meta.last, kept.sequence));
             let superseded = prune(&mut state.kept);
             state.retired.extend(superseded);
-            // Nobody can begin to read a retired one.
+            // A retired snapshot cannot gain new readers, so the count can only fall.
             state.retired.extract_if(.., |retired| Arc::strong_count(retired) == 1).collect::<Vec<_>>()
         };
         for snapshot in removed {
             if let Err(error) = snapshot.remove() {
-                tracing::warn!("{error}; it is tried again at the next start");
+                tracing::warn!("{error}; will retry at the next startup");
             }
         }
     }
 }
 
-/// Takes out of a sorted list all but the last of one log id, and all but the last two.
+/// Removes superseded snapshots from a sorted list and returns them. Keeps the last snapshot per log id, and
+/// of those the last two.
 fn prune(kept: &mut Vec<Arc<SealedSnapshot>>) -> Vec<Arc<SealedSnapshot>> {
     let mut removed = Vec::new();
     let mut index = 0;
@@ -195,9 +197,9 @@ fn prune(kept: &mut Vec<Arc<SealedSnapshot>>) -> Vec<Arc<SealedSnapshot>> {
     removed
 }
 
-/// Takes the directory for this process.
+/// Locks the directory for this process.
 fn lock(directory: &Path) -> Result<File, SnapshotError> {
-    let failed = |source| io_error("open the directory of snapshots", directory, source);
+    let failed = |source| io_error("open the snapshot store", directory, source);
     fs::create_dir_all(directory).map_err(failed)?;
     let file = File::options().create(true).truncate(false).write(true).open(directory.join("lock"));
     let file = file.map_err(failed)?;

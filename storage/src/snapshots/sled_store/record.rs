@@ -1,30 +1,29 @@
-//! The values of a snapshot's database: chunks, and the pointer that says what must be there.
+//! The values in a snapshot's database: the chunks, and a pointer record that describes them.
 
 use crate::format::{self, FORMAT};
 use crate::snapshots::{CHUNK_BYTES_MAX, SnapshotMeta};
 use serde::{Deserialize, Serialize};
 
-/// Key of the pointer record. Chunk keys have four bytes.
+/// Key of the pointer record. It cannot collide with a chunk key, which is four bytes long.
 pub(super) const POINTER_KEY: &[u8] = b"pointer";
 
-/// What a complete snapshot consists of. Written when every chunk is on stable storage.
+/// The manifest of a complete snapshot. Written only after every chunk is durable.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Pointer {
     pub(super) meta: SnapshotMeta,
     /// Number of chunks.
     pub(super) chunks: u32,
-    /// Bytes of all chunks.
+    /// Total size of all chunks.
     pub(super) bytes: u64,
     /// XXH3 (128 bits) over all chunks in order.
     pub(super) hash: u128,
 }
 
-/// Key of a chunk.
 pub(super) fn chunk_key(number: u32) -> [u8; 4] {
     number.to_be_bytes()
 }
 
-/// A chunk as it is stored: format number, checksum, bytes. The checksum covers the number too.
+/// Encodes a chunk as format number, checksum and data. The checksum also covers the chunk number.
 pub(super) fn encode_chunk(number: u32, bytes: &[u8]) -> Vec<u8> {
     let mut value = Vec::with_capacity(HEADER_BYTES + bytes.len());
     value.push(FORMAT);
@@ -33,7 +32,7 @@ pub(super) fn encode_chunk(number: u32, bytes: &[u8]) -> Vec<u8> {
     value
 }
 
-/// The bytes of a stored chunk, or what is wrong with it.
+/// Verifies a stored chunk and returns its data.
 pub(super) fn decode_chunk(number: u32, value: &[u8]) -> Result<&[u8], String> {
     let Some((&[found, a, b, c, d], bytes)) = value.split_first_chunk::<HEADER_BYTES>() else {
         return Err(format!("chunk {number} has only {} bytes", value.len()));
@@ -60,21 +59,22 @@ fn checksum(number: u32, bytes: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// A small record followed by its checksum.
+/// Encodes a small record and appends its checksum.
 pub(super) fn encode_checked<T: Serialize>(what: &'static str, value: &T) -> Result<Vec<u8>, String> {
     let mut bytes = format::encode(what, value).map_err(|e| e.to_string())?;
     bytes.extend_from_slice(&crc32fast::hash(&bytes).to_le_bytes());
     Ok(bytes)
 }
 
-/// The format of a record of a later version, which is whole: format number and checksum stay where they are.
+/// Returns the format number of an intact record written by a newer version. This relies on the format number
+/// and checksum keeping their positions.
 pub(super) fn later_format(bytes: &[u8]) -> Option<u8> {
     let (body, &sum) = bytes.split_last_chunk::<4>()?;
-    let is_whole = crc32fast::hash(body) == u32::from_le_bytes(sum);
-    body.first().copied().filter(|format| *format > FORMAT && is_whole)
+    let is_intact = crc32fast::hash(body) == u32::from_le_bytes(sum);
+    body.first().copied().filter(|format| *format > FORMAT && is_intact)
 }
 
-/// What [`encode_checked`] wrote, or what is wrong with it.
+/// Verifies and decodes the output of [`encode_checked`].
 pub(super) fn decode_checked<T: for<'a> Deserialize<'a>>(
     what: &'static str,
     bytes: &[u8],
@@ -82,7 +82,7 @@ pub(super) fn decode_checked<T: for<'a> Deserialize<'a>>(
     let Some((body, &sum)) = bytes.split_last_chunk::<4>() else {
         return Err(format!("the {what} has only {} bytes", bytes.len()));
     };
-    // The format number comes first: a newer format may have another checksum.
+    // Check the format number first, because a newer format may use a different checksum.
     match body.first() {
         Some(&FORMAT) | None => {}
         Some(found) => return Err(format!("the {what} has format {found}, this version reads {FORMAT}")),

@@ -1,7 +1,7 @@
-//! The seal of a finished snapshot: name, length and hash of each of its files.
+//! The seal of a finished snapshot: the name, length and hash of each of its files.
 //!
-//! Opening a damaged database makes sled cut off what follows the damage and overwrite it, so a snapshot is compared
-//! with its seal before sled may touch it.
+//! When sled opens a corrupt database, it truncates and overwrites everything after the corruption. A
+//! snapshot is therefore verified against its seal before sled touches it.
 
 use super::database::io_error;
 use super::record::{decode_checked, encode_checked, later_format};
@@ -14,10 +14,10 @@ use twox_hash::XxHash3_128;
 
 const SEAL: &str = "seal";
 
-/// A seal larger than this is not one, bytes.
+/// Upper bound on the size of a valid seal.
 const SEAL_BYTES_MAX: u64 = 64 << 10;
 
-/// All regular files of a database, by name.
+/// All regular files of a database, sorted by name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Seal {
     files: Vec<SealedFile>,
@@ -32,7 +32,7 @@ struct SealedFile {
 }
 
 impl Seal {
-    /// What the directory holds now.
+    /// Computes the seal of the directory's current contents.
     pub(super) fn of(directory: &Path) -> Result<Self, SnapshotError> {
         Self::read_files(directory)
             .map_err(|source| io_error("read the files of the snapshot", directory, source))
@@ -53,7 +53,7 @@ impl Seal {
         Ok(Self { files })
     }
 
-    /// Writes the seal next to the files, synced.
+    /// Writes the seal into the directory and syncs it.
     pub(super) fn write(&self, directory: &Path) -> Result<(), SnapshotError> {
         let write = || {
             let bytes = encode_checked("seal", self).map_err(io::Error::other)?;
@@ -65,7 +65,7 @@ impl Seal {
         write().map_err(|source| io_error("seal the snapshot", directory, source))
     }
 
-    /// Compares the files with the seal.
+    /// Verifies the directory's files against its seal.
     pub(super) fn check(directory: &Path) -> Result<(), SnapshotError> {
         let damaged = |reason| SnapshotError::Damaged { directory: directory.to_owned(), reason };
         let mut bytes = Vec::new();
@@ -76,7 +76,7 @@ impl Seal {
             }
             read => read.map_err(|source| io_error("read the seal", directory, source))?,
         };
-        // Its format stands for that of all files of the snapshot.
+        // The seal's format number applies to all files of the snapshot.
         if let Some(found) = later_format(&bytes) {
             return Err(SnapshotError::Format { directory: directory.to_owned(), found });
         }
@@ -85,7 +85,7 @@ impl Seal {
         sealed.difference(&found).map_or(Ok(()), |reason| Err(damaged(reason)))
     }
 
-    /// The first file that is not as it was sealed.
+    /// Describes the first file that does not match the seal.
     fn difference(&self, found: &Self) -> Option<String> {
         for file in &self.files {
             let name = &file.name;
@@ -95,17 +95,17 @@ impl Seal {
                     return Some(format!("file {name} has {} bytes instead of {}", other.bytes, file.bytes));
                 }
                 Some(other) if other.hash != file.hash => {
-                    return Some(format!("file {name} has other content than was written"));
+                    return Some(format!("the contents of file {name} have changed"));
                 }
                 Some(_) => {}
             }
         }
         let foreign = found.files.iter().find(|file| !self.files.iter().any(|own| own.name == file.name));
-        foreign.map(|file| format!("file {} does not belong there", file.name))
+        foreign.map(|file| format!("unexpected file {}", file.name))
     }
 }
 
-/// Syncs every file of a directory, and the directory.
+/// Syncs a directory and every file in it.
 pub(super) fn sync_files(directory: &Path) -> Result<(), SnapshotError> {
     let sync = || {
         for entry in fs::read_dir(directory)? {
@@ -116,7 +116,7 @@ pub(super) fn sync_files(directory: &Path) -> Result<(), SnapshotError> {
     sync().map_err(|source| io_error("sync the snapshot", directory, source))
 }
 
-/// Syncs the names in a directory.
+/// Syncs a directory's entries.
 pub(super) fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }

@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use twox_hash::XxHash3_128;
 
-/// A sealed snapshot. Its database is open only while it is read.
+/// A sealed snapshot. Its database is open only while it is being read.
 #[derive(Debug)]
 pub(super) struct SealedSnapshot {
     pub(super) directory: PathBuf,
-    /// Counts up with each snapshot begun; of two with the same log id the higher one holds.
+    /// Increases with each snapshot started. Of two snapshots with the same log id, the higher sequence wins.
     pub(super) sequence: u64,
     pub(super) pointer: Pointer,
     reader: Mutex<Reader>,
@@ -28,19 +28,19 @@ enum Reader {
 }
 
 impl SealedSnapshot {
-    /// A snapshot that was just sealed.
+    /// Wraps a snapshot that was just sealed.
     pub(super) fn new(directory: PathBuf, sequence: u64, pointer: Pointer) -> Self {
         Self { directory, sequence, pointer, reader: Mutex::new(Reader::Closed) }
     }
 
-    /// A snapshot that is found on disk: compared with its seal, opened, its pointer read.
+    /// Loads an existing snapshot: verifies its seal and reads its pointer record.
     pub(super) fn open(directory: PathBuf, sequence: u64) -> Result<Self, SnapshotError> {
         Seal::check(&directory)?;
         let pointer = read_pointer(&Database::open(&directory)?, &directory)?;
         Ok(Self::new(directory, sequence, pointer))
     }
 
-    /// Deletes the snapshot, which nobody reads any more.
+    /// Deletes the snapshot, which must have no readers left.
     pub(super) fn remove(&self) -> Result<(), SnapshotError> {
         *self.reader.lock().unwrap_or_else(PoisonError::into_inner) = Reader::Closed;
         directories::remove(&self.directory)
@@ -48,7 +48,7 @@ impl SealedSnapshot {
 }
 
 impl SnapshotReader for SealedSnapshot {
-    /// After the last chunk the database is closed.
+    /// Reading past the last chunk closes the database.
     fn chunk(&self, number: u32) -> io::Result<Option<Bytes>> {
         let mut reader = self.reader.lock().unwrap_or_else(PoisonError::into_inner);
         if number >= self.pointer.chunks {
@@ -66,7 +66,7 @@ impl SnapshotReader for SealedSnapshot {
     }
 }
 
-/// Reads a whole snapshot back and compares it with its pointer.
+/// Reads the whole snapshot back and verifies it against `pointer`.
 pub(super) fn read_back(
     database: &Database,
     directory: &Path,
@@ -74,7 +74,7 @@ pub(super) fn read_back(
 ) -> Result<(), SnapshotError> {
     let damaged = |reason| SnapshotError::Damaged { directory: directory.to_owned(), reason };
     if read_pointer(database, directory)? != *pointer {
-        return Err(damaged("the pointer record is another than was written".to_owned()));
+        return Err(damaged("the pointer record differs from the one written".to_owned()));
     }
     let mut hasher = XxHash3_128::new();
     for number in 0..pointer.chunks {
@@ -86,7 +86,7 @@ pub(super) fn read_back(
     let expected = usize::try_from(pointer.chunks).unwrap_or(usize::MAX).saturating_add(1);
     let found = database.count()?;
     if found != expected {
-        return Err(damaged(format!("there are {found} records instead of {expected}")));
+        return Err(damaged(format!("expected {expected} records, found {found}")));
     }
     Ok(())
 }

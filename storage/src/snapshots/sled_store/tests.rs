@@ -15,7 +15,7 @@ fn meta(index: u64) -> SnapshotMeta {
     }
 }
 
-/// Bytes that do not repeat, the same for a seed.
+/// Pseudorandom chunks, deterministic for a seed.
 fn chunks(seed: u64, count: usize, bytes: usize) -> Vec<Bytes> {
     let mut random = SplitMix::new(seed);
     let mut next = || random.next_u64().to_le_bytes();
@@ -43,7 +43,7 @@ fn indexes(store: &SledSnapshots) -> Vec<u64> {
     store.all().iter().map(|meta| meta.last.index).collect()
 }
 
-/// Every file below a directory, with its content.
+/// Reads every file under a directory, recursively.
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(directory).unwrap() {
@@ -58,9 +58,10 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn a_snapshot_is_there_after_reopening() {
+fn snapshots_survive_reopening() {
     let directory = TempDir::new().unwrap();
-    let (large, small) = (chunks(1, 40, CHUNK_BYTES_MAX), chunks(2, 3, 10));
+    let large = chunks(1, 40, CHUNK_BYTES_MAX);
+    let small = chunks(2, 3, 10);
     {
         let store = SledSnapshots::open(directory.path()).unwrap();
         assert_eq!(store.latest(), None);
@@ -79,7 +80,7 @@ fn a_snapshot_is_there_after_reopening() {
 }
 
 #[test]
-fn an_empty_snapshot_is_a_snapshot() {
+fn empty_snapshot_is_valid() {
     let directory = TempDir::new().unwrap();
     write(&SledSnapshots::open(directory.path()).unwrap(), 1, &[]);
     let store = SledSnapshots::open(directory.path()).unwrap();
@@ -88,7 +89,7 @@ fn an_empty_snapshot_is_a_snapshot() {
 }
 
 #[test]
-fn the_newest_two_are_kept_and_the_others_leave_the_disk() {
+fn only_the_newest_two_snapshots_stay_on_disk() {
     let directory = TempDir::new().unwrap();
     let store = SledSnapshots::open(directory.path()).unwrap();
     for index in [1, 2, 3] {
@@ -99,13 +100,13 @@ fn the_newest_two_are_kept_and_the_others_leave_the_disk() {
     let on_disk = || directories::find(directory.path()).unwrap().finished.len();
     assert_eq!(on_disk(), 2);
 
-    // The same log id again: the second one holds, and it does not push the other one out.
+    // A second snapshot with the same log id replaces the first and does not evict the older one.
     write(&store, 3, &chunks(33, 4, 50));
     assert_eq!(indexes(&store), [2, 3]);
     assert_eq!(read(&store, 3).unwrap(), chunks(33, 4, 50));
     assert_eq!(on_disk(), 2);
 
-    // One that is finished late does not become the newest.
+    // An old snapshot that finishes late does not become the newest.
     write(&store, 1, &chunks(1, 1, 10));
     assert_eq!(indexes(&store), [2, 3]);
     assert_eq!(store.latest(), Some(meta(3)));
@@ -124,9 +125,9 @@ fn an_unfinished_snapshot_leaves_nothing() {
     assert_eq!(indexes(&store), [1]);
     assert!(directories::find(directory.path()).unwrap().leftovers.is_empty());
 
-    // The same by a crash: the directories are there at the next start, and go.
-    let (new, old) =
-        (directory.path().join("00000000000000aa.new"), directory.path().join("00000000000000ab.old"));
+    // Directories left by a crash are removed at the next startup.
+    let new = directory.path().join("00000000000000aa.new");
+    let old = directory.path().join("00000000000000ab.old");
     for leftover in [&new, &old] {
         fs::create_dir_all(leftover.join("blobs")).unwrap();
         fs::write(leftover.join("db"), b"torn").unwrap();
@@ -140,7 +141,7 @@ fn an_unfinished_snapshot_leaves_nothing() {
 }
 
 #[test]
-fn a_crash_between_finishing_and_pruning_leaves_no_third() {
+fn open_prunes_a_third_snapshot_left_by_a_crash() {
     let directory = TempDir::new().unwrap();
     let third = directory.path().join("third");
     {
@@ -160,7 +161,7 @@ fn a_crash_between_finishing_and_pruning_leaves_no_third() {
 }
 
 #[test]
-fn too_large_a_chunk_is_refused() {
+fn oversized_chunk_is_rejected() {
     let directory = TempDir::new().unwrap();
     let store = SledSnapshots::open(directory.path()).unwrap();
     let mut writer = store.begin(meta(1)).unwrap();
@@ -172,7 +173,7 @@ fn too_large_a_chunk_is_refused() {
 }
 
 #[test]
-fn no_value_gets_a_file_of_its_own() {
+fn no_value_is_stored_in_a_blob_file() {
     // sled never syncs such files.
     let directory = TempDir::new().unwrap();
     write(&SledSnapshots::open(directory.path()).unwrap(), 1, &chunks(1, 100, CHUNK_BYTES_MAX));
@@ -183,7 +184,7 @@ fn no_value_gets_a_file_of_its_own() {
 
 #[test]
 fn reading_changes_no_file() {
-    // The seal depends on it: a reader that is interrupted anywhere must leave what was sealed.
+    // The seal relies on this: however a reader is interrupted, the files must still match it.
     let directory = TempDir::new().unwrap();
     for (index, count) in [(1, 1), (2, 16), (3, 130)] {
         write(&SledSnapshots::open(directory.path()).unwrap(), index, &chunks(index, count, CHUNK_BYTES_MAX));
@@ -201,7 +202,7 @@ fn reading_changes_no_file() {
 }
 
 #[test]
-fn a_snapshot_that_is_read_stays_until_it_has_been_read() {
+fn open_reader_pins_its_snapshot() {
     let directory = TempDir::new().unwrap();
     let store = SledSnapshots::open(directory.path()).unwrap();
     let first = chunks(1, 3, 100);
@@ -224,7 +225,7 @@ fn a_snapshot_that_is_read_stays_until_it_has_been_read() {
 }
 
 #[test]
-fn a_second_process_is_refused_and_a_quick_restart_is_not() {
+fn lock_rejects_a_second_process_but_allows_a_quick_restart() {
     let directory = TempDir::new().unwrap();
     let store = SledSnapshots::open(directory.path()).unwrap();
     let error = SledSnapshots::open(directory.path()).unwrap_err();
@@ -241,27 +242,28 @@ fn a_second_process_is_refused_and_a_quick_restart_is_not() {
     }
 }
 
-/// Opens and reads everything after a change on disk: it must be refused, or give exactly what was written.
+/// Opens and reads the store after tampering, which must either fail or return exactly what was written.
+/// Returns whether it failed.
 fn refused(directory: &Path, what: &str, expected: &[Bytes]) -> bool {
     let before = files(directory);
     let result = SledSnapshots::open(directory).map_err(io::Error::from).and_then(|store| read(&store, 1));
     match result {
         Ok(read) => {
-            assert!(read == expected, "{what}: other data");
+            assert!(read == expected, "{what}: wrong data");
             false
         }
         Err(error) => {
             let text = error.to_string();
             assert!(text.contains(&directory.display().to_string()), "{what}: {text}");
             assert!(text.contains("docs/runbooks/damaged-snapshot.md"), "{what}: {text}");
-            assert!(files(directory) == before, "{what}: something was changed");
+            assert!(files(directory) == before, "{what}: files were modified");
             true
         }
     }
 }
 
 #[test]
-fn damage_anywhere_is_refused_and_nothing_is_changed() {
+fn corruption_is_detected_without_modifying_files() {
     let directory = TempDir::new().unwrap();
     let expected = chunks(1, 20, CHUNK_BYTES_MAX);
     write(&SledSnapshots::open(directory.path()).unwrap(), 1, &expected);
@@ -279,18 +281,18 @@ fn damage_anywhere_is_refused_and_nothing_is_changed() {
         }
         for cut in [0, 1, length / 2, length - 1] {
             fs::write(&path, &content[..cut]).unwrap();
-            let what = format!("{} cut to {cut}", path.display());
+            let what = format!("{} truncated to {cut}", path.display());
             assert!(refused(directory.path(), &what, &expected), "{what}");
         }
         fs::remove_file(&path).unwrap();
-        assert!(refused(directory.path(), &format!("{} gone", path.display()), &expected));
+        assert!(refused(directory.path(), &format!("{} deleted", path.display()), &expected));
         fs::write(&path, &content).unwrap();
     }
-    assert!(!refused(directory.path(), "all put back", &expected));
+    assert!(!refused(directory.path(), "all files restored", &expected));
 }
 
 #[test]
-fn a_snapshot_of_a_later_format_is_not_called_damaged_and_stays_as_it_is() {
+fn newer_format_is_reported_as_such_and_left_untouched() {
     let directory = TempDir::new().unwrap();
     write(&SledSnapshots::open(directory.path()).unwrap(), 1, &chunks(1, 3, 100));
     let seal = directory.path().join("0000000000000000/seal");
@@ -311,14 +313,16 @@ fn a_snapshot_of_a_later_format_is_not_called_damaged_and_stays_as_it_is() {
     assert_eq!(files(directory.path()), before);
 }
 
-/// The same without the seal: what sled and the checksums of chunks and pointer do by themselves.
+/// Recomputes the seal after each bit flip, leaving only sled and the chunk and pointer checksums to detect
+/// it.
 #[test]
-fn damage_below_the_seal_gives_no_wrong_data_and_no_panic() {
+fn resealed_corruption_causes_no_wrong_data_or_panic() {
     let directory = TempDir::new().unwrap();
     let expected = chunks(1, 20, 3_000);
     write(&SledSnapshots::open(directory.path()).unwrap(), 1, &expected);
     let snapshot = directory.path().join("0000000000000000");
-    let (path, sealed) = (snapshot.join("db"), files(&snapshot));
+    let path = snapshot.join("db");
+    let sealed = files(&snapshot);
     let content = &sealed[&path];
     let used =
         content.len() - content.iter().rev().take_while(|byte| **byte == content[content.len() - 1]).count();
@@ -334,7 +338,7 @@ fn damage_below_the_seal_gives_no_wrong_data_and_no_panic() {
         });
         match result {
             Ok((all, read)) => {
-                assert!(all == [meta(1)] && read == expected, "other data after a flip at {at}")
+                assert!(all == [meta(1)] && read == expected, "wrong data after a flip at {at}")
             }
             Err(error) => {
                 assert!(error.to_string().contains("0000000000000000"), "{error}");
@@ -352,7 +356,7 @@ fn damage_below_the_seal_gives_no_wrong_data_and_no_panic() {
 }
 
 #[test]
-fn a_chunk_that_was_exchanged_or_damaged_is_refused() {
+fn swapped_or_corrupt_chunk_is_rejected() {
     let value = record::encode_chunk(4, b"payload");
     assert_eq!(record::decode_chunk(4, &value).unwrap(), b"payload");
     assert!(record::decode_chunk(5, &value).unwrap_err().contains("checksum of chunk 5"));
@@ -360,14 +364,14 @@ fn a_chunk_that_was_exchanged_or_damaged_is_refused() {
         let mut damaged = value.clone();
         damaged[at] ^= 1;
         assert!(record::decode_chunk(4, &damaged).is_err(), "byte {at}");
-        assert!(record::decode_chunk(4, &value[..at]).is_err(), "cut to {at}");
+        assert!(record::decode_chunk(4, &value[..at]).is_err(), "truncated to {at}");
     }
     let newer: Vec<u8> = std::iter::once(9).chain(value[1..].iter().copied()).collect();
     assert_eq!(record::decode_chunk(4, &newer).unwrap_err(), "chunk 4 has format 9, this version reads 1");
 }
 
 #[test]
-fn stored_bytes_are_golden() {
+fn stored_bytes_match_golden_values() {
     let chunk = record::encode_chunk(4, b"payload");
     assert_eq!(hex(&chunk), "0105771e047061796c6f6164");
     let pointer = record::Pointer { meta: meta(300), chunks: 2, bytes: 70_000, hash: 5 };

@@ -1,6 +1,7 @@
-//! Writes one snapshot: chunks, pointer, proof by reading back, seal.
+//! Writes a snapshot: stores the chunks and the pointer record, verifies them by reading back, and seals the
+//! files.
 
-use super::Shared;
+use super::StoreInner;
 use super::database::{Database, io_error};
 use super::directories;
 use super::record::{POINTER_KEY, Pointer, chunk_key, encode_checked, encode_chunk};
@@ -12,25 +13,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use twox_hash::XxHash3_128;
 
-/// How often a finished database is opened, read and closed until its files stay as they are. sled tidies up when
-/// it opens what it wrote; four times were seen to be enough.
+/// Maximum number of open, read and close cycles for a finished database's files to stop changing. sled does
+/// housekeeping when it reopens a database; four cycles are enough in practice.
 const SETTLE_ROUNDS_MAX: u32 = 10;
 
 pub(super) struct Writer {
-    shared: Arc<Shared>,
+    shared: Arc<StoreInner>,
     directory: PathBuf,
     sequence: u64,
     meta: SnapshotMeta,
     chunks: u32,
     bytes: u64,
     hasher: XxHash3_128,
-    /// `None` once it was closed for good.
+    /// `None` after the snapshot is finished or a write has failed.
     database: Option<Database>,
 }
 
 impl Writer {
     pub(super) fn begin(
-        shared: Arc<Shared>,
+        shared: Arc<StoreInner>,
         sequence: u64,
         meta: SnapshotMeta,
     ) -> Result<Self, SnapshotError> {
@@ -44,7 +45,7 @@ impl Writer {
             hasher: XxHash3_128::new(),
             database: None,
         };
-        // From here on dropping the writer removes what it began.
+        // From here on, dropping the writer removes the directory.
         writer.database = Some(Database::open(&writer.directory)?);
         Ok(writer)
     }
@@ -54,7 +55,7 @@ impl Writer {
             let source = io::Error::other("an earlier write failed");
             return Err(io_error("finish the snapshot", &self.directory, source));
         };
-        // The pointer says that the chunks are there, so they must be on stable storage before it.
+        // The pointer vouches for the chunks, so they must be durable first.
         database.sync()?;
         let pointer = Pointer {
             meta: self.meta.clone(),
@@ -103,16 +104,17 @@ impl Drop for Writer {
     fn drop(&mut self) {
         self.database = None;
         if !self.directory.exists() {
-            return; // It was finished.
+            return; // Already committed and renamed.
         }
         if let Err(error) = directories::remove(&self.directory) {
-            tracing::warn!("{error}; it is tried again at the next start");
+            tracing::warn!("{error}; will retry at the next startup");
         }
     }
 }
 
-/// Opens, reads back and closes the database until doing so changes none of its files. What is sealed then is what
-/// every later reader leaves behind, whenever it is interrupted; and a snapshot counts only after it was read whole.
+/// Opens, reads back and closes the database until doing so no longer changes its files. The resulting seal
+/// then stays valid however a later reader is interrupted. This also ensures that a snapshot is committed
+/// only after it has been read in full.
 fn settle(directory: &Path, pointer: &Pointer) -> Result<Seal, SnapshotError> {
     let mut before = None;
     for _ in 0..SETTLE_ROUNDS_MAX {
@@ -126,6 +128,6 @@ fn settle(directory: &Path, pointer: &Pointer) -> Result<Seal, SnapshotError> {
         }
         before = Some(now);
     }
-    let source = io::Error::other("sled keeps on changing files that are only read");
+    let source = io::Error::other("sled keeps modifying the files on read");
     Err(io_error("seal the snapshot", directory, source))
 }

@@ -1,7 +1,8 @@
-//! kill -9 at random moments: what was acknowledged is there, whole, and nothing else is.
+//! Sends `kill -9` to a writer at random moments, then checks that all acknowledged data is intact and that
+//! nothing unexpected appeared.
 //!
-//! The writer is this test program itself, started again with [`CHILD`] in its environment.
-//! `KILL_SEED=N` repeats the moments of a run as nearly as a running machine allows, `KILL_ROUNDS=N` asks for more.
+//! The writer is this test binary, run again with [`CHILD`] in its environment. `KILL_SEED=N` repeats the
+//! timing of a run as closely as possible, and `KILL_ROUNDS=N` sets the number of rounds.
 
 #![allow(clippy::print_stdout)]
 #![allow(unreachable_pub, reason = "the harness is shared with an example")]
@@ -9,8 +10,8 @@
 
 mod harness;
 
-use harness::Parts;
-use harness::check::{Found, Summary, check};
+use harness::Stores;
+use harness::check::{DiskState, Summary, check};
 use harness::history::HistoryEvent;
 use harness::model::Operation;
 use harness::write::write;
@@ -22,20 +23,20 @@ use std::sync::mpsc;
 use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
-/// `<seed> <part> <directory>` for the writer.
+/// Environment variable with the writer's arguments: `<seed> <part> <directory>`.
 const CHILD: &str = "KILL_TEST_CHILD";
 
-/// Not a test but the writer, when it is started as one.
+/// Not a real test: runs the writer if [`CHILD`] is set.
 #[test]
 fn child() {
     let Ok(arguments) = std::env::var(CHILD) else { return };
     let mut words = arguments.splitn(3, ' ');
     let seed = words.next().unwrap().parse().unwrap();
-    let parts = Parts::only(words.next().unwrap()).unwrap_or_default();
+    let stores = Stores::only(words.next().unwrap()).unwrap_or_default();
     let directory = words.next().unwrap();
     let mut history = File::options().append(true).open("/dev/stdout").unwrap();
     writeln!(history).unwrap(); // The test runner has left a line unfinished.
-    write(Path::new(directory), parts, seed, Box::new(history)).unwrap();
+    write(Path::new(directory), stores, seed, Box::new(history)).unwrap();
 }
 
 #[test]
@@ -55,7 +56,7 @@ fn log_and_snapshots_survive_kill() {
     rounds("both", 35, 500, |hit| hit.in_flight > 10 && hit.snapshot > 0, rare);
 }
 
-/// In how many rounds the kill hit something that was not acknowledged, by what it was.
+/// Number of rounds in which the kill interrupted each kind of unacknowledged operation.
 #[derive(Debug, Default)]
 struct Hit {
     in_flight: usize,
@@ -69,19 +70,19 @@ struct Hit {
 
 impl Hit {
     fn count(&mut self, summary: &Summary) {
-        let asked = |is: fn(&Operation) -> bool| usize::from(summary.in_flight.iter().any(is));
+        let pending = |is: fn(&Operation) -> bool| usize::from(summary.in_flight.iter().any(is));
         self.in_flight += usize::from(!summary.in_flight.is_empty());
-        self.append += asked(|o| matches!(o, Operation::Append { .. }));
-        self.vote += asked(|o| matches!(o, Operation::Vote(_)));
-        self.truncate += asked(|o| matches!(o, Operation::TruncateAfter(_)));
-        self.purge += asked(|o| matches!(o, Operation::Purge(_)));
+        self.append += pending(|o| matches!(o, Operation::Append { .. }));
+        self.vote += pending(|o| matches!(o, Operation::Vote(_)));
+        self.truncate += pending(|o| matches!(o, Operation::TruncateAfter(_)));
+        self.purge += pending(|o| matches!(o, Operation::Purge(_)));
         self.snapshot += usize::from(summary.in_snapshot);
         self.install += usize::from(summary.in_install);
     }
 }
 
-/// Writes and kills so many times in one directory, which must hit writes `often`, and up to twice as many more until the
-/// `rare` ones were hit.
+/// Writes and kills `rounds` times in one directory, after which `often` must hold. Then runs up to twice as
+/// many extra rounds until `rare` holds.
 fn rounds(
     part: &str,
     rounds: u64,
@@ -95,9 +96,10 @@ fn rounds(
     });
     let rounds = number("KILL_ROUNDS").unwrap_or(rounds);
     println!("{part}: repeat with KILL_SEED={seed} cargo test --workspace --test disk kill::");
-    let parts = Parts::only(part).unwrap_or_default();
+    let stores = Stores::only(part).unwrap_or_default();
     let directory = fast_directory();
-    let (mut before, mut hit) = (Found::default(), Hit::default());
+    let mut before = DiskState::default();
+    let mut hit = Hit::default();
     for round in 0..3 * rounds {
         if round == rounds {
             assert!(often(&hit), "{part}: {hit:?}: too few kills hit a write");
@@ -106,10 +108,11 @@ fn rounds(
             break;
         }
         let round_seed = seed.wrapping_add(round.wrapping_mul(0x9e37_79b9));
-        // Purges follow snapshots, and a slow machine finishes few of these: chance alone may hit none.
+        // Purges follow snapshots, and a slow machine finishes few snapshots, so random kills may never hit
+        // one.
         let at_purge = round >= rounds && hit.purge == 0;
         let history = write_and_kill(directory.path(), part, round_seed, longest_ms, at_purge);
-        let summary = check(directory.path(), parts, &history, Some(&before)).unwrap_or_else(|error| {
+        let summary = check(directory.path(), stores, &history, Some(&before)).unwrap_or_else(|error| {
             let history = tail(&history);
             panic!("{part}: KILL_SEED={seed}, round {round}: {error}\nafter:\n{history}")
         });
@@ -121,14 +124,14 @@ fn rounds(
     assert!(rare(&hit), "{part}: {hit:?}: too few kills hit a write of each kind");
 }
 
-/// In memory where that is possible: kill -9 takes nothing from the page cache, so the disk has no part in it, and a busy
-/// one would only make the rounds fewer.
+/// Returns a directory on tmpfs if possible. `kill -9` does not drop the page cache, so a real disk adds
+/// nothing to the test and a busy one slows it down.
 fn fast_directory() -> TempDir {
     tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
-/// Starts the writer, kills it some time after it has opened (or, now and then, while it opens). `at_purge`: it gets
-/// more time, and is killed as soon as it asks for a purge.
+/// Starts the writer and kills it some time after it has opened the stores, or occasionally while it is
+/// opening them. With `at_purge`, the writer gets more time and is killed as soon as it submits a purge.
 fn write_and_kill(directory: &Path, part: &str, seed: u64, longest_ms: u64, at_purge: bool) -> String {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "kill::child", "--nocapture", "--test-threads=1"])
@@ -141,7 +144,10 @@ fn write_and_kill(directory: &Path, part: &str, seed: u64, longest_ms: u64, at_p
     let mut history = String::new();
     if !seed.is_multiple_of(16) {
         while !history.ends_with("ready\n") {
-            assert!(output.read_line(&mut history).unwrap() > 0, "the writer ended by itself:\n{history}");
+            assert!(
+                output.read_line(&mut history).unwrap() > 0,
+                "the writer exited unexpectedly:\n{history}"
+            );
         }
     }
     let mixed = seed.wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 20;
@@ -149,20 +155,20 @@ fn write_and_kill(directory: &Path, part: &str, seed: u64, longest_ms: u64, at_p
         Duration::from_micros(if at_purge { 10 * longest_ms * 1_000 } else { mixed % (longest_ms * 1_000) });
     let (kill_now, early) = mpsc::channel();
     let killer = std::thread::spawn(move || kill_after(child, after, &early));
-    // Read while it runs: a full pipe would hold it up.
+    // Keep reading, or a full pipe would block the writer.
     let mut line = String::new();
     while output.read_line(&mut line).unwrap() > 0 {
         if at_purge && matches!(HistoryEvent::parse(&line), Some(HistoryEvent::Try(_, Operation::Purge(_)))) {
-            // It may be dead already.
+            // The writer may already be dead.
             let _ = kill_now.send(());
         }
         history.push_str(&std::mem::take(&mut line));
     }
-    assert!(!killer.join().unwrap(), "the writer ended by itself:\n{}", tail(&history));
+    assert!(!killer.join().unwrap(), "the writer exited unexpectedly:\n{}", tail(&history));
     history
 }
 
-/// Whether it had ended before.
+/// Kills the child after a delay or on an early signal. Returns whether it had already exited.
 fn kill_after(mut child: Child, after: Duration, early: &mpsc::Receiver<()>) -> bool {
     let _ = early.recv_timeout(after);
     let ended = child.try_wait().unwrap().is_some();

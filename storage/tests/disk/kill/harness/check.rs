@@ -1,6 +1,6 @@
-//! The checker.
+//! Checks a data directory against the history of a killed writer.
 
-use super::Parts;
+use super::Stores;
 use super::content::{snapshot_chunk, snapshot_chunks, snapshot_meta};
 use super::history::HistoryEvent;
 use super::model::{Model, Operation};
@@ -11,36 +11,36 @@ use std::path::Path;
 use storage::LogId;
 use storage::snapshots::{KEPT_MAX, SledSnapshots, Snapshots};
 
-/// What is on disk.
+/// The state found on disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Found {
+pub struct DiskState {
     /// Log and vote.
     pub log: Model,
     /// Snapshots, oldest first.
     pub snapshots: Vec<LogId>,
 }
 
-/// What a check came to.
+/// The result of a successful check.
 #[derive(Debug, Default)]
 pub struct Summary {
-    /// What is on disk.
-    pub found: Found,
-    /// Operations of the log acknowledged by this writer.
+    pub found: DiskState,
+    /// Number of log operations acknowledged to this writer.
     pub acknowledged: u64,
-    /// Calls after those.
+    /// Log operations that were submitted but not acknowledged.
     pub in_flight: Vec<Operation>,
-    /// Snapshots acknowledged by this writer.
+    /// Number of snapshots acknowledged to this writer.
     pub snapshots_acknowledged: usize,
-    /// The writer was killed while a snapshot was being committed.
+    /// Whether the writer was killed while committing a snapshot.
     pub in_snapshot: bool,
-    /// It was one that is ahead of the log, as a node installs it.
+    /// Whether that snapshot was ahead of the log, like one installed from the leader.
     pub in_install: bool,
 }
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown = |id: Option<LogId>| id.map_or("none".to_owned(), |id| id.to_string());
-        let (last, purged) = (shown(self.found.log.last()), shown(self.found.log.purged));
+        let last = shown(self.found.log.last());
+        let purged = shown(self.found.log.purged);
         write!(
             f,
             "log: {} acknowledged, {} in flight, last {last}, ",
@@ -54,27 +54,28 @@ impl fmt::Display for Summary {
             self.snapshots_acknowledged
         )?;
         f.write_str(match (self.in_install, self.in_snapshot) {
-            (true, _) => ", cut off while installing one",
-            (false, true) => ", cut off while committing one",
+            (true, _) => ", killed while installing one",
+            (false, true) => ", killed while committing one",
             (false, false) => "",
         })
     }
 }
 
-/// Opens a directory and compares it with a writer's history, and with what the check before found (if there was one).
+/// Opens a directory and compares it with the writer's history and with the result of the previous check, if
+/// any.
 ///
 /// # Errors
-/// Anything acknowledged is missing, anything is damaged, or something is there that was never written.
+/// Fails if acknowledged data is missing, if data is corrupt, or if there is data that was never written.
 pub fn check(
     directory: &Path,
-    parts: Parts,
+    stores: Stores,
     history: &str,
-    before: Option<&Found>,
+    before: Option<&DiskState>,
 ) -> Result<Summary, Box<dyn Error>> {
     let history = HistoryEvent::parse_all(history);
-    let found = read(directory, parts)?;
+    let found = read(directory, stores)?;
     if !history.contains(&HistoryEvent::Ready) {
-        // It was killed while it opened: nothing may have changed.
+        // The writer was killed while opening, so the state must be unchanged.
         if before.is_some_and(|before| *before != found) {
             return Err(format!("opening changed {before:?} to {found:?}").into());
         }
@@ -84,7 +85,9 @@ pub fn check(
     if before
         .is_some_and(|before| before.snapshots != reported.base.snapshots || before.log != reported.base.log)
     {
-        return Err(format!("the check before found {before:?}, the writer {:?}", reported.base).into());
+        return Err(
+            format!("the previous check found {before:?}, but the writer found {:?}", reported.base).into()
+        );
     }
     reported.check_snapshots(&found.snapshots)?;
     reported.check_log(&found.log)?;
@@ -101,14 +104,14 @@ pub fn check(
 /// What the writer reported in its history.
 #[derive(Debug, Default)]
 struct Reported {
-    base: Found,
-    /// The calls of the log, in order.
+    base: DiskState,
+    /// The log operations, in order.
     operations: Vec<Operation>,
-    /// How many of them are acknowledged.
+    /// Number of acknowledged operations.
     acknowledged: u64,
-    /// Snapshots acknowledged.
+    /// The acknowledged snapshots.
     snapshots: Vec<LogId>,
-    /// The snapshot begun to be committed and not acknowledged.
+    /// A snapshot whose commit started but was not acknowledged.
     tried: Option<LogId>,
 }
 
@@ -146,10 +149,12 @@ impl Reported {
         self.operations.get(acknowledged..).unwrap_or_default().to_vec()
     }
 
-    /// Whether the snapshot in flight is ahead of all calls of the log.
+    /// Returns whether the in-flight snapshot is ahead of every log operation.
     fn in_install(&self) -> bool {
         let mut log = self.base.log.clone();
-        self.operations.iter().for_each(|operation| log.apply(*operation));
+        for operation in &self.operations {
+            log.apply(*operation);
+        }
         self.tried.is_some_and(|tried| log.last().is_none_or(|last| tried.index > last.index))
     }
 
@@ -162,20 +167,24 @@ impl Reported {
             return Ok(());
         }
         Err(format!(
-            "snapshots {found:?} are there; acknowledged {:?}, tried {:?}",
+            "found snapshots {found:?}; acknowledged {:?}, tried {:?}",
             newest(&acknowledged),
             self.tried
         ))
     }
 
-    /// The log must be as it was after some number of operations: all acknowledged ones and maybe some more. Of the
-    /// first that is missing, the first entries may be there.
+    /// Checks that the log reflects a prefix of the operations that includes all acknowledged ones. The next
+    /// append may be partially applied.
     fn check_log(&self, found: &Model) -> Result<(), String> {
         let mut model = self.base.log.clone();
         let acknowledged = usize::try_from(self.acknowledged).map_err(|e| e.to_string())?;
-        let (certain, possible) =
-            self.operations.split_at_checked(acknowledged).ok_or("acknowledged, not tried")?;
-        certain.iter().for_each(|operation| model.apply(*operation));
+        let (certain, possible) = self
+            .operations
+            .split_at_checked(acknowledged)
+            .ok_or("more operations acknowledged than tried")?;
+        for operation in certain {
+            model.apply(*operation);
+        }
         let expected = model.clone();
         for operation in possible {
             if model == *found {
@@ -196,7 +205,7 @@ impl Reported {
             return Ok(());
         }
         Err(format!(
-            "the log is in none of the states that it can be in\nacknowledged: {}\nthen tried: {possible:?}\nfound: {}",
+            "the log matches no valid state\nacknowledged: {}\nthen tried: {possible:?}\nfound: {}",
             brief(&expected),
             brief(found)
         ))
@@ -216,11 +225,11 @@ fn newest(ids: &[LogId]) -> &[LogId] {
     ids.get(ids.len().saturating_sub(KEPT_MAX)..).unwrap_or_default()
 }
 
-fn read(directory: &Path, parts: Parts) -> Result<Found, Box<dyn Error>> {
+fn read(directory: &Path, stores: Stores) -> Result<DiskState, Box<dyn Error>> {
     let (opened, snapshots) = open(directory, 16 << 20)?;
-    let found = Found { log: Model::read(&*opened.log)?, snapshots: read_snapshots(&snapshots)? };
+    let found = DiskState { log: Model::read(&*opened.log)?, snapshots: read_snapshots(&snapshots)? };
     let newest = found.snapshots.last().copied();
-    if parts.snapshots && parts.log && found.log.purged > newest {
+    if stores.snapshots && stores.log && found.log.purged > newest {
         return Err(
             format!("purged up to {:?}, but the newest snapshot is {newest:?}", found.log.purged).into()
         );
@@ -232,18 +241,20 @@ fn read(directory: &Path, parts: Parts) -> Result<Found, Box<dyn Error>> {
     Ok(found)
 }
 
-/// Reads every snapshot and compares each byte.
+/// Reads every snapshot and verifies each byte.
 fn read_snapshots(snapshots: &SledSnapshots) -> Result<Vec<LogId>, Box<dyn Error>> {
     for meta in snapshots.all() {
         let last = meta.last;
         if meta != snapshot_meta(last) {
-            return Err(format!("snapshot {last} has another description").into());
+            return Err(format!("snapshot {last} has the wrong metadata").into());
         }
         let chunks = snapshot_chunks(last);
         let reader = snapshots.open(last)?;
         for number in 0..chunks {
             if reader.chunk(number)? != Some(snapshot_chunk(last, number)) {
-                return Err(format!("snapshot {last}: chunk {number} of {chunks} is another").into());
+                return Err(
+                    format!("snapshot {last}: chunk {number} of {chunks} has the wrong contents").into()
+                );
             }
         }
         if reader.chunk(chunks)?.is_some() {

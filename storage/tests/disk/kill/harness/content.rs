@@ -1,4 +1,4 @@
-//! What is written follows from its name, so that a checker needs no copy.
+//! Derives all written data from log ids, so that the checker needs no copy of it.
 
 use bytes::Bytes;
 use storage::LogId;
@@ -6,7 +6,7 @@ use storage::log::{Entry, Payload};
 use storage::snapshots::{CHUNK_BYTES_MAX, SnapshotMeta};
 use storage::split_mix::SplitMix;
 
-/// So many bytes: some that are random, and these over and over, for a test must not spend its time here.
+/// Returns `count` bytes: a short random prefix, repeated to keep the test fast.
 fn bytes(random: &mut SplitMix, count: usize) -> Bytes {
     let mut bytes = Vec::with_capacity(count + 8);
     while bytes.len() < count.min(256) {
@@ -19,17 +19,17 @@ fn bytes(random: &mut SplitMix, count: usize) -> Bytes {
     bytes.into()
 }
 
-/// A generator for a thing with a name.
-fn named(kind: u64, id: LogId, number: u64) -> SplitMix {
+/// Returns a generator seeded by the identity of the data to generate.
+fn generator(kind: u64, id: LogId, number: u64) -> SplitMix {
     let mut mix =
         SplitMix::new(kind ^ id.term.rotate_left(17) ^ id.index.rotate_left(34) ^ number.rotate_left(51));
     mix.next_u64();
     mix
 }
 
-/// The entry with a log id.
+/// Returns the entry for a log id.
 pub fn entry(id: LogId) -> Entry {
-    let mut mix = named(4, id, 0);
+    let mut mix = generator(4, id, 0);
     let kind = mix.below(20);
     let most = match mix.below(100) {
         0..70 => 500,
@@ -46,9 +46,9 @@ pub fn entry(id: LogId) -> Entry {
     Entry { id, payload }
 }
 
-/// Describes the snapshot at a log id.
+/// Returns the metadata of the snapshot at a log id.
 pub fn snapshot_meta(last: LogId) -> SnapshotMeta {
-    let mut mix = named(1, last, 0);
+    let mut mix = generator(1, last, 0);
     SnapshotMeta {
         last,
         membership: bytes(&mut mix, 40),
@@ -57,17 +57,17 @@ pub fn snapshot_meta(last: LogId) -> SnapshotMeta {
     }
 }
 
-/// Number of chunks of the snapshot at a log id.
+/// Returns the number of chunks in the snapshot at a log id.
 pub fn snapshot_chunks(last: LogId) -> u32 {
-    let mut mix = named(2, last, 0);
-    // Now and then more than one of sled's segments.
+    let mut mix = generator(2, last, 0);
+    // Occasionally span more than one sled segment.
     let most = if mix.below(10) == 0 { 300 } else { 20 };
     u32::try_from(mix.below(most)).unwrap_or(0)
 }
 
-/// A chunk of it.
+/// Returns one chunk of the snapshot at a log id.
 pub fn snapshot_chunk(last: LogId, number: u32) -> Bytes {
-    let mut mix = named(3, last, u64::from(number));
+    let mut mix = generator(3, last, u64::from(number));
     let bytes = match mix.below(3) {
         0 => CHUNK_BYTES_MAX,
         1 => usize::try_from(mix.below(CHUNK_BYTES_MAX as u64)).unwrap_or(0),

@@ -1,4 +1,4 @@
-//! The history that a writer prints, one event a line.
+//! The history that the writer prints, one event per line.
 
 use super::model::Operation;
 use std::io::{self, Write};
@@ -6,30 +6,30 @@ use std::str::{FromStr, SplitWhitespace};
 use std::sync::{Arc, Mutex, PoisonError};
 use storage::{LogId, Vote};
 
-/// One event.
+/// One line of the history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HistoryEvent {
-    /// The vote that was there when the writer began.
+    /// The vote at startup.
     BaseVote(Vote),
-    /// The last purged entry of then.
+    /// The last purged entry at startup.
     BasePurged(LogId),
-    /// A run of entries of then: term, first index, count.
+    /// A run of entries present at startup: term, first index, count.
     BaseEntries(u64, u64, u64),
-    /// A snapshot that was there when the writer began.
+    /// A snapshot present at startup.
     BaseSnapshot(LogId),
-    /// The writer has opened everything and printed what it found.
+    /// The writer has opened the stores and printed their initial state.
     Ready,
-    /// The writer is about to call the log; calls are numbered from 1.
+    /// The writer is about to call the log. Calls are numbered from 1.
     Try(u64, Operation),
-    /// The log has acknowledged that call.
+    /// The log has acknowledged the call with this number.
     Ok(u64),
     /// A snapshot is about to be committed.
     TrySnapshot(LogId),
-    /// That snapshot is durable.
+    /// The snapshot is durable.
     OkSnapshot(LogId),
 }
 
-/// Prints events. Each is one unbuffered write, so that a line that was printed is never lost with the process.
+/// Prints each event with a single unbuffered write, so that a kill cannot lose a printed line.
 #[derive(Clone)]
 pub struct HistoryWriter(Arc<Mutex<Box<dyn Write + Send>>>);
 
@@ -67,7 +67,7 @@ impl HistoryEvent {
         }
     }
 
-    /// Reads a line. `None` for the test runner's output and for a line that is cut short.
+    /// Parses a line. Returns `None` for test runner output and truncated lines.
     pub fn parse(line: &str) -> Option<Self> {
         let mut words = line.split_whitespace();
         let event = match words.next()? {
@@ -87,7 +87,7 @@ impl HistoryEvent {
         words.next().is_none().then_some(event)
     }
 
-    /// All events of a text, but for a last line without its end.
+    /// Parses all events, ignoring an unterminated last line.
     pub fn parse_all(text: &str) -> Vec<Self> {
         let whole = text.rfind('\n').map_or("", |end| text.get(..end).unwrap_or_default());
         whole.lines().filter_map(Self::parse).collect()

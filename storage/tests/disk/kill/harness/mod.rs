@@ -1,8 +1,8 @@
 //! A writer that prints the history of its calls, and a checker that compares the disk with that history.
 //!
-//! The writer prints each operation before it calls the log (`try`), and each acknowledgement (`ok`). After a crash the
-//! disk must hold the state after some number of operations: at least all that were acknowledged, at most all that were
-//! tried, in their order, the last one in part only where it may be (entries of one append).
+//! The writer prints each operation before calling the log (`try`), and each acknowledgment (`ok`). After a
+//! crash, the disk must reflect a prefix of the tried operations that includes all acknowledged ones. The
+//! last operation may be partially applied only if it is an append.
 
 pub mod check;
 mod content;
@@ -10,23 +10,22 @@ pub mod history;
 pub mod model;
 pub mod write;
 
-/// Which stores are written.
+/// The stores to write to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Parts {
-    /// Snapshots.
+pub struct Stores {
     pub snapshots: bool,
-    /// Log and vote.
+    /// The log, including the vote.
     pub log: bool,
 }
 
-impl Default for Parts {
+impl Default for Stores {
     fn default() -> Self {
         Self { snapshots: true, log: true }
     }
 }
 
-impl Parts {
-    /// Only one of them.
+impl Stores {
+    /// Selects a single store by name.
     #[must_use]
     pub fn only(name: &str) -> Option<Self> {
         match name {

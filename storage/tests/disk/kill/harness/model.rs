@@ -1,4 +1,4 @@
-//! What a log holds after some operations.
+//! A model of the log's contents after a sequence of operations.
 
 use super::content::entry;
 use std::collections::BTreeMap;
@@ -6,30 +6,29 @@ use std::io;
 use storage::log::Log;
 use storage::{LogId, Vote};
 
-/// One call of the log.
+/// One call to the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
-    /// So many entries of one term from an index on.
+    /// Appends `count` entries of one term, starting at index `first`.
     Append { term: u64, first: u64, count: u64 },
-    /// A vote.
+    /// Saves a vote.
     Vote(Vote),
-    /// Everything after it goes.
+    /// Removes all entries after this one.
     TruncateAfter(LogId),
-    /// Everything up to and with it goes.
+    /// Removes all entries up to and including this one.
     Purge(LogId),
 }
 
-/// The state of a log, without what the entries carry: that follows from their ids.
+/// The state of a log. Payloads are omitted because they derive from the log ids.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Model {
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
-    /// Index to term.
+    /// Maps each index to its term.
     pub terms: BTreeMap<u64, u64>,
 }
 
 impl Model {
-    /// Carries an operation out.
     pub fn apply(&mut self, operation: Operation) {
         match operation {
             Operation::Append { term, first, count } => {
@@ -44,18 +43,18 @@ impl Model {
         }
     }
 
-    /// The last entry, or the last purged one.
+    /// Returns the last entry, or the last purged entry if the log is empty.
     pub fn last(&self) -> Option<LogId> {
         let last = self.terms.last_key_value().map(|(&index, &term)| LogId { term, index });
         last.or(self.purged)
     }
 
-    /// The entry at an index.
+    /// Returns the id of the entry at an index.
     pub fn id(&self, index: u64) -> Option<LogId> {
         self.terms.get(&index).map(|&term| LogId { term, index })
     }
 
-    /// Runs of entries of one term: term, first index, count.
+    /// Groups consecutive entries of the same term as (term, first index, count).
     pub fn runs(&self) -> Vec<(u64, u64, u64)> {
         let mut runs: Vec<(u64, u64, u64)> = Vec::new();
         for (&index, &term) in &self.terms {
@@ -67,7 +66,7 @@ impl Model {
         runs
     }
 
-    /// Reads a log whole, and compares each entry with what it must carry.
+    /// Reads the whole log and verifies each entry's payload.
     pub fn read(log: &dyn Log) -> io::Result<Self> {
         const READ_BYTES_MAX: usize = 4 << 20;
         let state = log.state();
@@ -77,14 +76,17 @@ impl Model {
         while next < end {
             for found in log.read(next..end, READ_BYTES_MAX)? {
                 if found.id.index != next || found != entry(found.id) {
-                    return Err(io::Error::other(format!("entry {} at index {next} is another", found.id)));
+                    return Err(io::Error::other(format!("wrong entry {} at index {next}", found.id)));
                 }
                 model.terms.insert(next, found.id.term);
                 next += 1;
             }
         }
         if model.last() != state.last {
-            return Err(io::Error::other(format!("the log says {state:?} and holds {:?}", model.last())));
+            return Err(io::Error::other(format!(
+                "the log reports {state:?} but ends at {:?}",
+                model.last()
+            )));
         }
         if state.committed > state.last {
             return Err(io::Error::other(format!("committed beyond the end: {state:?}")));

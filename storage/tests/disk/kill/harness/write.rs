@@ -1,6 +1,6 @@
-//! The writer: what a node does to its disk, only faster and without sense.
+//! The writer: performs the same disk operations as a node, but faster and at random.
 
-use super::Parts;
+use super::Stores;
 use super::content::{entry, snapshot_chunk, snapshot_chunks, snapshot_meta};
 use super::history::{HistoryEvent, HistoryWriter};
 use super::model::{Model, Operation};
@@ -17,13 +17,13 @@ use storage::snapshots::{SledSnapshots, Snapshots};
 use storage::split_mix::SplitMix;
 use storage::{LogId, Vote};
 
-/// The node that the directory belongs to.
+/// The node that owns the directory.
 const NODE: u64 = 1;
 
-/// Operations of the log that may be unacknowledged at a time.
+/// Maximum number of unacknowledged log operations.
 const IN_FLIGHT_MAX: u64 = 12;
 
-/// Opens a data directory as a node does, with segments of this size.
+/// Opens a data directory the way a node does.
 pub fn open(directory: &Path, segment_bytes: u64) -> Result<(Opened, SledSnapshots), Box<dyn Error>> {
     let options = LogOptions { segment_bytes, ..LogOptions::default() };
     let opened = Directory::open(directory, NODE, Arc::new(SystemFiles), Arc::new(SystemRuntime), options)?;
@@ -31,13 +31,13 @@ pub fn open(directory: &Path, segment_bytes: u64) -> Result<(Opened, SledSnapsho
     Ok((opened, snapshots))
 }
 
-/// Writes until it is killed.
+/// Writes until the process is killed.
 ///
 /// # Errors
-/// Anything fails.
+/// Returns the first error from any operation.
 pub fn write(
     directory: &Path,
-    parts: Parts,
+    stores: Stores,
     seed: u64,
     history: Box<dyn Write + Send>,
 ) -> Result<(), Box<dyn Error>> {
@@ -47,14 +47,14 @@ pub fn write(
     let (opened, snapshots) = open(directory, segment_bytes)?;
     let model = Model::read(&*opened.log)?;
     print_base(&model, &snapshots, &history)?;
-    if !parts.log {
+    if !stores.log {
         let mut last = snapshots.latest().map_or(LogId::default(), |meta| meta.last);
         loop {
             last.index += 1 + random.below(3);
             write_snapshot(&snapshots, last, &history)?;
         }
     }
-    let snapshots = parts.snapshots.then(|| spawn_snapshots(snapshots, &opened.directory, history.clone()));
+    let snapshots = stores.snapshots.then(|| spawn_snapshots(snapshots, &opened.directory, history.clone()));
     // An earlier round may have left a commit index.
     let floor = model.purged.max(opened.log.state().committed).map_or(0, |id| id.index);
     let mut writer = LogWriter {
@@ -98,13 +98,13 @@ fn write_snapshot(snapshots: &dyn Snapshots, last: LogId, history: &HistoryWrite
     history.print(&HistoryEvent::OkSnapshot(last))
 }
 
-/// Writes snapshots beside the log, one at a time.
+/// Writes snapshots one at a time, concurrently with the log.
 struct SnapshotThread {
     requests: Sender<LogId>,
     written: Receiver<Vec<LogId>>,
     busy: bool,
     newest: Option<LogId>,
-    /// The log may be purged up to here.
+    /// The log may be purged up to this entry.
     purge_upto: Option<LogId>,
 }
 
@@ -130,10 +130,10 @@ fn spawn_snapshots(
     SnapshotThread { requests, written, busy: false, newest, purge_upto: None }
 }
 
-/// A writer that cannot write must not look as if it were killed.
+/// Exits with an error, so that a failed write is not mistaken for a kill.
 fn fail_loudly(result: io::Result<()>) {
     if let Err(error) = result {
-        #[allow(clippy::print_stderr, reason = "the reason why the writer ended by itself")]
+        #[allow(clippy::print_stderr, reason = "reports why the writer exited")]
         {
             eprintln!("the writer failed: {error}");
         }
@@ -145,10 +145,10 @@ struct LogWriter {
     log: Arc<dyn Log>,
     history: HistoryWriter,
     random: SplitMix,
-    /// The log after all calls.
+    /// The expected state after all calls so far.
     model: Model,
     number: u64,
-    /// No truncation below: what is committed, purged or in a snapshot.
+    /// Entries up to this index are committed, purged or in a snapshot, and must not be truncated.
     floor: u64,
     acknowledged: Arc<(Mutex<u64>, Condvar)>,
     snapshots: Option<SnapshotThread>,
@@ -156,8 +156,8 @@ struct LogWriter {
 
 impl LogWriter {
     fn step(&mut self) -> io::Result<()> {
-        self.await_room();
-        self.hear_of_snapshots();
+        self.wait_for_capacity();
+        self.poll_snapshots();
         match self.random.below(20) {
             0..=11 => self.append(),
             12 | 13 => self.vote(),
@@ -174,8 +174,8 @@ impl LogWriter {
         }
     }
 
-    /// Waits until not too many operations are in flight.
-    fn await_room(&self) {
+    /// Waits until fewer than [`IN_FLIGHT_MAX`] operations are in flight.
+    fn wait_for_capacity(&self) {
         let (acknowledged, changed) = &*self.acknowledged;
         let guard = acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
         let number = self.number;
@@ -187,7 +187,8 @@ impl LogWriter {
         let number = self.number;
         self.history.print(&HistoryEvent::Try(number, operation))?;
         self.model.apply(operation);
-        let (history, acknowledged) = (self.history.clone(), Arc::clone(&self.acknowledged));
+        let history = self.history.clone();
+        let acknowledged = Arc::clone(&self.acknowledged);
         let done = Box::new(move |result: io::Result<()>| {
             fail_loudly(result.and_then(|()| history.print(&HistoryEvent::Ok(number))));
             *acknowledged.0.lock().unwrap_or_else(PoisonError::into_inner) = number;
@@ -205,7 +206,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// The term that the next entry has.
+    /// Returns the term of the next entry.
     fn term(&self) -> u64 {
         let last = self.model.last().map_or(0, |last| last.term);
         self.model.vote.map_or(0, |vote| vote.term).max(last)
@@ -229,7 +230,7 @@ impl LogWriter {
         let Some(last) = self.model.last().filter(|last| last.index > self.floor) else { return Ok(()) };
         let index = last.index - 1 - self.random.below((last.index - self.floor).min(10));
         let Some(keep) = self.model.id(index) else { return Ok(()) };
-        // A new leader is why anything is truncated; so no id is ever used twice.
+        // Only a new leader truncates. Starting a new term also ensures that no log id is reused.
         let vote = Vote { term: self.term() + 1, node: 2, committed: true };
         self.call(Operation::Vote(vote))?;
         self.call(Operation::TruncateAfter(keep))
@@ -252,14 +253,14 @@ impl LogWriter {
         self.call(Operation::Purge(upto))
     }
 
-    /// A snapshot of the present state, or one that was received and is far ahead.
+    /// Takes a snapshot of the current state, or simulates installing one that is far ahead.
     fn snapshot(&mut self) -> io::Result<()> {
         let Some(last) = self.model.last() else { return Ok(()) };
         let ahead = self.random.below(4) == 0;
         let id = LogId { term: self.term(), index: last.index + 1 + self.random.below(50) };
         let id = if ahead { id } else { last };
         let Some(snapshots) = &mut self.snapshots else {
-            // Without snapshots: only the purge that follows one which is ahead.
+            // Without a snapshot store, do only the purge that follows an install.
             self.floor = self.floor.max(id.index);
             return if ahead { self.call(Operation::Purge(id)) } else { Ok(()) };
         };
@@ -269,10 +270,10 @@ impl LogWriter {
         snapshots.busy = true;
         self.floor = self.floor.max(last.index);
         if snapshots.requests.send(id).is_err() {
-            return Err(io::Error::other("the thread of snapshots has ended"));
+            return Err(io::Error::other("the snapshot thread has exited"));
         }
         if ahead {
-            // As a node that installs one: nothing else happens until it is durable, then the log goes.
+            // Like a node installing a snapshot: wait until it is durable, then purge the log.
             let kept = snapshots.written.recv().map_err(io::Error::other)?;
             snapshots.note_kept(&kept);
             self.floor = id.index;
@@ -281,7 +282,7 @@ impl LogWriter {
         Ok(())
     }
 
-    fn hear_of_snapshots(&mut self) {
+    fn poll_snapshots(&mut self) {
         if let Some(snapshots) = &mut self.snapshots
             && let Ok(kept) = snapshots.written.try_recv()
         {

@@ -1,9 +1,10 @@
-//! Durable writes without clients' sockets: three nodes in this process, on the real disk, and writers at the leader.
+//! Measures durable writes without client sockets: three nodes in one process on the real disk, with writers
+//! at the leader.
 //!
-//! `cargo bench --bench commits` prints, as JSON, what one sync takes, what one commit takes, and how many small commands
-//! are committed per second while 1,024 wait.
+//! `cargo bench --bench commits` prints the sync latency, the commit latency, and the throughput of small
+//! commands with 1,024 in flight, as JSON.
 
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a measurement, printed")]
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a benchmark that prints its results")]
 
 #[cfg(feature = "jemalloc")]
 #[path = "../src/allocator.rs"]
@@ -20,8 +21,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 const DURATION: Duration = Duration::from_secs(4);
-/// For the first command of each writer: a busy machine may cause an election.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Generous, because a busy machine may cause an election before a writer's first command commits.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::main]
 async fn main() {
@@ -33,7 +34,7 @@ async fn main() {
     println!(r#"{{"syncP50Us":{sync_us},"commitP50Us":{commit_us},"perSecond":{per_second}}}"#);
 }
 
-/// Starts three nodes, and gives the leader.
+/// Starts three nodes and returns the leader.
 async fn start(dir: &Path) -> Node {
     let any = "127.0.0.1:0".parse().unwrap();
     let listeners = [1, 2, 3].map(|id| (id, Listeners::bind(any, any, any).unwrap()));
@@ -58,7 +59,7 @@ async fn start(dir: &Path) -> Node {
     }
 }
 
-/// The latencies of all commands.
+/// Runs concurrent writers and returns the latency of every command.
 async fn write(leader: &Node, writers: usize) -> Vec<Duration> {
     let end = Instant::now() + DURATION;
     let writer = async move |leader: Node, key: Name| {
@@ -69,12 +70,12 @@ async fn write(leader: &Node, writers: usize) -> Vec<Duration> {
                 key: key.clone(),
                 value: Some(latencies.len().to_string().into()),
             };
-            let (command, began) =
-                (Command { origin: Origin::default(), change: Change::PutKv(put) }, Instant::now());
-            match leader.propose(command, began + PATIENCE).await {
-                Ok(_) => latencies.push(began.elapsed()),
+            let command = Command { origin: Origin::default(), change: Change::PutKv(put) };
+            let start_time = Instant::now();
+            match leader.propose(command, start_time + WRITE_TIMEOUT).await {
+                Ok(_) => latencies.push(start_time.elapsed()),
                 Err(error) => {
-                    assert!(began < end + PATIENCE, "{error}");
+                    assert!(start_time < end + WRITE_TIMEOUT, "{error}");
                     sleep(Duration::from_millis(10)).await;
                 }
             }
@@ -88,14 +89,14 @@ async fn write(leader: &Node, writers: usize) -> Vec<Duration> {
     all.join_all().await.concat()
 }
 
-/// As the log does it: small writes into a file that has its size.
+/// Times small synced writes to a file that is already sized, as the log does them.
 fn syncs(path: &Path) -> Vec<Duration> {
     let file = std::fs::File::create(path).unwrap();
     file.set_len(1 << 20).unwrap();
     let sync = |number: u64| {
-        let began = Instant::now();
+        let start_time = Instant::now();
         file.write_all_at(&[1; 256], number * 256).and_then(|()| file.sync_data()).unwrap();
-        began.elapsed()
+        start_time.elapsed()
     };
     (0..1_000).map(sync).collect()
 }

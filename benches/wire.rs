@@ -1,7 +1,8 @@
-//! What reading and writing frames costs: `cargo bench --bench wire`. Best of several rounds, nanoseconds.
+//! Measures frame decoding and encoding: `cargo bench --bench wire`. Prints the best of several rounds in
+//! nanoseconds.
 
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a measurement, printed")]
-#![allow(clippy::disallowed_methods, reason = "it measures real time")]
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a benchmark that prints its results")]
+#![allow(clippy::disallowed_methods, reason = "measures real time")]
 
 use bytes::{Bytes, BytesMut};
 use raft_namesrv::protocol::registration::{RegistrationHeader, parse_registration};
@@ -13,12 +14,14 @@ use std::time::Instant;
 
 const ROUNDS: usize = 15;
 
-/// Runs `work` and prints the best round's time for one.
+/// Prints the time per call of `work` in the fastest round.
 fn measure(what: &str, repeats: u32, mut work: impl FnMut()) {
     let best = (0..ROUNDS)
         .map(|_| {
             let start = Instant::now();
-            (0..repeats).for_each(|_| work());
+            for _ in 0..repeats {
+                work();
+            }
             start.elapsed() / repeats
         })
         .min()
@@ -26,7 +29,7 @@ fn measure(what: &str, repeats: u32, mut work: impl FnMut()) {
     println!("{what:<60} {:>10} ns", best.as_nanos());
 }
 
-fn look_up() -> RemotingCommand {
+fn lookup() -> RemotingCommand {
     RemotingCommand::request(105, 1_234_567)
         .with("topic", "OrderEvents")
         .with("acceptStandardJsonOnly", "true")
@@ -60,19 +63,21 @@ fn registration(topics: usize) -> RemotingCommand {
 fn main() {
     for serialization in [Serialization::Json, Serialization::RocketMq] {
         let mut frame = BytesMut::new();
-        wire::encode(&look_up().head(), &[], serialization, &mut frame);
+        wire::encode(&lookup().head(), &[], serialization, &mut frame);
         let mut buffer = BytesMut::with_capacity(1024 * frame.len());
-        measure(&format!("read a look-up, {serialization} header of {} bytes", frame.len()), 1024, || {
-            // A decoder of a running connection: a new buffer when the old one is used up.
+        measure(&format!("decode a lookup, {serialization} header of {} bytes", frame.len()), 1024, || {
+            // As on a live connection, refill the buffer when it is empty.
             if buffer.is_empty() {
-                (0..1024).for_each(|_| buffer.extend_from_slice(&frame));
+                for _ in 0..1024 {
+                    buffer.extend_from_slice(&frame);
+                }
             }
             let command = Decoder::for_client().next(&mut buffer).unwrap().unwrap();
             black_box(Request::parse(&command).unwrap());
         });
         let reply = Reply::with_body(Bytes::from(vec![b'x'; 300]));
         let mut out = BytesMut::with_capacity(1 << 20);
-        measure(&format!("write an answer with a body of 300 bytes, {serialization}"), 1024, || {
+        measure(&format!("encode a response with a body of 300 bytes, {serialization}"), 1024, || {
             if out.len() > 500_000 {
                 out.clear();
             }

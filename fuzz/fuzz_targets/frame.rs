@@ -1,4 +1,4 @@
-//! The bytes of a connection.
+//! Fuzzes the frame decoder for client connections.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| raft_namesrv::checks::frames(bytes));

@@ -1,4 +1,4 @@
-//! The marker beside a log.
+//! Fuzzes the marker file of a data directory.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| storage::checks::marker(bytes));

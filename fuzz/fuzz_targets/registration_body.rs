@@ -1,4 +1,4 @@
-//! The body of a registration: plain, of an old broker, compressed.
+//! Fuzzes registration bodies in the plain, legacy and compressed formats.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| raft_namesrv::checks::registration(bytes));

@@ -1,4 +1,4 @@
-//! The chunks of a snapshot.
+//! Fuzzes the decoding of snapshot chunks.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| storage::checks::snapshot(bytes));

@@ -1,12 +1,13 @@
-//! Brokers: processes that register with all nodes and send heartbeats, change, move, sign off, die and come back.
+//! Simulated brokers. They register and send heartbeats, change topics and roles, move, shut down, die and
+//! restart.
 
 mod speak;
 
 use crate::dice::Dice;
 use crate::host::{Clock, Host, Moment};
 use crate::identity::{Identity, Version};
-use crate::invariants::dead_leave::{Death, How};
-use crate::network::{Network, Place};
+use crate::invariants::dead_leave::{Death, DeathKind};
+use crate::network::{HostId, Network};
 use crate::node::NODES;
 use crate::record::Record;
 use raft::NodeId;
@@ -17,72 +18,69 @@ use std::time::Duration;
 use storage::route_info::BrokerKey;
 use tokio::task::JoinHandle;
 
-/// Between two heartbeats.
-const BEAT: Duration = Duration::from_millis(1_000);
-/// How long a broker waits for a connection, and for the answer to a heartbeat.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// Where the first broker is; those behind follow, and behind them the other places that they come back at.
-const FIRST_PLACE: Place = 10;
-/// Brokers at most, and places of each.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1_000);
+/// How long a broker waits for a connection or a heartbeat response.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// The host of the first broker. The other brokers follow, then the hosts that they may restart on.
+const FIRST_HOST_ID: HostId = 10;
 const BROKERS_MAX: u64 = 10;
-const PLACES_OF_ONE: u64 = 9;
-/// Of 100 that come back, so many do at another place, and speak to some of the nodes only.
-const OTHER_PLACE_PERCENT: u64 = 40;
+const HOSTS_PER_BROKER: u64 = 9;
+/// Percentage of restarts that move to another host and connect to only some of the nodes.
+const OTHER_HOST_PERCENT: u64 = 40;
 const CLUSTER: &str = "C";
-/// Where brokers listen, the second of a process too.
+/// The port of a process's first broker. A second one uses [`SECOND_PORT`].
 const PORT: u16 = 10_911;
 const SECOND_PORT: u16 = 10_921;
-/// When nodes have found out that a machine vanished: user time-out and margin.
-const FOUND_OUT_WITHIN: Duration = Duration::from_secs(12);
+/// Time for the nodes to detect a vanished host: the TCP user timeout plus a margin.
+const VANISH_DETECTED_WITHIN: Duration = Duration::from_secs(12);
 
-/// The name that two brokers share, a master and its slave.
+/// Returns the broker name, which a master shares with its slave.
 pub(crate) fn name_of(number: u64) -> String {
     format!("b{}", number / 2)
 }
 
-/// A broker, whether it runs or not.
+/// A broker across all of its restarts.
 pub(crate) struct Broker {
     seed: u64,
     number: u64,
-    pub(crate) place: Place,
-    /// Of its process: a second one speaks over the same connections.
+    pub(crate) host_id: HostId,
+    /// The brokers in this process. A second one shares the connections of the first.
     brokers: Vec<Identity>,
-    /// To which it speaks.
+    /// The nodes that it connects to.
     nodes: Vec<NodeId>,
-    /// To which alone its next process speaks, if that is settled.
-    only: Option<NodeId>,
-    /// How often its address has changed.
+    /// If set, the next process connects only to this node.
+    only_node: Option<NodeId>,
+    /// Number of address changes.
     moves: u64,
     pub(crate) timeout: Duration,
     process: Option<Process>,
     processes: u64,
-    /// It outlives a process, like the epoch of a controller.
+    /// Survives restarts, like a controller's epoch.
     state_version: u64,
-    /// Until then nodes may have sessions of a former process whose machine vanished: they hold the broker.
+    /// Until this time, sessions of an earlier process whose host vanished may keep the broker registered.
     vanished_until: Moment,
-    /// What is left of a process that signs off.
+    /// The tasks of a process that is shutting down or hung.
     leaving: Vec<JoinHandle<()>>,
 }
 
 struct Process {
-    shared: Arc<Shared>,
+    state: Arc<ProcessState>,
     tasks: Vec<JoinHandle<()>>,
 }
 
-/// What the tasks of a process share.
-struct Shared {
-    /// All brokers of the process; each connection speaks for all of them.
+/// State shared by the tasks of a broker process.
+struct ProcessState {
+    /// The brokers in this process. Every connection carries requests for all of them.
     brokers: Vec<Identity>,
-    place: Place,
-    /// It signs off and ends.
+    host_id: HostId,
+    /// The process should unregister and exit.
     leaving: AtomicBool,
-    /// It says nothing any more, and its connections stay.
+    /// The process sends nothing but keeps its connections open.
     hung: AtomicBool,
     version: Mutex<Version>,
-    /// Connections that it shall replace, and whether the new one opens before the old one ends.
-    bounce: Mutex<BTreeMap<NodeId, bool>>,
+    /// The nodes to reconnect to, and whether to open the new connection before closing the old one.
+    reconnects: Mutex<BTreeMap<NodeId, bool>>,
     connections: AtomicU64,
-    /// Its whole outside.
     clock: Clock,
     network: Arc<Network>,
     record: Arc<Record>,
@@ -93,7 +91,7 @@ fn key_of(number: u64, moves: u64, port: u16) -> BrokerKey {
 }
 
 impl Broker {
-    /// `pair`: two brokers in one process.
+    /// If `pair` is set, the process hosts two brokers.
     pub(crate) fn new(seed: u64, number: u64, timeout: Duration, pair: bool) -> Self {
         let acting = |name: u64| Dice::of(seed, "acting", name).chance(60);
         let first = Identity {
@@ -112,10 +110,10 @@ impl Broker {
         Self {
             seed,
             number,
-            place: FIRST_PLACE + number,
+            host_id: FIRST_HOST_ID + number,
             brokers: if pair { vec![first, second] } else { vec![first] },
             nodes: NODES.to_vec(),
-            only: None,
+            only_node: None,
             moves: 0,
             timeout,
             process: None,
@@ -126,168 +124,175 @@ impl Broker {
         }
     }
 
-    pub(crate) fn lives(&self) -> bool {
+    pub(crate) fn is_alive(&self) -> bool {
         self.process.is_some()
     }
 
     pub(crate) fn start(&mut self, now: Moment, host: &Host, network: &Arc<Network>, record: &Arc<Record>) {
         self.processes += 1;
-        self.leaving.drain(..).for_each(|task| task.abort());
-        self.settles();
-        network.power_on(self.place);
-        let mut seen = record.lock();
+        for task in self.leaving.drain(..) {
+            task.abort();
+        }
+        self.choose_host_and_nodes();
+        network.power_on(self.host_id);
+        let mut observed = record.lock();
         for broker in &self.brokers {
-            seen.dead.deaths.remove(&broker.key);
-            seen.living.started(now, broker.key.clone(), self.place, self.timeout);
-            seen.say(now, || {
+            observed.dead.deaths.remove(&broker.key);
+            observed.living.started(now, broker.key.clone(), self.host_id, self.timeout);
+            observed.log(now, || {
                 format!(
-                    "broker {} starts at {} and speaks to {:?}",
-                    broker.key.address, self.place, self.nodes
+                    "broker {} starts on host {} and connects to {:?}",
+                    broker.key.address, self.host_id, self.nodes
                 )
             });
         }
-        drop(seen);
-        let shared = Arc::new(Shared {
+        drop(observed);
+        let state = Arc::new(ProcessState {
             brokers: self.brokers.clone(),
-            place: self.place,
+            host_id: self.host_id,
             leaving: AtomicBool::new(false),
             hung: AtomicBool::new(false),
             version: Mutex::new(Version { counter: self.processes * 1_000, state: self.state_version }),
-            bounce: Mutex::default(),
+            reconnects: Mutex::default(),
             connections: AtomicU64::new(0),
             clock: host.clock,
             network: Arc::clone(network),
             record: Arc::clone(record),
         });
-        let speaks = |node: &NodeId| {
+        let spawn_connection = |node: &NodeId| {
             let dice = Dice::of(self.seed, "broker", self.number << 32 | self.processes << 8 | node);
-            host.spawn(Arc::clone(&shared).speak_to(*node, dice))
+            host.spawn(Arc::clone(&state).connect_loop(*node, dice))
         };
-        let tasks = self.nodes.iter().map(speaks).collect();
-        self.process = Some(Process { shared, tasks });
+        let tasks = self.nodes.iter().map(spawn_connection).collect();
+        self.process = Some(Process { state, tasks });
     }
 
-    /// Where its next process is, and to which nodes that connects.
-    fn settles(&mut self) {
+    /// Chooses the host of the next process and the nodes that it connects to.
+    fn choose_host_and_nodes(&mut self) {
         let mut dice = Dice::of(self.seed, "place", self.number << 32 | self.processes);
         self.nodes = NODES.to_vec();
-        if self.processes > 1 && dice.chance(OTHER_PLACE_PERCENT) {
-            self.place = FIRST_PLACE + self.number + BROKERS_MAX * (1 + self.processes % (PLACES_OF_ONE - 1));
-            let least = if dice.chance(60) { 1 } else { 2 };
-            while self.nodes.len() > least {
+        if self.processes > 1 && dice.chance(OTHER_HOST_PERCENT) {
+            self.host_id =
+                FIRST_HOST_ID + self.number + BROKERS_MAX * (1 + self.processes % (HOSTS_PER_BROKER - 1));
+            let node_count = if dice.chance(60) { 1 } else { 2 };
+            while self.nodes.len() > node_count {
                 self.nodes.remove(usize::try_from(dice.within(0, self.nodes.len() as u64)).unwrap());
             }
         }
-        if let Some(only) = self.only.take() {
-            self.nodes = vec![only];
+        if let Some(only_node) = self.only_node.take() {
+            self.nodes = vec![only_node];
         }
     }
 
-    /// Its next process speaks to that node alone.
-    pub(crate) fn will_speak_to(&mut self, only: NodeId) {
-        self.only = Some(only);
+    pub(crate) fn restrict_next_process_to(&mut self, only_node: NodeId) {
+        self.only_node = Some(only_node);
     }
 
-    /// Ends: `seen`, with its connections closed, or with its whole machine.
-    pub(crate) fn die(&mut self, now: Moment, seen: bool) {
-        let Some(Process { shared, tasks }) = self.process.take() else { return };
-        if !seen {
-            shared.network.power_off(self.place);
+    /// Kills the process. Unless `closes_connections` is set, its host vanishes with it.
+    pub(crate) fn die(&mut self, now: Moment, closes_connections: bool) {
+        let Some(Process { state, tasks }) = self.process.take() else { return };
+        if !closes_connections {
+            state.network.power_off(self.host_id);
         }
         tasks.iter().for_each(JoinHandle::abort);
-        let formerly_until = self.vanished_until;
-        if !seen {
-            self.vanished_until = now + FOUND_OUT_WITHIN;
+        let previously_vanished_until = self.vanished_until;
+        if !closes_connections {
+            self.vanished_until = now + VANISH_DETECTED_WITHIN;
         }
-        let noticed = shared.network.tells_at_once(self.place);
-        let mut record = shared.record.lock();
-        let noticed = noticed && record.reachability.ends_count(now);
+        let noticed = state.network.closes_are_seen_promptly(self.host_id);
+        let mut record = state.record.lock();
+        let noticed = noticed && record.reachability.disconnects_are_trusted(now);
         for broker in &self.brokers {
-            // A broker that has not registered since it connected has no session whose end counts.
-            let strong = record.living.died(&broker.key).is_some_and(|life| life.is_strong());
-            let how = match (noticed && strong, seen) {
-                (true, true) if now >= formerly_until => How::Seen,
-                (true, true) => How::Vanished,
-                (true, false) => How::Vanished,
-                (false, _) => How::Silent,
+            // A disconnect only counts for a session on which the broker has registered.
+            let strong = record.living.died(&broker.key).is_some_and(|broker| broker.has_strong_session());
+            let kind = match (noticed && strong, closes_connections) {
+                (true, true) if now >= previously_vanished_until => DeathKind::Closed,
+                (true, true) => DeathKind::Vanished,
+                (true, false) => DeathKind::Vanished,
+                (false, _) => DeathKind::Silent,
             };
-            record.say(now, || format!("broker {} dies: {how:?}", broker.key.address));
-            record.dead.deaths.insert(broker.key.clone(), self.death(now, how, &shared.network));
+            record.log(now, || format!("broker {} dies: {kind:?}", broker.key.address));
+            record.dead.deaths.insert(broker.key.clone(), self.death(now, kind, &state.network));
         }
     }
 
-    fn death(&self, at: Moment, how: How, network: &Network) -> Death {
-        Death { at, timeout: self.timeout, how, place: self.place, made: network.made() }
+    fn death(&self, at: Moment, kind: DeathKind, network: &Network) -> Death {
+        Death {
+            at,
+            timeout: self.timeout,
+            kind,
+            host_id: self.host_id,
+            last_connection: network.last_connection(),
+        }
     }
 
-    /// Falls silent; its connections stay.
-    pub(crate) fn hangs(&mut self, now: Moment) {
-        let Some(Process { shared, tasks }) = self.process.take() else { return };
-        shared.hung.store(true, Ordering::Relaxed);
+    /// Stops sending but keeps the connections open.
+    pub(crate) fn hang(&mut self, now: Moment) {
+        let Some(Process { state, tasks }) = self.process.take() else { return };
+        state.hung.store(true, Ordering::Relaxed);
         self.leaving = tasks;
-        let mut record = shared.record.lock();
+        let mut record = state.record.lock();
         for broker in &self.brokers {
-            record.say(now, || format!("broker {} hangs", broker.key.address));
+            record.log(now, || format!("broker {} hangs", broker.key.address));
             record.living.died(&broker.key);
-            record.dead.deaths.insert(broker.key.clone(), self.death(now, How::Silent, &shared.network));
+            record.dead.deaths.insert(broker.key.clone(), self.death(now, DeathKind::Silent, &state.network));
         }
     }
 
-    /// Signs off at all nodes that it reaches, and ends.
-    pub(crate) fn leaves(&mut self, now: Moment) {
-        let Some(Process { shared, tasks }) = self.process.take() else { return };
-        shared.leaving.store(true, Ordering::Relaxed);
+    /// Unregisters from all reachable nodes and exits.
+    pub(crate) fn shut_down(&mut self, now: Moment) {
+        let Some(Process { state, tasks }) = self.process.take() else { return };
+        state.leaving.store(true, Ordering::Relaxed);
         self.leaving = tasks;
-        let mut record = shared.record.lock();
-        // Until then it may speak.
-        let at = now + BEAT + PATIENCE;
+        let mut record = state.record.lock();
+        // It may keep sending until then.
+        let at = now + HEARTBEAT_INTERVAL + REQUEST_TIMEOUT;
         for broker in &self.brokers {
-            record.say(now, || format!("broker {} leaves", broker.key.address));
+            record.log(now, || format!("broker {} shuts down", broker.key.address));
             record.living.died(&broker.key);
-            record.dead.deaths.insert(broker.key.clone(), self.death(at, How::Silent, &shared.network));
+            record.dead.deaths.insert(broker.key.clone(), self.death(at, DeathKind::Silent, &state.network));
         }
     }
 
-    /// From now on it has another address; it must not run.
-    pub(crate) fn moves(&mut self) {
+    /// The broker must not be running.
+    pub(crate) fn change_address(&mut self) {
         self.moves += 1;
         for (broker, port) in self.brokers.iter_mut().zip([PORT, SECOND_PORT]) {
             broker.key = key_of(self.number, self.moves, port);
         }
     }
 
-    /// Its topics change.
-    pub(crate) fn changes(&self) {
+    pub(crate) fn change_topic(&self) {
         if let Some(process) = &self.process {
-            process.shared.version.lock().unwrap().counter += 1;
+            process.state.version.lock().unwrap().counter += 1;
         }
     }
 
-    /// A slave takes another id, with a higher state version.
-    pub(crate) fn changes_role(&mut self) {
-        let Some(Process { shared, .. }) = self.process.as_ref().filter(|_| !self.brokers[0].is_master())
+    /// Changes a slave's broker id and increments its state version. Does nothing for a master.
+    pub(crate) fn change_role(&mut self) {
+        let Some(Process { state, .. }) = self.process.as_ref().filter(|_| !self.brokers[0].is_master())
         else {
             return;
         };
-        self.changes();
+        self.change_topic();
         self.state_version += 1;
-        shared.version.lock().unwrap().state = self.state_version;
-        shared.record.lock().living.changed_role(&self.brokers[0].key);
+        state.version.lock().unwrap().state = self.state_version;
+        state.record.lock().living.changed_role(&self.brokers[0].key);
     }
 
-    /// It replaces its connection to a node. `overlaps`: the new one speaks before the old one ends.
-    pub(crate) fn bounces(&self, node: NodeId, overlaps: bool) {
+    /// Replaces the connection to `node`. If `overlaps` is set, the new one is in use before the old one
+    /// closes.
+    pub(crate) fn reconnect(&self, node: NodeId, overlaps: bool) {
         if let Some(process) = &self.process {
-            process.shared.bounce.lock().unwrap().insert(node, overlaps);
+            process.state.reconnects.lock().unwrap().insert(node, overlaps);
         }
     }
 
-    /// The brokers of its process.
     pub(crate) fn keys(&self) -> impl Iterator<Item = BrokerKey> {
         self.brokers.iter().map(|broker| broker.key.clone())
     }
 
-    /// How many brokers its process has.
+    /// Returns the number of brokers in this process.
     pub(crate) fn count(&self) -> usize {
         self.brokers.len()
     }

@@ -5,7 +5,7 @@ use storage::deliberate_bug::Bug;
 
 const SEEDS_MAX: u64 = 160;
 
-fn is_caught(bug: Bug) {
+fn assert_caught(bug: Bug) {
     let caught = (0..SEEDS_MAX).find_map(|seed| Some((seed, run(seed, false, Some(bug)).err()?)));
     let (seed, violation) = caught.unwrap_or_else(|| panic!("{SEEDS_MAX} seeds pass with {bug:?}"));
     println!("seed {seed} catches {bug:?}: {violation}");
@@ -15,41 +15,41 @@ fn is_caught(bug: Bug) {
 #[test]
 #[ignore = "runs many seeds; CI runs it"]
 fn acknowledge_before_quorum() {
-    is_caught(Bug::AcknowledgeBeforeQuorum);
+    assert_caught(Bug::AcknowledgeBeforeQuorum);
 }
 
 #[test]
 #[ignore = "runs many seeds; CI runs it"]
 fn no_op_on_lease() {
-    is_caught(Bug::NoOpOnLease);
+    assert_caught(Bug::NoOpOnLease);
 }
 
 #[test]
 #[ignore = "runs many seeds; CI runs it"]
 fn stale_route_cache() {
-    is_caught(Bug::StaleRouteCache);
+    assert_caught(Bug::StaleRouteCache);
 }
 
 #[test]
 #[ignore = "runs many seeds; CI runs it"]
 fn late_registration() {
-    is_caught(Bug::LateRegistration);
+    assert_caught(Bug::LateRegistration);
 }
 
 #[test]
 #[ignore = "runs many seeds; CI runs it"]
 fn removal_without_incarnation() {
-    is_caught(Bug::RemovalWithoutIncarnation);
+    assert_caught(Bug::RemovalWithoutIncarnation);
 }
 
 #[test]
 #[ignore = "runs many seeds; CI runs it"]
 fn lost_disconnect() {
-    is_caught(Bug::LostDisconnect);
+    assert_caught(Bug::LostDisconnect);
 }
 
 #[test]
 #[ignore = "runs many seeds; CI runs it"]
 fn skipped_vote_sync() {
-    is_caught(Bug::SkippedVoteSync);
+    assert_caught(Bug::SkippedVoteSync);
 }

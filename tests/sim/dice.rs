@@ -1,4 +1,4 @@
-//! Random numbers from a seed, the same for ever, and a node's view of the outside world made of them.
+//! Seeded random numbers that are stable across versions, and a node [`Runtime`] built on them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,12 +12,12 @@ fn mix(mut z: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// A small generator.
+/// A SplitMix64 generator.
 #[derive(Debug, Clone)]
 pub(crate) struct Dice(u64);
 
 impl Dice {
-    /// The dice of one purpose: what others draw does not change what it draws.
+    /// Creates an independent stream for one purpose, so that draws from other streams do not affect it.
     pub(crate) fn of(seed: u64, purpose: &str, number: u64) -> Self {
         let start = purpose.bytes().fold(mix(seed ^ GAMMA), |state, byte| mix(state ^ u64::from(byte)));
         Self(mix(start ^ number.wrapping_mul(GAMMA)))
@@ -28,7 +28,7 @@ impl Dice {
         mix(self.0)
     }
 
-    /// From `from` on, below `to`.
+    /// Returns a number in `from..to`.
     pub(crate) fn within(&mut self, from: u64, to: u64) -> u64 {
         from + self.next() % (to - from)
     }
@@ -46,14 +46,14 @@ impl Dice {
     }
 }
 
-/// Wall clock and randomness of one process.
+/// The wall clock and random source of one process.
 pub(crate) struct SeededRuntime {
     state: AtomicU64,
     unix_ms: u64,
 }
 
 impl SeededRuntime {
-    /// `unix_ms`: what its wall clock shows. It stands still: nothing may be decided by it.
+    /// The wall clock is frozen at `unix_ms`, because no decision may depend on it.
     pub(crate) fn new(mut dice: Dice, unix_ms: u64) -> Self {
         Self { state: AtomicU64::new(dice.next()), unix_ms }
     }

@@ -1,5 +1,5 @@
-//! A node's disk: the real log over files in memory that lose what was not synced, written a while after it was asked
-//! for; snapshots in memory; what the data directory knows.
+//! A node's disk: the real log and data directory on in-memory files that can lose unsynced writes, with
+//! simulated write latency, and in-memory snapshots.
 
 use crate::dice::Dice;
 use crate::host::{Clock, Moment};
@@ -20,21 +20,21 @@ use storage::{ClusterVersion, LogId, Vote, entry};
 use tokio::sync::Notify;
 
 const DIRECTORY: &str = "/data";
-/// Segments are small, so that a run has several.
+/// Small, so that a run spans several segments.
 const SEGMENT_BYTES: u64 = 256 << 10;
-/// How long a write may hang.
+/// The longest time that a write can stall.
 pub(crate) const SLOW_WRITE_MAX: Duration = Duration::from_millis(1_200);
 
-/// What outlives a node's processes.
+/// The state that survives a restart.
 #[derive(Default)]
 pub(crate) struct Disk {
     pub(crate) files: MemoryFiles,
     pub(crate) snapshots: MemorySnapshots,
-    /// Each write hangs until then.
+    /// Every write stalls until this time.
     slow_until: Arc<Mutex<Moment>>,
 }
 
-/// What a process has open.
+/// A disk as opened by one process.
 pub(crate) struct OpenDisk {
     pub(crate) log: Arc<SimLog>,
     pub(crate) directory: Arc<MarkerFile>,
@@ -42,17 +42,17 @@ pub(crate) struct OpenDisk {
 }
 
 impl Disk {
-    pub(crate) fn is_slow_until(&self, until: Moment) {
+    pub(crate) fn slow_down_until(&self, until: Moment) {
         *self.slow_until.lock().unwrap() = until;
     }
 
-    /// A copy, as an operator makes one while no process runs.
+    /// Copies the disk, as an operator would while the node is down.
     pub(crate) fn copy(&self) -> Self {
-        let (files, snapshots) = (self.files.copy(), self.snapshots.copy());
+        let files = self.files.copy();
+        let snapshots = self.snapshots.copy();
         Self { files, snapshots, slow_until: Arc::clone(&self.slow_until) }
     }
 
-    /// What the directory's marker says.
     pub(crate) fn marker(&self) -> Option<Marker> {
         let bytes = self.files.bytes(&Path::new(DIRECTORY).join(MARKER_FILE))?;
         Marker::decode(&bytes).ok()
@@ -72,7 +72,7 @@ impl Disk {
         let log = SimLog {
             inner: opened.log,
             files: self.files.clone(),
-            asked: Notify::new(),
+            work_queued: Notify::new(),
             slow_until: Arc::clone(&self.slow_until),
             node,
             record: Arc::clone(record),
@@ -85,20 +85,23 @@ impl Disk {
     }
 }
 
-/// The real log, whose writer a task of the node drives.
+/// The real log, with its writer driven by a task instead of a thread.
 pub(crate) struct SimLog {
     inner: Arc<FileLog>,
     files: MemoryFiles,
-    asked: Notify,
+    work_queued: Notify,
     slow_until: Arc<Mutex<Moment>>,
     node: NodeId,
     record: Arc<Record>,
 }
 
 impl SimLog {
-    /// Checks that a write is durable when it is acknowledged. A power cut would rarely hit the moment in which it is not.
+    /// Wraps `done` to check that a write is durable when it is acknowledged. A random power cut would rarely
+    /// hit that window.
     fn checking_sync(&self, what: &'static str, done: Done) -> Done {
-        let (files, record, node) = (self.files.clone(), Arc::clone(&self.record), self.node);
+        let files = self.files.clone();
+        let record = Arc::clone(&self.record);
+        let node = self.node;
         Box::new(move |result| {
             if result.is_ok() && !files.is_synced() {
                 record.violation(format!("node {node} acknowledged {what} before the sync"));
@@ -107,19 +110,19 @@ impl SimLog {
         })
     }
 
-    /// Writes and syncs what waits, each time after a disk's while; one time in so many it hangs.
-    pub(crate) async fn write(&self, clock: Clock, mut dice: Dice, hangs_of: u64) {
+    /// Writes and syncs queued work after a random latency. One in `stall_one_in` writes stalls.
+    pub(crate) async fn write(&self, clock: Clock, mut dice: Dice, stall_one_in: u64) {
         loop {
-            self.asked.notified().await;
+            self.work_queued.notified().await;
             let slow = clock.now() < *self.slow_until.lock().unwrap();
-            let hangs = dice.within(0, hangs_of) == 0 || slow;
-            let takes = if hangs {
+            let stalls = dice.within(0, stall_one_in) == 0 || slow;
+            let latency = if stalls {
                 dice.ms(100, SLOW_WRITE_MAX.as_millis() as u64)
             } else {
                 Duration::from_millis(dice.within(0, 4))
             };
-            if !takes.is_zero() {
-                clock.sleep_until(clock.now() + takes).await;
+            if !latency.is_zero() {
+                clock.sleep_until(clock.now() + latency).await;
             }
             self.inner.step();
         }
@@ -140,28 +143,28 @@ impl Log for SimLog {
             }
         }
         self.inner.append(entries, self.checking_sync("entries", done));
-        self.asked.notify_one();
+        self.work_queued.notify_one();
     }
 
     fn save_vote(&self, vote: Vote, done: Done) {
         self.record.voted(self.node, vote);
         self.inner.save_vote(vote, self.checking_sync("a vote", done));
-        self.asked.notify_one();
+        self.work_queued.notify_one();
     }
 
     fn save_committed(&self, committed: Option<LogId>) {
         self.inner.save_committed(committed);
-        self.asked.notify_one();
+        self.work_queued.notify_one();
     }
 
     fn truncate_after(&self, last: Option<LogId>, done: Done) {
         self.inner.truncate_after(last, done);
-        self.asked.notify_one();
+        self.work_queued.notify_one();
     }
 
     fn purge(&self, upto: LogId, done: Done) {
         self.inner.purge(upto, done);
-        self.asked.notify_one();
+        self.work_queued.notify_one();
     }
 
     fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
@@ -172,7 +175,7 @@ impl Log for SimLog {
         self.inner.read_cached(range, max_bytes)
     }
 
-    /// The watchdog is a thread that lives in real time: it must see nothing of what waits in simulated time.
+    /// The watchdog thread runs in real time, so it must not see waits in simulated time.
     fn oldest_wait(&self) -> Option<Duration> {
         None
     }

@@ -1,8 +1,9 @@
-//! A machine: one thread's worth of tasks with a clock of its own, which runs only when it is let.
+//! A simulated machine: a single-threaded runtime with its own clock, which runs only when the simulation
+//! steps it.
 //!
-//! Each node is a runtime of its own, so that a fault hits all that it does, spawned tasks too: one that is not run
-//! stands still while time goes on (as after SIGSTOP, its clock jumps when it runs again); one that is dropped ends
-//! between two awaits without a word (as after SIGKILL).
+//! Each node has its own runtime so that a fault affects all of its tasks, including spawned ones. A host
+//! that is not stepped is paused, and its clock jumps when it resumes, as after SIGSTOP. A host that is
+//! dropped dies between two awaits, as after SIGKILL.
 
 use std::future::Future;
 use std::time::Duration;
@@ -10,15 +11,14 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Sleep, advance, sleep_until};
 
-/// Since the simulation began.
+/// Time since the start of the simulation.
 pub(crate) type Moment = Duration;
 
-/// Machines run in turn, each this far; whatever passes between two of them takes at least as long.
+/// Hosts take turns of this length. It is also the minimum latency between two hosts.
 pub(crate) const STEP: Duration = Duration::from_millis(STEP_MS);
-/// The same, milliseconds.
 pub(crate) const STEP_MS: u64 = 4;
 
-/// Tells a machine's tasks the time of the simulation.
+/// Converts between a host's tokio clock and simulation time.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Clock {
     start: Instant,
@@ -26,7 +26,7 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// Now; must be asked on the machine.
+    /// Must be called on the host's runtime.
     pub(crate) fn now(&self) -> Moment {
         self.started + self.start.elapsed()
     }
@@ -47,7 +47,7 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    /// `seed` decides what tokio decides by chance. Only a tokio built with `tokio_unstable` takes a seed.
+    /// `seed` seeds tokio's random choices. It is ignored without `tokio_unstable`.
     pub(crate) fn new(now: Moment, seed: u64) -> Self {
         let mut builder = Builder::new_current_thread();
         builder.enable_time().start_paused(true);
@@ -67,15 +67,16 @@ impl Host {
         self.runtime.spawn(task)
     }
 
-    /// What is asked within sees this machine's clock.
-    pub(crate) fn on<T>(&self, ask: impl FnOnce() -> T) -> T {
-        let _here = self.runtime.enter();
-        ask()
+    /// Runs `f` in this host's runtime context, so that it sees the host's clock.
+    pub(crate) fn on<T>(&self, f: impl FnOnce() -> T) -> T {
+        let _guard = self.runtime.enter();
+        f()
     }
 
-    /// Runs until a moment. Time in which it was not run passes at once.
+    /// Runs the host until `at`. The clock first jumps over any time for which the host was paused.
     pub(crate) fn run_until(&mut self, at: Moment) {
-        let (missed, clock) = (at.saturating_sub(self.at).saturating_sub(STEP), self.clock);
+        let missed = at.saturating_sub(self.at).saturating_sub(STEP);
+        let clock = self.clock;
         self.at = at;
         self.runtime.block_on(async move {
             if !missed.is_zero() {

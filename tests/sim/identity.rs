@@ -1,4 +1,4 @@
-//! What a broker says of itself.
+//! A broker's identity and the requests that it sends.
 
 use crate::remoting_client::RemotingClient;
 use raft_namesrv::wire::RemotingCommand;
@@ -6,31 +6,30 @@ use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
 use storage::route_info::BrokerKey;
 
-/// A broker as it is registered.
 #[derive(Debug, Clone)]
 pub(crate) struct Identity {
     pub(crate) key: BrokerKey,
     pub(crate) name: String,
     pub(crate) id: &'static str,
-    /// Its slaves may act for it: its group hears of a new lowest id.
+    /// `enableActingMaster`: the group is notified when its lowest broker id changes.
     pub(crate) acting: bool,
     pub(crate) timeout_ms: u128,
 }
 
-/// A topic of a broker name.
+/// Returns the name of a broker group's `number`th topic.
 pub(crate) fn topic(name: &str, number: u64) -> String {
     format!("{name}_t{number}")
 }
 
-/// Topics of each broker name.
+/// Topics per broker group.
 pub(crate) const TOPICS: u64 = 3;
 
-/// What changes in the life of a broker's process.
+/// A broker's data version.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Version {
-    /// Each step changes one topic, in turn. Later processes have higher counters.
+    /// Each increment changes the next topic, round-robin. Later processes have higher counters.
     pub(crate) counter: u64,
-    /// A slave takes another id with each step, as under a controller.
+    /// Each increment changes a slave's broker id, as in controller mode.
     pub(crate) state: u64,
 }
 
@@ -40,7 +39,7 @@ impl Version {
         self.counter % TOPICS
     }
 
-    /// A topic's number of queues: the counter of its last change.
+    /// Returns a topic's queue count, which is the counter of its last change.
     fn queues(self, topic: u64) -> u64 {
         self.counter - (self.counter + TOPICS - topic) % TOPICS
     }
@@ -54,7 +53,7 @@ impl Version {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
     Full,
-    /// Only the one that changed last.
+    /// Only the topic that changed last.
     Increment,
 }
 
@@ -81,7 +80,7 @@ impl Identity {
         client.request(code::UNREGISTER_BROKER, &self.fields(Version::default()))
     }
 
-    /// Asks whether its version is known.
+    /// Builds a request that asks whether the node has this data version.
     pub(crate) fn query(&self, client: &mut RemotingClient, version: Version) -> RemotingCommand {
         client
             .request(code::QUERY_DATA_VERSION, &self.fields(version))
@@ -121,8 +120,8 @@ impl Identity {
             "topicConfigTable": topics, "topicQueueMappingDetailMap": {}, "topicQueueMappingInfoMap": {},
         });
         let body = json!({"filterServerList": [], "topicConfigSerializeWrapper": wrapper}).to_string();
-        // Some are so large that followers leave them to the leader.
-        let blanks = if version.counter % 4 == 2 { 32 << 10 } else { 0 };
-        (body + &" ".repeat(blanks)).into_bytes()
+        // Pad some bodies so that followers leave the parsing to the leader.
+        let padding = if version.counter % 4 == 2 { 32 << 10 } else { 0 };
+        (body + &" ".repeat(padding)).into_bytes()
     }
 }

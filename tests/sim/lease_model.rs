@@ -1,8 +1,9 @@
-//! How much is left of the lease of each dead broker, at most, as the leaders that follow each other can count it.
+//! An upper bound on the remaining lease of each dead broker, across leader changes.
 //!
-//! Only the time counts in which a leader runs, has a majority and was elected a while ago. A heartbeat that any node reads
-//! and a registration that is applied renew a lease. A change of leader, and a node that the leader loses or finds
-//! restarted, leave it the grace at least. A new leader gives the whole timeout to a broker that no running node knows.
+//! Time only counts while an established leader is running and has a majority. A lease is renewed when any
+//! node reads a heartbeat or a registration is applied. It is extended to at least the grace period when the
+//! leader changes, loses a node, or finds that one has restarted. A new leader grants the full timeout to a
+//! broker that no running node knows.
 
 use crate::host::Moment;
 use crate::node::NODES;
@@ -12,41 +13,41 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::route_info::BrokerKey;
 
-/// The least that is left after a change of leader or the loss of a node: this, or a quarter of the timeout.
+/// The grace period is this or a quarter of the timeout, whichever is longer.
 const GRACE_MIN: Duration = Duration::from_secs(10);
-/// A leader finds out within this that it has lost a node.
+/// A leader detects the loss of a node within this time.
 const LOST_WITHIN: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct LeaseModel {
-    /// The last leader, and when it was elected.
+    /// The latest leader and the time of its election.
     leader: Option<(NodeId, Moment)>,
-    /// The other nodes as that leader last saw them: process, and whether it reaches it.
-    seen: BTreeMap<NodeId, (usize, bool)>,
+    /// That leader's latest view of the other nodes: process number, and whether it is reachable.
+    peers: BTreeMap<NodeId, (usize, bool)>,
     leases: BTreeMap<BrokerKey, Lease>,
-    /// The last process of each node that answered a broker.
+    /// For each broker, the latest process of each node that responded to it.
     answered_by: BTreeMap<BrokerKey, BTreeMap<NodeId, usize>>,
 }
 
 struct Lease {
     timeout: Duration,
     last_heartbeat: Option<Moment>,
-    left: Duration,
+    remaining: Duration,
 }
 
 impl Lease {
     fn extend(&mut self, by: Duration) {
         let grace = self.timeout.min(GRACE_MIN.max(self.timeout / 4));
-        self.left = self.left.max(grace + by);
+        self.remaining = self.remaining.max(grace + by);
     }
 }
 
 impl LeaseModel {
-    /// These brokers are dead, each with its timeout and the moment at which a node last read something from it.
-    pub(crate) fn only(&mut self, dead: &BTreeMap<BrokerKey, (Duration, Option<Moment>)>) {
+    /// Sets the dead brokers, each with its timeout and the time at which a node last read data from it.
+    pub(crate) fn set_dead_brokers(&mut self, dead: &BTreeMap<BrokerKey, (Duration, Option<Moment>)>) {
         self.leases.retain(|key, _| dead.contains_key(key));
         for (key, (timeout, last_heartbeat)) in dead {
-            let fresh = || Lease { timeout: *timeout, last_heartbeat: *last_heartbeat, left: *timeout };
+            let fresh = || Lease { timeout: *timeout, last_heartbeat: *last_heartbeat, remaining: *timeout };
             let lease = self.leases.entry(key.clone()).or_insert_with(fresh);
             if lease.last_heartbeat < *last_heartbeat {
                 *lease = fresh();
@@ -54,62 +55,68 @@ impl LeaseModel {
         }
     }
 
-    /// A node answered a broker.
+    /// Records that a node responded to a broker.
     pub(crate) fn answered(&mut self, key: &BrokerKey, node: NodeId, reachability: &Reachability) {
-        if let Some((process, _)) = reachability.sight(node) {
+        if let Some((process, _)) = reachability.connectivity(node) {
             self.answered_by.entry(key.clone()).or_default().insert(node, process);
         }
     }
 
-    /// A node applied a registration.
+    /// Records that a node applied a registration.
     pub(crate) fn registered(&mut self, key: &BrokerKey) {
         if let Some(lease) = self.leases.get_mut(key) {
-            lease.left = lease.timeout;
+            lease.remaining = lease.timeout;
         }
     }
 
-    /// Time goes on; it did so `every` ago. `leader`: the one that can decide, and when it was elected.
+    /// Advances time by `interval`. `leader` is the leader that can decide removals, with its election time.
     pub(crate) fn step(
         &mut self,
-        every: Duration,
+        interval: Duration,
         leader: Option<(NodeId, Moment)>,
         reachability: &Reachability,
     ) {
         let Some((leader, elected)) = leader else { return };
-        let Some((_, sight)) = reachability.sight(leader) else { return };
+        let Some((_, connectivity)) = reachability.connectivity(leader) else { return };
         if self.leader != Some((leader, elected)) {
             self.leader = Some((leader, elected));
-            self.seen.clear();
+            self.peers.clear();
             self.extend(Duration::ZERO);
-            let runs = |(node, process): (&NodeId, &usize)| {
-                reachability.sight(*node).is_some_and(|(now, _)| now == *process)
+            let still_running = |(node, process): (&NodeId, &usize)| {
+                reachability.connectivity(*node).is_some_and(|(current, _)| current == *process)
             };
             for (key, lease) in &mut self.leases {
-                if !self.answered_by.get(key).is_some_and(|nodes| nodes.iter().any(runs)) {
-                    lease.left = lease.timeout;
+                if !self.answered_by.get(key).is_some_and(|nodes| nodes.iter().any(still_running)) {
+                    lease.remaining = lease.timeout;
                 }
             }
         }
-        if !sight.runs || !sight.fair || (sight.speaks_with.len() + 1) * 2 <= NODES.len() {
+        if !connectivity.is_running
+            || !connectivity.healthy
+            || (connectivity.linked_peers.len() + 1) * 2 <= NODES.len()
+        {
             return;
         }
         for other in NODES.into_iter().filter(|other| *other != leader) {
-            let process = reachability.sight(other).map_or(0, |(process, _)| process);
-            let now = (process, sight.speaks_with.contains(&other));
-            let before = self.seen.insert(other, now);
-            if before.is_some_and(|before| before.1 && before != now || before.0 != process) {
+            let process = reachability.connectivity(other).map_or(0, |(process, _)| process);
+            let current = (process, connectivity.linked_peers.contains(&other));
+            let before = self.peers.insert(other, current);
+            if before.is_some_and(|before| before.1 && before != current || before.0 != process) {
                 self.extend(LOST_WITHIN);
             }
         }
-        self.leases.values_mut().for_each(|lease| lease.left = lease.left.saturating_sub(every));
+        for lease in self.leases.values_mut() {
+            lease.remaining = lease.remaining.saturating_sub(interval);
+        }
     }
 
     fn extend(&mut self, by: Duration) {
-        self.leases.values_mut().for_each(|lease| lease.extend(by));
+        for lease in self.leases.values_mut() {
+            lease.extend(by);
+        }
     }
 
-    /// The brokers whose leases have expired.
     pub(crate) fn expired(&self) -> impl Iterator<Item = &BrokerKey> {
-        self.leases.iter().filter(|(_, lease)| lease.left.is_zero()).map(|(key, _)| key)
+        self.leases.iter().filter(|(_, lease)| lease.remaining.is_zero()).map(|(key, _)| key)
     }
 }

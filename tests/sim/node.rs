@@ -1,11 +1,11 @@
-//! A node: the real consensus, tables, liveness, service and server on a machine of the simulation.
+//! A simulated node: the real consensus, tables, liveness, service and server on a simulated host.
 
 use crate::dice::{Dice, SeededRuntime};
 use crate::disk::{Disk, OpenDisk};
 use crate::host::{Clock, Host, Moment};
 use crate::invariants::progress::NAMESPACE;
 use crate::invariants::routes::Readiness;
-use crate::network::{Network, PEERS_PATIENCE, Place, SimPeers, client_address, peer_address};
+use crate::network::{HostId, Network, PEER_USER_TIMEOUT, SimPeers, client_address, peer_address};
 use crate::record::Record;
 use raft::{Member, NodeId, Options, Parts, SnapshotPolicy, Timing};
 use raft_namesrv::handlers::NodeSettings;
@@ -27,23 +27,23 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 pub(crate) const NODES: [NodeId; 3] = [1, 2, 3];
-/// How long a leader tries to hand over.
+/// Time limit for a leadership transfer.
 const TRANSFER_WITHIN: Duration = Duration::from_secs(2);
 const PUT_WITHIN: Duration = Duration::from_secs(2);
-/// How long the guard keeps brokers whose timeout has passed: as long as a run has time for.
+/// How long the guard keeps brokers past their timeout. Short enough to fit into a run.
 pub(crate) const GUARD_HOLD: Duration = Duration::from_secs(4);
 
-/// What nodes are started with in one run.
+/// The configuration that all nodes of a run share.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Setup {
     pub(crate) seed: u64,
     pub(crate) guard: bool,
-    /// Entries between two snapshots.
+    /// Entries between snapshots.
     pub(crate) snapshot_entries: u64,
-    /// Of so many writes of a disk, one hangs.
-    pub(crate) disk_hangs_of: u64,
+    /// One in this many disk writes stalls.
+    pub(crate) disk_stall_one_in: u64,
     pub(crate) readiness: Readiness,
-    /// Sessions that a node tracks, if there is no room for all.
+    /// A session limit, in runs that test a full session table.
     pub(crate) sessions_max: Option<usize>,
 }
 
@@ -59,16 +59,15 @@ pub(crate) struct SimNode {
     stopping: bool,
 }
 
-/// A running process.
 struct Process {
     host: Host,
-    node: Opened,
+    node: RunningSlot,
 }
 
-/// What a process has once it has opened its consensus.
-type Opened = Arc<Mutex<Option<Running>>>;
+/// Filled once the process has opened its Raft node.
+type RunningSlot = Arc<Mutex<Option<Running>>>;
 
-/// What a process works with.
+/// Handles to the components of a running process.
 #[derive(Clone)]
 struct Running {
     node: raft::Node,
@@ -96,27 +95,27 @@ impl SimNode {
         self.process.is_some()
     }
 
-    pub(crate) fn runs(&self, now: Moment) -> bool {
+    pub(crate) fn is_running(&self, now: Moment) -> bool {
         self.is_up() && self.paused_until <= now
     }
 
-    /// It was asked to stop: from some moment on it applies nothing more.
+    /// Whether a graceful shutdown has begun, after which the node may stop applying entries at any time.
     pub(crate) fn is_stopping(&self) -> bool {
         self.is_up() && self.stopping
     }
 
-    /// Its consensus, once it is open.
+    /// Returns the Raft node, once it is open.
     pub(crate) fn node(&self) -> Option<raft::Node> {
         Some(self.running()?.node)
     }
 
-    /// What its consensus reports, by this machine's clock.
+    /// Returns the Raft status, measured with this host's clock.
     pub(crate) fn status(&self) -> Option<raft::Status> {
         let node = self.node()?;
         Some(self.process.as_ref()?.host.on(|| node.status()))
     }
 
-    /// It answers look-ups, and not only with what may be old.
+    /// Whether the node serves lookups from current data.
     pub(crate) fn is_ready(&self) -> bool {
         self.running().is_some_and(|running| *running.service.ready().borrow() == Ready::Yes)
     }
@@ -125,17 +124,16 @@ impl SimNode {
         self.process.as_ref()?.node.lock().unwrap().clone()
     }
 
-    /// It asks for leadership to be handed to another.
-    pub(crate) fn transfers_leadership_to(&self, to: NodeId) {
+    pub(crate) fn transfer_leadership_to(&self, to: NodeId) {
         let (Some(process), Some(running)) = (&self.process, self.running()) else { return };
         process.host.spawn(async move {
-            // Another leader, or none: then it stays as it is.
+            // Fails harmlessly if this node is not the leader.
             let _ = running.node.transfer(Some(to), Instant::now() + TRANSFER_WITHIN).await;
         });
     }
 
-    /// Puts a KV entry through this node. The receiver learns whether that was acknowledged.
-    pub(crate) fn puts(&self, key: &str, value: &str) -> oneshot::Receiver<bool> {
+    /// Puts a KV entry through this node. The receiver yields whether the write was acknowledged.
+    pub(crate) fn put(&self, key: &str, value: &str) -> oneshot::Receiver<bool> {
         let (acknowledged, outcome) = oneshot::channel();
         let put = PutKv { namespace: NAMESPACE.into(), key: key.into(), value: Some(value.into()) };
         let command = Command { origin: Origin::default(), change: Change::PutKv(put) };
@@ -147,8 +145,8 @@ impl SimNode {
         outcome
     }
 
-    /// Proposes the removals of the history again, as if each had been delayed on its way to the leader until now.
-    pub(crate) fn repeats_old_removals(&self) {
+    /// Proposes all past removals again, as if they had been delayed on their way to the leader.
+    pub(crate) fn repeat_old_removals(&self) {
         let (Some(process), Some(node)) = (&self.process, self.node()) else { return };
         let removal = |record: &AuditRecord| match record.event.clone() {
             Event::BrokerRemoved { cluster, broker, address, incarnation, .. } => Some(Removal {
@@ -166,8 +164,9 @@ impl SimNode {
         process.host.spawn(async move { drop(node.propose(command, Instant::now() + PUT_WITHIN).await) });
     }
 
-    /// It is asked to stop, in the order in which the program does it. What is left after a while must be killed.
-    pub(crate) fn stops(&mut self) {
+    /// Starts a graceful shutdown, in the same order as the real program. The caller must kill the process
+    /// later.
+    pub(crate) fn stop(&mut self) {
         self.stopping = true;
         let (Some(process), Some(running)) = (&self.process, self.running()) else { return };
         process.host.spawn(async move {
@@ -186,7 +185,7 @@ impl SimNode {
         let mut dice = Dice::of(self.setup.seed, "process", self.id << 32 | self.processes);
         self.network.power_on(self.id);
         let host = Host::new(now, dice.next());
-        let opened = Arc::new(Mutex::new(None));
+        let slot = Arc::new(Mutex::new(None));
         let starting = Starting {
             id: self.id,
             setup: self.setup,
@@ -197,10 +196,11 @@ impl SimNode {
             runtime: Arc::new(SeededRuntime::new(dice.clone(), dice.within(0, 1 << 40))),
             dice,
         };
-        host.spawn(starting.run(Arc::clone(&opened)));
-        (self.paused_until, self.stopping) = (now, false);
+        host.spawn(starting.run(Arc::clone(&slot)));
+        self.paused_until = now;
+        self.stopping = false;
         self.record.process_started(now, self.id);
-        self.process = Some(Process { host, node: opened });
+        self.process = Some(Process { host, node: slot });
     }
 
     pub(crate) fn run_until(&mut self, at: Moment) {
@@ -212,29 +212,29 @@ impl SimNode {
         }
     }
 
-    /// A copy of its data directory, while no process runs.
-    pub(crate) fn copied_disk(&self) -> Disk {
+    /// Copies the data directory. The node must be down.
+    pub(crate) fn copy_disk(&self) -> Disk {
         self.disk.copy()
     }
 
-    /// Puts a copy in the place of its data directory.
-    pub(crate) fn put_back(&mut self, copied: &Disk) {
+    /// Replaces the data directory with a copy.
+    pub(crate) fn restore_disk(&mut self, copied: &Disk) {
         self.disk = Arc::new(copied.copy());
     }
 
-    /// Why its data directory may not take part in Raft any more.
-    pub(crate) fn outdated(&self) -> Option<Outdated> {
+    /// Returns why the data directory is fenced, if it is.
+    pub(crate) fn fenced_reason(&self) -> Option<Outdated> {
         Some(self.disk.marker()?.outdated?.why)
     }
 
-    pub(crate) fn disk_is_slow_until(&self, until: Moment) {
-        self.disk.is_slow_until(until);
+    pub(crate) fn slow_down_disk_until(&self, until: Moment) {
+        self.disk.slow_down_until(until);
     }
 
-    /// What it thinks of itself and of the brokers.
-    pub(crate) fn tell(&self) -> String {
+    /// Formats the node's Raft and liveness status.
+    pub(crate) fn describe(&self) -> String {
         let Some(process) = &self.process else { return format!("node {} is down", self.id) };
-        let Some(running) = self.running() else { return "not open".into() };
+        let Some(running) = self.running() else { return "still starting".into() };
         process.host.on(|| {
             format!(
                 "{:?}\n{:#?}",
@@ -244,16 +244,17 @@ impl SimNode {
         })
     }
 
-    /// The process is killed: what it wrote is there, synced or not; its connections are closed by the kernel.
+    /// Kills the process. Its writes survive, synced or not, and the kernel closes its connections.
     pub(crate) fn kill(&mut self) {
         self.disk.files.kill();
-        // Before its tasks are dropped: in which order tokio does that depends on how many there were in the program.
+        // Close the connections before dropping the tasks: tokio's drop order depends on process-wide task
+        // ids.
         self.network.process_ended(self.id);
         drop(self.process.take());
         self.record.process_ended(self.id);
     }
 
-    /// The power goes: what was not synced may be lost, and no peer gets an end of its connections.
+    /// Cuts the power. Unsynced writes may be lost, and peers do not see the connections close.
     pub(crate) fn power_cut(&mut self, seed: u64) {
         self.network.power_off(self.id);
         self.disk.files.power_cut(seed);
@@ -262,7 +263,7 @@ impl SimNode {
     }
 }
 
-/// A process in its first moments.
+/// Everything that a process needs to start.
 struct Starting {
     id: NodeId,
     setup: Setup,
@@ -275,14 +276,19 @@ struct Starting {
 }
 
 impl Starting {
-    async fn run(mut self, opened: Opened) {
+    async fn run(mut self, slot: RunningSlot) {
         let disk = match self.disk.open(self.id, Arc::clone(&self.runtime), &self.record) {
             Ok(disk) => disk,
-            Err(error) => return self.record.violation(error),
+            Err(error) => {
+                self.record.violation(error);
+                return;
+            }
         };
-        let (log, clock, dice) = (Arc::clone(&disk.log), self.clock, Dice::of(self.dice.next(), "disk", 0));
-        let hangs_of = self.setup.disk_hangs_of;
-        tokio::spawn(async move { log.write(clock, dice, hangs_of).await });
+        let log = Arc::clone(&disk.log);
+        let clock = self.clock;
+        let dice = Dice::of(self.dice.next(), "disk", 0);
+        let stall_one_in = self.setup.disk_stall_one_in;
+        tokio::spawn(async move { log.write(clock, dice, stall_one_in).await });
         let mut options = LivenessOptions {
             guard: self.setup.guard,
             guard_hold: GUARD_HOLD,
@@ -291,26 +297,30 @@ impl Starting {
         options.sessions_max = self.setup.sessions_max.unwrap_or(options.sessions_max);
         let liveness::Parts { liveness, messages, expired } =
             Liveness::new(options, Arc::clone(&self.runtime));
-        self.network.listen(self.id, &peer_address(self.id), Some(PEERS_PATIENCE));
+        self.network.listen(self.id, &peer_address(self.id), Some(PEER_USER_TIMEOUT));
         let node = match raft::Node::open(self.options(), self.parts(disk, messages)).await {
             Ok(node) => node,
             Err(error) => {
-                return self.record.violation(format!("node {} does not start: {error}", self.id));
+                self.record.violation(format!("node {} failed to start: {error}", self.id));
+                return;
             }
         };
         liveness.start(node.clone());
         let (mut notices, following) = min_broker_id::follow(&node, Arc::default());
         tokio::spawn(following);
-        let (record, id) = (Arc::clone(&self.record), self.id);
+        let record = Arc::clone(&self.record);
+        let id = self.id;
         tokio::spawn(async move {
             while let Some(notice) = notices.recv().await {
-                record.lock().noticed(clock.now(), id, notice);
+                record.lock().notice_issued(clock.now(), id, notice);
             }
         });
-        let (record, id) = (Arc::clone(&self.record), self.id);
-        let (followed, network) = (node.clone(), Arc::clone(&self.network));
+        let record = Arc::clone(&self.record);
+        let id = self.id;
+        let followed = node.clone();
+        let network = Arc::clone(&self.network);
         tokio::spawn(async move { record.follow(id, followed, clock, &network).await });
-        self.serve(opened, node, liveness, expired).await;
+        self.serve(slot, node, liveness, expired).await;
     }
 
     fn options(&self) -> Options {
@@ -322,7 +332,7 @@ impl Starting {
             listen_address: None,
             timing: Timing::default(),
             credentials: raft::PeerCredentials::unencrypted(b"secret"),
-            initial_commands: vec![tells_lowest_ids()],
+            initial_commands: vec![enable_min_broker_id_notices()],
             snapshots: SnapshotPolicy { entries, log_bytes_max: 32 << 10, ..SnapshotPolicy::default() },
             batch_commands_max: Options::BATCH_COMMANDS_MAX,
             state_bytes_max: Options::STATE_BYTES_MAX,
@@ -331,7 +341,7 @@ impl Starting {
     }
 
     fn parts(&self, disk: OpenDisk, messages: Arc<dyn raft::PeerMessages>) -> Parts {
-        let network = SimPeers { network: Arc::clone(&self.network), place: self.id, clock: self.clock };
+        let network = SimPeers { network: Arc::clone(&self.network), host_id: self.id, clock: self.clock };
         Parts {
             log: disk.log,
             snapshots: Arc::new(self.disk.snapshots.clone()) as Arc<dyn Snapshots>,
@@ -343,10 +353,10 @@ impl Starting {
         }
     }
 
-    /// Brokers and clients.
+    /// Serves brokers and clients.
     async fn serve(
         self,
-        opened: Opened,
+        slot: RunningSlot,
         node: raft::Node,
         liveness: Liveness,
         mut expired: mpsc::UnboundedReceiver<SessionId>,
@@ -359,36 +369,37 @@ impl Starting {
         let following = Arc::clone(&service);
         tokio::spawn(async move { following.follow().await });
         let server = Server::new(Arc::clone(&service), ServerOptions::default());
-        *opened.lock().unwrap() =
+        *slot.lock().unwrap() =
             Some(Running { node: node.clone(), liveness, service, server: server.clone() });
-        let closing = server.clone();
+        let expiry_server = server.clone();
         tokio::spawn(async move {
             while let Some(session) = expired.recv().await {
-                closing.expired(session);
+                expiry_server.expired(session);
             }
         });
-        let (record, id) = (self.record, self.id);
+        let record = self.record;
+        let id = self.id;
         tokio::spawn(async move {
             let why = node.died().await;
             record.violation(format!("node {id} died: {why}"));
         });
         let address = client_address(self.id);
-        // Until a broker speaks there, nothing ends a connection whose peer is out of reach.
+        // A connection has no user timeout until a broker sends a request on it.
         self.network.listen(self.id, &address, None);
         loop {
             let (stream, from) = self.network.accept(&address, self.clock).await;
-            server.take(stream, peer_of(from));
+            server.take(stream, socket_address(from));
         }
     }
 }
 
-/// With which the cluster begins.
-fn tells_lowest_ids() -> Command {
+/// The cluster's initial command.
+fn enable_min_broker_id_notices() -> Command {
     let properties = vec![("notifyMinBrokerIdChanged".into(), "true".into())];
     Command { origin: Origin::default(), change: Change::UpdateSettings(UpdateSettings { properties }) }
 }
 
-/// What a node sees as the peer's address.
-fn peer_of(from: Place) -> SocketAddr {
+/// Returns the remote address that a node sees for a host.
+fn socket_address(from: HostId) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, u8::try_from(from).unwrap_or(255)], 4_000))
 }

@@ -1,114 +1,117 @@
-//! What nodes could hear and decide: when each ran, and since when it sees the others as it does now.
+//! Tracks when each node was running and which peers it could reach, and so what it could know and decide.
 
 use crate::host::Moment;
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A node that hears no other one for so long while it runs has lost its majority, however late its packets are.
+/// A running node that hears from no peer for this long has lost its majority, even allowing for late
+/// packets.
 const MAJORITY_LOST_AFTER: Duration = Duration::from_secs(2);
 
-/// A node that stood still for so long does not take an old end for a word of the broker.
+/// After a pause this long, a node does not trust a disconnect that predates it.
 const LONG_PAUSE: Duration = Duration::from_millis(3_200);
 
-/// Without a majority for so long, it may have lost it; not running for so long, it may take that for a long pause.
+/// After this long without a majority, a node may have noticed the loss.
 const MAYBE_LOST_AFTER: Duration = Duration::from_millis(500);
+/// A node may treat a pause this long as a long pause.
 const MAYBE_LONG_PAUSE: Duration = Duration::from_millis(2_900);
 
-/// For so long after such a time a node may not take an end for a word of the broker: old words may come before it.
-/// After a cut: a second to reconnect to peers that have restarted, the node's 10 s, and the broker's next heartbeat.
-const DOUBTED_AFTER_CUT: Duration = Duration::from_secs(12);
-const DOUBTED_AFTER_PAUSE: Duration = Duration::from_secs(3);
+/// How long a node may distrust disconnects after a partition, since stale traffic may precede them: a second
+/// to reconnect to restarted peers, the node's own 10 s, and the broker's next heartbeat.
+const DISTRUST_AFTER_PARTITION: Duration = Duration::from_secs(12);
+const DISTRUST_AFTER_PAUSE: Duration = Duration::from_secs(3);
 
-/// What was so at a look is so now within this.
-const STILL: Duration = Duration::from_millis(40);
+/// A sample counts as current for this long.
+const SAMPLE_TOLERANCE: Duration = Duration::from_millis(40);
 
-/// A process of a node.
+/// One process of a node.
 #[derive(Debug)]
 struct Process {
     started: Moment,
     ended: Option<Moment>,
-    /// Times in which it stood still.
-    stood: Vec<(Moment, Moment)>,
-    /// Times in which it heard no other node.
-    alone: Vec<(Moment, Moment)>,
-    /// Times in which it may have been without a majority.
+    /// Intervals in which it was not running.
+    paused: Vec<(Moment, Moment)>,
+    /// Intervals in which it had no link to any other node.
+    isolated: Vec<(Moment, Moment)>,
+    /// Intervals in which it may have been without a majority.
     cut_off: Vec<(Moment, Moment)>,
 }
 
-/// Adds a moment to stretches of time; there was a look `every` ago.
-fn extend(stretches: &mut Vec<(Moment, Moment)>, now: Moment, every: Duration) {
-    let begin = now.saturating_sub(every);
-    match stretches.last_mut() {
+/// Adds the time since the previous sample, `interval` ago, to a list of intervals.
+fn extend(intervals: &mut Vec<(Moment, Moment)>, now: Moment, interval: Duration) {
+    let begin = now.saturating_sub(interval);
+    match intervals.last_mut() {
         Some((_, end)) if *end >= begin => *end = now,
-        _ => stretches.push((begin, now)),
+        _ => intervals.push((begin, now)),
     }
 }
 
 impl Process {
-    /// How long it ran between two moments without losing its majority: what was before counts for nothing after it.
+    /// Returns the longest running time between `from` and `to` without a loss of majority, which resets the
+    /// count.
     fn countable_idle(&self, from: Moment, to: Moment) -> Duration {
         let mut longest = Duration::ZERO;
         let mut from = from;
-        for (begin, end) in self.alone.iter().filter(|(begin, end)| *end >= *begin + MAJORITY_LOST_AFTER) {
+        for (begin, end) in self.isolated.iter().filter(|(begin, end)| *end >= *begin + MAJORITY_LOST_AFTER) {
             if *end > from && *begin < to {
-                longest = longest.max(self.ran(from, (*begin + MAJORITY_LOST_AFTER).min(to)));
+                longest = longest.max(self.running_time(from, (*begin + MAJORITY_LOST_AFTER).min(to)));
                 from = *end;
             }
         }
-        longest.max(self.ran(from, to))
+        longest.max(self.running_time(from, to))
     }
 
-    /// It did not lose its majority nor stand still for long, at any time from one moment to another, or not for certain.
-    /// Before it found its first majority it had none to lose.
+    /// Returns false if the process certainly lost its majority or had a long pause between `from` and `to`.
+    /// Isolation at startup does not count, because it had no majority to lose.
     fn is_steady(&self, from: Moment, to: Moment) -> bool {
-        let longer = |stretches: &[(Moment, Moment)], than: Duration| {
-            let before = |begin: &Moment| *begin <= self.started + STILL;
-            let mut later = stretches.iter().filter(|(begin, _)| !before(begin));
+        let longer = |intervals: &[(Moment, Moment)], than: Duration| {
+            let before = |begin: &Moment| *begin <= self.started + SAMPLE_TOLERANCE;
+            let mut later = intervals.iter().filter(|(begin, _)| !before(begin));
             later.any(|(begin, end)| *end > from && *end >= *begin + than && *begin + than < to)
         };
-        self.started <= from && !longer(&self.alone, MAJORITY_LOST_AFTER) && !longer(&self.stood, LONG_PAUSE)
+        self.started <= from
+            && !longer(&self.isolated, MAJORITY_LOST_AFTER)
+            && !longer(&self.paused, LONG_PAUSE)
     }
 
-    /// Until when it may take an end for none of the broker.
-    fn doubts_until(&self) -> Moment {
-        let last = |stretches: &[(Moment, Moment)], least: Duration, after: Duration| {
-            let long = stretches.iter().filter(|(begin, end)| *end >= *begin + least);
+    fn distrusts_disconnects_until(&self) -> Moment {
+        let last = |intervals: &[(Moment, Moment)], least: Duration, after: Duration| {
+            let long = intervals.iter().filter(|(begin, end)| *end >= *begin + least);
             long.map(|(_, end)| *end + after).max().unwrap_or_default()
         };
-        last(&self.cut_off, MAYBE_LOST_AFTER, DOUBTED_AFTER_CUT).max(last(
-            &self.stood,
+        last(&self.cut_off, MAYBE_LOST_AFTER, DISTRUST_AFTER_PARTITION).max(last(
+            &self.paused,
             MAYBE_LONG_PAUSE,
-            DOUBTED_AFTER_PAUSE,
+            DISTRUST_AFTER_PAUSE,
         ))
     }
 
-    /// How long it ran between two moments.
-    fn ran(&self, from: Moment, to: Moment) -> Duration {
-        let (from, to) = (from.max(self.started), self.ended.map_or(to, |ended| ended.min(to)));
-        let stood = self.stood.iter().map(|(begin, end)| (*end).min(to).saturating_sub((*begin).max(from)));
-        to.saturating_sub(from).saturating_sub(stood.sum())
+    fn running_time(&self, from: Moment, to: Moment) -> Duration {
+        let from = from.max(self.started);
+        let to = self.ended.map_or(to, |ended| ended.min(to));
+        let paused = self.paused.iter().map(|(begin, end)| (*end).min(to).saturating_sub((*begin).max(from)));
+        to.saturating_sub(from).saturating_sub(paused.sum())
     }
 }
 
-/// What a node sees of the nodes, as far as it matters.
+/// A node's links to the other nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Sight {
-    /// It runs.
-    pub(crate) runs: bool,
-    /// Others that run, with which it can speak both ways.
-    pub(crate) speaks_with: Vec<NodeId>,
-    /// Others that run, with which it can speak one way only.
-    pub(crate) half: Vec<NodeId>,
-    /// Few packets are lost.
-    pub(crate) fair: bool,
+pub(crate) struct Connectivity {
+    pub(crate) is_running: bool,
+    /// Running peers that are linked in both directions.
+    pub(crate) linked_peers: Vec<NodeId>,
+    /// Running peers that are linked in one direction only.
+    pub(crate) half_linked_peers: Vec<NodeId>,
+    /// Packet loss is low and disks are not stalled.
+    pub(crate) healthy: bool,
 }
 
 #[derive(Default)]
 pub(crate) struct Reachability {
     processes: BTreeMap<NodeId, Vec<Process>>,
-    sights: BTreeMap<NodeId, (Moment, Sight)>,
-    /// The last leader that was elected, and when.
+    connectivities: BTreeMap<NodeId, (Moment, Connectivity)>,
+    /// Term, node and time of the latest election.
     leader: Option<(u64, NodeId, Moment)>,
 }
 
@@ -117,34 +120,40 @@ impl Reachability {
         self.processes.entry(node).or_default().push(Process {
             started: now,
             ended: None,
-            stood: Vec::new(),
-            alone: Vec::new(),
+            paused: Vec::new(),
+            isolated: Vec::new(),
             cut_off: Vec::new(),
         });
-        self.sights.remove(&node);
+        self.connectivities.remove(&node);
     }
 
     pub(crate) fn ended(&mut self, now: Moment, node: NodeId) {
         if let Some(process) = self.processes.get_mut(&node).and_then(|processes| processes.last_mut()) {
             process.ended.get_or_insert(now);
         }
-        self.sights.remove(&node);
+        self.connectivities.remove(&node);
     }
 
-    /// A look at a node; there was one `every` ago.
-    pub(crate) fn look(&mut self, now: Moment, every: Duration, node: NodeId, sight: Sight) {
+    /// Records a node's connectivity. The previous sample was `interval` ago.
+    pub(crate) fn sample(
+        &mut self,
+        now: Moment,
+        interval: Duration,
+        node: NodeId,
+        connectivity: Connectivity,
+    ) {
         if let Some(process) = self.processes.get_mut(&node).and_then(|processes| processes.last_mut()) {
-            if !sight.runs {
-                extend(&mut process.stood, now, every);
-            } else if sight.speaks_with.is_empty() && sight.half.is_empty() {
-                extend(&mut process.alone, now, every);
+            if !connectivity.is_running {
+                extend(&mut process.paused, now, interval);
+            } else if connectivity.linked_peers.is_empty() && connectivity.half_linked_peers.is_empty() {
+                extend(&mut process.isolated, now, interval);
             }
-            if sight.runs && (sight.speaks_with.is_empty() || !sight.fair) {
-                extend(&mut process.cut_off, now, every);
+            if connectivity.is_running && (connectivity.linked_peers.is_empty() || !connectivity.healthy) {
+                extend(&mut process.cut_off, now, interval);
             }
         }
-        let before = self.sights.remove(&node).filter(|(_, before)| *before == sight);
-        self.sights.insert(node, before.unwrap_or((now, sight)));
+        let before = self.connectivities.remove(&node).filter(|(_, before)| *before == connectivity);
+        self.connectivities.insert(node, before.unwrap_or((now, connectivity)));
     }
 
     pub(crate) fn elected(&mut self, now: Moment, term: u64, node: NodeId) {
@@ -153,22 +162,23 @@ impl Reachability {
         }
     }
 
-    /// The node that was elected last.
+    /// Returns the most recently elected node.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         self.leader.map(|(_, node, _)| node)
     }
 
-    /// How much idle time a node could count at most between two moments. A process that began in between may have the
-    /// reports of the others.
+    /// Returns an upper bound on the idle time that a node could count between `from` and `to`. A process
+    /// that started in between may rely on the other nodes' reports.
     pub(crate) fn countable_idle(&self, node: NodeId, from: Moment, to: Moment) -> Duration {
         let reported =
             self.processes.get(&node).and_then(|all| all.last()).is_some_and(|last| last.started > from);
-        let whose = self.processes.iter().filter(|(other, _)| reported || **other == node);
-        let processes = whose.flat_map(|(_, processes)| processes);
+        let relevant = self.processes.iter().filter(|(other, _)| reported || **other == node);
+        let processes = relevant.flat_map(|(_, processes)| processes);
         processes.map(|process| process.countable_idle(from, to)).max().unwrap_or_default()
     }
 
-    /// Whether a node, from one moment to another, neither lost its majority nor stood still for long. In doubt it did not.
+    /// Whether a node neither lost its majority nor had a long pause between `from` and `to`. Borderline
+    /// cases count as steady.
     pub(crate) fn is_steady(&self, node: NodeId, from: Moment, to: Moment) -> bool {
         let processes = self.processes.get(&node).into_iter().flatten();
         processes
@@ -177,54 +187,59 @@ impl Reachability {
             .is_some_and(|process| process.is_steady(from, to))
     }
 
-    /// Whether each node takes an end now for what it is.
-    pub(crate) fn ends_count(&self, now: Moment) -> bool {
-        self.processes.values().filter_map(|all| all.last()).all(|process| process.doubts_until() <= now)
+    /// Whether every node trusts disconnects at `now`.
+    pub(crate) fn disconnects_are_trusted(&self, now: Moment) -> bool {
+        self.processes
+            .values()
+            .filter_map(|all| all.last())
+            .all(|process| process.distrusts_disconnects_until() <= now)
     }
 
-    /// What a node sees, and which of its processes it is.
-    pub(crate) fn sight(&self, node: NodeId) -> Option<(usize, &Sight)> {
-        Some((self.processes.get(&node)?.len(), &self.sights.get(&node)?.1))
+    /// Returns the number of a node's current process, and its connectivity.
+    pub(crate) fn connectivity(&self, node: NodeId) -> Option<(usize, &Connectivity)> {
+        Some((self.processes.get(&node)?.len(), &self.connectivities.get(&node)?.1))
     }
 
-    /// The leader that can decide, with a majority and some time since it was elected, and when that was.
-    pub(crate) fn leads(&self, now: Moment, settles_in: Duration) -> Option<(NodeId, Moment)> {
+    /// Returns the latest leader and the time of its election, once `warmup` has passed.
+    pub(crate) fn established_leader(&self, now: Moment, warmup: Duration) -> Option<(NodeId, Moment)> {
         let (_, leader, elected) = self.leader?;
-        (now >= elected + settles_in).then_some((leader, elected))
+        (now >= elected + warmup).then_some((leader, elected))
     }
 
-    /// Since when a process has been running without reachability another node, if it does so now.
-    pub(crate) fn alone_since(&self, now: Moment, node: NodeId) -> Option<Moment> {
-        let (begin, end) = self.processes.get(&node)?.last()?.alone.last()?;
-        (*end + STILL >= now).then_some(*begin)
+    /// If the node is running and isolated, returns since when.
+    pub(crate) fn isolated_since(&self, now: Moment, node: NodeId) -> Option<Moment> {
+        let (begin, end) = self.processes.get(&node)?.last()?.isolated.last()?;
+        (*end + SAMPLE_TOLERANCE >= now).then_some(*begin)
     }
 
-    /// Whether it was so at that moment, seen from a later look.
-    pub(crate) fn is_alone_at(&self, at: Moment, node: NodeId) -> bool {
-        let alone = self.processes.get(&node).and_then(|all| all.last()?.alone.last());
-        alone.is_some_and(|(begin, end)| *begin <= at && *end >= at)
+    /// Whether the node was isolated at `at`, as confirmed by a later sample.
+    pub(crate) fn is_isolated_at(&self, at: Moment, node: NodeId) -> bool {
+        let isolated = self.processes.get(&node).and_then(|all| all.last()?.isolated.last());
+        isolated.is_some_and(|(begin, end)| *begin <= at && *end >= at)
     }
 
-    /// The leader that can decide, the nodes that see what it sees, and since when it knows of every broker what can be
-    /// known. `None`: no node can decide, or the leader has only just begun.
-    pub(crate) fn decider(&self, now: Moment, settles_in: Duration, nodes: usize) -> Option<Decider> {
+    /// Returns the leader that can decide removals, the nodes that follow it, and since when it has had all
+    /// available reports. Returns `None` if no node can decide or the leader was elected too recently.
+    pub(crate) fn decider(&self, now: Moment, warmup: Duration, nodes: usize) -> Option<Decider> {
         let (_, leader, elected) = self.leader?;
-        let (since, sight) = self.sights.get(&leader)?;
-        let majority = (sight.speaks_with.len() + 1) * 2 > nodes;
-        if !sight.runs || !sight.fair || !majority || now < elected + settles_in {
+        let (since, connectivity) = self.connectivities.get(&leader)?;
+        let majority = (connectivity.linked_peers.len() + 1) * 2 > nodes;
+        if !connectivity.is_running || !connectivity.healthy || !majority || now < elected + warmup {
             return None;
         }
-        // It does not have what others reported to the leader before it, but for those that report to it too.
-        let all = sight.speaks_with.len() + 1 == nodes;
+        // Reports to the previous leader are lost, except from nodes that also report to this one.
+        let all = connectivity.linked_peers.len() + 1 == nodes;
         let knows_since = if all { *since } else { elected.max(*since) };
-        let with = sight.speaks_with.iter().copied().filter(|node| {
-            self.sights.get(node).is_some_and(|(_, sight)| sight.runs && sight.speaks_with.contains(&leader))
+        let followers = connectivity.linked_peers.iter().copied().filter(|node| {
+            self.connectivities.get(node).is_some_and(|(_, connectivity)| {
+                connectivity.is_running && connectivity.linked_peers.contains(&leader)
+            })
         });
-        Some(Decider { knows_since, nodes: std::iter::once(leader).chain(with).collect() })
+        Some(Decider { knows_since, nodes: std::iter::once(leader).chain(followers).collect() })
     }
 }
 
-/// See [`Reachability::decider`].
+/// The result of [`Reachability::decider`].
 #[derive(Debug)]
 pub(crate) struct Decider {
     pub(crate) knows_since: Moment,

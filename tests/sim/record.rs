@@ -1,5 +1,6 @@
-//! What happened in a run, which no process inside of it knows as a whole: what nodes applied, how brokers really are,
-//! which answers clients got. The invariants are asked at each event; the first violation ends the run.
+//! A global record of a run, which no single process has: what the nodes applied, the true state of each
+//! broker, and the responses that clients got. Invariants are checked on every event, and the first violation
+//! ends the run.
 
 use crate::dice::Dice;
 use crate::host::{Clock, Moment};
@@ -12,7 +13,7 @@ use crate::invariants::newest_wins::NewestWins;
 use crate::invariants::notices::Notices;
 use crate::invariants::one_history::OneHistory;
 use crate::invariants::registered_is_known::RegisteredIsKnown;
-use crate::invariants::routes::{Ask, Routes};
+use crate::invariants::routes::{Lookup, Routes};
 use crate::network::Network;
 use crate::reachability::Reachability;
 use raft::{AppliedEntry, NodeId};
@@ -25,7 +26,7 @@ use storage::route_info::BrokerKey;
 use storage::{Command, LogId, RouteInfo, Vote};
 use tokio::sync::broadcast::error::RecvError;
 
-/// A broker that left the tables, when a node was first seen to have applied that.
+/// A broker removal, timestamped when the first node applied it.
 #[derive(Debug, Clone)]
 pub(crate) struct Removed {
     pub(crate) at: Moment,
@@ -34,17 +35,17 @@ pub(crate) struct Removed {
 }
 
 impl Removed {
-    /// Whether a leader decided it, and no request asked for it.
+    /// Whether a leader decided the removal, as opposed to a request causing it.
     pub(crate) fn is_decided(&self) -> bool {
         matches!(self.cause, RemovedBy::Removal(Cause::Expired { .. } | Cause::Disconnected))
     }
 }
 
-pub(crate) struct Record(Mutex<Seen>);
+pub(crate) struct Record(Mutex<Observations>);
 
 #[derive(Default)]
-pub(crate) struct Seen {
-    /// The simulation has come so far.
+pub(crate) struct Observations {
+    /// The current simulation time.
     pub(crate) now: Moment,
     pub(crate) reachability: Reachability,
     pub(crate) history: OneHistory,
@@ -56,32 +57,33 @@ pub(crate) struct Seen {
     pub(crate) acknowledged: Acknowledged,
     pub(crate) notices: Notices,
     pub(crate) routes: Routes,
-    /// Brokers in the tables of nodes that run.
+    /// The brokers in the table of each running node.
     pub(crate) present: BTreeMap<NodeId, BTreeSet<BrokerKey>>,
-    /// Entries whose removals are judged already.
-    judged: u64,
+    /// The highest log index whose removals have been checked.
+    checked: u64,
     pub(crate) removals: u64,
     pub(crate) applied: u64,
-    /// Everything that was applied, with node and time, as one number.
+    /// A hash of everything that was applied, with node and time.
     pub(crate) trace: u64,
-    /// Look-ups that must not have been answered if the node was cut off, when, and what to say then.
-    suspects: Vec<(Moment, NodeId, String)>,
+    /// Answered lookups that are violations if the node turns out to have been isolated: time, node and
+    /// message.
+    suspect_lookups: Vec<(Moment, NodeId, String)>,
     violation: Option<String>,
-    /// Print what happens.
+    /// Whether to print a trace.
     pub(crate) verbose: bool,
 }
 
 impl Record {
     pub(crate) fn new(verbose: bool) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(Seen { verbose, ..Seen::default() })))
+        Arc::new(Self(Mutex::new(Observations { verbose, ..Observations::default() })))
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Seen> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Observations> {
         self.0.lock().unwrap()
     }
 
     pub(crate) fn violation(&self, text: String) {
-        self.lock().violated(Err(text));
+        self.lock().record_verdict(Err(text));
     }
 
     pub(crate) fn take_violation(&self) -> Option<String> {
@@ -93,46 +95,46 @@ impl Record {
     }
 
     pub(crate) fn voted(&self, node: NodeId, vote: Vote) {
-        let mut seen = self.lock();
-        let verdict = seen.former.voted(node, vote);
-        seen.violated(verdict);
-        let now = seen.now;
-        seen.notices.voted(now, node, vote);
+        let mut observed = self.lock();
+        let verdict = observed.former.voted(node, vote);
+        observed.record_verdict(verdict);
+        let now = observed.now;
+        observed.notices.voted(now, node, vote);
         if vote.committed && vote.node == node {
-            seen.reachability.elected(now, vote.term, node);
+            observed.reachability.elected(now, vote.term, node);
         }
     }
 
     pub(crate) fn process_started(&self, now: Moment, node: NodeId) {
-        let mut seen = self.lock();
-        let newest = seen.judged;
-        seen.reachability.started(now, node);
-        seen.notices.started(node, newest);
-        seen.routes.started(now, node);
-        if seen.routes.readiness.recovery_wait.is_some() {
-            // It may show what is old.
-            seen.acknowledged.started(node);
+        let mut observed = self.lock();
+        let newest = observed.checked;
+        observed.reachability.started(now, node);
+        observed.notices.started(node, newest);
+        observed.routes.started(now, node);
+        if observed.routes.readiness.recovery_wait.is_some() {
+            // The node may serve stale data after a restart.
+            observed.acknowledged.started(node);
         }
     }
 
     pub(crate) fn process_ended(&self, node: NodeId) {
-        let mut seen = self.lock();
-        let now = seen.now;
-        seen.reachability.ended(now, node);
-        seen.present.remove(&node);
+        let mut observed = self.lock();
+        let now = observed.now;
+        observed.reachability.ended(now, node);
+        observed.present.remove(&node);
     }
 
-    /// Watches a node apply, as long as its process lives.
+    /// Records the entries that a node applies until its process exits.
     pub(crate) async fn follow(&self, id: NodeId, node: raft::Node, clock: Clock, network: &Network) {
         let mut entries = node.entries();
         self.lock().table(clock.now(), id, &node.table());
         loop {
             match entries.recv().await {
                 Ok(entry) => {
-                    let mut seen = self.lock();
-                    seen.entry(clock.now(), id, &entry, network);
-                    seen.table(clock.now(), id, &node.table());
-                    seen.passed(clock.now(), id, &entry);
+                    let mut observed = self.lock();
+                    observed.entry(clock.now(), id, &entry, network);
+                    observed.table(clock.now(), id, &node.table());
+                    observed.note_registrations(clock.now(), id, &entry);
                 }
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return,
@@ -141,41 +143,41 @@ impl Record {
     }
 }
 
-impl Seen {
-    pub(crate) fn violated(&mut self, verdict: Result<(), String>) {
+impl Observations {
+    pub(crate) fn record_verdict(&mut self, verdict: Result<(), String>) {
         if let Err(text) = verdict {
             self.violation.get_or_insert(text);
         }
     }
 
-    pub(crate) fn say(&self, now: Moment, text: impl FnOnce() -> String) {
+    pub(crate) fn log(&self, now: Moment, text: impl FnOnce() -> String) {
         if self.verbose {
             println!("{:>9.3} {}", now.as_secs_f64(), text());
         }
     }
 
-    /// A line of the trace.
-    pub(crate) fn note(&mut self, what: &str, number: u64) {
+    /// Mixes an event into the trace hash.
+    pub(crate) fn trace_event(&mut self, what: &str, number: u64) {
         self.trace = Dice::of(self.trace, what, number).next();
     }
 
     fn entry(&mut self, now: Moment, node: NodeId, entry: &AppliedEntry, network: &Network) {
         self.applied += 1;
-        self.note("applied", node << 56 ^ entry.id.index << 32 ^ entry.id.term << 24);
-        self.note("at", u64::try_from(now.as_micros()).unwrap());
-        self.note("events", entry.events.len() as u64);
-        // A snapshot does not tell what happened; that its tables are right is judged elsewhere.
+        self.trace_event("applied", node << 56 ^ entry.id.index << 32 ^ entry.id.term << 24);
+        self.trace_event("at", u64::try_from(now.as_micros()).unwrap());
+        self.trace_event("events", entry.events.len() as u64);
+        // A snapshot carries no events. Its tables are checked in `table`.
         if !entry.replaced {
             let verdict = self.history.applied(node, entry);
-            self.violated(verdict);
+            self.record_verdict(verdict);
         }
         let removed: Vec<Removed> = removals(now, entry).collect();
         let verdict = self.former.applied(entry.id, &removed);
-        self.violated(verdict);
-        if entry.id.index <= self.judged {
+        self.record_verdict(verdict);
+        if entry.id.index <= self.checked {
             return;
         }
-        self.judged = entry.id.index;
+        self.checked = entry.id.index;
         self.notices.applied(now, entry);
         for removed in removed {
             self.removals += u64::from(removed.is_decided());
@@ -185,30 +187,33 @@ impl Seen {
             if matches!(removed.cause, RemovedBy::Removal(Cause::Expired { .. })) {
                 self.known.expired(now, &removed.key);
             }
-            self.say(now, || format!("{} removed at node {node}: {:?}", removed.key.address, removed.cause));
-            // Without a leader of that term another invariant is violated.
+            self.log(now, || format!("{} removed at node {node}: {:?}", removed.key.address, removed.cause));
+            // A term without a leader violates another invariant.
             if let Some(leader) = self.former.leader(entry.id.term) {
-                let verdict =
-                    self.living.removed(&removed, leader, &self.reachability, |place| network.ended(place));
-                self.violated(verdict);
+                let verdict = self
+                    .living
+                    .removed(&removed, leader, &self.reachability, |host_id| network.disconnects(host_id));
+                self.record_verdict(verdict);
             }
         }
     }
 
-    /// The tables of a node, whenever they may have changed.
+    /// Checks a node's tables. Called whenever they may have changed.
     fn table(&mut self, now: Moment, node: NodeId, table: &RouteInfo) {
         let verdict = self.history.table(node, table);
-        self.violated(verdict);
-        if table.revision().is_some_and(|id| id.index <= self.judged) {
+        self.record_verdict(verdict);
+        if table.revision().is_some_and(|id| id.index <= self.checked) {
             let verdict = self.newest.table(table);
-            self.violated(verdict);
+            self.record_verdict(verdict);
         }
-        let lives: BTreeSet<_> = table.live_brokers().map(|(key, _)| key.clone()).collect();
-        let left = self.known.table(now, table.revision().map_or(0, |id| id.index), &lives);
-        left.iter().for_each(|key| self.routes.left(key));
+        let brokers: BTreeSet<_> = table.live_brokers().map(|(key, _)| key.clone()).collect();
+        let left = self.known.table(now, table.revision().map_or(0, |id| id.index), &brokers);
+        for key in &left {
+            self.routes.left(key);
+        }
         let verdict = self.notices.table(table);
-        self.violated(verdict);
-        let before = self.present.insert(node, lives).unwrap_or_default();
+        self.record_verdict(verdict);
+        let before = self.present.insert(node, brokers).unwrap_or_default();
         for key in self.present[&node].difference(&before) {
             self.dead.leases.registered(key);
         }
@@ -218,49 +223,49 @@ impl Seen {
         }
     }
 
-    /// Tables of several entries show at once: a broker that came with one may have gone with the next.
-    fn passed(&mut self, now: Moment, node: NodeId, entry: &AppliedEntry) {
+    /// A table may reflect several entries at once, so a broker can register and be removed without ever
+    /// appearing in one.
+    fn note_registrations(&mut self, now: Moment, node: NodeId, entry: &AppliedEntry) {
         for event in &entry.events {
             let Event::BrokerRegistered { cluster, address, .. } = event else { continue };
             let key = BrokerKey { cluster: cluster.clone(), address: address.clone() };
             self.dead.leases.registered(&key);
             if !self.has(node, &key) && !self.known.has(&key) {
-                self.known.passed(now, node, &key);
+                self.known.registered_briefly(now, node, &key);
             }
         }
     }
 
-    /// A node handed a notice out.
-    pub(crate) fn noticed(&mut self, now: Moment, node: NodeId, notice: MinBrokerIdNotice) {
-        self.say(now, || format!("node {node} tells of {notice:?}"));
-        self.note("notice", notice.at.index);
-        let verdict = self.notices.handed(now, node, notice);
-        self.violated(verdict);
+    pub(crate) fn notice_issued(&mut self, now: Moment, node: NodeId, notice: MinBrokerIdNotice) {
+        self.log(now, || format!("node {node} issues {notice:?}"));
+        self.trace_event("notice", notice.at.index);
+        let verdict = self.notices.issued(now, node, notice);
+        self.record_verdict(verdict);
     }
 
-    /// A registration was answered with success.
+    /// Records an acknowledged registration.
     pub(crate) fn registered(&mut self, now: Moment, node: NodeId, broker: &Identity) {
         if broker.is_master() && self.known.has(&broker.key) {
-            let here = self.has(node, &broker.key);
-            self.routes.acknowledged(now, node, &broker.key, &broker.name, here);
+            let in_table = self.has(node, &broker.key);
+            self.routes.acknowledged(now, node, &broker.key, &broker.name, in_table);
         }
     }
 
-    /// A look-up was answered.
-    pub(crate) fn looked_up(&mut self, now: Moment, ask: &Ask, code: i32, body: &[u8]) {
-        let (alone, here) = (self.reachability.alone_since(now, ask.node), self.has(ask.node, &ask.master));
-        if let Some(text) = self.routes.too_old(now, ask, code, alone) {
-            self.suspects.push((now, ask.node, text));
+    pub(crate) fn lookup_answered(&mut self, now: Moment, lookup: &Lookup, code: i32, body: &[u8]) {
+        let isolated_since = self.reachability.isolated_since(now, lookup.node);
+        let in_table = self.has(lookup.node, &lookup.master);
+        if let Some(text) = self.routes.staleness_violation(now, lookup, code, isolated_since) {
+            self.suspect_lookups.push((now, lookup.node, text));
         }
-        let verdict = self.routes.answered(now, ask, (code, body), here);
-        self.violated(verdict);
+        let verdict = self.routes.answered(now, lookup, (code, body), in_table);
+        self.record_verdict(verdict);
     }
 
-    /// Nodes that seemed to be cut off when they answered, and were, as the look after it shows.
-    pub(crate) fn look_at_suspects(&mut self) {
-        for (at, node, text) in std::mem::take(&mut self.suspects) {
-            if self.reachability.is_alone_at(at, node) {
-                self.violated(Err(text));
+    /// Fails if a node that appeared isolated when it answered a lookup is confirmed to have been isolated.
+    pub(crate) fn check_suspect_lookups(&mut self) {
+        for (at, node, text) in std::mem::take(&mut self.suspect_lookups) {
+            if self.reachability.is_isolated_at(at, node) {
+                self.record_verdict(Err(text));
             }
         }
     }

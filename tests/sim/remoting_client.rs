@@ -1,4 +1,4 @@
-//! A connection to a node as brokers and clients have it: frames out, frames in.
+//! A minimal remoting client, used by the simulated brokers and clients.
 
 use crate::network::SimStream;
 use bytes::BytesMut;
@@ -10,17 +10,17 @@ pub(crate) struct RemotingClient {
     stream: SimStream,
     decoder: Decoder,
     received: BytesMut,
-    next: i32,
+    last_opaque: i32,
 }
 
 impl RemotingClient {
     pub(crate) fn new(stream: SimStream) -> Self {
-        Self { stream, decoder: Decoder::for_client(), received: BytesMut::new(), next: 0 }
+        Self { stream, decoder: Decoder::for_client(), received: BytesMut::new(), last_opaque: 0 }
     }
 
     pub(crate) fn request(&mut self, code: i32, fields: &[(&str, &str)]) -> RemotingCommand {
-        self.next += 1;
-        let command = RemotingCommand::request(code, self.next);
+        self.last_opaque += 1;
+        let command = RemotingCommand::request(code, self.last_opaque);
         fields.iter().fold(command, |command, (key, value)| command.with(key, value))
     }
 
@@ -30,7 +30,7 @@ impl RemotingClient {
         self.stream.write_all(&out).await
     }
 
-    /// The next answer. Nothing is lost when it is not waited for to the end.
+    /// Reads the next response. Cancel safe.
     pub(crate) async fn next(&mut self) -> io::Result<RemotingCommand> {
         loop {
             if let Some(command) = self.decoder.next(&mut self.received).map_err(io::Error::other)? {
@@ -42,12 +42,12 @@ impl RemotingClient {
         }
     }
 
-    pub(crate) async fn ask(&mut self, command: &RemotingCommand) -> io::Result<RemotingCommand> {
+    pub(crate) async fn call(&mut self, command: &RemotingCommand) -> io::Result<RemotingCommand> {
         self.send(command).await?;
         loop {
-            let answer = self.next().await?;
-            if answer.opaque == command.opaque {
-                return Ok(answer);
+            let response = self.next().await?;
+            if response.opaque == command.opaque {
+                return Ok(response);
             }
         }
     }

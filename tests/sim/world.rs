@@ -1,4 +1,4 @@
-//! A run: three nodes, brokers and clients, a phase with faults, and one without, in which there must be progress.
+//! One simulation run: three nodes with brokers and clients, first under faults and then without.
 
 mod phases;
 
@@ -8,41 +8,44 @@ use crate::disk::SLOW_WRITE_MAX;
 use crate::host::{Host, Moment, STEP};
 use crate::invariants::one_process;
 use crate::invariants::routes::Readiness;
-use crate::network::{Network, Weather};
+use crate::network::{Conditions, Network};
 use crate::node::{GUARD_HOLD, NODES, Setup, SimNode};
-use crate::reachability::Sight;
+use crate::reachability::Connectivity;
 use crate::record::Record;
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Between two looks at what must hold at any time.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
-/// A node that is linked again tells what it hears after so long.
-const TELLS_WITHIN: Duration = Duration::from_secs(2);
-/// A leader can decide so long after it was elected.
-const LEADS_WITHIN: Duration = Duration::from_secs(1);
-/// Timeouts of brokers, and of some, which are longer than a user time-out.
+/// Interval between invariant checks.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// A node resumes reporting to the leader within this time after its links are restored.
+const REPORT_DELAY: Duration = Duration::from_secs(2);
+/// A leader can decide removals this long after its election.
+const LEADER_WARMUP: Duration = Duration::from_secs(1);
+/// Range of normal broker timeouts.
 const TIMEOUT_MS: (u64, u64) = (3_000, 6_000);
+/// Range of broker timeouts that exceed the TCP user timeout.
 const LONG_TIMEOUT_MS: (u64, u64) = (20_000, 40_000);
-/// The broker whose machine vanishes once nothing else goes wrong.
-const VANISHES: u64 = 1;
-/// The timeout of one that hangs while leaders are killed one after the other, and which broker that is.
-const HANGS_FOR_MS: (u64, u64) = (16_000, 20_000);
-const HANGS: u64 = 3;
-/// Between two leadership transfers where the leader changes all the time: shorter than any timeout of a broker.
+/// The broker whose host vanishes after the fault phase.
+const VANISHING_BROKER: u64 = 1;
+/// Timeout range of [`HANGING_BROKER`].
+const HANGING_BROKER_TIMEOUT_MS: (u64, u64) = (16_000, 20_000);
+/// The broker that hangs while one leader after another is killed.
+const HANGING_BROKER: u64 = 3;
+/// Interval between leadership transfers in runs with leader churn. Shorter than any broker timeout.
 const TRANSFER_EVERY_MS: (u64, u64) = (1_200, 2_800);
-/// Where packets are lost, several of those that carry the end of one connection may be.
+/// Extra time on a lossy network, where a connection close may be lost several times.
 const LOST_PACKETS_MARGIN: Duration = Duration::from_secs(1);
-/// Where disks hang often, everything may take this much longer.
+/// Extra time in runs where disks stall often.
 const SLOW_DISK_MARGIN: Duration = Duration::from_secs(3);
-/// Between two snapshots, where there are many.
+/// Entries between snapshots in runs with frequent snapshots.
 const FEW_ENTRIES: u64 = 10;
-/// Where a node that finds no leader shows what it has, and where one that hears none any more does not.
+/// In some runs, a node that finds no leader serves its old table after this time.
 const RECOVERY_WAIT: Duration = Duration::from_secs(3);
+/// In some runs, a node that has lost contact with the leader stops serving after this time.
 const STALENESS_MAX: Duration = Duration::from_secs(2);
-/// How long the guard counts what is gone as gone at once.
+/// The window in which the mass eviction guard treats removals as simultaneous.
 const GUARD_WINDOW: Duration = Duration::from_secs(10);
 
 pub(crate) struct World {
@@ -52,31 +55,31 @@ pub(crate) struct World {
     pub(crate) brokers: Vec<Broker>,
     pub(crate) network: Arc<Network>,
     pub(crate) record: Arc<Record>,
-    /// Brokers and clients.
+    /// The host that runs all brokers and clients.
     pub(crate) outside: Host,
-    /// Who leads changes all the time once faults are over.
+    /// Whether leadership is transferred continuously after the fault phase.
     changing_leaders: bool,
-    /// When it changes next, if it does.
-    next_change: Option<Moment>,
+    /// Time of the next leadership transfer, if any.
+    next_transfer: Option<Moment>,
     guarded: bool,
-    /// A broker hangs while leaders are killed.
-    hangs: bool,
-    /// How much longer everything takes in this run.
-    patience: Duration,
-    /// What one lacks others have only in a snapshot, soon.
+    /// Whether a broker hangs while leaders are killed.
+    has_hanging_broker: bool,
+    /// Added to deadlines to allow for packet loss and slow disks.
+    extra_time: Duration,
+    /// Snapshots are frequent, so a lagging node soon needs one to catch up.
     many_snapshots: bool,
     slow_disks_until: Moment,
-    looked: Moment,
+    last_check: Moment,
     /// The node that runs on an older copy of its data directory.
     older_copy: Option<NodeId>,
-    /// From when on no node may say that it refuses another.
+    /// From this time on, an alert about a refused peer is a violation.
     refusals_count_from: Moment,
-    refusals_looked: Moment,
-    /// Since when nodes have been reachability and telling.
-    tells_since: BTreeMap<NodeId, Moment>,
+    last_refusal_check: Moment,
+    /// Since when each node has been able to report to the leader.
+    reporting_since: BTreeMap<NodeId, Moment>,
 }
 
-/// What a run came to.
+/// Statistics of a successful run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub(crate) trace: u64,
@@ -85,61 +88,62 @@ pub(crate) struct Outcome {
     pub(crate) removals: u64,
     pub(crate) writes: u64,
     pub(crate) notices: u64,
-    /// Changes of lowest ids that needed a notice once faults were over.
+    /// Min-broker-id changes after the fault phase that required a notice.
     pub(crate) due_notices: u64,
     pub(crate) routes: u64,
-    /// Acknowledged increments that were checked.
+    /// Acknowledged incremental registrations that were checked.
     pub(crate) increments: u64,
 }
 
 impl World {
     pub(crate) fn new(seed: u64, verbose: bool) -> Self {
         let mut dice = Dice::of(seed, "world", 0);
-        let weather = Weather {
+        let conditions = Conditions {
             delay_max_ms: dice.pick(&[6, 8, 14, 30]).unwrap(),
             lost_permille: dice.pick(&[0, 0, 2, 10]).unwrap(),
         };
-        let network = Network::new(seed, weather);
+        let network = Network::new(seed, conditions);
         let record = Record::new(verbose);
         let slow_disks = dice.chance(15);
         let few_sessions = dice.chance(15).then(|| dice.within(0, 3));
         let count = dice.pick(&[4, 4, 5, 6, 7, 9]).unwrap();
         let pair = dice.chance(40).then(|| dice.within(0, count));
-        // Room for one connection of each broker, and a few: those that overlap are refused, and so are new ones beside old
-        // ones whose end no node has noticed yet.
-        let most = few_sessions.map(|more| count + u64::from(pair.is_some()) + more);
+        // Allow one session per broker and up to two more. Overlapping connections are then refused, as are
+        // new ones while the node has not noticed that the old one is gone.
+        let sessions_max = few_sessions.map(|more| count + u64::from(pair.is_some()) + more);
         let setup = Setup {
             seed,
             guard: dice.chance(50),
             snapshot_entries: dice.pick(&[FEW_ENTRIES, 100, 50_000]).unwrap(),
-            disk_hangs_of: if slow_disks { 40 } else { 2_000 },
+            disk_stall_one_in: if slow_disks { 40 } else { 2_000 },
             readiness: Readiness {
                 recovery_wait: dice.pick(&[None, None, Some(RECOVERY_WAIT)]).unwrap(),
                 staleness_max: dice.pick(&[None, Some(STALENESS_MAX)]).unwrap(),
             },
-            sessions_max: most.map(|most| usize::try_from(most).unwrap()),
+            sessions_max: sessions_max.map(|max| usize::try_from(max).unwrap()),
         };
         let nodes = NODES.map(|id| SimNode::new(id, setup, &network, &record)).into();
-        let (hangs, long_ones) = (dice.chance(8), dice.chance(15));
+        let has_hanging_broker = dice.chance(8);
+        let long_timeouts = dice.chance(15);
         let mut broker = |number| {
-            let percent = if number == VANISHES { 60 } else { 25 };
-            let long = if long_ones && dice.chance(percent) { LONG_TIMEOUT_MS } else { TIMEOUT_MS };
-            let (from, to) = if hangs && number == HANGS { HANGS_FOR_MS } else { long };
+            let percent = if number == VANISHING_BROKER { 60 } else { 25 };
+            let long = if long_timeouts && dice.chance(percent) { LONG_TIMEOUT_MS } else { TIMEOUT_MS };
+            let (from, to) =
+                if has_hanging_broker && number == HANGING_BROKER { HANGING_BROKER_TIMEOUT_MS } else { long };
             Broker::new(seed, number, dice.ms(from, to), pair == Some(number))
         };
         let brokers: Vec<Broker> = (0..count).map(&mut broker).collect();
-        // The guard lets four brokers go whenever they want.
+        // The guard never holds back four or fewer removals.
         let guarded = setup.guard && brokers.iter().map(Broker::count).sum::<usize>() > 4;
-        let lossy = weather.lost_permille > 0;
+        let lossy = conditions.lost_permille > 0;
         record.lock().routes.readiness = setup.readiness;
-        let patience = if lossy { LOST_PACKETS_MARGIN } else { Duration::ZERO }
+        let extra_time = if lossy { LOST_PACKETS_MARGIN } else { Duration::ZERO }
             + if slow_disks { SLOW_DISK_MARGIN } else { Duration::ZERO };
-        record.lock().dead.patience =
-            patience + if guarded { GUARD_WINDOW + GUARD_HOLD } else { Duration::ZERO };
+        record.lock().dead.extra_time =
+            extra_time + if guarded { GUARD_WINDOW + GUARD_HOLD } else { Duration::ZERO };
         let outside = Host::new(Moment::ZERO, dice.next());
         let changing_leaders = dice.chance(50);
         let now = Moment::ZERO;
-        let looked = now;
         Self {
             now,
             dice,
@@ -149,35 +153,36 @@ impl World {
             record,
             outside,
             changing_leaders,
-            next_change: None,
+            next_transfer: None,
             guarded,
-            hangs,
-            patience,
+            has_hanging_broker,
+            extra_time,
             many_snapshots: setup.snapshot_entries == FEW_ENTRIES,
             slow_disks_until: now,
-            looked,
+            last_check: now,
             older_copy: None,
             refusals_count_from: now,
-            refusals_looked: now,
-            tells_since: BTreeMap::new(),
+            last_refusal_check: now,
+            reporting_since: BTreeMap::new(),
         }
     }
 
-    /// Runs it all.
     pub(crate) fn run(mut self, seed: u64) -> Result<Outcome, String> {
         let outcome = self.phases(seed);
         if outcome.is_err() {
-            self.tell();
+            self.log_status();
         }
         outcome
     }
 
     fn step(&mut self) -> Result<(), String> {
         self.network.step(self.now);
-        if self.next_change.is_some_and(|at| at <= self.now) {
-            self.next_change = Some(self.now + self.dice.ms(TRANSFER_EVERY_MS.0, TRANSFER_EVERY_MS.1));
+        if self.next_transfer.is_some_and(|at| at <= self.now) {
+            self.next_transfer = Some(self.now + self.dice.ms(TRANSFER_EVERY_MS.0, TRANSFER_EVERY_MS.1));
             let to = self.dice.pick(&NODES).unwrap();
-            self.nodes.iter().for_each(|node| node.transfers_leadership_to(to));
+            for node in &self.nodes {
+                node.transfer_leadership_to(to);
+            }
         }
         let next = self.now + STEP;
         for node in &mut self.nodes {
@@ -186,15 +191,15 @@ impl World {
         self.outside.run_until(next);
         self.now = next;
         self.record.lock().now = next;
-        if self.now >= self.looked + LOOK_EVERY {
-            self.looked = self.now;
-            self.look();
+        if self.now >= self.last_check + CHECK_INTERVAL {
+            self.last_check = self.now;
+            self.check();
         }
-        if self.now >= self.refusals_looked + one_process::LOOK_EVERY {
-            self.refusals_looked = self.now;
+        if self.now >= self.last_refusal_check + one_process::CHECK_INTERVAL {
+            self.last_refusal_check = self.now;
             let alerts_count = self.older_copy.is_none() && self.now >= self.refusals_count_from;
-            let verdict = one_process::look(&self.nodes, self.older_copy, alerts_count);
-            self.record.lock().violated(verdict);
+            let verdict = one_process::check(&self.nodes, self.older_copy, alerts_count);
+            self.record.lock().record_verdict(verdict);
         }
         match self.record.take_violation() {
             Some(violation) => Err(format!("at {:?}: {violation}", self.now)),
@@ -202,84 +207,92 @@ impl World {
         }
     }
 
-    /// What the nodes think of it.
-    fn tell(&self) {
+    /// Logs each node's status.
+    fn log_status(&self) {
         for node in &self.nodes {
-            self.say(|| node.tell());
+            self.log(|| node.describe());
         }
     }
 
-    fn look(&mut self) {
-        let sights = NODES.map(|node| (node, self.sight(node)));
+    fn check(&mut self) {
+        let connectivities = NODES.map(|node| (node, self.connectivity(node)));
         for node in NODES {
-            // The others refuse a node on an older copy, so no leader gets its reports.
-            if self.hears_and_tells(node) && self.older_copy != Some(node) {
-                self.tells_since.entry(node).or_insert(self.now);
+            // The other nodes refuse a node that runs on an older copy, so no leader gets its reports.
+            if self.can_report(node) && self.older_copy != Some(node) {
+                self.reporting_since.entry(node).or_insert(self.now);
             } else {
-                self.tells_since.remove(&node);
+                self.reporting_since.remove(&node);
             }
         }
-        let tells = |node| self.tells_since.get(&node).is_some_and(|since| self.now >= *since + TELLS_WITHIN);
-        let mut seen = self.record.lock();
-        for (node, sight) in sights {
-            seen.reachability.look(self.now, LOOK_EVERY, node, sight);
+        let is_reporting =
+            |node| self.reporting_since.get(&node).is_some_and(|since| self.now >= *since + REPORT_DELAY);
+        let mut observed = self.record.lock();
+        for (node, connectivity) in connectivities {
+            observed.reachability.sample(self.now, CHECK_INTERVAL, node, connectivity);
         }
-        seen.living.look(self.now, |node, place| self.network.linked(node, place) && tells(node));
-        // Nodes that stop are no part of a majority.
-        let stay =
-            NODES.into_iter().filter(|node| self.runs(*node) && !self.nodes[place_of(*node)].is_stopping());
-        let majority_stays = stay.count() * 2 > NODES.len();
-        let leader = seen.reachability.leads(self.now, LEADS_WITHIN);
-        let leader = leader.filter(|(leader, _)| majority_stays && self.runs(*leader));
-        seen.count_leases(self.now, LOOK_EVERY, &self.network, leader);
-        let verdict = seen.notices.look(self.now, self.patience);
-        seen.violated(verdict);
-        seen.look_at_suspects();
-        let decider = seen.reachability.decider(self.now, LEADS_WITHIN, NODES.len());
+        observed.living.update_coverage(self.now, |node, host_id| {
+            self.network.linked(node, host_id) && is_reporting(node)
+        });
+        // Nodes that are shutting down do not count toward a majority.
+        let staying = NODES
+            .into_iter()
+            .filter(|node| self.is_running(*node) && !self.nodes[node_index(*node)].is_stopping());
+        let majority_stays = staying.count() * 2 > NODES.len();
+        let leader = observed.reachability.established_leader(self.now, LEADER_WARMUP);
+        let leader = leader.filter(|(leader, _)| majority_stays && self.is_running(*leader));
+        observed.advance_leases(self.now, CHECK_INTERVAL, &self.network, leader);
+        let verdict = observed.notices.check(self.now, self.extra_time);
+        observed.record_verdict(verdict);
+        observed.check_suspect_lookups();
+        let decider = observed.reachability.decider(self.now, LEADER_WARMUP, NODES.len());
         if let Some(mut decider) = decider.filter(|_| majority_stays) {
-            decider.nodes.retain(|node| !self.nodes[place_of(*node)].is_stopping());
-            seen.look_for_dead(self.now, &decider);
+            decider.nodes.retain(|node| !self.nodes[node_index(*node)].is_stopping());
+            observed.check_dead_brokers(self.now, &decider);
         }
     }
 
-    fn sight(&self, node: NodeId) -> Sight {
-        let others = || NODES.into_iter().filter(|other| *other != node && self.runs(*other));
-        let (speaks_with, unlinked): (Vec<_>, Vec<_>) =
+    fn connectivity(&self, node: NodeId) -> Connectivity {
+        let others = || NODES.into_iter().filter(|other| *other != node && self.is_running(*other));
+        let (linked_peers, unlinked): (Vec<_>, Vec<_>) =
             others().partition(|other| self.network.linked(node, *other));
-        let half = unlinked.into_iter().filter(|other| self.network.half_linked(node, *other)).collect();
-        let fair = self.network.is_fair() && self.now >= self.slow_disks_until;
-        Sight { runs: self.runs(node), speaks_with, half, fair }
+        let half_linked_peers =
+            unlinked.into_iter().filter(|other| self.network.half_linked(node, *other)).collect();
+        let healthy = self.network.is_healthy() && self.now >= self.slow_disks_until;
+        Connectivity { is_running: self.is_running(node), linked_peers, half_linked_peers, healthy }
     }
 
-    /// A write that begins until then may take longer.
-    pub(crate) fn disks_are_slow_for(&mut self, lasts: Duration) {
-        let until = self.now + lasts;
-        self.nodes.iter().for_each(|node| node.disk_is_slow_until(until));
+    /// Stalls every disk write that starts within `duration`.
+    pub(crate) fn slow_down_disks(&mut self, duration: Duration) {
+        let until = self.now + duration;
+        for node in &self.nodes {
+            node.slow_down_disk_until(until);
+        }
         self.slow_disks_until = until + SLOW_WRITE_MAX;
     }
 
-    pub(crate) fn say(&self, text: impl FnOnce() -> String) {
-        self.record.lock().say(self.now, text);
+    pub(crate) fn log(&self, text: impl FnOnce() -> String) {
+        self.record.lock().log(self.now, text);
     }
 
     pub(crate) fn node(&mut self, id: NodeId) -> &mut SimNode {
-        &mut self.nodes[place_of(id)]
+        &mut self.nodes[node_index(id)]
     }
 
-    pub(crate) fn runs(&self, node: NodeId) -> bool {
-        self.nodes[place_of(node)].runs(self.now)
+    pub(crate) fn is_running(&self, node: NodeId) -> bool {
+        self.nodes[node_index(node)].is_running(self.now)
     }
 
-    /// Runs, one other node at least does too, and it is linked with each other that is up.
-    fn hears_and_tells(&self, node: NodeId) -> bool {
+    /// Whether the node is running, at least one other node is too, and it is linked to every node that is
+    /// up.
+    fn can_report(&self, node: NodeId) -> bool {
         let mut others = self.nodes.iter().zip(NODES).filter(|(sim, id)| *id != node && sim.is_up());
-        self.runs(node)
-            && NODES.iter().any(|other| *other != node && self.runs(*other))
+        self.is_running(node)
+            && NODES.iter().any(|other| *other != node && self.is_running(*other))
             && others.all(|(_, other)| self.network.linked(node, other))
     }
 }
 
-/// Where a node stands among [`NODES`].
-fn place_of(node: NodeId) -> usize {
+/// Returns the index of a node in [`NODES`].
+fn node_index(node: NodeId) -> usize {
     NODES.iter().position(|other| *other == node).unwrap()
 }

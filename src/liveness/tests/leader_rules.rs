@@ -1,4 +1,4 @@
-//! What the leader answers, how a new one begins, and which reports it takes: one rule per test.
+//! Tests of the leader's replies, leader changes and report handling, one rule per test.
 
 use super::super::messages::{
     FullReport, LeaderAnswer, Message, Reply, Report, ReportAnswer, SessionReport, TableStatus,
@@ -11,19 +11,19 @@ use super::{key, ms, secs};
 use raft::NodeId;
 use std::time::Duration;
 
-/// The message that is due from one node to another.
+/// Returns the message that is due from one node to another.
 fn poll(world: &mut World, from: NodeId, to: NodeId) -> Message {
     world.tracker(from).poll().into_iter().find(|(node, _)| *node == to).unwrap().1
 }
 
 // Registration status.
 
-/// A REGISTER of a broker asks for its status.
+/// Asks for a broker's registration status, as a REGISTER_BROKER request does.
 fn confirm(world: &mut World, node: NodeId, broker: usize) -> Confirmation {
     world.with_table(node, |tracker, table| tracker.confirm(&key(broker), table))
 }
 
-/// The leader's answer, which must be there with the next step.
+/// Returns the leader's reply, which must arrive within one step.
 fn confirmed(world: &mut World, node: NodeId, broker: usize) -> RegistrationStatus {
     confirm(world, node, broker).unwrap_or_else(|mut answer| {
         world.run(STEP);
@@ -31,14 +31,14 @@ fn confirmed(world: &mut World, node: NodeId, broker: usize) -> RegistrationStat
     })
 }
 
-/// The status of broker 0.
+/// Returns the expected status of broker 0.
 fn status(world: &World) -> RegistrationStatus {
     let incarnation = world.table.live(&key(0)).unwrap().incarnation;
     RegistrationStatus::Registered { term: world.term, incarnation, applied: world.last_index() }
 }
 
 #[test]
-fn every_node_gets_the_leaders_registration_status_at_once() {
+fn every_node_gets_the_registration_status_promptly() {
     for node in NODES {
         let mut world = registered(secs(120), &[node]);
         assert_eq!(confirmed(&mut world, node, 0), status(&world));
@@ -52,7 +52,7 @@ fn every_node_gets_the_leaders_registration_status_at_once() {
 }
 
 #[test]
-fn a_request_waits_while_the_removal_of_its_broker_is_proposed() {
+fn request_waits_while_its_brokers_removal_is_in_flight() {
     for node in NODES {
         let mut world = registered(secs(10), &[node]);
         world.proposals = Proposals::Pending;
@@ -61,16 +61,16 @@ fn a_request_waits_while_the_removal_of_its_broker_is_proposed() {
         world.heartbeat(0, node, Strength::Strong).unwrap();
         let mut answer = confirm(&mut world, node, 0).unwrap_err();
         world.run(secs(2));
-        assert!(answer.try_recv().is_err(), "the removal may be applied after the answer");
+        assert!(answer.try_recv().is_err(), "the removal may be applied after the reply");
         let batch = world.pending.remove(0);
-        world.carry_out(&batch);
+        world.commit_removals(&batch);
         world.run(ms(250));
         assert_eq!(answer.try_recv(), Ok(RegistrationStatus::NotRegistered));
     }
 }
 
 #[test]
-fn an_answer_of_an_older_term_confirms_nothing() {
+fn reply_from_an_older_term_does_not_confirm_a_registration() {
     let mut world = registered(secs(120), &[2]);
     let mut answer = confirm(&mut world, 2, 0).unwrap_err();
     let report = poll(&mut world, 2, 1);
@@ -78,19 +78,19 @@ fn an_answer_of_an_older_term_confirms_nothing() {
     let term = world.term;
     world.elect(3);
     world.tracker(2).sent(1, &report, Some(former));
-    assert!(answer.try_recv().is_err(), "the former leader's");
+    assert!(answer.try_recv().is_err(), "accepted a reply from the former leader");
     let report = poll(&mut world, 2, 3);
     let incarnation = world.table.live(&key(0)).unwrap().incarnation;
     let statuses = vec![(key(0), TableStatus::Registered(incarnation))];
     let leader = Some(LeaderAnswer { term, statuses, ..LeaderAnswer::default() });
     world.tracker(2).sent(3, &report, Some(Reply::Report(ReportAnswer { accepted: true, leader })));
-    assert!(answer.try_recv().is_err(), "one of an earlier term");
+    assert!(answer.try_recv().is_err(), "accepted a reply from an earlier term");
     world.run(ms(250));
     assert_eq!(answer.try_recv(), Ok(status(&world)));
 }
 
 #[test]
-fn a_leader_without_a_quorum_lease_confirms_nothing() {
+fn leader_without_quorum_lease_does_not_confirm_a_registration() {
     for node in NODES {
         let mut world = registered(secs(120), &[node]);
         world.lease_lost = true;
@@ -105,26 +105,26 @@ fn a_leader_without_a_quorum_lease_confirms_nothing() {
 
 // A new leader.
 
-/// min(timeout, max(10 s, a quarter of the timeout)).
+/// The grace period is `min(timeout, max(10 s, timeout / 4))`.
 #[test]
-fn a_new_leader_gives_each_lease_the_grace() {
+fn new_leader_extends_leases_to_the_grace_period() {
     for (timeout, grace) in [(6, 6), (20, 10), (120, 30)] {
         let mut world = registered(secs(timeout), &NODES);
         world.hang(0);
         world.run(secs(timeout - 1));
         world.elect(2);
-        assert_about(world.until_gone(0, secs(grace + 1)), secs(grace));
+        assert_about(world.run_until_removed(0, secs(grace + 1)), secs(grace));
     }
 }
 
 #[test]
-fn a_new_leader_decides_only_when_every_voter_has_reported_or_is_unreachable() {
+fn new_leader_waits_for_reports_from_all_reachable_voters() {
     let mut world = registered(secs(20), &NODES);
     world.hang(0);
     world.run(secs(19));
     world.cut_off(3);
     world.elect(2);
-    assert_about(world.until_gone(0, secs(12)), secs(1 + 10));
+    assert_about(world.run_until_removed(0, secs(12)), secs(1 + 10));
 
     for reports in [true, false] {
         let mut world = registered(secs(120), &[2, 3]);
@@ -137,13 +137,13 @@ fn a_new_leader_decides_only_when_every_voter_has_reported_or_is_unreachable() {
             world.cut.clear();
         }
         world.run(ms(400));
-        assert_eq!(world.has(0), reports, "a session at a node that is unreachable does not hold it");
+        assert_eq!(world.has(0), reports, "a session at an unreachable node must not keep the broker");
     }
 }
 
-/// The least that a node reports, departed brokers included.
+/// The lowest reported idle time counts, including those of departed brokers.
 #[test]
-fn reported_idle_times_count_for_a_new_leader() {
+fn new_leader_uses_reported_idle_times() {
     for closed in [false, true] {
         let mut world = registered(secs(120), &[2]);
         if closed {
@@ -155,7 +155,7 @@ fn reported_idle_times_count_for_a_new_leader() {
         world.elect(3);
         world.run(secs(10));
         world.elect(1);
-        assert_about(world.until_gone(0, secs(61)), secs(60));
+        assert_about(world.run_until_removed(0, secs(61)), secs(60));
     }
     for leader in NODES {
         let mut world = registered(secs(120), &[2, 3]);
@@ -163,23 +163,24 @@ fn reported_idle_times_count_for_a_new_leader() {
         world.run(secs(50));
         world.heartbeat(0, 3, Strength::Weak).unwrap();
         world.elect(leader);
-        assert_about(world.until_gone(0, secs(121)), secs(120));
+        assert_about(world.run_until_removed(0, secs(121)), secs(120));
     }
 }
 
 #[test]
-fn a_broker_that_no_node_reports_begins_at_zero() {
+fn unreported_broker_starts_with_zero_idle_time() {
     let mut world = registered(secs(20), &[3]);
     world.hang(0);
     world.run(secs(15));
     world.kill(3);
     world.elect(2);
-    assert_about(world.until_gone(0, secs(21)), secs(20));
+    assert_about(world.run_until_removed(0, secs(21)), secs(20));
 }
 
-/// The disconnect that a node keeps for the next leader: not one that was settled, but one that came right after that.
+/// A node keeps only unsettled disconnects for the next leader, including one that directly follows a settled
+/// one.
 #[test]
-fn a_new_leader_gets_the_disconnects_that_are_not_settled() {
+fn new_leader_receives_unsettled_disconnects() {
     for node in [1, 2] {
         let mut world = registered(secs(120), &[node]);
         world.proposals = Proposals::Refused;
@@ -189,7 +190,7 @@ fn a_new_leader_gets_the_disconnects_that_are_not_settled() {
         world.run(STEP);
         world.proposals = Proposals::Applied;
         world.elect(3);
-        world.until_gone(0, secs(1));
+        world.run_until_removed(0, secs(1));
     }
     let mut world = registered(secs(120), &[1]);
     world.kill_broker(0);
@@ -197,12 +198,12 @@ fn a_new_leader_gets_the_disconnects_that_are_not_settled() {
     world.close(0, 1, ClosedBy::ThisNode);
     world.elect(3);
     world.run(secs(5));
-    assert!(world.has(0), "the former leader had settled it");
+    assert!(world.has(0), "the former leader had settled the disconnect");
 }
 
 // Reports.
 
-/// The next report of node 2, as the leader would get it.
+/// Returns node 2's next report to the leader.
 fn next_report(world: &mut World, after: Duration) -> Report {
     world.now += after;
     match poll(world, 2, 1) {
@@ -219,7 +220,7 @@ fn receive(world: &mut World, report: &Report) -> Reply {
 const REFUSED: Reply = Reply::Report(ReportAnswer { accepted: false, leader: None });
 
 #[test]
-fn a_report_after_a_gap_is_refused_and_a_full_one_follows() {
+fn sequence_gap_is_refused_and_triggers_a_full_report() {
     let mut world = registered(secs(120), &[2]);
     let report = next_report(&mut world, ms(200));
     assert!(matches!(report.sessions, SessionReport::Incremental(_)));
@@ -230,12 +231,12 @@ fn a_report_after_a_gap_is_refused_and_a_full_one_follows() {
     let full = next_report(&mut world, ms(50));
     assert!(matches!(&full.sessions, SessionReport::Full(full) if full.sessions.len() == 1));
     assert_ne!(receive(&mut world, &full), REFUSED);
-    assert_eq!(receive(&mut world, &report), REFUSED, "an older one");
+    assert_eq!(receive(&mut world, &report), REFUSED, "accepted an older report");
 }
 
-/// It may not have read yet what waits in its sockets.
+/// The node may still have unread data in its sockets.
 #[test]
-fn a_node_that_was_unreachable_has_to_send_a_full_report() {
+fn node_must_send_a_full_report_after_being_unreachable() {
     let mut world = registered(secs(120), &[2]);
     let report = next_report(&mut world, ms(200));
     world.nodes.get_mut(&2).unwrap().paused = true;
@@ -245,9 +246,9 @@ fn a_node_that_was_unreachable_has_to_send_a_full_report() {
     assert_ne!(receive(&mut world, &next), REFUSED);
 }
 
-/// Reports of two processes that began one after the other can arrive in the wrong order.
+/// Reports from two successive processes can arrive out of order.
 #[test]
-fn a_late_report_of_a_former_process_is_refused_for_ten_seconds() {
+fn late_report_from_a_previous_process_is_refused_for_ten_seconds() {
     let mut world = registered(secs(120), &[2]);
     let report = next_report(&mut world, ms(200));
     let full = Report { sessions: SessionReport::Full(FullReport::default()), ..report };
@@ -260,17 +261,19 @@ fn a_late_report_of_a_former_process_is_refused_for_ten_seconds() {
 }
 
 #[test]
-fn a_node_that_was_removed_is_not_waited_for() {
+fn leader_does_not_wait_for_a_removed_node() {
     let mut world = registered(secs(120), &[1, 2]);
     world.nodes.get_mut(&3).unwrap().paused = true;
-    [1, 2].into_iter().for_each(|node| world.tracker(node).set_members(&[(1, true), (2, true)]));
+    for node in [1, 2] {
+        world.tracker(node).set_members(&[(1, true), (2, true)]);
+    }
     world.kill_broker(0);
     world.run(STEP);
     assert!(!world.has(0));
 }
 
 #[test]
-fn the_leader_knows_the_idle_times_of_all_brokers() {
+fn leader_knows_the_idle_times_of_all_brokers() {
     let mut world = registered(secs(120), &[2]);
     world.register(1, secs(120), &[3]);
     world.hang(0);
@@ -287,7 +290,7 @@ fn the_leader_knows_the_idle_times_of_all_brokers() {
 }
 
 #[test]
-fn a_full_table_of_sessions_refuses_a_broker_and_keeps_nothing_of_it() {
+fn full_session_table_refuses_a_broker_without_tracking_it() {
     let mut world = World::with(LivenessOptions { sessions_max: 2, ..LivenessOptions::new(0) });
     for node in NODES {
         for broker in 0..2 {
@@ -299,30 +302,35 @@ fn a_full_table_of_sessions_refuses_a_broker_and_keeps_nothing_of_it() {
         assert_eq!(world.tracker(node).idle_times().get(&key(2)), None);
     }
     world.elect(1);
-    let SessionReport::Full(full) = next_report(&mut world, STEP).sessions else { panic!("not full") };
+    let SessionReport::Full(full) = next_report(&mut world, STEP).sessions else {
+        panic!("expected a full report")
+    };
     assert_eq!(full.sessions.len(), 2);
 }
 
-/// Each node reports what it gathers; nothing is proposed.
 #[test]
-fn heartbeats_of_a_thousand_brokers_are_a_few_reports_and_no_proposal() {
+fn heartbeats_are_batched_into_reports_and_never_proposed() {
     const BROKERS: usize = 1_000;
     let mut world = World::new();
-    (0..BROKERS).for_each(|broker| world.register(broker, secs(120), &NODES));
+    for broker in 0..BROKERS {
+        world.register(broker, secs(120), &NODES);
+    }
     world.run(secs(1));
     let reports = |world: &mut World| [2, 3].map(|node| world.tracker(node).totals().counters.reports_sent);
-    let (entries, bytes, before) = (world.last_index(), world.bytes_sent, reports(&mut world));
+    let entries = world.last_index();
+    let bytes = world.bytes_sent;
+    let before = reports(&mut world);
     world.run(secs(5));
     let sent = reports(&mut world);
     assert_eq!([sent[0] - before[0], sent[1] - before[1]], [25, 25], "one every 200 ms");
     assert_eq!((world.last_index(), world.proposed), (entries, 0));
     let per_heartbeat = (world.bytes_sent - bytes) / (5 * BROKERS * 2);
-    assert!(per_heartbeat < 30, "{per_heartbeat} bytes of reports for a heartbeat at one node");
+    assert!(per_heartbeat < 30, "{per_heartbeat} report bytes per heartbeat and node");
 }
 
-/// A leader never reports, and must not gather what it would report.
+/// A leader sends no reports, so it must not queue data for them.
 #[test]
-fn connections_that_come_and_go_at_the_leader_leave_nothing_behind() {
+fn connection_churn_at_the_leader_does_not_accumulate_state() {
     let mut world = World::new();
     for n in 0..200 {
         let session = SessionId(1_000_000 + n);
@@ -331,6 +339,6 @@ fn connections_that_come_and_go_at_the_leader_leave_nothing_behind() {
         world.run(STEP);
     }
     world.elect(2);
-    let Message::Report(report) = poll(&mut world, 1, 2) else { panic!("no report") };
-    assert!(report.heartbeats.len() <= 1, "{} times the same broker", report.heartbeats.len());
+    let Message::Report(report) = poll(&mut world, 1, 2) else { panic!("expected a report") };
+    assert!(report.heartbeats.len() <= 1, "the same broker is reported {} times", report.heartbeats.len());
 }

@@ -1,5 +1,5 @@
-//! What the tests of this room share, and the rules that all of its parts hold together: trackers of three nodes, driven by
-//! hand.
+//! Shared test helpers, and tests of the liveness rules as a whole, which drive the trackers of three nodes
+//! step by step.
 
 mod brokers;
 mod guard_rules;
@@ -12,22 +12,20 @@ use storage::Position;
 use storage::command::DataVersion;
 use storage::route_info::{BrokerKey, BrokerLiveInfo};
 
-/// A broker by number.
+/// Returns the key of broker number `n`.
 pub(super) fn key(n: impl std::fmt::Display) -> BrokerKey {
     BrokerKey { cluster: "c".into(), address: format!("{n}").into() }
 }
 
-/// Milliseconds.
 pub(super) const fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-/// Seconds.
 pub(super) const fn secs(n: u64) -> Duration {
     ms(n * 1_000)
 }
 
-/// A registration with this timeout, applied at this index.
+/// Returns a registration with the given timeout, applied at `index`.
 pub(super) fn live(timeout_ms: u64, index: u64) -> BrokerLiveInfo {
     BrokerLiveInfo {
         broker: "b".into(),

@@ -1,4 +1,4 @@
-//! Which brokers go, and when: one rule per test.
+//! Tests of which brokers are removed and when, one rule per test.
 
 use super::super::removals::ProposalEnd;
 use super::super::{ClosedBy, Strength};
@@ -10,21 +10,21 @@ use storage::command::Cause;
 // Expiry.
 
 #[test]
-fn an_idle_broker_expires_by_its_own_timeout() {
+fn idle_broker_expires_after_its_own_timeout() {
     for node in NODES {
         let mut world = registered(secs(10), &[node]);
         world.register(1, secs(120), &[node]);
         world.hang(0);
         world.hang(1);
-        assert_about(world.until_gone(0, secs(11)), secs(10));
+        assert_about(world.run_until_removed(0, secs(11)), secs(10));
         assert!(matches!(world.removed[..], [(_, Cause::Expired { idle_ms: 10_000.. })]));
-        assert!(!world.sessions.contains_key(&(0, node)), "the node closes its connection");
-        assert_about(world.until_gone(1, secs(111)), secs(110));
+        assert!(!world.sessions.contains_key(&(0, node)), "the node should close the connection");
+        assert_about(world.run_until_removed(1, secs(111)), secs(110));
     }
 }
 
 #[test]
-fn heartbeats_over_any_node_keep_a_broker() {
+fn heartbeat_at_any_node_renews_the_lease() {
     let mut world = registered(secs(10), &[1]);
     world.hang(0);
     for node in [2, 3, 2, 3, 1, 2] {
@@ -32,20 +32,20 @@ fn heartbeats_over_any_node_keep_a_broker() {
         world.heartbeat(0, node, Strength::Weak).unwrap();
     }
     assert_eq!((world.removed.len(), world.proposed), (0, 0));
-    assert_about(world.until_gone(0, secs(11)), secs(10));
+    assert_about(world.run_until_removed(0, secs(11)), secs(10));
 }
 
 #[test]
-fn a_pause_of_all_nodes_is_no_idle_time() {
+fn pause_of_all_nodes_does_not_count_as_idle_time() {
     let mut world = registered(secs(10), &NODES);
     world.hang(0);
     world.run(secs(5));
     world.now += secs(60);
-    assert_about(world.until_gone(0, secs(6)), ms(4_850));
+    assert_about(world.run_until_removed(0, secs(6)), ms(4_850));
 }
 
 #[test]
-fn a_leader_that_was_paused_removes_no_broker() {
+fn paused_leader_removes_no_broker_on_resume() {
     let mut world = registered(secs(10), &[1]);
     world.register(1, secs(10), &[2]);
     world.nodes.get_mut(&1).unwrap().paused = true;
@@ -55,9 +55,9 @@ fn a_leader_that_was_paused_removes_no_broker() {
     assert_eq!((world.removed.len(), world.proposed), (0, 0));
 }
 
-/// Contact lasts a second after its last proof.
+/// The clock keeps running for a second after the last contact.
 #[test]
-fn time_without_a_leader_or_a_quorum_is_no_idle_time() {
+fn time_without_leader_or_quorum_does_not_count_as_idle_time() {
     for fault in ["no leader", "no links", "no lease"] {
         let mut world = registered(secs(40), &NODES);
         world.hang(0);
@@ -74,13 +74,13 @@ fn time_without_a_leader_or_a_quorum_is_no_idle_time() {
         if world.leader.is_none() {
             world.elect(1);
         }
-        assert_about(world.until_gone(0, secs(20)), secs(40 - 25 - 1));
+        assert_about(world.run_until_removed(0, secs(20)), secs(40 - 25 - 1));
     }
 }
 
-/// Each change of leader gives a broker that hangs one grace, and no more.
+/// Each leader change extends a hung broker's lease by at most one grace period.
 #[test]
-fn leaders_killed_every_minute_do_not_keep_a_broker_that_hangs() {
+fn hung_broker_expires_despite_a_leader_change_every_minute() {
     let mut world = registered(secs(120), &NODES);
     world.hang(0);
     let from = world.now;
@@ -92,25 +92,29 @@ fn leaders_killed_every_minute_do_not_keep_a_broker_that_hangs() {
         world.run(secs(2));
         world.start(leader);
     }
-    world.until_gone(0, secs(40));
+    world.run_until_removed(0, secs(40));
     assert!(world.now - from < secs(120 + 2 * 30), "{:?}", world.now - from);
 }
 
 #[test]
-fn after_a_restart_of_all_nodes_each_broker_has_its_timeout() {
+fn cluster_restart_grants_the_full_timeout() {
     let mut world = registered(secs(10), &NODES);
     world.hang(0);
-    NODES.into_iter().for_each(|node| world.kill(node));
+    for node in NODES {
+        world.kill(node);
+    }
     world.run(secs(600));
-    NODES.into_iter().for_each(|node| world.start(node));
+    for node in NODES {
+        world.start(node);
+    }
     world.elect(2);
-    assert_about(world.until_gone(0, secs(11)), secs(10));
+    assert_about(world.run_until_removed(0, secs(11)), secs(10));
 }
 
 // Disconnects.
 
 #[test]
-fn a_broker_whose_peer_closes_everything_is_gone_at_once() {
+fn broker_that_closes_all_connections_is_removed_immediately() {
     for nodes in [&NODES[..], &[1], &[2], &[2, 3], &[1, 3]] {
         let mut world = registered(secs(120), nodes);
         world.kill_broker(0);
@@ -121,7 +125,7 @@ fn a_broker_whose_peer_closes_everything_is_gone_at_once() {
 }
 
 #[test]
-fn a_disconnect_is_carried_out_while_a_node_is_down() {
+fn disconnect_removes_the_broker_while_a_node_is_down() {
     let mut world = registered(secs(120), &NODES);
     world.kill(3);
     world.run(secs(5));
@@ -130,29 +134,31 @@ fn a_disconnect_is_carried_out_while_a_node_is_down() {
     assert!(!world.has(0));
 }
 
-/// Also one that the leader does not know of yet: its probe finds it.
+/// This includes a session that the leader does not know of yet, which its probe finds.
 #[test]
-fn a_session_left_at_any_node_holds_a_broker_and_no_longer() {
-    for (closed, left) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
+fn remaining_session_keeps_the_broker_until_it_closes() {
+    for (closed, remaining) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
         for strength in [Strength::Weak, Strength::Strong] {
             let mut world = registered(secs(120), &[closed]);
-            world.heartbeat(0, left, strength).unwrap();
+            world.heartbeat(0, remaining, strength).unwrap();
             world.close(0, closed, ClosedBy::Peer);
             world.run(secs(5));
-            assert!(world.has(0), "closed at {closed}, {strength:?} at {left}");
-            world.close(0, left, ClosedBy::Peer);
+            assert!(world.has(0), "closed at {closed}, {strength:?} at {remaining}");
+            world.close(0, remaining, ClosedBy::Peer);
             world.run(STEP);
-            assert!(!world.has(0), "closed at {closed}, {strength:?} at {left}");
+            assert!(!world.has(0), "closed at {closed}, {strength:?} at {remaining}");
         }
     }
 }
 
 #[test]
-fn a_close_by_this_node_removes_no_broker() {
+fn close_by_the_node_does_not_remove_the_broker() {
     for nodes in [&NODES[..], &[1], &[2]] {
         let mut world = registered(secs(30), nodes);
-        NODES.into_iter().for_each(|node| world.close(0, node, ClosedBy::ThisNode));
-        assert_about(world.until_gone(0, secs(31)), secs(30));
+        for node in NODES {
+            world.close(0, node, ClosedBy::ThisNode);
+        }
+        assert_about(world.run_until_removed(0, secs(31)), secs(30));
         assert!(matches!(world.removed[0].1, Cause::Expired { .. }), "sessions at {nodes:?}");
     }
     for (by_peer, by_node) in [(2, 3), (1, 2), (2, 1)] {
@@ -160,15 +166,15 @@ fn a_close_by_this_node_removes_no_broker() {
         world.close(0, by_peer, ClosedBy::Peer);
         world.run(ms(300));
         world.close(0, by_node, ClosedBy::ThisNode);
-        assert_about(world.until_gone(0, secs(31)), secs(30) - ms(300));
+        assert_about(world.run_until_removed(0, secs(31)), secs(30) - ms(300));
     }
 }
 
 #[test]
-fn a_node_that_is_lost_takes_no_broker_with_it() {
+fn losing_a_node_does_not_remove_its_brokers() {
     for (node, dies) in [(3, true), (3, false), (1, true), (1, false)] {
         let mut world = registered(secs(20), &[node]);
-        // Until the heartbeat is reported.
+        // Wait for the heartbeat to be reported.
         world.run(ms(200));
         if dies {
             world.kill(node);
@@ -178,18 +184,18 @@ fn a_node_that_is_lost_takes_no_broker_with_it() {
         let mut expected = secs(20) - ms(200);
         if node == 1 {
             world.run(secs(1));
-            // No reachable node has a heartbeat of it.
+            // No reachable node has heard from the broker.
             world.elect(2);
             expected = secs(20);
         }
-        assert_about(world.until_gone(0, secs(25)), expected);
+        assert_about(world.run_until_removed(0, secs(25)), expected);
         assert!(matches!(world.removed[0].1, Cause::Expired { .. }), "node {node}, dies: {dies}");
     }
 }
 
-/// A heartbeat may be lost with the node: min(timeout, max(10 s, a quarter of the timeout)).
+/// A heartbeat may have been lost with the node. The grace period is `min(timeout, max(10 s, timeout / 4))`.
 #[test]
-fn the_leases_of_brokers_of_a_lost_node_have_at_least_the_grace_left() {
+fn losing_a_node_extends_leases_to_the_grace_period() {
     for (timeout, grace) in [(6, 6), (20, 10), (120, 30)] {
         let lose_node = |restart: bool| {
             let mut world = registered(secs(timeout), &[3]);
@@ -199,7 +205,7 @@ fn the_leases_of_brokers_of_a_lost_node_have_at_least_the_grace_left() {
             if restart {
                 world.start(3);
             }
-            world.until_gone(0, secs(grace + 2))
+            world.run_until_removed(0, secs(grace + 2))
         };
         assert_about(lose_node(false), secs(1 + grace) - ms(150));
         assert_about(lose_node(true), secs(grace));
@@ -207,7 +213,7 @@ fn the_leases_of_brokers_of_a_lost_node_have_at_least_the_grace_left() {
 }
 
 #[test]
-fn what_a_leader_could_not_carry_out_the_next_one_decides_again() {
+fn next_leader_retries_an_uncommitted_removal() {
     for hangs in [false, true] {
         let mut world = registered(secs(10), &NODES);
         world.proposals = Proposals::Pending;
@@ -223,15 +229,15 @@ fn what_a_leader_could_not_carry_out_the_next_one_decides_again() {
         world.proposals = Proposals::Applied;
         world.run(ms(500));
         world.elect(2);
-        world.until_gone(0, if hangs { secs(12) } else { secs(2) });
+        world.run_until_removed(0, if hangs { secs(12) } else { secs(2) });
         assert_eq!(world.removed[0].1 == Cause::Disconnected, !hangs);
     }
 }
 
-/// A strong session at another node only holds the broker until a later heartbeat over it, since both may end at the
-/// same moment and that node may die before it reports.
+/// Without a later heartbeat, a strong session at another node only postpones the removal: both sessions may
+/// end at the same moment, and that node may die before reporting it.
 #[test]
-fn only_a_disconnect_without_a_later_heartbeat_counts_when_the_other_node_is_lost() {
+fn disconnect_counts_after_node_loss_unless_a_heartbeat_followed() {
     for (heartbeat, elected) in [(true, None), (true, Some(2)), (false, None), (false, Some(2))] {
         let mut world = registered(secs(60), &[2, 3]);
         world.close(0, 2, ClosedBy::Peer);
@@ -241,15 +247,17 @@ fn only_a_disconnect_without_a_later_heartbeat_counts_when_the_other_node_is_los
         world.run(secs(2));
         assert!(world.has(0));
         world.kill(3);
-        elected.into_iter().for_each(|node| world.elect(node));
+        if let Some(node) = elected {
+            world.elect(node);
+        }
         world.run(secs(5));
         assert_eq!(world.has(0), heartbeat, "heartbeat: {heartbeat}, elected: {elected:?}");
     }
 }
 
-/// The node reports all of its sessions again when a report got no answer.
+/// A node reports all of its sessions again after an unanswered report.
 #[test]
-fn a_session_that_is_reported_again_settles_no_disconnect() {
+fn session_reported_again_does_not_settle_a_disconnect() {
     let mut world = registered(secs(60), &[2, 3]);
     world.hang(0);
     world.close(0, 2, ClosedBy::Peer);
@@ -264,9 +272,9 @@ fn a_session_that_is_reported_again_settles_no_disconnect() {
     assert_eq!(world.removed, [(key(0), Cause::Disconnected)]);
 }
 
-/// Nothing but a weak session at node 1 holds it in the end.
+/// In the end, only a weak session at node 1 keeps the broker.
 #[test]
-fn a_new_strong_session_settles_a_disconnect() {
+fn new_strong_session_settles_a_disconnect() {
     for registers in [true, false] {
         let mut world = registered(secs(60), &[2]);
         world.heartbeat(0, 1, Strength::Weak).unwrap();
@@ -283,22 +291,22 @@ fn a_new_strong_session_settles_a_disconnect() {
 }
 
 #[test]
-fn a_disconnect_waits_a_second_at_most_for_a_node_that_does_not_answer() {
+fn disconnect_waits_at_most_a_second_for_an_unresponsive_node() {
     for nodes in [&[1, 2][..], &[2, 3]] {
         let mut world = registered(secs(120), nodes);
         world.nodes.get_mut(&3).unwrap().paused = true;
         world.sessions.remove(&(0, 3));
         world.kill_broker(0);
         world.run(ms(700));
-        assert!(world.has(0), "it may have a session there");
+        assert!(world.has(0), "the broker may have a session at the paused node");
         world.run(ms(350));
         assert_eq!(world.removed, [(key(0), Cause::Disconnected)]);
     }
 }
 
-/// A report that got no answer may have been lost.
+/// An unanswered report may have been lost.
 #[test]
-fn a_disconnect_is_not_lost_with_a_report() {
+fn disconnect_survives_a_lost_report() {
     let mut world = registered(secs(120), &[2, 3]);
     world.cut_off(2);
     world.cut_off(3);
@@ -311,35 +319,36 @@ fn a_disconnect_is_not_lost_with_a_report() {
 }
 
 #[test]
-fn a_broker_and_the_leader_that_die_together_are_gone_in_seconds() {
+fn broker_that_dies_with_the_leader_is_removed_within_seconds() {
     for nodes in [&NODES[..], &[1, 2], &[1, 3]] {
         let mut world = registered(secs(120), nodes);
         world.kill(1);
         world.kill_broker(0);
         world.run(secs(1));
         world.elect(2);
-        world.until_gone(0, secs(2));
+        world.run_until_removed(0, secs(2));
         assert_eq!(world.removed, [(key(0), Cause::Disconnected)]);
     }
 }
 
 #[test]
-fn the_end_of_an_older_incarnation_does_not_remove_the_successor() {
+fn disconnect_of_old_incarnation_does_not_remove_its_successor() {
     for (old, new) in [(2, 3), (2, 1), (1, 3)] {
         let mut world = registered(secs(60), &[old]);
         world.register(0, secs(60), &[new]);
         world.run(ms(300));
-        // Nothing but the incarnation keeps it.
+        // After this close, only the incarnation check protects the broker.
         world.close(0, new, ClosedBy::ThisNode);
         world.run(ms(300));
         world.close(0, old, ClosedBy::Peer);
-        assert_about(world.until_gone(0, secs(61)), secs(60) - ms(600));
+        assert_about(world.run_until_removed(0, secs(61)), secs(60) - ms(600));
     }
 }
 
-/// An end counts as the peer's only if there was a heartbeat since the node may trust disconnects again.
+/// A close only counts as the broker's if a heartbeat arrived after the node began trusting disconnects
+/// again.
 #[test]
-fn the_end_of_a_session_is_not_trusted_until_ten_seconds_after_a_cut() {
+fn disconnects_are_distrusted_for_ten_seconds_after_a_partition() {
     for (all_cut, after, trusted) in
         [(false, 0, false), (true, 0, false), (false, 9, false), (true, 9, false), (false, 11, true)]
     {
@@ -357,9 +366,9 @@ fn the_end_of_a_session_is_not_trusted_until_ten_seconds_after_a_cut() {
     }
 }
 
-/// The node reads what waits in its sockets before it accepts the connections that wait.
+/// After a pause, a node reads its existing sockets before it accepts pending connections.
 #[test]
-fn the_end_of_a_session_is_not_trusted_until_two_seconds_after_a_long_pause() {
+fn disconnects_are_distrusted_for_two_seconds_after_a_long_pause() {
     for (pause, after, trusted) in [(2, 0, true), (12, 0, false), (12, 1, false), (12, 3, true)] {
         let mut world = registered(secs(60), &[3]);
         world.nodes.get_mut(&3).unwrap().paused = true;
@@ -373,9 +382,9 @@ fn the_end_of_a_session_is_not_trusted_until_two_seconds_after_a_long_pause() {
     }
 }
 
-/// The voters answer pings meanwhile.
+/// The voters still answer pings, so the node knows that it is not partitioned.
 #[test]
-fn the_end_of_a_session_during_an_election_is_trusted() {
+fn disconnect_during_an_election_is_trusted() {
     let mut world = registered(secs(120), &[2, 3]);
     world.leader = None;
     world.run(secs(3));
@@ -389,7 +398,7 @@ fn the_end_of_a_session_during_an_election_is_trusted() {
 // Proposals.
 
 #[test]
-fn a_removal_of_unknown_outcome_is_not_decided_twice() {
+fn removal_with_unknown_outcome_is_not_proposed_twice() {
     for committed in [true, false] {
         let mut world = registered(secs(10), &NODES);
         world.proposals = Proposals::Pending;
@@ -398,10 +407,10 @@ fn a_removal_of_unknown_outcome_is_not_decided_twice() {
         let removals = world.pending.remove(0);
         world.end_proposal(ProposalEnd::Unknown(world.last_index() + 1));
         world.run(secs(10));
-        assert_eq!(world.proposed, 1, "it may stand in the log");
+        assert_eq!(world.proposed, 1, "the removal may already be in the log");
         world.proposals = Proposals::Applied;
         if committed {
-            world.carry_out(&removals);
+            world.commit_removals(&removals);
         } else {
             world.commit(&[]);
         }
@@ -412,7 +421,7 @@ fn a_removal_of_unknown_outcome_is_not_decided_twice() {
 }
 
 #[test]
-fn a_refused_removal_is_decided_again() {
+fn refused_removal_is_retried() {
     let mut world = registered(secs(120), &NODES);
     world.proposals = Proposals::Refused;
     world.kill_broker(0);
@@ -424,7 +433,7 @@ fn a_refused_removal_is_decided_again() {
 }
 
 #[test]
-fn the_end_of_a_weak_session_is_not_lost_with_a_report() {
+fn close_of_a_weak_session_survives_a_lost_report() {
     let mut world = registered(secs(120), &[1]);
     world.heartbeat(0, 2, Strength::Weak).unwrap();
     world.run(secs(1));
@@ -436,9 +445,9 @@ fn the_end_of_a_weak_session_is_not_lost_with_a_report() {
     assert!(!world.has(0));
 }
 
-/// The strong session is older than the disconnect, and the new leader sees it for the first time.
+/// The strong session predates the disconnect, but the new leader sees it for the first time.
 #[test]
-fn an_old_strong_session_in_the_first_full_report_settles_no_disconnect() {
+fn old_session_in_first_full_report_does_not_settle_a_disconnect() {
     let mut world = registered(secs(60), &[2, 3]);
     world.hang(0);
     world.close(0, 2, ClosedBy::Peer);

@@ -1,5 +1,5 @@
-//! A small cluster for the rule tests: trackers of all nodes, one log, messages passed by hand in steps of 50 ms. All of it
-//! is plain code with explicit time, and everything follows from the calls.
+//! A minimal cluster for the rule tests: a tracker per node, one log, and messages delivered in steps of 50
+//! ms. It is synchronous and deterministic, with explicit time.
 
 use super::super::clock::LATENESS_MAX;
 use super::super::messages::{Message, Reply, decode, encode};
@@ -17,66 +17,63 @@ use storage::{Change, Command, LogId, RouteInfo};
 use tokio::time::Instant;
 
 pub(super) const NODES: [NodeId; 3] = [1, 2, 3];
-/// Between two steps.
 pub(super) const STEP: Duration = ms(50);
-const _: () = assert!(STEP.as_millis() < LATENESS_MAX.as_millis(), "a step is no pause");
+const _: () = assert!(STEP.as_millis() < LATENESS_MAX.as_millis(), "a step must not count as a pause");
 
 pub(super) struct Node {
     pub(super) tracker: Tracker,
     pub(super) table: RouteInfo,
     applied: usize,
     pub(super) up: bool,
-    /// Its process does not run.
     pub(super) paused: bool,
     leadership: (u64, Option<NodeId>),
 }
 
-/// An applied entry: the table after it.
+/// An applied entry and the resulting table.
 struct Entry {
     applied: AppliedEntry,
     table: RouteInfo,
 }
 
-/// What becomes of a proposed removal.
+/// What happens to proposed removals.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Proposals {
     Applied,
     Refused,
-    /// Nothing is known of it yet: it waits in [`World::pending`].
+    /// The outcome is not known yet, and the removal is queued in [`World::pending`].
     Pending,
 }
 
-/// See the module's documentation.
 pub(super) struct World {
     pub(super) now: Instant,
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub(super) term: u64,
     pub(super) leader: Option<NodeId>,
-    /// The leader has lost its quorum lease, although it reaches the others.
+    /// The leader has lost its quorum lease, although it can reach the other nodes.
     pub(super) lease_lost: bool,
-    /// Pairs of nodes whose link carries nothing; the lower id comes first.
+    /// Links that are down, with the lower node id first.
     pub(super) cut: BTreeSet<(NodeId, NodeId)>,
     /// The newest table.
     pub(super) table: RouteInfo,
     log: Vec<Entry>,
     pub(super) proposals: Proposals,
     pub(super) pending: Vec<Vec<Removal>>,
-    /// How many proposals of removals were made.
+    /// Number of removal proposals so far.
     pub(super) proposed: usize,
     /// Brokers that were removed by expiry or disconnect.
     pub(super) removed: Vec<(BrokerKey, Cause)>,
     pub(super) sessions: BTreeMap<(usize, NodeId), SessionId>,
-    /// Brokers that send a heartbeat each second to a node.
-    pub(super) beats: BTreeSet<(usize, NodeId)>,
-    /// Connections and processes so far.
-    pub(super) numbers: u64,
+    /// The (broker, node) pairs with a heartbeat every second.
+    pub(super) heartbeating: BTreeSet<(usize, NodeId)>,
+    /// The latest id assigned to a session or process.
+    pub(super) last_id: u64,
     steps: u64,
     options: LivenessOptions,
     pub(super) bytes_sent: usize,
 }
 
 impl World {
-    /// Three voters, led by node 1.
+    /// Creates three voters with node 1 as the leader.
     pub(super) fn new() -> Self {
         Self::with(LivenessOptions::new(0))
     }
@@ -96,23 +93,25 @@ impl World {
             proposed: 0,
             removed: Vec::new(),
             sessions: BTreeMap::new(),
-            beats: BTreeSet::new(),
-            numbers: 0,
+            heartbeating: BTreeSet::new(),
+            last_id: 0,
             steps: 0,
             options,
             bytes_sent: 0,
         };
-        NODES.into_iter().for_each(|node| world.start(node));
+        for node in NODES {
+            world.start(node);
+        }
         world.elect(1);
         world.run(ms(1_000));
         world
     }
 
-    /// Starts a node's process, again after [`World::kill`].
+    /// Starts a node, or restarts it after [`World::kill`].
     pub(super) fn start(&mut self, id: NodeId) {
-        self.numbers += 1;
+        self.last_id += 1;
         let options = LivenessOptions { node_id: id, ..self.options.clone() };
-        let mut tracker = Tracker::new(&options, self.numbers, self.now);
+        let mut tracker = Tracker::new(&options, self.last_id, self.now);
         let (table, applied) =
             self.nodes.remove(&id).map_or_else(Default::default, |before| (before.table, before.applied));
         tracker.clock.advance(self.now);
@@ -122,25 +121,25 @@ impl World {
         self.nodes.insert(id, node);
     }
 
-    /// A node's process dies, and its connections with it.
+    /// Kills a node and drops its connections.
     pub(super) fn kill(&mut self, id: NodeId) {
         self.nodes.get_mut(&id).unwrap().up = false;
         self.sessions.retain(|(_, node), _| *node != id);
     }
 
-    /// A node's tracker at this moment.
+    /// Returns a node's tracker, with its clock advanced to the current time.
     pub(super) fn tracker(&mut self, id: NodeId) -> &mut Tracker {
         let tracker = &mut self.nodes.get_mut(&id).unwrap().tracker;
         tracker.clock.advance(self.now);
         tracker
     }
 
-    fn runs(&self, id: NodeId) -> bool {
+    fn is_running(&self, id: NodeId) -> bool {
         self.nodes[&id].up && !self.nodes[&id].paused
     }
 
     fn reaches(&self, from: NodeId, to: NodeId) -> bool {
-        self.runs(from) && self.runs(to) && !self.cut.contains(&(from.min(to), from.max(to)))
+        self.is_running(from) && self.is_running(to) && !self.cut.contains(&(from.min(to), from.max(to)))
     }
 
     pub(super) fn cut_off(&mut self, id: NodeId) {
@@ -149,10 +148,11 @@ impl World {
 
     // Consensus.
 
-    /// A node is elected in a new term, and has applied an entry of it.
+    /// Elects a node in a new term and applies an entry of that term.
     pub(super) fn elect(&mut self, id: NodeId) {
         self.term += 1;
-        (self.leader, self.lease_lost) = (Some(id), false);
+        self.leader = Some(id);
+        self.lease_lost = false;
         self.commit(&[]);
     }
 
@@ -166,7 +166,9 @@ impl World {
         id: NodeId,
         act: impl FnOnce(&mut Tracker, LeaderTable) -> R,
     ) -> R {
-        let (now, term, leads) = (self.now, self.term, self.has_lease(id));
+        let now = self.now;
+        let term = self.term;
+        let leads = self.has_lease(id);
         let Node { tracker, table, .. } = self.nodes.get_mut(&id).unwrap();
         tracker.clock.advance(now);
         if leads {
@@ -194,11 +196,12 @@ impl World {
         self.log.len() as u64
     }
 
-    /// The nodes that the leader reaches learn of it and apply its entries.
+    /// Updates the leadership and tables of all nodes that the leader can reach.
     fn follow_leader(&mut self) {
-        let (term, leader) = (self.term, self.leader);
+        let term = self.term;
+        let leader = self.leader;
         for id in NODES {
-            if !self.runs(id) || leader.is_some_and(|leader| !self.reaches(leader, id)) {
+            if !self.is_running(id) || leader.is_some_and(|leader| !self.reaches(leader, id)) {
                 continue;
             }
             let node = self.nodes.get_mut(&id).unwrap();
@@ -218,7 +221,7 @@ impl World {
         }
     }
 
-    /// A node's tick, and what it proposes.
+    /// Ticks a node and handles its proposals.
     fn tick(&mut self, id: NodeId) {
         let (_, changes) = self.with_table(id, Tracker::tick).unwrap_or_default();
         for change in changes {
@@ -233,7 +236,7 @@ impl World {
         self.proposed += 1;
         match self.proposals {
             Proposals::Applied => {
-                self.carry_out(&removals);
+                self.commit_removals(&removals);
                 self.end_proposal(ProposalEnd::Applied(self.last_index()));
             }
             Proposals::Refused => self.end_proposal(ProposalEnd::Refused),
@@ -241,15 +244,16 @@ impl World {
         }
     }
 
-    /// The entry of removals that were decided in this term is committed.
-    pub(super) fn carry_out(&mut self, brokers: &[Removal]) {
+    /// Commits removals as decided in the current term.
+    pub(super) fn commit_removals(&mut self, brokers: &[Removal]) {
         let removal = RemoveBrokers { brokers: brokers.to_vec(), decided_in_term: Some(self.term) };
         self.commit(&[Change::RemoveBrokers(removal)]);
     }
 
-    /// The leader learns how a proposal ended.
+    /// Reports the outcome of a proposal to the leader.
     pub(super) fn end_proposal(&mut self, end: ProposalEnd) {
-        let (leader, term) = (self.leader.unwrap(), self.term);
+        let leader = self.leader.unwrap();
+        let term = self.term;
         self.tracker(leader).proposed(term, end);
     }
 
@@ -262,18 +266,21 @@ impl World {
     }
 
     pub(super) fn step(&mut self) {
-        (self.now, self.steps) = (self.now + STEP, self.steps + 1);
+        self.now += STEP;
+        self.steps += 1;
         self.follow_leader();
         if self.steps.is_multiple_of(20) {
-            for (broker, node) in self.beats.clone() {
-                if self.runs(node) {
+            for (broker, node) in self.heartbeating.clone() {
+                if self.is_running(node) {
                     self.heartbeat(broker, node, Strength::Weak).unwrap();
                 }
             }
         }
-        let running: Vec<_> = NODES.into_iter().filter(|id| self.runs(*id)).collect();
-        running.iter().for_each(|id| self.tick(*id));
-        // As in the driver, a node decides between two ticks only when it says that this is due.
+        let running: Vec<_> = NODES.into_iter().filter(|id| self.is_running(*id)).collect();
+        for id in &running {
+            self.tick(*id);
+        }
+        // As in the driver, a node gets an extra tick only when it asks for one.
         while self.exchange(&running) {
             for id in &running {
                 if self.tracker(*id).due_in() == Some(Duration::ZERO) {
@@ -283,7 +290,7 @@ impl World {
         }
     }
 
-    /// Sends what is due. Gives whether there was anything.
+    /// Sends all due messages. Returns whether there were any.
     fn exchange(&mut self, running: &[NodeId]) -> bool {
         let mut any = false;
         for &from in running {
@@ -296,10 +303,11 @@ impl World {
         any
     }
 
-    /// A message and its answer, as bytes.
+    /// Delivers a message and its reply, encoding and decoding both.
     pub(super) fn deliver(&mut self, from: NodeId, to: NodeId, message: &Message) {
         if !self.reaches(from, to) {
-            return self.tracker(from).sent(to, message, None);
+            self.tracker(from).sent(to, message, None);
+            return;
         }
         let bytes = encode(message).unwrap();
         self.bytes_sent += bytes.len();

@@ -1,13 +1,13 @@
-//! How a broker's process speaks to a node, over one connection after the other.
+//! A broker's connection loop for one node.
 //!
-//! Half of the connections begin with something else than a registration: until the first one they are weak.
+//! Half of the connections start with heartbeats, so their session is weak until the first registration.
 
-use super::{BEAT, PATIENCE, Shared};
+use super::{HEARTBEAT_INTERVAL, ProcessState, REQUEST_TIMEOUT};
 use crate::dice::Dice;
 use crate::host::Moment;
 use crate::identity::{Extent, Version};
 use crate::network::client_address;
-use crate::record::Seen;
+use crate::record::Observations;
 use crate::remoting_client::RemotingClient;
 use raft::NodeId;
 use raft_namesrv::wire::RemotingCommand;
@@ -18,10 +18,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{sleep, timeout, timeout_at};
 
-/// A registration goes with every so many heartbeats.
+/// A broker registers again after this many heartbeats.
 const BEATS_PER_REGISTRATION: u64 = 3;
-/// How long a broker waits for the answer to a registration.
-const REGISTRATION_PATIENCE: Duration = Duration::from_secs(16);
+const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(16);
 
 struct Connection {
     node: NodeId,
@@ -29,65 +28,65 @@ struct Connection {
     client: RemotingClient,
 }
 
-/// A connection that speaks.
-struct Speaking<'a> {
-    shared: &'a Shared,
+/// The state of an active connection.
+struct Session<'a> {
+    state: &'a ProcessState,
     connection: Connection,
-    /// The one that it replaces, which ends after so many beats of this one.
+    /// The connection that this one replaces. It is closed after `close_old_after` heartbeats.
     old: Option<Connection>,
-    old_ends_after: u64,
-    /// Beats before the first registration.
+    close_old_after: u64,
+    /// Number of heartbeats before the first registration.
     weak_for: u64,
-    /// Its heartbeats ask for the data version.
+    /// Whether to send data version queries as heartbeats.
     queries: bool,
-    /// It registers a change as an increment. If the topics changed twice since, the first increment is lost.
+    /// Whether to register changes incrementally. If the topics changed twice, the first increment is lost.
     increments: bool,
     beats: u64,
-    waiting: BTreeMap<i32, Waiting>,
-    /// The version that each broker of the process registered last.
+    in_flight: BTreeMap<i32, InFlight>,
+    /// The version that each broker in the process last registered.
     registered_versions: Vec<Option<Version>>,
 }
 
-/// A request without an answer.
-struct Waiting {
+/// A request that awaits its response.
+struct InFlight {
     at: Moment,
     broker: usize,
-    what: Words,
+    kind: RequestKind,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Words {
+enum RequestKind {
     Registration(Version, Extent),
     Query,
     Heartbeat,
 }
 
-impl Waiting {
+impl InFlight {
     fn is_registration(&self) -> bool {
-        matches!(self.what, Words::Registration(..))
+        matches!(self.kind, RequestKind::Registration(..))
     }
 
-    fn is_late(&self, now: Moment) -> bool {
-        now > self.at + if self.is_registration() { REGISTRATION_PATIENCE } else { PATIENCE }
+    fn has_timed_out(&self, now: Moment) -> bool {
+        now > self.at + if self.is_registration() { REGISTRATION_TIMEOUT } else { REQUEST_TIMEOUT }
     }
 }
 
-impl Shared {
-    pub(super) async fn speak_to(self: Arc<Self>, node: NodeId, mut dice: Dice) {
+impl ProcessState {
+    pub(super) async fn connect_loop(self: Arc<Self>, node: NodeId, mut dice: Dice) {
         sleep(dice.ms(0, 400)).await;
         let mut old = None;
         loop {
             let address = client_address(node);
             let connecting =
-                self.network.connect(self.place, self.clock, &address, Some(REGISTRATION_PATIENCE));
-            let connected = timeout(PATIENCE, connecting).await;
+                self.network.connect(self.host_id, self.clock, &address, Some(REGISTRATION_TIMEOUT));
+            let connected = timeout(REQUEST_TIMEOUT, connecting).await;
             let replaced = old.take();
             if let Ok(Ok(stream)) = connected {
                 let number = self.connections.fetch_add(1, Ordering::Relaxed);
                 let connection = Connection { node, number, client: RemotingClient::new(stream) };
-                old = Speaking::new(&self, connection, replaced, &mut dice).speak().await;
+                old = Session::new(&self, connection, replaced, &mut dice).run().await;
             } else if let Some(replaced) = replaced {
-                self.ends(replaced);
+                self.close(replaced);
             }
             if self.leaving.load(Ordering::Relaxed) {
                 return;
@@ -98,97 +97,105 @@ impl Shared {
         }
     }
 
-    fn ends(&self, connection: Connection) {
-        let mut seen = self.record.lock();
+    fn close(&self, connection: Connection) {
+        let mut observed = self.record.lock();
         for broker in &self.brokers {
-            seen.living.ended(self.clock.now(), &broker.key, (connection.node, connection.number));
+            observed.living.ended(self.clock.now(), &broker.key, (connection.node, connection.number));
         }
     }
 }
 
-impl<'a> Speaking<'a> {
-    fn new(shared: &'a Shared, connection: Connection, old: Option<Connection>, dice: &mut Dice) -> Self {
+impl<'a> Session<'a> {
+    fn new(
+        state: &'a ProcessState,
+        connection: Connection,
+        old: Option<Connection>,
+        dice: &mut Dice,
+    ) -> Self {
         Self {
-            shared,
+            state,
             connection,
             old,
-            old_ends_after: dice.within(1, 4),
+            close_old_after: dice.within(1, 4),
             weak_for: if dice.chance(50) { dice.within(1, 4) } else { 0 },
             queries: dice.chance(50),
             increments: dice.chance(70),
             beats: 0,
-            waiting: BTreeMap::new(),
-            registered_versions: vec![None; shared.brokers.len()],
+            in_flight: BTreeMap::new(),
+            registered_versions: vec![None; state.brokers.len()],
         }
     }
 
-    /// Speaks until the connection ends. Gives it back when it shall end only once the next one speaks.
-    async fn speak(mut self) -> Option<Connection> {
-        // How it ends does not matter: there will be another.
-        let stays = self.beat_and_listen().await.unwrap_or(false);
-        self.end_old();
-        if stays {
+    /// Runs until the connection is done. Returns it if it should stay open until its replacement is in use.
+    async fn run(mut self) -> Option<Connection> {
+        // Errors need no handling, because the caller reconnects.
+        let keep_open = self.heartbeat_loop().await.unwrap_or(false);
+        self.close_old();
+        if keep_open {
             return Some(self.connection);
         }
-        self.shared.ends(self.connection);
+        self.state.close(self.connection);
         None
     }
 
-    fn end_old(&mut self) {
-        self.old.take().into_iter().for_each(|old| self.shared.ends(old));
+    fn close_old(&mut self) {
+        if let Some(old) = self.old.take() {
+            self.state.close(old);
+        }
     }
 
-    async fn beat_and_listen(&mut self) -> io::Result<bool> {
-        let clock = self.shared.clock;
+    async fn heartbeat_loop(&mut self) -> io::Result<bool> {
+        let clock = self.state.clock;
         let mut next = clock.now();
         loop {
             let now = clock.now();
             if now >= next {
-                next = now + BEAT;
-                if self.shared.hung.load(Ordering::Relaxed) {
+                next = now + HEARTBEAT_INTERVAL;
+                if self.state.hung.load(Ordering::Relaxed) {
                     return std::future::pending().await;
                 }
-                if self.shared.leaving.load(Ordering::Relaxed) {
-                    return self.sign_off().await.map(|()| false);
+                if self.state.leaving.load(Ordering::Relaxed) {
+                    return self.unregister().await.map(|()| false);
                 }
-                if self.waiting.values().any(|asked| asked.is_late(now)) {
+                if self.in_flight.values().any(|sent| sent.has_timed_out(now)) {
                     return Ok(false);
                 }
-                let bounce = self.shared.bounce.lock().unwrap().remove(&self.connection.node);
-                if let Some(overlaps) = bounce {
+                let reconnect = self.state.reconnects.lock().unwrap().remove(&self.connection.node);
+                if let Some(overlaps) = reconnect {
                     return Ok(overlaps);
                 }
-                for broker in 0..self.shared.brokers.len() {
-                    let (what, request) = self.words(broker);
-                    self.waiting.insert(request.opaque, Waiting { at: now, broker, what });
+                for broker in 0..self.state.brokers.len() {
+                    let (kind, request) = self.next_request(broker);
+                    self.in_flight.insert(request.opaque, InFlight { at: now, broker, kind });
                     self.connection.client.send(&request).await?;
                 }
                 self.beats += 1;
-                if self.beats >= self.old_ends_after {
-                    self.end_old();
+                if self.beats >= self.close_old_after {
+                    self.close_old();
                 }
             }
-            let Ok(answer) = timeout_at(clock.instant(next), self.connection.client.next()).await else {
+            let Ok(response) = timeout_at(clock.instant(next), self.connection.client.next()).await else {
                 continue;
             };
-            self.hears(&answer?);
+            self.handle_response(&response?);
         }
     }
 
-    async fn sign_off(&mut self) -> io::Result<()> {
-        for broker in &self.shared.brokers {
+    async fn unregister(&mut self) -> io::Result<()> {
+        for broker in &self.state.brokers {
             let request = broker.unregister(&mut self.connection.client);
-            timeout(PATIENCE, self.connection.client.ask(&request)).await.map_err(io::Error::other)??;
+            timeout(REQUEST_TIMEOUT, self.connection.client.call(&request))
+                .await
+                .map_err(io::Error::other)??;
         }
         Ok(())
     }
 
-    /// What it says of a broker now.
-    fn words(&mut self, broker: usize) -> (Words, RemotingCommand) {
-        let version = *self.shared.version.lock().unwrap();
-        let (identity, client) = (&self.shared.brokers[broker], &mut self.connection.client);
-        let registering =
-            self.waiting.values().any(|asked| asked.broker == broker && asked.is_registration());
+    fn next_request(&mut self, broker: usize) -> (RequestKind, RemotingCommand) {
+        let version = *self.state.version.lock().unwrap();
+        let identity = &self.state.brokers[broker];
+        let client = &mut self.connection.client;
+        let registering = self.in_flight.values().any(|sent| sent.broker == broker && sent.is_registration());
         let due = |beats: u64| {
             beats.is_multiple_of(BEATS_PER_REGISTRATION) || Some(version) != self.registered_versions[broker]
         };
@@ -196,38 +203,41 @@ impl<'a> Speaking<'a> {
             let before = self.registered_versions[broker].replace(version);
             let is_change = before.is_some_and(|before| before != version && before.state == version.state);
             let extent = if self.increments && is_change { Extent::Increment } else { Extent::Full };
-            return (Words::Registration(version, extent), identity.register(client, version, extent));
+            return (RequestKind::Registration(version, extent), identity.register(client, version, extent));
         }
         if self.queries {
-            return (Words::Query, identity.query(client, version));
+            return (RequestKind::Query, identity.query(client, version));
         }
-        (Words::Heartbeat, identity.heartbeat(client))
+        (RequestKind::Heartbeat, identity.heartbeat(client))
     }
 
-    fn hears(&mut self, answer: &RemotingCommand) {
-        let Some(asked) = self.waiting.remove(&answer.opaque).filter(|_| answer.code == 0) else { return };
-        let (node, now) = (self.connection.node, self.shared.clock.now());
-        let broker = &self.shared.brokers[asked.broker];
+    fn handle_response(&mut self, response: &RemotingCommand) {
+        let Some(sent) = self.in_flight.remove(&response.opaque).filter(|_| response.code == 0) else {
+            return;
+        };
+        let node = self.connection.node;
+        let now = self.state.clock.now();
+        let broker = &self.state.brokers[sent.broker];
         let key = &broker.key;
-        let mut seen = self.shared.record.lock();
-        seen.living.answered(key, (node, self.connection.number));
-        let Seen { dead, reachability, .. } = &mut *seen;
+        let mut observed = self.state.record.lock();
+        observed.living.answered(key, (node, self.connection.number));
+        let Observations { dead, reachability, .. } = &mut *observed;
         dead.leases.answered(key, node, reachability);
-        match asked.what {
-            Words::Registration(version, extent) => {
+        match sent.kind {
+            RequestKind::Registration(version, extent) => {
                 if extent == Extent::Increment {
-                    let verdict = seen.newest.increment_acknowledged(broker, version);
-                    seen.violated(verdict);
+                    let verdict = observed.newest.increment_acknowledged(broker, version);
+                    observed.record_verdict(verdict);
                 }
-                seen.answered(asked.at, now, node, key);
-                seen.registered(now, node, broker);
-                seen.living.registered(asked.at, key, (node, self.connection.number));
+                observed.answered(sent.at, now, node, key);
+                observed.registered(now, node, broker);
+                observed.living.registered(sent.at, key, (node, self.connection.number));
             }
-            // Then it registers with its next words.
-            Words::Query if answer.field("changed") == Some("true") => {
-                self.registered_versions[asked.broker] = None
+            // The next request will be a registration.
+            RequestKind::Query if response.field("changed") == Some("true") => {
+                self.registered_versions[sent.broker] = None
             }
-            Words::Query | Words::Heartbeat => {}
+            RequestKind::Query | RequestKind::Heartbeat => {}
         }
     }
 }

@@ -1,8 +1,8 @@
-//! An acknowledged write is there, at once at the node that acknowledged it and for reads that go through the leader, and in
-//! the end at all; and a node never shows an older value than it showed before.
+//! An acknowledged write is visible immediately at the acknowledging node and to linearizable reads, and
+//! eventually everywhere. A node never returns an older value than it has returned before.
 //!
-//! Each key has one writer, which writes 1, 2, 3… and tries each number once. A number whose outcome is not known may be
-//! carried out at any later time: its request may wait in front of a process that stands still.
+//! Each key has one writer, which writes 1, 2, 3 and so on, and tries each number once. A write with an
+//! unknown outcome may be applied at any later time, since its request may be queued at a paused process.
 
 use raft::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,22 +17,21 @@ pub(crate) struct Acknowledged {
 struct Numbers {
     tried: u64,
     acknowledged: u64,
-    /// Tried, and not answered with success.
+    /// Writes that were sent but not acknowledged.
     unknown: BTreeSet<u64>,
-    /// The largest that a node acknowledged or showed.
-    at: BTreeMap<NodeId, u64>,
+    /// The highest number that each node has acknowledged or returned.
+    by_node: BTreeMap<NodeId, u64>,
 }
 
 impl Numbers {
-    /// Whether a value is no older than another, or one that came late.
-    fn may_be(&self, number: u64, than: u64) -> bool {
-        (than..=self.tried).contains(&number) || self.unknown.contains(&number)
+    /// Whether `number` is at least `minimum`, or a late write with an unknown outcome.
+    fn is_valid(&self, number: u64, minimum: u64) -> bool {
+        (minimum..=self.tried).contains(&number) || self.unknown.contains(&number)
     }
 }
 
 impl Acknowledged {
-    /// The next number to write.
-    pub(crate) fn tries(&mut self, key: &str) -> u64 {
+    pub(crate) fn next_write(&mut self, key: &str) -> u64 {
         let numbers = self.keys.entry(key.into()).or_default();
         numbers.tried += 1;
         numbers.unknown.insert(numbers.tried);
@@ -44,40 +43,44 @@ impl Acknowledged {
         let numbers = self.keys.entry(key.into()).or_default();
         numbers.acknowledged = numbers.acknowledged.max(number);
         numbers.unknown.remove(&number);
-        let at = numbers.at.entry(node).or_default();
-        *at = number.max(*at);
+        let by_node = numbers.by_node.entry(node).or_default();
+        *by_node = number.max(*by_node);
     }
 
-    /// What a node must show at least if it is asked now: what it showed before, or all that is acknowledged when it asks the
-    /// leader.
+    /// Returns the lowest valid result of a read that starts now: the node's previous result, or for a
+    /// linearizable read the latest acknowledged write.
     pub(crate) fn at_least(&self, key: &str, node: NodeId, linearizable: bool) -> u64 {
         let Some(numbers) = self.keys.get(key) else { return 0 };
-        let shown = numbers.at.get(&node).copied().unwrap_or_default();
-        if linearizable { shown.max(numbers.acknowledged) } else { shown }
+        let returned = numbers.by_node.get(&node).copied().unwrap_or_default();
+        if linearizable { returned.max(numbers.acknowledged) } else { returned }
     }
 
-    /// What a node showed before counts no more.
+    /// Forgets what a restarted node returned before.
     pub(crate) fn started(&mut self, node: NodeId) {
-        self.keys.values_mut().for_each(|numbers| numbers.at.retain(|other, _| *other != node));
+        for numbers in self.keys.values_mut() {
+            numbers.by_node.retain(|other, _| *other != node);
+        }
     }
 
-    /// A node showed a number (0: none), asked when that was to be `before` at least.
-    pub(crate) fn read(&mut self, key: &str, node: NodeId, before: u64, number: u64) -> Result<(), String> {
+    /// Checks a read that returned `number` (0 for no value). `minimum` is from [`Self::at_least`].
+    pub(crate) fn read(&mut self, key: &str, node: NodeId, minimum: u64, number: u64) -> Result<(), String> {
         let Some(numbers) = self.keys.get_mut(key) else { return Ok(()) };
-        if !numbers.may_be(number, before) {
-            return Err(format!("node {node} shows {number} under {key} after {before}: {numbers:?}"));
+        if !numbers.is_valid(number, minimum) {
+            return Err(format!(
+                "node {node} returned {number} for {key}, expected at least {minimum}: {numbers:?}"
+            ));
         }
-        let at = numbers.at.entry(node).or_default();
-        *at = number.max(*at);
+        let by_node = numbers.by_node.entry(node).or_default();
+        *by_node = number.max(*by_node);
         Ok(())
     }
 
-    /// At the end.
+    /// Checks a node's final values.
     pub(crate) fn check(&self, node: NodeId, value: impl Fn(&str) -> u64) -> Result<(), String> {
         for (key, numbers) in &self.keys {
             let number = value(key);
-            if !numbers.may_be(number, numbers.acknowledged) {
-                return Err(format!("node {node} has {number} under {key} at the end: {numbers:?}"));
+            if !numbers.is_valid(number, numbers.acknowledged) {
+                return Err(format!("node {node} has {number} for {key} at the end: {numbers:?}"));
             }
         }
         Ok(())

@@ -1,48 +1,50 @@
-//! A dead broker is gone within its bound.
+//! A dead broker is removed within its time bound.
 //!
-//! A process whose connections ended, one of them strong, goes within a second, and a machine that vanished, with a strong
-//! one, when its connections are found out: where a leader that runs and speaks with a majority had known of all brokers for a while
-//! what can be known, and no node has been cut off or stood still lately, after which ends may be old ones.
+//! A broker with a strong session is removed within a second if its connections close, or after the TCP user
+//! timeout if its host vanishes. These bounds apply only if a running leader with a majority has had all
+//! available reports for a while, and no node was recently partitioned or paused, since it would then
+//! distrust disconnects.
 //!
-//! All others, and those too, go by their leases ([`lease_model`](crate::lease_model)). Once a lease has expired, the leaders
-//! that follow each other have a while altogether to decide.
+//! In any case, a dead broker is removed when its lease expires ([`lease_model`](crate::lease_model)).
+//! Successive leaders share one time budget for that removal.
 
 use crate::host::Moment;
 use crate::lease_model::LeaseModel;
-use crate::network::{Network, Place};
+use crate::network::{HostId, Network};
 use crate::reachability::Decider;
-use crate::record::Seen;
+use crate::record::Observations;
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::route_info::BrokerKey;
 
-/// Ends that all nodes saw.
-const ENDED_WITHIN: Duration = Duration::from_millis(1_000);
-/// A machine that vanished: the nodes' user time-out.
-const FOUND_OUT_AFTER: Duration = Duration::from_secs(10);
-/// Deciding, proposing and applying, with some late packets.
+/// Time limit for a removal when all nodes saw the connections close.
+const CLOSED_WITHIN: Duration = Duration::from_millis(1_000);
+/// The nodes' TCP user timeout, which detects a vanished host.
+const USER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time to decide, propose and apply a removal, allowing for late packets.
 const MARGIN: Duration = Duration::from_millis(2_500);
-/// After faults the nodes find each other again and elect within this.
-pub(crate) const SETTLED_AFTER: Duration = Duration::from_secs(4);
+/// After a fault, the nodes reconnect and elect a leader within this time.
+pub(crate) const SETTLE_TIME: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Death {
     pub(crate) at: Moment,
     pub(crate) timeout: Duration,
-    pub(crate) how: How,
-    /// Where it was, and the last connection that was made by then.
-    pub(crate) place: Place,
-    pub(crate) made: u64,
+    pub(crate) kind: DeathKind,
+    /// The broker's host, and the number of the latest connection when it died.
+    pub(crate) host_id: HostId,
+    pub(crate) last_connection: u64,
 }
 
-/// What the nodes find, if there is something to be found but silence.
+/// How a broker's death appears to the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum How {
-    /// All connections ended.
-    Seen,
-    /// The machine vanished.
+pub(crate) enum DeathKind {
+    /// All of its connections closed.
+    Closed,
+    /// Its host vanished.
     Vanished,
+    /// Only its timeout can reveal it.
     Silent,
 }
 
@@ -50,79 +52,83 @@ pub(crate) enum How {
 pub(crate) struct DeadLeave {
     pub(crate) deaths: BTreeMap<BrokerKey, Death>,
     pub(crate) leases: LeaseModel,
-    /// For how long the leaders altogether have had each broker that was to go by its timeout.
+    /// The total time for which leaders have kept each broker after its lease expired.
     overdue: BTreeMap<BrokerKey, Duration>,
-    /// How much longer it takes in this run: slow disks, and what a guard may keep.
-    pub(crate) patience: Duration,
+    /// Added to the bounds to allow for slow disks, packet loss and the mass eviction guard.
+    pub(crate) extra_time: Duration,
 }
 
 impl DeadLeave {
-    /// Whether its connections ended, one of them strong.
-    pub(crate) fn is_seen(&self, key: &BrokerKey) -> bool {
-        self.deaths.get(key).is_some_and(|death| death.how == How::Seen)
+    /// Whether the broker's connections closed and at least one of them was a strong session.
+    pub(crate) fn closed_its_connections(&self, key: &BrokerKey) -> bool {
+        self.deaths.get(key).is_some_and(|death| death.kind == DeathKind::Closed)
     }
 
-    /// When it must be gone at the latest, since its connections ended, if the leader knows of brokers what can be known
-    /// since then.
+    /// Returns the deadline for removing a broker after a disconnect, given that the leader has had all
+    /// available reports since `knows_since`.
     fn bound(&self, death: &Death, knows_since: Moment) -> Option<Moment> {
-        let found = match death.how {
-            How::Seen => ENDED_WITHIN,
-            How::Vanished => FOUND_OUT_AFTER + MARGIN,
-            How::Silent => return None,
+        let detection_time = match death.kind {
+            DeathKind::Closed => CLOSED_WITHIN,
+            DeathKind::Vanished => USER_TIMEOUT + MARGIN,
+            DeathKind::Silent => return None,
         };
-        (death.at >= knows_since + SETTLED_AFTER).then_some(death.at + found + self.patience)
+        (death.at >= knows_since + SETTLE_TIME).then_some(death.at + detection_time + self.extra_time)
     }
 
-    /// Time goes on; it did so `every` ago.
-    fn step(&mut self, every: Duration, overdue: impl Iterator<Item = BrokerKey>) {
+    /// Advances time by `interval`.
+    fn step(&mut self, interval: Duration, overdue: impl Iterator<Item = BrokerKey>) {
         let deaths = &self.deaths;
         self.overdue.retain(|key, _| deaths.contains_key(key));
-        overdue.for_each(|key| *self.overdue.entry(key).or_default() += every);
+        for key in overdue {
+            *self.overdue.entry(key).or_default() += interval;
+        }
     }
 }
 
-impl Seen {
-    /// Time goes on for the leases of dead brokers; `leader`: the one that can decide, and when it was elected.
-    pub(crate) fn count_leases(
+impl Observations {
+    /// Advances the leases of dead brokers and fails if a removal is overdue. `leader` is the leader that can
+    /// decide removals, with its election time.
+    pub(crate) fn advance_leases(
         &mut self,
         now: Moment,
-        every: Duration,
+        interval: Duration,
         network: &Network,
         leader: Option<(NodeId, Moment)>,
     ) {
         let dead = &mut self.dead;
         let last_read = |death: &Death| {
-            network.last_read(death.place, death.made).filter(|last_read| *last_read > death.at)
+            network.last_read(death.host_id, death.last_connection).filter(|last_read| *last_read > death.at)
         };
-        let begun = dead.deaths.iter().filter(|(_, death)| now >= death.at);
-        let begun = begun.map(|(key, death)| (key.clone(), (death.timeout, last_read(death)))).collect();
-        dead.leases.only(&begun);
-        dead.leases.step(every, leader, &self.reachability);
+        let died = dead.deaths.iter().filter(|(_, death)| now >= death.at);
+        let died = died.map(|(key, death)| (key.clone(), (death.timeout, last_read(death)))).collect();
+        dead.leases.set_dead_brokers(&died);
+        dead.leases.step(interval, leader, &self.reachability);
         let Some((leader, _)) = leader else { return };
         let present = self.present.get(&leader);
-        let here = |key: &&BrokerKey| present.is_some_and(|present| present.contains(*key));
-        let overdue: Vec<BrokerKey> = dead.leases.expired().filter(here).cloned().collect();
-        dead.step(every, overdue.into_iter());
-        if let Some((key, over)) = dead.overdue.iter().find(|(_, over)| **over > MARGIN + dead.patience) {
+        let in_table = |key: &&BrokerKey| present.is_some_and(|present| present.contains(*key));
+        let overdue: Vec<BrokerKey> = dead.leases.expired().filter(in_table).cloned().collect();
+        dead.step(interval, overdue.into_iter());
+        if let Some((key, over)) = dead.overdue.iter().find(|(_, over)| **over > MARGIN + dead.extra_time) {
             let text = format!(
-                "{} is dead ({:?}) and its lease has expired; those who led, node {leader} now, had {over:?} to remove it",
+                "{} is dead ({:?}) and its lease has expired; leaders (currently node {leader}) have not removed it for {over:?}",
                 key.address, dead.deaths[key]
             );
-            self.violated(Err(text));
+            self.record_verdict(Err(text));
         }
     }
 
-    /// Looks for dead brokers that are still in tables.
-    pub(crate) fn look_for_dead(&mut self, now: Moment, decider: &Decider) {
+    /// Fails if a broker is still in a table after the deadline for its disconnect.
+    pub(crate) fn check_dead_brokers(&mut self, now: Moment, decider: &Decider) {
         for (key, death) in &self.dead.deaths {
             if let Some(bound) = self.dead.bound(death, decider.knows_since).filter(|bound| now > *bound)
                 && let Some(node) = decider.nodes.iter().find(|node| self.has(**node, key))
             {
                 let text = format!(
-                    "{} is dead ({death:?}) and was to be gone by {bound:?}, but node {node} has it at {now:?}: {decider:?}",
+                    "{} is dead ({death:?}) and should have been removed by {bound:?}, but node {node} still has it at {now:?}: {decider:?}",
                     key.address
                 );
-                return self.violated(Err(text));
+                self.record_verdict(Err(text));
+                return;
             }
         }
     }

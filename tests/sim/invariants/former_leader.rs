@@ -1,5 +1,5 @@
-//! No removal by a former leader: a removal takes effect only in the term in which it was decided, and only the leader
-//! of that term decides. There is one leader to a term.
+//! A former leader cannot remove a broker: a removal takes effect only in the term in which it was decided,
+//! and only that term's leader decides it. Each term has at most one leader.
 
 use crate::record::Removed;
 use raft::NodeId;
@@ -19,7 +19,8 @@ impl FormerLeader {
         }
         let leader = *self.leaders.entry(vote.term).or_insert(vote.node);
         if leader != vote.node {
-            let (term, other) = (vote.term, vote.node);
+            let term = vote.term;
+            let other = vote.node;
             return Err(format!("node {node} follows node {other} in term {term}, whose leader is {leader}"));
         }
         Ok(())
@@ -48,7 +49,7 @@ impl FormerLeader {
             let leader = self.leader(id.term);
             if !by.iter().any(|(node, term)| *term == Some(id.term) && Some(*node) == leader) {
                 return Err(format!(
-                    "{} was removed at {id}, where node {leader:?} leads; decided by (node, term) {by:?}",
+                    "{} was removed at {id}, whose leader is {leader:?}, but decided by (node, term) {by:?}",
                     gone.key.address
                 ));
             }

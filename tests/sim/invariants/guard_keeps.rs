@@ -1,21 +1,21 @@
-//! Where all brokers seem to be gone at once, the guard keeps those above its share, at first.
+//! When all brokers vanish at once, the guard initially keeps those in excess of its share.
 
 use crate::node::NODES;
-use crate::record::Seen;
+use crate::record::Observations;
 
-/// What may go at once, percent.
-const SHARE: usize = 60;
-/// And so many always, when one after the other is found to be gone.
+/// The share of brokers that may be removed at once.
+const SHARE_PERCENT: usize = 60;
+/// This many may always be removed, if they are detected one after another.
 const SMALL_GROUP: usize = 4;
 
-/// All of so many brokers vanished a moment ago, and no others for a while before.
-pub(crate) fn look(seen: &Seen, brokers: usize) -> Result<(), String> {
-    let least = brokers - SMALL_GROUP.max(brokers * SHARE / 100);
+/// Call shortly after all `brokers` vanished, with no other removal in the guard's window.
+pub(crate) fn check(observed: &Observations, brokers: usize) -> Result<(), String> {
+    let expected = brokers - SMALL_GROUP.max(brokers * SHARE_PERCENT / 100);
     for node in NODES {
-        let left = seen.present.get(&node).map_or(0, |present| present.len());
-        if left < least {
+        let kept = observed.present.get(&node).map_or(0, |present| present.len());
+        if kept < expected {
             return Err(format!(
-                "of {brokers} brokers that vanished at once, node {node} has kept {left}, not {least}"
+                "node {node} kept {kept} of {brokers} brokers that vanished at once, expected at least {expected}"
             ));
         }
     }

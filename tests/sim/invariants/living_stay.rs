@@ -1,24 +1,25 @@
-//! No living broker is removed, unless it could not be heard.
+//! A live broker is not removed unless it could not be heard.
 //!
-//! A broker is *covered* while a node runs to which it has a connection that works, over which it was answered,
-//! whatever it said, and which has been linked for a while with all other nodes that run, one at least. It has
-//! registered somewhere. One that was covered throughout must not go. One that was not may have ended its connections
-//! as far as the others can tell, and expires when it was uncovered for its whole timeout. Of that only the time counts in
-//! which the deciding node ran, since a paused node hears no broker, and which comes after the broker's last registration
-//! that was answered with success, since the leader has that heartbeat. Time before the deciding node was without a
-//! majority for a while does not count either; there the judge is stricter than the in-service clock.
+//! A registered broker is *covered* while it has a working connection to a running node that has responded on
+//! it, and that node has for some time been linked to all other running nodes (at least one). A broker that
+//! was covered throughout must not be removed. Otherwise there are two valid causes.
 //!
-//! It goes for a connection that ended only if a node did find one ended then, by the broker or since the path was cut
-//! for too long. A connection that a node ends itself, or that ends with a node, takes no broker with it. The end of a
-//! connection of the broker's former process counts too, which a node may find late: the only node that has a connection of
-//! the new one may be lost in the same second. No end counts that follows from what befell the node: the broker must have
-//! spoken over that connection since the node last was without a majority, or stood still for long.
+//! It may expire after being uncovered for its whole timeout. Time only counts while the deciding node was
+//! running, since a paused node hears nothing, and after the broker's last acknowledged registration, since
+//! the leader has that heartbeat. Time before the deciding node lost its majority does not count either; here
+//! the check is stricter than the in-service clock.
 //!
-//! No request removes a live broker: only an ended process unregisters or has a successor. A broker leaves its id only
-//! as often as it has changed its role.
+//! It may be removed for a disconnect if a node observed one at that time, caused by the broker or by a long
+//! partition. A connection that a node closes itself, or that dies with a node, does not count. A disconnect
+//! of the broker's previous process does count: a node may notice it late, just as the only node connected to
+//! the new process is lost. A disconnect caused by the node's own fault does not count: the broker must have
+//! sent on that connection since the node last lost its majority or had a long pause.
+//!
+//! No request removes a live broker, because only a terminated process unregisters or has a successor. A
+//! broker is removed from its id at most once per role change.
 
 use crate::host::Moment;
-use crate::network::{Ended, Place};
+use crate::network::{Disconnect, HostId};
 use crate::reachability::Reachability;
 use crate::record::Removed;
 use raft::NodeId;
@@ -28,29 +29,31 @@ use storage::command::Cause;
 use storage::outcome::RemovedBy;
 use storage::route_info::BrokerKey;
 
-/// It must be covered for so long to be heard for sure: brokers speak every second, and packets may be late.
+/// A broker that is covered for this long has certainly been heard: it sends every second, and packets may be
+/// late.
 const HEARTBEAT_WITHIN: Duration = Duration::from_millis(2_500);
-/// A removal that was decided while it was uncovered is carried out within this after it is covered again.
-const DECIDED_EARLIER: Duration = Duration::from_secs(5);
-/// A node may hear so much later, or tell, that a connection has ended.
+/// A removal decided while the broker was uncovered is applied within this time after it is covered again.
+const REMOVAL_DELAY_MAX: Duration = Duration::from_secs(5);
+/// A node may notice or report a disconnect this much later.
 const REPORTED_WITHIN: Duration = Duration::from_secs(3);
-/// Idle times are known no finer.
-const FINENESS: Duration = Duration::from_millis(2_000);
+/// The precision of idle times.
+const IDLE_TOLERANCE: Duration = Duration::from_millis(2_000);
 
-/// A connection of a process: to which node, and which one.
+/// A broker's connection: the node and the connection number.
 pub(crate) type Connection = (NodeId, u64);
 
-/// A broker's process.
+/// A running broker process.
 #[derive(Debug, Clone)]
-pub(crate) struct Life {
-    pub(crate) place: Place,
+pub(crate) struct LiveBroker {
+    pub(crate) host_id: HostId,
     pub(crate) timeout: Duration,
     pub(crate) registered: bool,
-    /// Changes of its id that the table has not shown.
+    /// Role changes that the table does not reflect yet.
     role_changes: u64,
-    /// When it asked for the last registration that was answered with success.
-    succeeded: Moment,
-    /// Connections that are open as far as it knows and over which it was answered, and whether it has registered there.
+    /// When the latest acknowledged registration was sent.
+    last_registration: Moment,
+    /// Connections that the broker considers open and has had a response on, and whether it has registered on
+    /// each.
     sessions: BTreeMap<Connection, bool>,
     covered_since: Option<Moment>,
     uncovered_since: Option<Moment>,
@@ -59,127 +62,132 @@ pub(crate) struct Life {
 
 #[derive(Default)]
 pub(crate) struct LivingStay {
-    pub(crate) lives: BTreeMap<BrokerKey, Life>,
-    /// The machines of each broker's processes so far.
-    places: BTreeMap<BrokerKey, BTreeSet<Place>>,
+    pub(crate) brokers: BTreeMap<BrokerKey, LiveBroker>,
+    /// The hosts that each broker has run on.
+    host_ids: BTreeMap<BrokerKey, BTreeSet<HostId>>,
 }
 
 impl LivingStay {
-    pub(crate) fn started(&mut self, now: Moment, key: BrokerKey, place: Place, timeout: Duration) {
-        let life = Life {
-            place,
+    pub(crate) fn started(&mut self, now: Moment, key: BrokerKey, host_id: HostId, timeout: Duration) {
+        let broker = LiveBroker {
+            host_id,
             timeout,
             registered: false,
             role_changes: 0,
-            succeeded: now,
+            last_registration: now,
             sessions: BTreeMap::new(),
             covered_since: None,
             uncovered_since: Some(now),
             last_uncovered: None,
         };
-        self.places.entry(key.clone()).or_default().insert(place);
-        self.lives.insert(key, life);
+        self.host_ids.entry(key.clone()).or_default().insert(host_id);
+        self.brokers.insert(key, broker);
     }
 
-    /// Something was answered with success.
-    pub(crate) fn answered(&mut self, key: &BrokerKey, over: Connection) {
-        if let Some(life) = self.lives.get_mut(key) {
-            life.sessions.entry(over).or_default();
+    /// Records a successful response to any request.
+    pub(crate) fn answered(&mut self, key: &BrokerKey, connection: Connection) {
+        if let Some(broker) = self.brokers.get_mut(key) {
+            broker.sessions.entry(connection).or_default();
         }
     }
 
-    /// A registration, asked for then, was answered with success.
-    pub(crate) fn registered(&mut self, asked: Moment, key: &BrokerKey, over: Connection) {
-        if let Some(life) = self.lives.get_mut(key) {
-            life.registered = true;
-            life.succeeded = life.succeeded.max(asked);
-            life.sessions.insert(over, true);
+    /// Records that a registration sent at `sent` was acknowledged.
+    pub(crate) fn registered(&mut self, sent: Moment, key: &BrokerKey, connection: Connection) {
+        if let Some(broker) = self.brokers.get_mut(key) {
+            broker.registered = true;
+            broker.last_registration = broker.last_registration.max(sent);
+            broker.sessions.insert(connection, true);
         }
     }
 
-    /// Its connection ended, by whomever.
+    /// Records that either side closed a connection.
     pub(crate) fn ended(&mut self, now: Moment, key: &BrokerKey, connection: Connection) {
-        if let Some(life) = self.lives.get_mut(key) {
-            life.sessions.remove(&connection);
-            if life.sessions.is_empty() {
-                life.uncovered(now);
+        if let Some(broker) = self.brokers.get_mut(key) {
+            broker.sessions.remove(&connection);
+            if broker.sessions.is_empty() {
+                broker.uncovered(now);
             }
         }
     }
 
     pub(crate) fn changed_role(&mut self, key: &BrokerKey) {
-        self.lives.entry(key.clone()).and_modify(|life| life.role_changes += 1);
+        self.brokers.entry(key.clone()).and_modify(|broker| broker.role_changes += 1);
     }
 
-    pub(crate) fn died(&mut self, key: &BrokerKey) -> Option<Life> {
-        self.lives.remove(key)
+    pub(crate) fn died(&mut self, key: &BrokerKey) -> Option<LiveBroker> {
+        self.brokers.remove(key)
     }
 
-    /// Looks at all brokers; `covers` tells whether a node hears a broker's machine and can pass that on.
-    pub(crate) fn look(&mut self, now: Moment, covers: impl Fn(NodeId, Place) -> bool) {
-        for life in self.lives.values_mut() {
-            if !life.sessions.keys().any(|(node, _)| covers(*node, life.place)) {
-                life.uncovered(now);
+    /// `covers` returns whether a node can hear a broker's host and report that to the leader.
+    pub(crate) fn update_coverage(&mut self, now: Moment, covers: impl Fn(NodeId, HostId) -> bool) {
+        for broker in self.brokers.values_mut() {
+            if !broker.sessions.keys().any(|(node, _)| covers(*node, broker.host_id)) {
+                broker.uncovered(now);
                 continue;
             }
-            let since = *life.covered_since.get_or_insert(now);
+            let since = *broker.covered_since.get_or_insert(now);
             if now >= since + HEARTBEAT_WITHIN
-                && let Some(from) = life.uncovered_since.take()
+                && let Some(from) = broker.uncovered_since.take()
             {
-                life.last_uncovered = Some((from, now));
+                broker.last_uncovered = Some((from, now));
             }
         }
     }
 
-    /// `by`: the node that decided it.
-    /// `ended`: the ends that nodes found of a machine's connections.
+    /// Checks a removal decided by node `by`. `disconnects` returns the disconnects of a host that nodes
+    /// observed.
     pub(crate) fn removed(
         &mut self,
         removed: &Removed,
         by: NodeId,
         reachability: &Reachability,
-        ended: impl Fn(Place) -> Vec<Ended>,
+        disconnects: impl Fn(HostId) -> Vec<Disconnect>,
     ) -> Result<(), String> {
-        let Some(life) = self.lives.get_mut(&removed.key).filter(|life| life.registered) else {
+        let Some(broker) = self.brokers.get_mut(&removed.key).filter(|broker| broker.registered) else {
             return Ok(());
         };
-        if removed.cause == RemovedBy::Moved && life.role_changes > 0 {
-            life.role_changes -= 1;
+        if removed.cause == RemovedBy::Moved && broker.role_changes > 0 {
+            broker.role_changes -= 1;
             return Ok(());
         }
-        let stretch = life.uncovered_since.map(|from| (from, removed.at)).or(life.last_uncovered);
-        let places = self.places.get(&removed.key).into_iter().flatten();
-        let ended: Vec<_> = places.flat_map(|place| ended(*place)).collect();
-        let counts = |end: &&Ended| reachability.is_steady(end.node, end.spoke, end.at);
-        let last = ended.iter().filter(counts).map(|end| end.at).max();
-        let excused = stretch.is_some_and(|(from, to)| {
-            let lately = removed.at <= to + DECIDED_EARLIER;
+        let uncovered = broker.uncovered_since.map(|from| (from, removed.at)).or(broker.last_uncovered);
+        let host_ids = self.host_ids.get(&removed.key).into_iter().flatten();
+        let disconnects: Vec<_> = host_ids.flat_map(|host_id| disconnects(*host_id)).collect();
+        let counts = |disconnect: &&Disconnect| {
+            reachability.is_steady(disconnect.node, disconnect.last_sent, disconnect.at)
+        };
+        let last = disconnects.iter().filter(counts).map(|disconnect| disconnect.at).max();
+        let excused = uncovered.is_some_and(|(from, to)| {
+            let recent = removed.at <= to + REMOVAL_DELAY_MAX;
             let cause = match removed.cause {
                 RemovedBy::Removal(Cause::Expired { .. }) => {
-                    reachability.countable_idle(by, from.max(life.succeeded), to) + FINENESS >= life.timeout
+                    reachability.countable_idle(by, from.max(broker.last_registration), to) + IDLE_TOLERANCE
+                        >= broker.timeout
                 }
                 RemovedBy::Removal(Cause::Disconnected) => {
                     last.is_some_and(|at| at + REPORTED_WITHIN >= from)
                 }
                 RemovedBy::Removal(Cause::Asked) | RemovedBy::Moved | RemovedBy::Replaced => false,
             };
-            lately && cause
+            recent && cause
         });
         if excused {
             return Ok(());
         }
-        Err(format!("a living broker was removed by node {by}: {removed:?}, {life:?}, ended {ended:?}"))
+        Err(format!(
+            "a live broker was removed by node {by}: {removed:?}, {broker:?}, disconnects {disconnects:?}"
+        ))
     }
 }
 
-impl Life {
-    /// It has registered over a connection that is open.
-    pub(crate) fn is_strong(&self) -> bool {
+impl LiveBroker {
+    /// Whether the broker has registered on a connection that is still open.
+    pub(crate) fn has_strong_session(&self) -> bool {
         self.sessions.values().any(|strong| *strong)
     }
 
-    /// It has registered over an open connection to a node other than this.
-    pub(crate) fn is_strong_beside(&self, node: NodeId) -> bool {
+    /// Whether the broker has registered on an open connection to a node other than `node`.
+    pub(crate) fn has_strong_session_except_at(&self, node: NodeId) -> bool {
         self.sessions.iter().any(|((at, _), strong)| *at != node && *strong)
     }
 

@@ -1,4 +1,4 @@
-//! What must hold in every run, one to a file.
+//! The properties that must hold in every run, one per file.
 
 pub(crate) mod acknowledged;
 pub(crate) mod dead_leave;

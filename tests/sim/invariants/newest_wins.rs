@@ -1,7 +1,7 @@
 //! A late request never overrides a newer one, and an acknowledged topic change is applied.
 //!
-//! Counters only rise here, also from one process to the next, and a topic's number of queues is the counter of its last
-//! change. So neither may fall while the broker stays in the table.
+//! In the simulation, version counters only increase, even across restarts, and a topic's queue count is the
+//! counter of its last change. So neither may decrease while the broker stays in the table.
 
 use crate::identity::{Identity, TOPICS, Version, topic};
 use std::collections::BTreeMap;
@@ -12,28 +12,29 @@ use storage::route_info::BrokerKey;
 pub(crate) struct NewestWins {
     /// The index of the newest table.
     index: u64,
-    /// What that table has of each broker.
+    /// Each broker's state in that table.
     brokers: BTreeMap<BrokerKey, Registered>,
-    /// Acknowledged increments that were checked.
+    /// Acknowledged incremental registrations that were checked.
     pub(crate) increments: u64,
 }
 
 #[derive(Debug, PartialEq)]
 struct Registered {
     counter: i64,
-    /// By topic number. Empty for a slave, whose topics are its master's.
+    /// Queue counts by topic number. Empty for a slave, whose topics belong to its master.
     queues: Vec<i64>,
-    /// It has left the table since. A registration that brings it back may be of any age.
+    /// The broker has since been removed, so a registration of any age may bring it back.
     has_left: bool,
 }
 
 impl NewestWins {
-    /// A broker was removed by an entry that no node had applied before.
+    /// Called when the first node applies a broker's removal.
     pub(crate) fn removed(&mut self, key: &BrokerKey) {
         self.brokers.entry(key.clone()).and_modify(|known| known.has_left = true);
     }
 
-    /// The tables of a node, once all entries in them were passed to [`NewestWins::removed`].
+    /// Checks a node's tables. All removals up to their revision must have been passed to
+    /// [`NewestWins::removed`].
     pub(crate) fn table(&mut self, table: &RouteInfo) -> Result<(), String> {
         let index = table.revision().map_or(0, |id| id.index);
         if index <= self.index {
@@ -45,19 +46,23 @@ impl NewestWins {
             let queues =
                 (0..TOPICS).filter_map(|number| table.queue(&topic(&live.broker, number), &live.broker));
             let queues = queues.filter(|_| live.id == 0).map(|queues| i64::from(queues.read)).collect();
-            let now = Registered { counter: live.data_version.counter, queues, has_left: false };
-            if let Some(was) = before.remove(key).filter(|was| !was.has_left)
-                && (now.counter < was.counter
-                    || now.queues.iter().zip(&was.queues).any(|(now, was)| now < was))
+            let current = Registered { counter: live.data_version.counter, queues, has_left: false };
+            if let Some(previous) = before.remove(key).filter(|previous| !previous.has_left)
+                && (current.counter < previous.counter
+                    || current
+                        .queues
+                        .iter()
+                        .zip(&previous.queues)
+                        .any(|(current, previous)| current < previous))
             {
-                return Err(format!("{} went back from {was:?} to {now:?} at {index}", key.address));
+                return Err(format!("{} regressed from {previous:?} to {current:?} at {index}", key.address));
             }
-            self.brokers.insert(key.clone(), now);
+            self.brokers.insert(key.clone(), current);
         }
         Ok(())
     }
 
-    /// A master's increment was answered with success.
+    /// Checks that a master's acknowledged incremental registration was applied.
     pub(crate) fn increment_acknowledged(
         &mut self,
         broker: &Identity,

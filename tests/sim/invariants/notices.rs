@@ -1,9 +1,9 @@
-//! A process sends at most one notice of a new lowest id of a broker name, and only while it leads and has followed the
-//! change since it began: what had been applied anywhere before it began is a replay to it. Only brokers of that name get
-//! the notice.
+//! A process issues at most one notice per min-broker-id change, only while it is the leader, and never for a
+//! replayed entry, that is, one that any node had applied before the process started. Only brokers of the
+//! affected group are notified.
 //!
-//! While nothing goes wrong, the notice of the last change of each name goes out soon: from the leader that applies it, or
-//! from the next one.
+//! In the absence of faults, the latest change of each group is announced promptly, by the leader that
+//! applies it or by the next one.
 
 use crate::host::Moment;
 use raft::{AppliedEntry, NodeId};
@@ -14,39 +14,40 @@ use storage::command::Name;
 use storage::outcome::Event;
 use storage::{Position, RouteInfo, Vote};
 
-/// A node whose vote is for a newer leader goes on as a leader for this long at most.
-const LEADS_STILL: Duration = Duration::from_millis(100);
+/// A leader steps down within this time after voting for a newer one.
+const STEP_DOWN_WITHIN: Duration = Duration::from_millis(100);
 
-/// A notice goes out within this, also when another node begins to lead meanwhile.
-const REPORTED_WITHIN: Duration = Duration::from_millis(2_500);
+/// Time limit for a notice, even across a leader change.
+const ISSUED_WITHIN: Duration = Duration::from_millis(2_500);
 
 type Members = BTreeMap<Name, BTreeSet<Name>>;
 
 #[derive(Default)]
 pub(crate) struct Notices {
-    /// When each node's process began: the newest index that any node had applied, and which process it is.
+    /// For each node, the highest index applied anywhere when its process started, and the process number.
     started: BTreeMap<NodeId, (u64, u64)>,
-    /// Until when a node led, if it does no more.
+    /// When each node stopped leading, or `None` if it still leads.
     led: BTreeMap<NodeId, Option<Moment>>,
-    /// Notices that went out, by process, change and lowest id.
-    handed: BTreeSet<(NodeId, u64, Position, i64)>,
-    /// Addresses of each broker name, by revision, as far as tables were seen.
+    /// Issued notices, as (node, process, change, lowest id).
+    issued: BTreeSet<(NodeId, u64, Position, i64)>,
+    /// The addresses in each broker group, for every table revision that was observed.
     members: BTreeMap<u64, Members>,
-    /// Those whose revision was not seen yet.
-    unseen: Vec<MinBrokerIdNotice>,
-    /// The last change of each name: when, which, and the lowest id.
+    /// Notices whose table revision has not been observed yet.
+    unchecked: Vec<MinBrokerIdNotice>,
+    /// The latest change of each group: time, log position and lowest id.
     changed: BTreeMap<Name, (Moment, Position, i64)>,
-    /// Since when nothing goes wrong, if that is so.
+    /// The start of the fault-free period, if one is in progress.
     calm_since: Option<Moment>,
-    /// Changes that needed a notice, and got one.
+    /// Changes that required a notice and got one.
     due: u64,
 }
 
 impl Notices {
-    /// `newest`: what any node had applied.
+    /// `newest` is the highest index that any node has applied.
     pub(crate) fn started(&mut self, node: NodeId, newest: u64) {
-        let (begins, process) = self.started.entry(node).or_default();
-        (*begins, *process) = (newest, *process + 1);
+        let (start_index, process) = self.started.entry(node).or_default();
+        *start_index = newest;
+        *process += 1;
     }
 
     pub(crate) fn voted(&mut self, now: Moment, node: NodeId, vote: Vote) {
@@ -64,13 +65,14 @@ impl Notices {
         self.members
             .entry(index)
             .or_insert_with(|| groups.map(|(name, group)| (name.clone(), members(&group.brokers))).collect());
-        let (seen, unseen) = std::mem::take(&mut self.unseen).into_iter().partition(|n| n.at.index == index);
-        self.unseen = unseen;
-        let seen: Vec<MinBrokerIdNotice> = seen;
-        seen.iter().try_for_each(|notice| self.targets(notice))
+        let (ready, unchecked) =
+            std::mem::take(&mut self.unchecked).into_iter().partition(|n| n.at.index == index);
+        self.unchecked = unchecked;
+        let ready: Vec<MinBrokerIdNotice> = ready;
+        ready.iter().try_for_each(|notice| self.check_targets(notice))
     }
 
-    pub(crate) fn handed(
+    pub(crate) fn issued(
         &mut self,
         now: Moment,
         node: NodeId,
@@ -78,34 +80,37 @@ impl Notices {
     ) -> Result<(), String> {
         let (newest, process) = self.started.get(&node).copied().unwrap_or_default();
         let led = self.led.get(&node);
-        if !led.is_some_and(|until| until.is_none_or(|until| now <= until + LEADS_STILL)) {
-            return Err(format!("node {node}, which does not lead ({led:?}), tells of {notice:?}"));
+        if !led.is_some_and(|until| until.is_none_or(|until| now <= until + STEP_DOWN_WITHIN)) {
+            return Err(format!("node {node} is not the leader ({led:?}) but issued {notice:?}"));
         }
         if notice.at.index <= newest {
-            return Err(format!("node {node} began when {newest} was applied, and tells of {notice:?}"));
+            return Err(format!(
+                "node {node} started after index {newest} was applied but issued {notice:?}"
+            ));
         }
-        if !self.handed.insert((node, process, notice.at, notice.min_id)) {
-            return Err(format!("node {node} tells twice of {notice:?}"));
+        if !self.issued.insert((node, process, notice.at, notice.min_id)) {
+            return Err(format!("node {node} issued {notice:?} twice"));
         }
         if self.members.contains_key(&notice.at.index) {
-            return self.targets(&notice);
+            return self.check_targets(&notice);
         }
-        self.unseen.push(notice);
+        self.unchecked.push(notice);
         Ok(())
     }
 
-    /// One entry may hold what comes after the change too: brokers that were there before it may get the notice as well.
-    fn targets(&self, notice: &MinBrokerIdNotice) -> Result<(), String> {
+    /// The entry may contain further commands after the change, so members of the previous revision are valid
+    /// targets too.
+    fn check_targets(&self, notice: &MinBrokerIdNotice) -> Result<(), String> {
         let around = self.members.range(..=notice.at.index).rev().take(2);
         let members: BTreeSet<_> =
             around.filter_map(|(_, names)| names.get(&notice.broker)).flatten().collect();
         match notice.targets.iter().find(|target| !members.contains(target)) {
             None => Ok(()),
-            Some(target) => Err(format!("{target} is none of {members:?} and is told of {notice:?}")),
+            Some(target) => Err(format!("{target} is not in {members:?} but is a target of {notice:?}")),
         }
     }
 
-    /// The first node applied an entry.
+    /// Called when the first node applies an entry.
     pub(crate) fn applied(&mut self, now: Moment, entry: &AppliedEntry) {
         for (number, event) in (0u32..).zip(&entry.events) {
             if let Event::MinBrokerIdChanged { broker, min_id, .. } = event {
@@ -115,19 +120,19 @@ impl Notices {
         }
     }
 
-    /// From then on nothing goes wrong, or it does again.
+    /// Marks the start of a fault-free period, or its end with `None`.
     pub(crate) fn calm(&mut self, since: Option<Moment>) {
         self.calm_since = since;
     }
 
-    /// Looks for a change of which no notice went out. `patience`: how much longer it takes in this run.
-    pub(crate) fn look(&mut self, now: Moment, patience: Duration) -> Result<(), String> {
+    /// Fails if a notice is overdue, allowing `extra_time` on top of the normal limit.
+    pub(crate) fn check(&mut self, now: Moment, extra_time: Duration) -> Result<(), String> {
         let Some(calm) = self.calm_since else { return Ok(()) };
-        let due = |(at, ..): &(Moment, Position, i64)| *at >= calm && now > *at + REPORTED_WITHIN + patience;
+        let due = |(at, ..): &(Moment, Position, i64)| *at >= calm && now > *at + ISSUED_WITHIN + extra_time;
         for (broker, (at, position, min_id)) in self.changed.extract_if(.., |_, changed| due(changed)) {
-            if !self.handed.iter().any(|(_, _, due, id)| (due, id) == (&position, &min_id)) {
+            if !self.issued.iter().any(|(_, _, due, id)| (due, id) == (&position, &min_id)) {
                 return Err(format!(
-                    "nobody tells that {min_id} is the lowest id of {broker} since {at:?}, {position:?}"
+                    "no notice that {min_id} became the lowest id of {broker} at {at:?} ({position:?})"
                 ));
             }
             self.due += 1;
@@ -135,12 +140,12 @@ impl Notices {
         Ok(())
     }
 
-    /// Changes that needed a notice, and got one.
+    /// Returns the number of changes that required a notice and got one.
     pub(crate) fn due(&self) -> u64 {
         self.due
     }
 
     pub(crate) fn count(&self) -> u64 {
-        self.handed.len() as u64
+        self.issued.len() as u64
     }
 }

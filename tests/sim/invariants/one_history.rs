@@ -1,5 +1,5 @@
-//! Equal revisions, equal hashes: what stands at an index is the same at all nodes, in all their lives, and so are the
-//! tables after it.
+//! All nodes, across all of their restarts, apply the same entry at each index and have the same tables after
+//! it.
 
 use raft::{AppliedEntry, NodeId};
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use storage::outcome::Event;
 pub(crate) struct OneHistory {
     entries: BTreeMap<u64, (NodeId, u64, Vec<Event>)>,
     hashes: BTreeMap<u64, (NodeId, u64, u128)>,
-    /// The last revision whose hash was taken, by node.
+    /// The latest revision that was hashed, by node.
     hashed: BTreeMap<NodeId, u64>,
 }
 

@@ -1,27 +1,28 @@
-//! No node refuses a process of another, and no data directory is outdated, whatever is killed or loses power: but for an
-//! older copy that was put back.
+//! Kills and power cuts never cause a node to be refused or fenced. Only restoring an older copy of a data
+//! directory does.
 
 use crate::node::{NODES, SimNode};
 use raft::NodeId;
 use std::time::Duration;
 
-/// Refusals show as alerts, which last for ten seconds: looks in this distance miss few.
-pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Alerts of refusals are over after this.
-pub(crate) const ALERTS_LAST: Duration = Duration::from_secs(11);
+/// Refusals raise alerts that last ten seconds, so checks at this interval miss few of them.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Refusal alerts have cleared after this time.
+pub(crate) const ALERT_DURATION: Duration = Duration::from_secs(11);
 
-/// What the alerts of both sides of a refusal have in common.
+/// Fragments of the alerts that either side of a refusal raises.
 const REFUSALS: [&str; 3] = ["gets no Raft traffic", "no part in Raft", "refuses this process"];
 
-/// `older_copy`: the node that runs on one. While there is one, the others may say so.
-pub(crate) fn look(nodes: &[SimNode], older_copy: Option<NodeId>, alerts_count: bool) -> Result<(), String> {
+/// `older_copy` is the node that runs on an older copy, if any. Its peers are expected to raise alerts about
+/// it.
+pub(crate) fn check(nodes: &[SimNode], older_copy: Option<NodeId>, alerts_count: bool) -> Result<(), String> {
     for (node, id) in nodes.iter().zip(NODES).filter(|(_, id)| Some(*id) != older_copy) {
-        if let Some(why) = node.outdated() {
-            return Err(format!("the data directory of node {id} became outdated: {why:?}"));
+        if let Some(why) = node.fenced_reason() {
+            return Err(format!("the data directory of node {id} was fenced: {why:?}"));
         }
         let alerts = node.status().map(|status| status.alerts).unwrap_or_default();
         if alerts_count && REFUSALS.iter().any(|refusal| alerts.contains(refusal)) {
-            return Err(format!("node {id} says: {alerts}"));
+            return Err(format!("node {id} raised an alert: {alerts}"));
         }
     }
     Ok(())

@@ -1,22 +1,22 @@
-//! A registration that was answered with success was in the table of the node that answered, at some moment between
-//! question and answer; and also in the newest table that any node had. It does not expire for idle time
-//! before the question: the leader that confirmed it has its heartbeat, and had not decided its removal before.
+//! An acknowledged registration was in the responding node's table, and in the newest table of any node, at
+//! some time between request and response. It does not expire for idle time before the request: the leader
+//! that confirmed it has its heartbeat, and had not already decided to remove it.
 
 use crate::host::Moment;
-use crate::record::Seen;
+use crate::record::Observations;
 use raft::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::route_info::BrokerKey;
 
 #[derive(Default)]
 pub(crate) struct RegisteredIsKnown {
-    /// When a broker last left the tables of a node.
+    /// When each broker last left each node's table.
     left: BTreeMap<(NodeId, BrokerKey), Moment>,
-    /// The newest table that any node had: its index, its brokers, and when each of those that are gone left it.
+    /// The newest table of any node: its index, its brokers, and when each removed broker left it.
     newest: u64,
     present: BTreeSet<BrokerKey>,
     gone: BTreeMap<BrokerKey, Moment>,
-    /// When a broker last expired.
+    /// When each broker last expired.
     expired: BTreeMap<BrokerKey, Moment>,
 }
 
@@ -29,13 +29,13 @@ impl RegisteredIsKnown {
         self.expired.insert(key.clone(), now);
     }
 
-    /// A broker registered by an entry that a node applied, and was gone from the first table that it showed then.
-    pub(crate) fn passed(&mut self, now: Moment, node: NodeId, key: &BrokerKey) {
+    /// Records a broker that registered but was already gone from the next table that the node published.
+    pub(crate) fn registered_briefly(&mut self, now: Moment, node: NodeId, key: &BrokerKey) {
         self.left(now, node, key);
         self.gone.insert(key.clone(), now);
     }
 
-    /// Gives the brokers that left the newest table.
+    /// Returns the brokers that left the newest table.
     pub(crate) fn table(&mut self, now: Moment, index: u64, present: &BTreeSet<BrokerKey>) -> Vec<BrokerKey> {
         if index <= self.newest {
             return Vec::new();
@@ -53,19 +53,19 @@ impl RegisteredIsKnown {
     }
 }
 
-impl Seen {
-    pub(crate) fn answered(&mut self, asked: Moment, now: Moment, node: NodeId, key: &BrokerKey) {
-        let since = |left: Option<&Moment>| left.is_some_and(|left| *left >= asked);
+impl Observations {
+    pub(crate) fn answered(&mut self, sent: Moment, now: Moment, node: NodeId, key: &BrokerKey) {
+        let since = |left: Option<&Moment>| left.is_some_and(|left| *left >= sent);
         let left = self.known.left.get(&(node, key.clone()));
-        // A node that is down by now may have had it.
-        let here = self.has(node, key) || since(left) || !self.present.contains_key(&node);
+        // A node that has gone down since may have had it.
+        let in_table = self.has(node, key) || since(left) || !self.present.contains_key(&node);
         let gone = self.known.gone.get(key);
         let newest = self.known.present.contains(key) || since(gone) && !since(self.known.expired.get(key));
-        if here && newest {
+        if in_table && newest {
             return;
         }
-        self.violated(Err(format!(
-            "node {node} answered a registration of {} with success between {asked:?} and {now:?}; in its table: {here} \
+        self.record_verdict(Err(format!(
+            "node {node} acknowledged a registration of {} between {sent:?} and {now:?}; in its table: {in_table} \
              (left {left:?}), in the newest: {newest} (left {gone:?})",
             key.address
         )));

@@ -1,12 +1,12 @@
-//! A node never says that a topic does not exist, nor shows its route without its master, when it must know better; then
-//! it says that it is not ready. It must know a master, acknowledged and not gone since,
-//! - when it has acknowledged it, or shown it, itself;
-//! - when that was acknowledged before its process began: it answers once it has caught up. One that waits for a leader
-//!   for some time only may show what is old after that time;
-//! - when the look-up goes through the leader and came after the acknowledgement.
+//! A node never denies a topic, or returns its route without the master, when it must know that master. It
+//! must respond "not ready" instead. A node must know an acknowledged master that has not been removed since:
+//! - if it acknowledged or returned that master itself;
+//! - if the acknowledgment preceded its process, because it catches up before serving. With `recovery_wait`,
+//!   it may serve stale data after that time;
+//! - if the lookup is linearizable and was sent after the acknowledgment.
 //!
-//! No route is shown in part, whatever is known. A node that was cut off for longer than allowed answers *not ready* too, and so
-//! does one that has had no contact since it began and must wait for a leader.
+//! A route is never partial. A node also responds "not ready" if it has been isolated for longer than
+//! `staleness_max`, or has had no contact since it started and must wait for a leader.
 
 use crate::host::Moment;
 use crate::identity::topic;
@@ -17,32 +17,31 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::route_info::BrokerKey;
 
-/// After a cut a node may hear what was under way, and a leader has its lease.
-const HEARS_STILL: Duration = Duration::from_millis(2_500);
+/// After a partition begins, messages in flight may still arrive and a leader still has its lease.
+const CONTACT_MARGIN: Duration = Duration::from_millis(2_500);
 
-/// Nodes are looked at no finer.
-const BEGINS_WITHIN: Duration = Duration::from_millis(40);
+/// The resolution at which connectivity is sampled.
+const SAMPLE_TOLERANCE: Duration = Duration::from_millis(40);
 
-/// When a node answers, beside what holds for all.
+/// The readiness settings of a run.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Readiness {
     pub(crate) recovery_wait: Option<Duration>,
     pub(crate) staleness_max: Option<Duration>,
 }
 
-/// A look-up.
-pub(crate) struct Ask {
+pub(crate) struct Lookup {
     pub(crate) at: Moment,
     pub(crate) node: NodeId,
     pub(crate) master: BrokerKey,
-    /// Its name.
+    /// The master's broker name.
     pub(crate) name: String,
-    /// Of its topics.
+    /// The topic's number within the broker group.
     pub(crate) topic: u64,
     pub(crate) linearizable: bool,
 }
 
-impl Ask {
+impl Lookup {
     pub(crate) fn topic(&self) -> String {
         topic(&self.name, self.topic)
     }
@@ -51,15 +50,15 @@ impl Ask {
 #[derive(Default)]
 pub(crate) struct Routes {
     pub(crate) readiness: Readiness,
-    /// All masters that were ever acknowledged, by name.
+    /// Every master that was ever acknowledged, with its broker name.
     masters: BTreeMap<BrokerKey, String>,
-    /// When a master was acknowledged that has not left the newest table since.
+    /// When each master that is still in the newest table was acknowledged.
     known: BTreeMap<BrokerKey, Moment>,
-    /// When a node had it that has not left that node's table since.
+    /// Since when each node is known to have had a master that is still in its table.
     at: BTreeMap<(NodeId, BrokerKey), Moment>,
     started: BTreeMap<NodeId, Moment>,
-    /// Look-ups whose answer was bound to be right.
-    pub(crate) judged: u64,
+    /// Number of lookups for which the node had to know the master.
+    pub(crate) checked: u64,
 }
 
 impl Routes {
@@ -68,33 +67,34 @@ impl Routes {
         self.at.retain(|(other, _), _| *other != node);
     }
 
-    /// A node answered the registration of a master that is in the newest table. `here`: and in that node's.
+    /// Records an acknowledged registration of a master that is in the newest table. `in_table` is whether it
+    /// is also in the acknowledging node's table.
     pub(crate) fn acknowledged(
         &mut self,
         now: Moment,
         node: NodeId,
         key: &BrokerKey,
         name: &str,
-        here: bool,
+        in_table: bool,
     ) {
         self.masters.entry(key.clone()).or_insert_with(|| name.into());
         self.known.entry(key.clone()).or_insert(now);
-        if here {
+        if in_table {
             self.at.entry((node, key.clone())).or_insert(now);
         }
     }
 
-    /// A broker left the newest table.
+    /// Records that a broker left the newest table.
     pub(crate) fn left(&mut self, key: &BrokerKey) {
         self.known.remove(key);
     }
 
-    /// A broker left the table of a node.
+    /// Records that a broker left a node's table.
     pub(crate) fn left_node(&mut self, node: NodeId, key: &BrokerKey) {
         self.at.remove(&(node, key.clone()));
     }
 
-    /// Some master, the `number`th, whether it is there or not.
+    /// Picks a master by `number`, which may since have been removed.
     pub(crate) fn master(&self, number: u64) -> Option<(BrokerKey, String)> {
         let all = self.masters.len();
         if all == 0 {
@@ -104,86 +104,100 @@ impl Routes {
         Some((key.clone(), name.clone()))
     }
 
-    /// Whether it may show what it had, since it may have found no leader since it began.
-    fn may_be_old(&self, now: Moment, node: NodeId) -> bool {
+    /// Whether `recovery_wait` has passed, after which a node that found no leader may serve stale data.
+    fn may_be_stale(&self, now: Moment, node: NodeId) -> bool {
         let waited = |wait| self.started.get(&node).is_none_or(|started| now >= *started + wait);
         self.readiness.recovery_wait.is_some_and(waited)
     }
 
-    /// Whether the node must know the master by when it was asked.
-    fn must_know(&self, now: Moment, ask: &Ask) -> bool {
-        let Some(known) = self.known.get(&ask.master) else { return false };
-        let had = self.at.get(&(ask.node, ask.master.clone())).is_some_and(|at| *at <= ask.at);
+    /// Whether the node had to know the master at the time of the lookup.
+    fn must_know(&self, now: Moment, lookup: &Lookup) -> bool {
+        let Some(known) = self.known.get(&lookup.master) else { return false };
+        let had = self.at.get(&(lookup.node, lookup.master.clone())).is_some_and(|at| *at <= lookup.at);
         // A lookup that was sent before the restart may have been answered by the previous process.
-        let before_it =
-            self.started.get(&ask.node).is_some_and(|started| *known < *started && *started <= ask.at);
-        let caught_up = before_it && !self.may_be_old(now, ask.node);
-        had && *known <= ask.at || caught_up || ask.linearizable && *known <= ask.at
+        let known_before_start =
+            self.started.get(&lookup.node).is_some_and(|started| *known < *started && *started <= lookup.at);
+        let caught_up = known_before_start && !self.may_be_stale(now, lookup.node);
+        had && *known <= lookup.at || caught_up || lookup.linearizable && *known <= lookup.at
     }
 
-    /// What is wrong with an answer of a node that has been running cut off since `alone`.
-    pub(crate) fn too_old(&self, now: Moment, ask: &Ask, code: i32, alone: Option<Moment>) -> Option<String> {
-        let alone = alone.filter(|_| code == 0 || code == TOPIC_NOT_EXIST)?;
-        if self.may_be_old(now, ask.node) {
+    /// Returns a violation if a node that has been isolated since `isolated_since` should not have answered.
+    pub(crate) fn staleness_violation(
+        &self,
+        now: Moment,
+        lookup: &Lookup,
+        code: i32,
+        isolated_since: Option<Moment>,
+    ) -> Option<String> {
+        let isolated_since = isolated_since.filter(|_| code == 0 || code == TOPIC_NOT_EXIST)?;
+        if self.may_be_stale(now, lookup.node) {
             return None;
         }
-        let text =
-            format!("node {}, asked at {:?} for {}, answers {code} though", ask.node, ask.at, ask.topic());
-        if self.readiness.staleness_max.is_some_and(|max| ask.at > alone + max + HEARS_STILL) {
-            return Some(format!("{text} cut off since {alone:?}"));
+        let text = format!(
+            "node {}, asked at {:?} for {}, responded with code {code} although",
+            lookup.node,
+            lookup.at,
+            lookup.topic()
+        );
+        if self.readiness.staleness_max.is_some_and(|max| lookup.at > isolated_since + max + CONTACT_MARGIN) {
+            return Some(format!("{text} it has been isolated since {isolated_since:?}"));
         }
-        // It has not heard of anybody since it began.
-        let knows_no_node =
-            self.started.get(&ask.node).is_some_and(|started| alone <= *started + BEGINS_WITHIN);
-        knows_no_node.then(|| format!("{text} it has been alone since it began"))
+        // The node has had no contact since it started.
+        let never_had_contact = self
+            .started
+            .get(&lookup.node)
+            .is_some_and(|started| isolated_since <= *started + SAMPLE_TOLERANCE);
+        never_had_contact.then(|| format!("{text} it has been isolated since it started"))
     }
 
-    /// `here`: the node's table has the master.
+    /// Checks a lookup response. `in_table` is whether the node's table has the master.
     pub(crate) fn answered(
         &mut self,
         now: Moment,
-        ask: &Ask,
+        lookup: &Lookup,
         (code, body): (i32, &[u8]),
-        here: bool,
+        in_table: bool,
     ) -> Result<(), String> {
-        let (node, topic) = (ask.node, ask.topic());
-        let tells = |what: &str| Err(format!("node {node}, asked at {:?} for {topic}, {what}", ask.at));
+        let node = lookup.node;
+        let topic = lookup.topic();
+        let violation =
+            |what: &str| Err(format!("node {node}, asked at {:?} for {topic}, {what}", lookup.at));
         if code != 0 && code != TOPIC_NOT_EXIST {
             return Ok(());
         }
-        let must = self.must_know(now, ask);
-        self.judged += u64::from(must);
+        let must_know = self.must_know(now, lookup);
+        self.checked += u64::from(must_know);
         if code == TOPIC_NOT_EXIST {
-            let known = self.known.get(&ask.master);
+            let known = self.known.get(&lookup.master);
             let started = self.started.get(&node);
-            return if must {
-                tells(&format!("does not know it; acknowledged {known:?}, began {started:?}"))
+            return if must_know {
+                violation(&format!("denied that it exists; acknowledged {known:?}, started {started:?}"))
             } else {
                 Ok(())
             };
         }
         let route: Value = serde_json::from_slice(body).unwrap_or_default();
         let masters = masters_of(&route);
-        if masters.as_ref().is_none_or(|_| route["queueDatas"][0]["brokerName"] != ask.name.as_str()) {
-            return tells(&format!("shows a part of it: {route}"));
+        if masters.as_ref().is_none_or(|_| route["queueDatas"][0]["brokerName"] != lookup.name.as_str()) {
+            return violation(&format!("returned a partial route: {route}"));
         }
-        let shown = masters.is_some_and(|masters| masters.contains(&&*ask.master.address));
-        if must && !shown {
-            return tells(&format!("does not show {:?}: {route}", ask.master));
+        let shown = masters.is_some_and(|masters| masters.contains(&&*lookup.master.address));
+        if must_know && !shown {
+            return violation(&format!("omitted {:?}: {route}", lookup.master));
         }
-        if shown && here && self.known.contains_key(&ask.master) {
-            self.at.entry((node, ask.master.clone())).or_insert(now);
+        if shown && in_table && self.known.contains_key(&lookup.master) {
+            self.at.entry((node, lookup.master.clone())).or_insert(now);
         }
         Ok(())
     }
 }
 
-/// Addresses of the masters in a route. `None`: it is no whole route, some queues or addresses are not there.
+/// Returns the master addresses in a route, or `None` if queues or addresses are missing.
 fn masters_of(route: &Value) -> Option<Vec<&str>> {
     let brokers = route["brokerDatas"].as_array()?;
     let names: Vec<_> = brokers.iter().map(|broker| &broker["brokerName"]).collect();
     let queues = route["queueDatas"].as_array().filter(|queues| !queues.is_empty())?;
-    let whole = queues.iter().all(|queue| names.contains(&&queue["brokerName"]))
+    let complete = queues.iter().all(|queue| names.contains(&&queue["brokerName"]))
         && brokers.iter().all(|broker| broker["brokerAddrs"].as_object().is_some_and(|all| !all.is_empty()));
-    whole.then(|| brokers.iter().filter_map(|broker| broker["brokerAddrs"]["0"].as_str()).collect())
+    complete.then(|| brokers.iter().filter_map(|broker| broker["brokerAddrs"]["0"].as_str()).collect())
 }

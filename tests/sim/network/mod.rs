@@ -1,17 +1,17 @@
-//! The network between machines: connections with delay, loss, cuts in one direction or both, and machines that
-//! lose their power.
+//! The simulated network: connections with latency, packet loss, one-way and two-way partitions, and hosts
+//! that lose power.
 //!
-//! It behaves as TCP does: bytes keep their order within a connection, a lost packet comes late and holds up what is
-//! behind it, bytes for a machine whose process stands still are taken nevertheless, and a connection whose path is cut
-//! breaks at each end after that end's patience. Connections are independent of each other, so messages of two lanes
-//! overtake one another.
+//! It behaves like TCP. Bytes stay in order within a connection, a lost packet arrives late and blocks the
+//! ones behind it, a paused process's host still accepts bytes, and each end of a partitioned connection
+//! breaks after its user timeout. Connections are independent, so messages on different ones can be
+//! reordered.
 
 mod paths;
 mod peers;
 mod stream;
 mod wire;
 
-pub(crate) use peers::{PATIENCE as PEERS_PATIENCE, SimPeers, client_address, peer_address};
+pub(crate) use peers::{SimPeers, USER_TIMEOUT as PEER_USER_TIMEOUT, client_address, peer_address};
 pub(crate) use stream::SimStream;
 
 use crate::dice::Dice;
@@ -22,24 +22,24 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Waker;
 use std::time::Duration;
-use wire::{ACCEPTED, EndNumber, Found, Wire};
+use wire::{ACCEPTED, EndIndex, ReadResult, Wire};
 
-/// A machine. Nodes have their id; brokers and clients come behind.
-pub(crate) type Place = u64;
+/// Identifies a machine. Nodes use their node id; brokers and clients have higher numbers.
+pub(crate) type HostId = u64;
 
-/// A packet of a connection to be made that got no answer is sent again after this.
-const CONNECT_AGAIN: Duration = Duration::from_millis(500);
+/// Delay before an unanswered SYN is retransmitted.
+const CONNECT_RETRY: Duration = Duration::from_millis(500);
 
-/// Packets lost of 1,000 that are no fault.
-const FAIR_PERMILLE: u64 = 10;
-/// Between two looks at connections that might have to break.
-const LOOK_EVERY: Duration = Duration::from_millis(40);
+/// Packet loss up to this rate does not count as a fault.
+const HEALTHY_LOSS_PERMILLE: u64 = 10;
+/// Interval between checks for connections that should break.
+const CHECK_INTERVAL: Duration = Duration::from_millis(40);
 
-/// How long packets are under way, and how many are lost.
+/// Latency and packet loss.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Weather {
+pub(crate) struct Conditions {
     pub(crate) delay_max_ms: u64,
-    /// Of 1,000 packets, so many are lost and sent again 200 ms later or more.
+    /// Packets per 1,000 that are lost, and retransmitted after at least 200 ms.
     pub(crate) lost_permille: u64,
 }
 
@@ -47,59 +47,59 @@ pub(crate) struct Network(Mutex<Inner>);
 
 pub(crate) struct Inner {
     seed: u64,
-    /// The step that runs has begun then.
+    /// The start of the current step.
     now: Moment,
-    looked: Moment,
-    /// Cuts or power, since connections were looked at.
+    last_check: Moment,
+    /// Whether a link or a host's power state has changed since the last check.
     changed: bool,
-    pub(crate) weather: Weather,
+    pub(crate) conditions: Conditions,
     paths: Paths,
     listeners: BTreeMap<String, Listener>,
     wires: BTreeMap<u64, Wire>,
-    made: BTreeMap<(Place, Place), u64>,
-    /// Ends that nodes found, by machine and connection.
-    ended: BTreeMap<(Place, u64), Ended>,
-    /// When a node last read something, by machine and connection.
-    last_read: BTreeMap<(Place, u64), Moment>,
+    connection_counts: BTreeMap<(HostId, HostId), u64>,
+    /// Disconnects that nodes observed, by remote host and connection.
+    disconnects: BTreeMap<(HostId, u64), Disconnect>,
+    /// When a node last read data, by remote host and connection.
+    last_read: BTreeMap<(HostId, u64), Moment>,
     next: u64,
 }
 
-/// A node found a connection ended, otherwise than by the node itself.
+/// A node observed the end of a connection that it did not close itself.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Ended {
-    pub(crate) node: Place,
+pub(crate) struct Disconnect {
+    pub(crate) node: HostId,
     pub(crate) at: Moment,
-    /// When the other side last sent something while the path was there.
-    pub(crate) spoke: Moment,
+    /// When the remote end last sent data over a working link.
+    pub(crate) last_sent: Moment,
 }
 
 struct Listener {
-    place: Place,
-    /// How long the accepted ends bear a path that is cut, until they set a user time-out.
-    patience: Option<Duration>,
-    waiting: VecDeque<(Moment, u64, Place)>,
+    host_id: HostId,
+    /// The initial user timeout of accepted connections.
+    user_timeout: Option<Duration>,
+    backlog: VecDeque<(Moment, u64, HostId)>,
     waker: Option<Waker>,
 }
 
 enum Attempt {
-    Made(u64),
+    Connected(u64),
     Refused,
     Lost,
 }
 
 impl Network {
-    pub(crate) fn new(seed: u64, weather: Weather) -> Arc<Self> {
+    pub(crate) fn new(seed: u64, conditions: Conditions) -> Arc<Self> {
         Arc::new(Self(Mutex::new(Inner {
             seed,
             now: Moment::ZERO,
-            looked: Moment::ZERO,
+            last_check: Moment::ZERO,
             changed: false,
-            weather,
+            conditions,
             paths: Paths::default(),
             listeners: BTreeMap::new(),
             wires: BTreeMap::new(),
-            made: BTreeMap::new(),
-            ended: BTreeMap::new(),
+            connection_counts: BTreeMap::new(),
+            disconnects: BTreeMap::new(),
             last_read: BTreeMap::new(),
             next: 0,
         })))
@@ -109,94 +109,97 @@ impl Network {
         self.0.lock().unwrap()
     }
 
-    /// A process listens at an address.
-    pub(crate) fn listen(&self, place: Place, address: &str, patience: Option<Duration>) {
-        let listener = Listener { place, patience, waiting: VecDeque::new(), waker: None };
+    pub(crate) fn listen(&self, host_id: HostId, address: &str, user_timeout: Option<Duration>) {
+        let listener = Listener { host_id, user_timeout, backlog: VecDeque::new(), waker: None };
         self.lock().listeners.insert(address.into(), listener);
     }
 
-    /// All that a machine's process had open is closed by its kernel, as far as its tasks have not done so.
-    pub(crate) fn process_ended(&self, place: Place) {
+    /// Closes everything that a host's process left open, as the kernel would.
+    pub(crate) fn process_ended(&self, host_id: HostId) {
         let mut inner = self.lock();
-        inner.listeners.retain(|_, listener| listener.place != place);
-        inner.close_all(place);
+        inner.listeners.retain(|_, listener| listener.host_id != host_id);
+        inner.close_all(host_id);
     }
 
-    /// The ends of a machine's connections that nodes found.
-    pub(crate) fn ended(&self, place: Place) -> Vec<Ended> {
+    /// Returns the disconnects of a host's connections that nodes observed.
+    pub(crate) fn disconnects(&self, host_id: HostId) -> Vec<Disconnect> {
         let inner = self.lock();
-        inner.ended.range((place, 0)..=(place, u64::MAX)).map(|(_, ended)| *ended).collect()
+        inner
+            .disconnects
+            .range((host_id, 0)..=(host_id, u64::MAX))
+            .map(|(_, disconnect)| *disconnect)
+            .collect()
     }
 
-    /// When a node last read words of a machine from one of the connections that it had made by then.
-    pub(crate) fn last_read(&self, place: Place, made: u64) -> Option<Moment> {
+    /// Returns when a node last read data from a host, on connections numbered up to `last_connection`.
+    pub(crate) fn last_read(&self, host_id: HostId, last_connection: u64) -> Option<Moment> {
         let inner = self.lock();
-        inner.last_read.range((place, 0)..=(place, made)).map(|(_, at)| *at).max()
+        inner.last_read.range((host_id, 0)..=(host_id, last_connection)).map(|(_, at)| *at).max()
     }
 
-    /// The number of the last connection that was made.
-    pub(crate) fn made(&self) -> u64 {
+    /// Returns the number of the latest connection.
+    pub(crate) fn last_connection(&self) -> u64 {
         self.lock().next
     }
 
-    /// Few packets are lost.
-    pub(crate) fn is_fair(&self) -> bool {
-        self.lock().is_fair()
+    /// Whether packet loss is low.
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.lock().is_healthy()
     }
 
-    /// A step begins.
+    /// Begins a simulation step.
     pub(crate) fn step(&self, now: Moment) {
         let mut inner = self.lock();
         inner.now = now;
-        if !std::mem::take(&mut inner.changed) && now < inner.looked + LOOK_EVERY {
+        if !std::mem::take(&mut inner.changed) && now < inner.last_check + CHECK_INTERVAL {
             return;
         }
-        inner.looked = now;
+        inner.last_check = now;
         let Inner { wires, paths, .. } = &mut *inner;
         paths.step(now);
         for wire in wires.values_mut() {
-            wire.step(now, &|from, to| paths.carry(from, to));
+            wire.step(now, &|from, to| paths.can_deliver(from, to));
         }
         wires.retain(|_, wire| !wire.is_over(now));
     }
 
-    /// Connects as TCP does.
+    /// Connects to `address`, retrying for as long as the link is down.
     pub(crate) async fn connect(
         self: &Arc<Self>,
-        from: Place,
+        from: HostId,
         clock: Clock,
         address: &str,
-        patience: Option<Duration>,
+        user_timeout: Option<Duration>,
     ) -> io::Result<SimStream> {
         loop {
-            let way = self.lock().delay(from);
-            clock.sleep_until(clock.now() + way).await;
-            let attempt = self.lock().attempt(clock.now(), from, address, patience);
+            let latency = self.lock().delay(from);
+            clock.sleep_until(clock.now() + latency).await;
+            let attempt = self.lock().attempt(clock.now(), from, address, user_timeout);
             match attempt {
-                Attempt::Made(wire) => {
+                Attempt::Connected(wire) => {
                     let stream = SimStream::new(Arc::clone(self), wire, 0, clock);
-                    clock.sleep_until(clock.now() + way).await;
+                    clock.sleep_until(clock.now() + latency).await;
                     return Ok(stream);
                 }
                 Attempt::Refused => {
-                    clock.sleep_until(clock.now() + way).await;
+                    clock.sleep_until(clock.now() + latency).await;
                     return Err(io::ErrorKind::ConnectionRefused.into());
                 }
                 Attempt::Lost => {}
             }
-            clock.sleep_until(clock.now() + CONNECT_AGAIN).await;
+            clock.sleep_until(clock.now() + CONNECT_RETRY).await;
         }
     }
 
-    /// Waits for the next connection. Gives it with the place it comes from.
-    pub(crate) async fn accept(self: &Arc<Self>, address: &str, clock: Clock) -> (SimStream, Place) {
+    /// Waits for the next connection and returns it with the remote host.
+    pub(crate) async fn accept(self: &Arc<Self>, address: &str, clock: Clock) -> (SimStream, HostId) {
         loop {
             let due = std::future::poll_fn(|cx| {
                 let mut inner = self.lock();
                 let Some(listener) = inner.listeners.get_mut(address) else {
                     return std::task::Poll::Pending;
                 };
-                match listener.waiting.front() {
+                match listener.backlog.front() {
                     Some((at, ..)) => std::task::Poll::Ready(*at),
                     None => {
                         listener.waker = Some(cx.waker().clone());
@@ -207,7 +210,7 @@ impl Network {
             .await;
             clock.sleep_until(due).await;
             let mut inner = self.lock();
-            let next = inner.listeners.get_mut(address).and_then(|listener| listener.waiting.pop_front());
+            let next = inner.listeners.get_mut(address).and_then(|listener| listener.backlog.pop_front());
             if let Some((_, number, from)) = next
                 && inner.wires.contains_key(&number)
             {
@@ -219,65 +222,80 @@ impl Network {
 }
 
 impl Inner {
-    /// What an end finds, which may be the end.
-    fn receive(&mut self, number: u64, end: EndNumber, now: Moment, room: usize, waker: &Waker) -> Found {
-        // This end has already got the end of a connection that is over.
-        let Some(wire) = self.wires.get_mut(&number) else { return Found::Broken };
-        let found = wire.receive(end, now, room, waker);
+    /// Reads from one end of a connection.
+    fn receive(
+        &mut self,
+        number: u64,
+        end: EndIndex,
+        now: Moment,
+        max_bytes: usize,
+        waker: &Waker,
+    ) -> ReadResult {
+        // A connection is only removed after this end has seen it close.
+        let Some(wire) = self.wires.get_mut(&number) else { return ReadResult::Broken };
+        let result = wire.receive(end, now, max_bytes, waker);
         if end == ACCEPTED {
-            match found {
-                Found::Eof | Found::Broken => self.ends(number, now),
-                Found::Bytes(_) => {
-                    self.last_read.insert((wire.way(end).1, number), now);
+            match result {
+                ReadResult::Eof | ReadResult::Broken => self.record_disconnect(number, now),
+                ReadResult::Bytes(_) => {
+                    self.last_read.insert((wire.direction(end).1, number), now);
                 }
-                Found::Nothing(_) => {}
+                ReadResult::Pending(_) => {}
             }
         }
-        found
+        result
     }
 
-    /// The end that was accepted finds its connection ended.
-    fn ends(&mut self, number: u64, now: Moment) {
+    /// Records that the accepting end saw the connection end.
+    fn record_disconnect(&mut self, number: u64, now: Moment) {
         let Some(wire) = self.wires.get(&number) else { return };
-        let (node, place) = wire.way(ACCEPTED);
-        let ended = Ended { node, at: now, spoke: wire.spoke() };
-        self.ended.entry((place, number)).or_insert(ended);
+        let (node, host_id) = wire.direction(ACCEPTED);
+        let disconnect = Disconnect { node, at: now, last_sent: wire.last_sent() };
+        self.disconnects.entry((host_id, number)).or_insert(disconnect);
     }
 
-    fn is_fair(&self) -> bool {
-        self.weather.lost_permille <= FAIR_PERMILLE
+    fn is_healthy(&self) -> bool {
+        self.conditions.lost_permille <= HEALTHY_LOSS_PERMILLE
     }
 
-    fn delay(&mut self, from: Place) -> Duration {
+    fn delay(&mut self, from: HostId) -> Duration {
         self.next += 1;
-        Dice::of(self.seed, "connect", from << 32 | self.next).ms(STEP_MS, self.weather.delay_max_ms)
+        Dice::of(self.seed, "connect", from << 32 | self.next).ms(STEP_MS, self.conditions.delay_max_ms)
     }
 
-    fn attempt(&mut self, now: Moment, from: Place, address: &str, patience: Option<Duration>) -> Attempt {
-        let Some(to) = address.split('.').next().and_then(|place| place.parse().ok()) else {
+    fn attempt(
+        &mut self,
+        now: Moment,
+        from: HostId,
+        address: &str,
+        user_timeout: Option<Duration>,
+    ) -> Attempt {
+        let Some(to) = address.split('.').next().and_then(|host_id| host_id.parse().ok()) else {
             return Attempt::Refused;
         };
-        if !self.paths.carry(from, to) || !self.paths.carry(to, from) {
+        if !self.paths.can_deliver(from, to) || !self.paths.can_deliver(to, from) {
             return Attempt::Lost;
         }
         let Some(listener) = self.listeners.get_mut(address) else { return Attempt::Refused };
-        let made = self.made.entry((from, to)).or_default();
-        *made += 1;
-        let dice = Dice::of(self.seed, "wire", from << 48 | to << 40 | *made);
+        let count = self.connection_counts.entry((from, to)).or_default();
+        *count += 1;
+        let dice = Dice::of(self.seed, "wire", from << 48 | to << 40 | *count);
         self.next += 1;
         let number = self.next;
-        self.wires.insert(number, Wire::new([from, to], dice, [patience, listener.patience], now));
-        listener.waiting.push_back((now + STEP, number, from));
-        listener.waker.take().into_iter().for_each(Waker::wake);
-        Attempt::Made(number)
+        self.wires.insert(number, Wire::new([from, to], dice, [user_timeout, listener.user_timeout], now));
+        listener.backlog.push_back((now + STEP, number, from));
+        if let Some(waker) = listener.waker.take() {
+            waker.wake();
+        }
+        Attempt::Connected(number)
     }
 
-    fn close_all(&mut self, place: Place) {
+    fn close_all(&mut self, host_id: HostId) {
         let Self { wires, now, paths, .. } = self;
         for wire in wires.values_mut() {
-            for end in wire.ends_at(place) {
-                let (from, to) = wire.way(end);
-                wire.close(end, *now + STEP, paths.carry(from, to));
+            for end in wire.ends_at(host_id) {
+                let (from, to) = wire.direction(end);
+                wire.close(end, *now + STEP, paths.can_deliver(from, to));
             }
         }
     }

@@ -1,65 +1,63 @@
-//! Which ways bytes go, and which not.
+//! Tracks which links between hosts are up.
 
-use super::{Network, Place};
+use super::{HostId, Network};
 use crate::host::Moment;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// What waited in front of a cut is there within this after it.
-const TROUBLE_LASTS: Duration = Duration::from_secs(2);
+/// Data that a partition held back arrives within this time after it heals.
+const RECOVERY_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(super) struct Paths {
-    /// Directions that carry nothing.
-    cuts: BTreeSet<(Place, Place)>,
-    /// Machines without power.
-    dark: BTreeSet<Place>,
-    /// Machines that run and reach no other.
-    unplugged: BTreeSet<Place>,
-    /// When a machine last had a cut.
-    troubled: BTreeMap<Place, Moment>,
+    /// Links that are down, as (from, to).
+    cuts: BTreeSet<(HostId, HostId)>,
+    powered_off: BTreeSet<HostId>,
+    /// Hosts that are running but disconnected from everything.
+    unplugged: BTreeSet<HostId>,
+    /// When each host was last affected by a partition.
+    last_cut: BTreeMap<HostId, Moment>,
 }
 
 impl Paths {
-    pub(super) fn carry(&self, from: Place, to: Place) -> bool {
-        let off = |place| self.dark.contains(&place) || self.unplugged.contains(&place);
+    pub(super) fn can_deliver(&self, from: HostId, to: HostId) -> bool {
+        let off = |host_id| self.powered_off.contains(&host_id) || self.unplugged.contains(&host_id);
         !self.cuts.contains(&(from, to)) && !off(from) && !off(to)
     }
 
-    /// Time goes on.
     pub(super) fn step(&mut self, now: Moment) {
-        self.troubled.extend(self.cuts.iter().flat_map(|(from, to)| [(*from, now), (*to, now)]));
-        self.troubled.extend(self.unplugged.iter().map(|place| (*place, now)));
+        self.last_cut.extend(self.cuts.iter().flat_map(|(from, to)| [(*from, now), (*to, now)]));
+        self.last_cut.extend(self.unplugged.iter().map(|host_id| (*host_id, now)));
     }
 }
 
 impl Network {
-    /// The power goes: no peer gets an end of its connections.
-    pub(crate) fn power_off(&self, place: Place) {
+    /// Cuts a host's power. Its peers do not see their connections close.
+    pub(crate) fn power_off(&self, host_id: HostId) {
         let mut inner = self.lock();
-        inner.paths.dark.insert(place);
+        inner.paths.powered_off.insert(host_id);
         inner.changed = true;
-        inner.listeners.retain(|_, listener| listener.place != place);
-        inner.close_all(place);
+        inner.listeners.retain(|_, listener| listener.host_id != host_id);
+        inner.close_all(host_id);
     }
 
-    pub(crate) fn power_on(&self, place: Place) {
+    pub(crate) fn power_on(&self, host_id: HostId) {
         let mut inner = self.lock();
-        inner.changed |= inner.paths.dark.remove(&place);
+        inner.changed |= inner.paths.powered_off.remove(&host_id);
     }
 
-    /// A machine is cut off from everything.
-    pub(crate) fn unplug(&self, place: Place) {
+    /// Disconnects a host from all others.
+    pub(crate) fn unplug(&self, host_id: HostId) {
         let mut inner = self.lock();
-        inner.changed |= inner.paths.unplugged.insert(place);
+        inner.changed |= inner.paths.unplugged.insert(host_id);
     }
 
-    pub(crate) fn plug_in(&self, place: Place) {
+    pub(crate) fn plug_in(&self, host_id: HostId) {
         let mut inner = self.lock();
-        inner.changed |= inner.paths.unplugged.remove(&place);
+        inner.changed |= inner.paths.unplugged.remove(&host_id);
     }
 
-    pub(crate) fn cut(&self, from: Place, to: Place) {
+    pub(crate) fn cut(&self, from: HostId, to: HostId) {
         let mut inner = self.lock();
         inner.changed |= inner.paths.cuts.insert((from, to));
     }
@@ -71,33 +69,33 @@ impl Network {
         inner.changed = true;
     }
 
-    pub(crate) fn heal_between(&self, a: Place, b: Place) {
+    pub(crate) fn heal_between(&self, a: HostId, b: HostId) {
         let mut inner = self.lock();
         inner.paths.cuts.retain(|cut| *cut != (a, b) && *cut != (b, a));
         inner.changed = true;
     }
 
-    /// Both directions work.
-    pub(crate) fn linked(&self, a: Place, b: Place) -> bool {
+    /// Whether both directions work.
+    pub(crate) fn linked(&self, a: HostId, b: HostId) -> bool {
         let inner = self.lock();
-        inner.paths.carry(a, b) && inner.paths.carry(b, a)
+        inner.paths.can_deliver(a, b) && inner.paths.can_deliver(b, a)
     }
 
-    /// One direction works at least.
-    pub(crate) fn half_linked(&self, a: Place, b: Place) -> bool {
+    /// Whether at least one direction works.
+    pub(crate) fn half_linked(&self, a: HostId, b: HostId) -> bool {
         let inner = self.lock();
-        inner.paths.carry(a, b) || inner.paths.carry(b, a)
+        inner.paths.can_deliver(a, b) || inner.paths.can_deliver(b, a)
     }
 
-    /// The peers of a machine's process get the ends of its connections at once: nothing of it was cut lately, no node is
-    /// out of its reach, and few packets are lost.
-    pub(crate) fn tells_at_once(&self, place: Place) -> bool {
+    /// Whether peers would see this host's connections close promptly: it was not partitioned recently, no
+    /// node is unplugged, and packet loss is low.
+    pub(crate) fn closes_are_seen_promptly(&self, host_id: HostId) -> bool {
         let inner = self.lock();
-        let Paths { cuts, unplugged, troubled, .. } = &inner.paths;
-        let lately = troubled.get(&place).is_some_and(|at| inner.now < *at + TROUBLE_LASTS);
-        !lately
+        let Paths { cuts, unplugged, last_cut, .. } = &inner.paths;
+        let recently_cut = last_cut.get(&host_id).is_some_and(|at| inner.now < *at + RECOVERY_TIME);
+        !recently_cut
             && unplugged.is_empty()
-            && !cuts.iter().any(|(from, to)| *from == place || *to == place)
-            && inner.is_fair()
+            && !cuts.iter().any(|(from, to)| *from == host_id || *to == host_id)
+            && inner.is_healthy()
     }
 }

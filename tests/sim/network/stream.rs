@@ -1,7 +1,7 @@
-//! An end of a connection, as tasks see it.
+//! One end of a simulated connection, as an async stream.
 
 use super::Network;
-use super::wire::{ACCEPTED, EndNumber, Found};
+use super::wire::{ACCEPTED, EndIndex, ReadResult};
 use crate::host::{Clock, Moment};
 use bytes::Bytes;
 use raft_namesrv::server::{ClientStream, DeadPeer};
@@ -16,35 +16,35 @@ use tokio::time::Sleep;
 pub(crate) struct SimStream {
     network: Arc<Network>,
     wire: u64,
-    end: EndNumber,
+    end: EndIndex,
     clock: Clock,
-    /// Ends when something arrives.
+    /// Fires when the next data arrives.
     arrival: Option<Pin<Box<Sleep>>>,
-    /// Taken off the wire, not yet read.
+    /// Received but not yet read.
     ready: Bytes,
 }
 
 impl SimStream {
-    pub(super) fn new(network: Arc<Network>, wire: u64, end: EndNumber, clock: Clock) -> Self {
+    pub(super) fn new(network: Arc<Network>, wire: u64, end: EndIndex, clock: Clock) -> Self {
         Self { network, wire, end, clock, arrival: None, ready: Bytes::new() }
     }
 
-    fn look(&self, now: Moment, room: usize, waker: &Waker) -> Found {
-        self.network.lock().receive(self.wire, self.end, now, room, waker)
+    fn receive(&self, now: Moment, max_bytes: usize, waker: &Waker) -> ReadResult {
+        self.network.lock().receive(self.wire, self.end, now, max_bytes, waker)
     }
 
-    /// Bytes, none at the end.
-    fn poll_bytes(&mut self, cx: &mut Context<'_>, room: usize) -> Poll<io::Result<Bytes>> {
+    /// Returns empty bytes at EOF.
+    fn poll_bytes(&mut self, cx: &mut Context<'_>, max_bytes: usize) -> Poll<io::Result<Bytes>> {
         loop {
-            match self.look(self.clock.now(), room, cx.waker()) {
-                Found::Bytes(bytes) => return Poll::Ready(Ok(bytes)),
-                Found::Eof => return Poll::Ready(Ok(Bytes::new())),
-                Found::Broken => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
-                Found::Nothing(None) => {
+            match self.receive(self.clock.now(), max_bytes, cx.waker()) {
+                ReadResult::Bytes(bytes) => return Poll::Ready(Ok(bytes)),
+                ReadResult::Eof => return Poll::Ready(Ok(Bytes::new())),
+                ReadResult::Broken => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
+                ReadResult::Pending(None) => {
                     self.arrival = None;
                     return Poll::Pending;
                 }
-                Found::Nothing(Some(at)) => {
+                ReadResult::Pending(Some(at)) => {
                     let arrival = self.arrival.insert(Box::pin(self.clock.sleep_until(at)));
                     std::task::ready!(arrival.as_mut().poll(cx));
                 }
@@ -55,31 +55,33 @@ impl SimStream {
     fn write(&mut self, bytes: &[u8], waker: &Waker) -> Poll<io::Result<usize>> {
         let now = self.clock.now();
         let mut inner = self.network.lock();
-        let weather = (inner.weather.delay_max_ms, inner.weather.lost_permille);
-        let Some((from, to)) = inner.wires.get(&self.wire).map(|wire| wire.way(self.end)) else {
+        let conditions = (inner.conditions.delay_max_ms, inner.conditions.lost_permille);
+        let Some((from, to)) = inner.wires.get(&self.wire).map(|wire| wire.direction(self.end)) else {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         };
-        let carried = inner.paths.carry(from, to);
+        let deliverable = inner.paths.can_deliver(from, to);
         let Some(wire) = inner.wires.get_mut(&self.wire) else { return Poll::Pending };
         if wire.is_broken(self.end, now) {
             if self.end == ACCEPTED {
-                inner.ends(self.wire, now);
+                inner.record_disconnect(self.wire, now);
             }
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        if !wire.has_room(self.end, waker) {
+        if !wire.has_capacity(self.end, waker) {
             return Poll::Pending;
         }
-        wire.send(self.end, now, Bytes::copy_from_slice(bytes), weather, carried);
+        wire.send(self.end, now, Bytes::copy_from_slice(bytes), conditions, deliverable);
         Poll::Ready(Ok(bytes.len()))
     }
 
     fn close(&self, now: Moment) {
         let mut inner = self.network.lock();
-        let Some((from, to)) = inner.wires.get(&self.wire).map(|wire| wire.way(self.end)) else { return };
-        let carried = inner.paths.carry(from, to);
+        let Some((from, to)) = inner.wires.get(&self.wire).map(|wire| wire.direction(self.end)) else {
+            return;
+        };
+        let deliverable = inner.paths.can_deliver(from, to);
         if let Some(wire) = inner.wires.get_mut(&self.wire) {
-            wire.close(self.end, now, carried);
+            wire.close(self.end, now, deliverable);
         }
     }
 }
@@ -131,7 +133,7 @@ impl ClientStream for SimStream {
 
     fn detect_dead_peer(&mut self, settings: &DeadPeer) -> io::Result<()> {
         if let Some(wire) = self.network.lock().wires.get_mut(&self.wire) {
-            wire.set_patience(self.end, settings.user_timeout);
+            wire.set_user_timeout(self.end, settings.user_timeout);
         }
         Ok(())
     }
@@ -139,7 +141,7 @@ impl ClientStream for SimStream {
 
 impl Drop for SimStream {
     fn drop(&mut self) {
-        // The machine may be gone already: its clock cannot be asked.
+        // The host may already be gone, so use the network's time instead of its clock.
         let now = self.network.lock().now + crate::host::STEP;
         self.close(now);
     }

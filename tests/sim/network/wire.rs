@@ -1,6 +1,6 @@
-//! One connection: bytes under way in both directions, and what each end knows of the other.
+//! One connection: the bytes in flight in each direction, and the state of both ends.
 
-use super::Place;
+use super::HostId;
 use crate::dice::Dice;
 use crate::host::{Moment, STEP, STEP_MS};
 use bytes::Bytes;
@@ -8,31 +8,30 @@ use std::collections::VecDeque;
 use std::task::Waker;
 use std::time::Duration;
 
-/// Bytes that may be under way before a writer has to wait.
+/// A writer blocks once this many bytes are in flight.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// Which end: 0 connected, 1 accepted.
-pub(super) type EndNumber = usize;
-/// The end of the side that listened.
-pub(super) const ACCEPTED: EndNumber = 1;
+/// 0 for the connecting end, 1 for the accepting end.
+pub(super) type EndIndex = usize;
+pub(super) const ACCEPTED: EndIndex = 1;
 
 pub(crate) struct Wire {
-    places: [Place; 2],
+    host_ids: [HostId; 2],
     dice: Dice,
     /// `flows[end]` carries what `end` wrote.
     flows: [Flow; 2],
     ends: [End; 2],
-    /// Since when one of the directions carries nothing.
+    /// Since when at least one direction has been down.
     stalled: Option<Moment>,
-    /// When the end that connected last sent something that could go.
-    spoke: Moment,
+    /// When the connecting end last sent data over a working link.
+    last_sent: Moment,
 }
 
 #[derive(Default)]
 struct Flow {
-    /// What arrives, and when.
+    /// Data in flight, with its arrival time.
     parts: VecDeque<(Moment, Bytes)>,
-    /// What was sent while the path was cut, and is sent again once it is not.
+    /// Data sent during a partition, to be retransmitted when it heals.
     held: Vec<Bytes>,
     bytes: usize,
     last: Moment,
@@ -43,153 +42,181 @@ struct Flow {
 #[derive(Default)]
 struct End {
     closed: bool,
-    /// From then on it reads the end.
+    /// From this time on, reads return EOF.
     eof: Option<Moment>,
-    /// From then on it is broken.
+    /// From this time on, reads and writes fail.
     broken: Option<Moment>,
-    /// How long it bears a path that is cut; `None`: for ever.
-    patience: Option<Duration>,
+    /// How long the end tolerates a partition. `None` means forever.
+    user_timeout: Option<Duration>,
 }
 
-/// What a reader finds.
-pub(super) enum Found {
+pub(super) enum ReadResult {
     Bytes(Bytes),
     Eof,
     Broken,
-    /// Nothing yet; look again then, or when woken.
-    Nothing(Option<Moment>),
+    /// No data yet. Retry at the given time, or when woken.
+    Pending(Option<Moment>),
 }
 
 impl Wire {
-    pub(super) fn new(places: [Place; 2], dice: Dice, patience: [Option<Duration>; 2], now: Moment) -> Self {
-        let ends = patience.map(|patience| End { patience, ..End::default() });
-        Self { places, dice, flows: Default::default(), ends, stalled: None, spoke: now }
+    pub(super) fn new(
+        host_ids: [HostId; 2],
+        dice: Dice,
+        user_timeout: [Option<Duration>; 2],
+        now: Moment,
+    ) -> Self {
+        let ends = user_timeout.map(|user_timeout| End { user_timeout, ..End::default() });
+        Self { host_ids, dice, flows: Default::default(), ends, stalled: None, last_sent: now }
     }
 
-    pub(super) fn spoke(&self) -> Moment {
-        self.spoke
+    pub(super) fn last_sent(&self) -> Moment {
+        self.last_sent
     }
 
-    pub(super) fn ends_at(&self, place: Place) -> Vec<EndNumber> {
-        (0..2).filter(|end| self.places[*end] == place).collect()
+    pub(super) fn ends_at(&self, host_id: HostId) -> Vec<EndIndex> {
+        (0..2).filter(|end| self.host_ids[*end] == host_id).collect()
     }
 
-    /// From where to where an end writes.
-    pub(super) fn way(&self, end: EndNumber) -> (Place, Place) {
-        (self.places[end], self.places[1 - end])
+    /// Returns the source and destination of the data that `end` writes.
+    pub(super) fn direction(&self, end: EndIndex) -> (HostId, HostId) {
+        (self.host_ids[end], self.host_ids[1 - end])
     }
 
-    pub(super) fn set_patience(&mut self, end: EndNumber, patience: Duration) {
-        self.ends[end].patience = Some(patience);
+    pub(super) fn set_user_timeout(&mut self, end: EndIndex, user_timeout: Duration) {
+        self.ends[end].user_timeout = Some(user_timeout);
     }
 
-    /// `false`: the window is full; the writer is woken when it is not.
-    pub(super) fn has_room(&mut self, end: EndNumber, writer: &Waker) -> bool {
+    /// Returns false if the window is full, and wakes `writer` once it has space again.
+    pub(super) fn has_capacity(&mut self, end: EndIndex, writer: &Waker) -> bool {
         let flow = &mut self.flows[end];
-        let room = flow.bytes < WINDOW_BYTES;
-        if !room {
+        let has_capacity = flow.bytes < WINDOW_BYTES;
+        if !has_capacity {
             flow.writer = Some(writer.clone());
         }
-        room
+        has_capacity
     }
 
-    pub(super) fn is_broken(&self, end: EndNumber, now: Moment) -> bool {
+    pub(super) fn is_broken(&self, end: EndIndex, now: Moment) -> bool {
         self.ends[end].broken.is_some_and(|at| at <= now)
     }
 
-    /// Sends bytes at a moment. `weather`: most delay in ms, lost of 1,000.
-    pub(super) fn send(&mut self, end: EndNumber, now: Moment, bytes: Bytes, weather: (u64, u64), ok: bool) {
-        if self.ends[1 - end].closed && ok {
-            // The other machine answers that it has no such connection.
+    /// `conditions` is the maximum latency in milliseconds and the packet loss per 1,000.
+    pub(super) fn send(
+        &mut self,
+        end: EndIndex,
+        now: Moment,
+        bytes: Bytes,
+        conditions: (u64, u64),
+        deliverable: bool,
+    ) {
+        if self.ends[1 - end].closed && deliverable {
+            // The other host responds with a reset.
             let at = now + 2 * STEP;
             self.ends[end].broken.get_or_insert(at);
             return;
         }
-        let mut delay = self.dice.ms(STEP_MS, weather.0);
-        if self.dice.within(0, 1_000) < weather.1 {
+        let mut delay = self.dice.ms(STEP_MS, conditions.0);
+        if self.dice.within(0, 1_000) < conditions.1 {
             delay += self.dice.ms(200, 450);
         }
-        if ok && end != ACCEPTED {
-            self.spoke = now;
+        if deliverable && end != ACCEPTED {
+            self.last_sent = now;
         }
         let flow = &mut self.flows[end];
         flow.bytes += bytes.len();
-        if ok {
+        if deliverable {
             flow.last = flow.last.max(now + delay);
             flow.parts.push_back((flow.last, bytes));
-            flow.reader.take().into_iter().for_each(Waker::wake);
+            if let Some(waker) = flow.reader.take() {
+                waker.wake();
+            }
         } else {
             flow.held.push(bytes);
         }
     }
 
-    pub(super) fn receive(&mut self, end: EndNumber, now: Moment, room: usize, reader: &Waker) -> Found {
-        let (flow, own) = (&mut self.flows[1 - end], &self.ends[end]);
+    pub(super) fn receive(
+        &mut self,
+        end: EndIndex,
+        now: Moment,
+        max_bytes: usize,
+        reader: &Waker,
+    ) -> ReadResult {
+        let flow = &mut self.flows[1 - end];
+        let own = &self.ends[end];
         if own.broken.is_some_and(|at| at <= now) {
-            return Found::Broken;
+            return ReadResult::Broken;
         }
         if let Some((at, bytes)) = flow.parts.front_mut()
             && *at <= now
         {
-            let part = bytes.split_to(room.min(bytes.len()));
+            let part = bytes.split_to(max_bytes.min(bytes.len()));
             if bytes.is_empty() {
                 flow.parts.pop_front();
             }
             flow.bytes -= part.len();
-            if flow.bytes < WINDOW_BYTES {
-                flow.writer.take().into_iter().for_each(Waker::wake);
+            if flow.bytes < WINDOW_BYTES
+                && let Some(waker) = flow.writer.take()
+            {
+                waker.wake();
             }
-            return Found::Bytes(part);
+            return ReadResult::Bytes(part);
         }
         let next = flow.parts.front().map(|(at, _)| *at);
         if next.is_none() && own.eof.is_some_and(|at| at <= now) {
-            return Found::Eof;
+            return ReadResult::Eof;
         }
         flow.reader = Some(reader.clone());
         let eof = own.eof.filter(|_| next.is_none());
-        Found::Nothing([next, eof, own.broken].into_iter().flatten().min())
+        ReadResult::Pending([next, eof, own.broken].into_iter().flatten().min())
     }
 
-    /// An end closes. `carried`: the other hears of it; else when the path is there again.
-    pub(super) fn close(&mut self, end: EndNumber, now: Moment, carried: bool) {
-        if std::mem::replace(&mut self.ends[end].closed, true) || !carried {
+    /// Closes one end. Unless `deliverable` is set, the other end only finds out when the link is restored.
+    pub(super) fn close(&mut self, end: EndIndex, now: Moment, deliverable: bool) {
+        if std::mem::replace(&mut self.ends[end].closed, true) || !deliverable {
             return;
         }
         let after = self.dice.ms(STEP_MS, 8);
-        self.tell_end(end, now + after);
+        self.deliver_eof(end, now + after);
     }
 
-    fn tell_end(&mut self, end: EndNumber, at: Moment) {
+    fn deliver_eof(&mut self, end: EndIndex, at: Moment) {
         let at = at.max(self.flows[end].last);
         self.ends[1 - end].eof.get_or_insert(at);
         self.wake(1 - end);
     }
 
-    fn wake(&mut self, end: EndNumber) {
-        self.flows[1 - end].reader.take().into_iter().for_each(Waker::wake);
-        self.flows[end].writer.take().into_iter().for_each(Waker::wake);
+    fn wake(&mut self, end: EndIndex) {
+        if let Some(waker) = self.flows[1 - end].reader.take() {
+            waker.wake();
+        }
+        if let Some(waker) = self.flows[end].writer.take() {
+            waker.wake();
+        }
     }
 
-    fn break_end(&mut self, end: EndNumber, at: Moment) {
+    fn break_end(&mut self, end: EndIndex, at: Moment) {
         self.ends[end].broken.get_or_insert(at);
         self.wake(end);
     }
 
-    /// Time goes on: cuts make ends give up, healed paths carry what waited.
-    pub(super) fn step(&mut self, now: Moment, carries: &impl Fn(Place, Place) -> bool) {
-        let ways = [self.way(0), self.way(1)];
-        let ok = ways.map(|(from, to)| carries(from, to));
-        for end in (0..2).filter(|end| ok[*end]) {
+    /// Retransmits held data over restored links, and breaks ends whose user timeout has passed.
+    pub(super) fn step(&mut self, now: Moment, can_deliver: &impl Fn(HostId, HostId) -> bool) {
+        let directions = [self.direction(0), self.direction(1)];
+        let deliverable = directions.map(|(from, to)| can_deliver(from, to));
+        for end in (0..2).filter(|end| deliverable[*end]) {
             let held = std::mem::take(&mut self.flows[end].held);
             if !held.is_empty() && !self.ends[1 - end].closed {
                 let at = now + self.dice.ms(50, 450);
                 let flow = &mut self.flows[end];
                 flow.last = flow.last.max(at);
                 flow.parts.extend(held.into_iter().map(|bytes| (flow.last, bytes)));
-                flow.reader.take().into_iter().for_each(Waker::wake);
+                if let Some(waker) = flow.reader.take() {
+                    waker.wake();
+                }
             }
         }
-        if ok == [true, true] {
+        if deliverable == [true, true] {
             self.stalled = None;
             for end in 0..2 {
                 let other = &self.ends[1 - end];
@@ -202,15 +229,16 @@ impl Wire {
         }
         let since = *self.stalled.get_or_insert(now);
         for end in 0..2 {
-            let tired = self.ends[end].patience.is_some_and(|patience| now >= since + patience);
-            if tired && self.ends[end].broken.is_none() {
+            let timed_out =
+                self.ends[end].user_timeout.is_some_and(|user_timeout| now >= since + user_timeout);
+            if timed_out && self.ends[end].broken.is_none() {
                 self.break_end(end, now + STEP);
                 self.ends[end].closed = true;
             }
         }
     }
 
-    /// Nobody can learn anything from it any more.
+    /// Whether both ends are closed and have nothing left to observe.
     pub(super) fn is_over(&self, now: Moment) -> bool {
         self.ends.iter().all(|end| end.closed && end.broken.or(end.eof).is_none_or(|at| at <= now))
             && self.ends.iter().all(|end| end.closed)

@@ -1,12 +1,12 @@
-//! What happens in a run, one phase after the other.
+//! The phases of a run, in order.
 
-use super::{GUARD_WINDOW, HANGS, Outcome, VANISHES, World, place_of};
+use super::{GUARD_WINDOW, HANGING_BROKER, Outcome, VANISHING_BROKER, World, node_index};
 use crate::brokers::Broker;
 use crate::clients;
 use crate::dice::Dice;
 use crate::faults::Faults;
-use crate::invariants::dead_leave::SETTLED_AFTER;
-use crate::invariants::one_process::ALERTS_LAST;
+use crate::invariants::dead_leave::SETTLE_TIME;
+use crate::invariants::one_process::ALERT_DURATION;
 use crate::invariants::{guard_keeps, progress};
 use crate::node::NODES;
 use raft::NodeId;
@@ -14,26 +14,24 @@ use std::time::Duration;
 use storage::route_info::BrokerKey;
 use tokio::sync::oneshot::error::TryRecvError;
 
-/// Until a new cluster must be there.
+/// Time limit for bootstrapping the cluster.
 const BOOTSTRAP_MAX: Duration = Duration::from_secs(15);
-/// After the last fault there must be progress within this, the longest timeout of a broker not counted.
+/// Time limit for progress after the last fault, in addition to the longest broker timeout.
 const PROGRESS_WITHIN: Duration = Duration::from_secs(12);
-/// And for so long it goes on then.
+/// How long the run continues without faults after that.
 const CALM_FOR: Duration = Duration::from_secs(2);
-/// Where leaders change all the time: until a machine that vanished is found out, and a while more.
-const FOUND_OUT_WITHIN: Duration = Duration::from_secs(14);
-/// Everything may take this much longer where the leader changes all the time.
+/// How long leader churn lasts: a little longer than it takes to detect a vanished host.
+const VANISH_DETECTED_WITHIN: Duration = Duration::from_secs(14);
+/// Extra time during leader churn.
 const TRANSFER_MARGIN: Duration = Duration::from_secs(1);
-/// Until the others have no log any more that goes on where a node stopped.
-const SNAPSHOTS_AFTER: Duration = Duration::from_secs(5);
-/// Until all nodes have heard of a process that it may not take part any more, and clients have written.
+/// After this time, the other nodes have purged the entries that a stopped node would need next.
+const LOG_PURGED_AFTER: Duration = Duration::from_secs(5);
+/// Time for all nodes to learn that a process is fenced, and for clients to complete a write.
 const LEARNED_WITHIN: Duration = Duration::from_secs(6);
-/// A broker that died within the same second as the leader is gone from the survivors.
+/// Time limit for removing a broker that died within a second of the leader.
 const DIED_TOGETHER_WITHIN: Duration = Duration::from_secs(5);
-/// Between two leaders that are killed.
-const KILLED_EVERY_MS: (u64, u64) = (4_500, 6_000);
-/// A killed node is started again after this.
-const STARTED_AGAIN_MS: (u64, u64) = (100, 500);
+const KILL_INTERVAL_MS: (u64, u64) = (4_500, 6_000);
+const RESTART_DELAY_MS: (u64, u64) = (100, 500);
 
 impl World {
     pub(super) fn phases(&mut self, seed: u64) -> Result<Outcome, String> {
@@ -46,72 +44,73 @@ impl World {
         for broker in &mut self.brokers {
             broker.start(self.now, &self.outside, &self.network, &self.record);
         }
-        self.until("after the birth", BOOTSTRAP_MAX)?;
+        self.await_progress("after bootstrap", BOOTSTRAP_MAX)?;
         self.faults(seed)?;
         let longest = self.brokers.iter().map(|broker| broker.timeout).max().unwrap_or_default();
-        let patience = PROGRESS_WITHIN + longest + self.record.lock().dead.patience;
-        self.until("after the faults", patience)?;
-        // Dice of its own: what follows is as it is without this.
+        let limit = PROGRESS_WITHIN + longest + self.record.lock().dead.extra_time;
+        self.await_progress("after the faults", limit)?;
+        // A separate random stream, so that these phases do not shift the draws of the later ones.
         let mut dice = Dice::of(seed, "older copy", 0);
         if dice.chance(25) {
-            self.an_older_copy_is_put_back(&mut dice, patience)?;
+            self.restore_older_copy(&mut dice, limit)?;
         }
         if dice.chance(30) {
-            self.a_leader_is_deposed_within_its_lease(patience)?;
+            self.depose_leader_within_its_lease(limit)?;
         }
         if dice.chance(30) {
-            self.nodes[0].repeats_old_removals();
+            self.nodes[0].repeat_old_removals();
             self.calm(CALM_FOR / 2)?;
         }
-        if self.hangs {
-            self.leaders_are_killed(patience)?;
+        if self.has_hanging_broker {
+            self.kill_leaders_while_broker_hangs(limit)?;
         }
         if self.many_snapshots && self.dice.chance(50) {
-            self.a_leader_knows_from_a_snapshot(patience)?;
+            self.lead_after_installing_snapshot(limit)?;
         }
         if self.dice.chance(25) {
-            self.a_broker_and_the_leader_die_together(patience)?;
+            self.kill_broker_and_leader(limit)?;
         }
         if self.changing_leaders {
-            self.record.lock().dead.patience += TRANSFER_MARGIN;
-            self.next_change = Some(self.now);
+            self.record.lock().dead.extra_time += TRANSFER_MARGIN;
+            self.next_transfer = Some(self.now);
         }
         if self.dice.chance(15) {
-            self.ends_count_again()?;
+            self.await_trusted_disconnects()?;
         }
         self.record.lock().notices.calm(Some(self.now));
         self.brokers[0].die(self.now, true);
-        self.brokers[usize::try_from(VANISHES).unwrap()].die(self.now, false);
-        self.brokers[2].changes();
-        self.calm(if self.next_change.is_some() { FOUND_OUT_WITHIN } else { CALM_FOR })?;
-        // Leaders that change faster than the grace keep a silent broker: nothing but time tells of it.
-        self.next_change = None;
-        self.until("at the end", patience)?;
+        self.brokers[usize::try_from(VANISHING_BROKER).unwrap()].die(self.now, false);
+        self.brokers[2].change_topic();
+        self.calm(if self.next_transfer.is_some() { VANISH_DETECTED_WITHIN } else { CALM_FOR })?;
+        // Stop the churn: a silent broker can only expire, and leader changes within the grace period keep
+        // extending its lease.
+        self.next_transfer = None;
+        self.await_progress("at the end", limit)?;
         if self.guarded {
-            self.all_brokers_vanish()?;
+            self.kill_all_brokers()?;
         }
-        let seen = self.record.lock();
+        let observed = self.record.lock();
         Ok(Outcome {
-            trace: seen.trace,
+            trace: observed.trace,
             simulated: self.now,
-            applied: seen.applied,
-            removals: seen.removals,
-            writes: seen.acknowledged.writes,
-            notices: seen.notices.count(),
-            due_notices: seen.notices.due(),
-            routes: seen.routes.judged,
-            increments: seen.newest.increments,
+            applied: observed.applied,
+            removals: observed.removals,
+            writes: observed.acknowledged.writes,
+            notices: observed.notices.count(),
+            due_notices: observed.notices.due(),
+            routes: observed.routes.checked,
+            increments: observed.newest.increments,
         })
     }
 
     fn faults(&mut self, seed: u64) -> Result<(), String> {
         let mut faults = Faults::new(seed);
         let end = self.now + self.dice.ms(4_000, 16_000);
-        while self.now < end.max(faults.lasts_until()) {
+        while self.now < end.max(faults.extends_until()) {
             if self.now < end {
                 faults.step(self);
             } else {
-                faults.go_on(self);
+                faults.run_due_actions(self);
             }
             self.step()?;
         }
@@ -119,103 +118,107 @@ impl World {
         Ok(())
     }
 
-    /// Until it is long ago that a node was cut off or stood still, which may never be where leaders are killed all the time.
-    fn ends_count_again(&mut self) -> Result<(), String> {
-        self.calm(SETTLED_AFTER)?;
+    /// Runs until no node was recently partitioned or paused. Gives up after a minute, since that may never
+    /// happen if leaders keep being killed.
+    fn await_trusted_disconnects(&mut self) -> Result<(), String> {
+        self.calm(SETTLE_TIME)?;
         let latest = self.now + Duration::from_secs(60);
-        while self.now < latest && !self.record.lock().reachability.ends_count(self.now) {
+        while self.now < latest && !self.record.lock().reachability.disconnects_are_trusted(self.now) {
             self.step()?;
         }
         Ok(())
     }
 
-    /// Nothing goes wrong.
-    fn calm(&mut self, lasts: Duration) -> Result<(), String> {
-        let end = self.now + lasts;
+    /// Runs without faults.
+    fn calm(&mut self, duration: Duration) -> Result<(), String> {
+        let end = self.now + duration;
         while self.now < end {
             self.step()?;
         }
         Ok(())
     }
 
-    /// A broker that a node finds in a snapshot only, and that dies when this node has begun to lead.
-    fn a_leader_knows_from_a_snapshot(&mut self, patience: Duration) -> Result<(), String> {
+    /// A node learns of a broker only from a snapshot and becomes leader. Then the broker dies.
+    fn lead_after_installing_snapshot(&mut self, limit: Duration) -> Result<(), String> {
         let node = self.dice.pick(&NODES).unwrap();
         self.node(node).kill();
         self.brokers[3].die(self.now, true);
-        self.brokers[3].moves();
+        self.brokers[3].change_address();
         self.calm(Duration::from_secs(1))?;
         self.brokers[3].start(self.now, &self.outside, &self.network, &self.record);
-        self.calm(SNAPSHOTS_AFTER)?;
+        self.calm(LOG_PURGED_AFTER)?;
         let now = self.now;
         self.node(node).start(now);
-        self.until("behind a snapshot", patience)?;
-        self.nodes.iter().for_each(|other| other.transfers_leadership_to(node));
+        self.await_progress("after a snapshot install", limit)?;
+        for other in &self.nodes {
+            other.transfer_leadership_to(node);
+        }
         let leads_for = self.dice.ms(0, 1_500);
         self.calm(leads_for)?;
-        let seen = self.dice.chance(50);
-        self.brokers[3].die(self.now, seen);
-        self.until("behind a snapshot and a death", patience)
+        let closes_connections = self.dice.chance(50);
+        self.brokers[3].die(self.now, closes_connections);
+        self.await_progress("after a snapshot install and a broker's death", limit)
     }
 
-    /// A node is started on an older copy of its data directory. The others must refuse it, and go on without it. Later the
-    /// newest directory is put back, with which it is a member as before.
-    fn an_older_copy_is_put_back(&mut self, dice: &mut Dice, patience: Duration) -> Result<(), String> {
+    /// Starts a node on an older copy of its data directory. The others must refuse it and carry on. Once its
+    /// newest directory is restored, it must be a normal member again.
+    fn restore_older_copy(&mut self, dice: &mut Dice, limit: Duration) -> Result<(), String> {
         let node = dice.pick(&NODES).unwrap();
         self.node(node).kill();
-        let older = self.node(node).copied_disk();
-        self.starts_again(node, dice)?;
-        self.until("after a copy was made", patience)?;
+        let older = self.node(node).copy_disk();
+        self.restart(node, dice)?;
+        self.await_progress("after a copy was made", limit)?;
         self.calm(dice.ms(1_000, 3_000))?;
-        self.until("before an older copy is put back", patience)?;
+        self.await_progress("before an older copy is restored", limit)?;
         self.node(node).kill();
-        let newest = self.node(node).copied_disk();
-        self.node(node).put_back(&older);
+        let newest = self.node(node).copy_disk();
+        self.node(node).restore_disk(&older);
         self.older_copy = Some(node);
-        // It may count more starts than any node has seen before another one meets it.
+        // Restart it in isolation, so that its boot count overtakes the highest one that its peers have seen.
         let overtakes = dice.chance(50);
         if overtakes {
             self.cut_off(node);
             for _ in 0..3 {
-                self.starts_again(node, dice)?;
+                self.restart(node, dice)?;
                 self.calm(dice.ms(300, 600))?;
                 self.node(node).kill();
             }
             self.network.heal();
         }
-        self.say(|| format!("node {node} runs on an older copy, which overtakes: {overtakes}"));
+        self.log(|| format!("node {node} runs on an older copy (boot count overtakes: {overtakes})"));
         let written = self.record.lock().acknowledged.writes;
-        self.starts_again(node, dice)?;
-        let end = self.now + patience;
-        while self.nodes[place_of(node)].outdated().is_none() {
+        self.restart(node, dice)?;
+        let end = self.now + limit;
+        while self.nodes[node_index(node)].fenced_reason().is_none() {
             if self.now > end {
-                return Err(format!("node {node} runs on an older copy, and no node refuses it"));
+                return Err(format!("node {node} runs on an older copy but was not fenced"));
             }
             self.step()?;
         }
-        // Also after a restart; and all others learn of it.
+        // It must stay fenced across a restart, and all other nodes must learn of it.
         self.node(node).kill();
-        self.starts_again(node, dice)?;
+        self.restart(node, dice)?;
         self.calm(LEARNED_WITHIN)?;
         if self.record.lock().acknowledged.writes == written {
             return Err(format!("nothing was written while node {node} ran on an older copy"));
         }
         self.node(node).kill();
-        self.node(node).put_back(&newest);
-        self.starts_again(node, dice)?;
+        self.node(node).restore_disk(&newest);
+        self.restart(node, dice)?;
         self.older_copy = None;
-        self.refusals_count_from = self.now + ALERTS_LAST;
-        self.until("after the newest directory was put back", patience)
+        self.refusals_count_from = self.now + ALERT_DURATION;
+        self.await_progress("after the newest directory was restored", limit)
     }
 
-    /// Followers that restart forget the lease of their leader, and can elect another while it still runs. A write that
-    /// changes nothing in the old leader's table must not be acknowledged then.
-    fn a_leader_is_deposed_within_its_lease(&mut self, patience: Duration) -> Result<(), String> {
+    /// Followers forget their leader's lease when they restart, so they can elect a new leader before it
+    /// expires. The old leader must not acknowledge a write then, even one that is a no-op on its own table.
+    fn depose_leader_within_its_lease(&mut self, limit: Duration) -> Result<(), String> {
         const KEY: &str = "lease";
         let old = self.record.lock().reachability.leader().unwrap_or(NODES[0]);
         self.put(old, KEY, "old")?;
         self.cut_off(old);
-        let (now, others) = (self.now, NODES.into_iter().filter(|node| *node != old));
+        let now = self.now;
+        let others = NODES.into_iter().filter(|node| *node != old);
         for node in others.clone() {
             self.node(node).kill();
             self.node(node).start(now);
@@ -225,12 +228,12 @@ impl World {
             return Err(format!("node {old} acknowledged a write without a quorum"));
         }
         self.network.heal();
-        self.until("after a leader was deposed within its lease", patience)
+        self.await_progress("after a leader was deposed within its lease", limit)
     }
 
     /// Returns whether the write was acknowledged.
     fn put(&mut self, node: NodeId, key: &str, value: &str) -> Result<bool, String> {
-        let mut outcome = self.node(node).puts(key, value);
+        let mut outcome = self.node(node).put(key, value);
         loop {
             match outcome.try_recv() {
                 Err(TryRecvError::Empty) => self.step()?,
@@ -239,15 +242,16 @@ impl World {
         }
     }
 
-    /// After a moment in which it is down, so that what it answered last is known to come from the process before.
-    fn starts_again(&mut self, node: NodeId, dice: &mut Dice) -> Result<(), String> {
-        self.calm(dice.ms(STARTED_AGAIN_MS.0, STARTED_AGAIN_MS.1))?;
+    /// Restarts a node after a short downtime, so that its last responses are attributed to the previous
+    /// process.
+    fn restart(&mut self, node: NodeId, dice: &mut Dice) -> Result<(), String> {
+        self.calm(dice.ms(RESTART_DELAY_MS.0, RESTART_DELAY_MS.1))?;
         let now = self.now;
         self.node(node).start(now);
         Ok(())
     }
 
-    /// From the other nodes, not from brokers and clients.
+    /// Partitions a node from the other nodes, but not from brokers and clients.
     fn cut_off(&self, node: NodeId) {
         for other in NODES.into_iter().filter(|other| *other != node) {
             self.network.cut(node, other);
@@ -255,9 +259,10 @@ impl World {
         }
     }
 
-    /// As on one host. The survivors know of the end of the broker's connections, and their next leader decides.
-    fn a_broker_and_the_leader_die_together(&mut self, patience: Duration) -> Result<(), String> {
-        self.ends_count_again()?;
+    /// Kills a broker and the leader as if they shared a host. The survivors see the broker's connections
+    /// close, and their next leader must remove it.
+    fn kill_broker_and_leader(&mut self, limit: Duration) -> Result<(), String> {
+        self.await_trusted_disconnects()?;
         let leader = self.record.lock().reachability.leader().unwrap_or(NODES[0]);
         let broker_first = self.dice.chance(50);
         let between = self.dice.ms(0, 1_000);
@@ -266,71 +271,74 @@ impl World {
             self.calm(between)?;
         }
         let broker = &mut self.brokers[0];
-        let mut keys: Vec<_> = if broker.lives() { broker.keys().collect() } else { Vec::new() };
-        // Of a broker that only the leader had a session with the survivors know nothing: it goes by its timeout.
-        let lives = |key: &BrokerKey| self.record.lock().living.lives.get(key).cloned();
-        keys.retain(|key| lives(key).is_some_and(|life| life.is_strong_beside(leader)));
+        let mut keys: Vec<_> = if broker.is_alive() { broker.keys().collect() } else { Vec::new() };
+        // If only the leader had a session with the broker, the survivors see no disconnect and must wait for
+        // its timeout.
+        let live_broker = |key: &BrokerKey| self.record.lock().living.brokers.get(key).cloned();
+        keys.retain(|key| live_broker(key).is_some_and(|live| live.has_strong_session_except_at(leader)));
         broker.die(self.now, true);
         let died = self.now;
-        let seen = keys.into_iter().filter(|key| self.record.lock().dead.is_seen(key));
-        let seen: Vec<_> = seen.collect();
+        let closed = keys.into_iter().filter(|key| self.record.lock().dead.closed_its_connections(key));
+        let closed: Vec<_> = closed.collect();
         if broker_first {
             self.calm(between)?;
             self.node(leader).kill();
         }
-        let latest = died + DIED_TOGETHER_WITHIN + self.record.lock().dead.patience;
+        let latest = died + DIED_TOGETHER_WITHIN + self.record.lock().dead.extra_time;
         let survivors = || NODES.into_iter().filter(|node| *node != leader);
-        while survivors().any(|node| seen.iter().any(|key| self.record.lock().has(node, key))) {
+        while survivors().any(|node| closed.iter().any(|key| self.record.lock().has(node, key))) {
             if self.now > latest {
-                return Err(format!("{seen:?} died together with the leader at {died:?} and is still there"));
+                return Err(format!("{closed:?} died with the leader at {died:?} but is still registered"));
             }
             self.step()?;
         }
         let now = self.now;
         self.node(leader).start(now);
-        self.until("after a broker and the leader died together", patience)
+        self.await_progress("after a broker and the leader died together", limit)
     }
 
-    /// A broker hangs, and each leader is killed after a while, until the broker is gone.
-    fn leaders_are_killed(&mut self, patience: Duration) -> Result<(), String> {
-        let broker = usize::try_from(HANGS).unwrap();
-        self.brokers[broker].hangs(self.now);
+    /// Hangs a broker, then kills each new leader until the broker has been removed.
+    fn kill_leaders_while_broker_hangs(&mut self, limit: Duration) -> Result<(), String> {
+        let broker = usize::try_from(HANGING_BROKER).unwrap();
+        self.brokers[broker].hang(self.now);
         let end = self.now + 3 * self.brokers[broker].timeout;
-        while self.now < end && progress::look(&self.nodes, &self.record.lock()).is_err() {
-            let every = self.dice.ms(KILLED_EVERY_MS.0, KILLED_EVERY_MS.1);
-            let down = self.dice.ms(STARTED_AGAIN_MS.0, STARTED_AGAIN_MS.1);
-            self.calm(every)?;
+        while self.now < end && progress::check(&self.nodes, &self.record.lock()).is_err() {
+            let interval = self.dice.ms(KILL_INTERVAL_MS.0, KILL_INTERVAL_MS.1);
+            let down = self.dice.ms(RESTART_DELAY_MS.0, RESTART_DELAY_MS.1);
+            self.calm(interval)?;
             let leader = self.record.lock().reachability.leader().unwrap_or(NODES[0]);
             self.node(leader).kill();
             self.calm(down)?;
             let now = self.now;
             self.node(leader).start(now);
         }
-        self.until("after leaders were killed", patience)
+        self.await_progress("after leaders were killed", limit)
     }
 
-    /// The guard keeps some of them, for their timeouts at least.
-    fn all_brokers_vanish(&mut self) -> Result<(), String> {
-        // Nothing else counts as gone at once with them, and all of them are there.
+    /// Kills all brokers at once. The guard must keep some of them, at least until their timeouts.
+    fn kill_all_brokers(&mut self) -> Result<(), String> {
+        // Start with all brokers registered and no earlier removal in the guard's window.
         for broker in &mut self.brokers {
-            if !broker.lives() {
+            if !broker.is_alive() {
                 broker.start(self.now, &self.outside, &self.network, &self.record);
             }
         }
         self.calm(GUARD_WINDOW + Duration::from_secs(2))?;
-        self.until("before all brokers vanish", PROGRESS_WITHIN)?;
-        self.brokers.iter_mut().for_each(|broker| broker.die(self.now, true));
+        self.await_progress("before all brokers vanish", PROGRESS_WITHIN)?;
+        for broker in &mut self.brokers {
+            broker.die(self.now, true);
+        }
         self.calm(Duration::from_secs(2))?;
-        guard_keeps::look(&self.record.lock(), self.brokers.iter().map(Broker::count).sum())
+        guard_keeps::check(&self.record.lock(), self.brokers.iter().map(Broker::count).sum())
     }
 
-    /// Steps until there is progress.
-    fn until(&mut self, when: &str, within: Duration) -> Result<(), String> {
+    /// Steps until the progress check passes, or fails after `within`.
+    fn await_progress(&mut self, when: &str, within: Duration) -> Result<(), String> {
         let begin = self.now;
         loop {
             self.step()?;
-            let look = progress::look(&self.nodes, &self.record.lock());
-            match look {
+            let verdict = progress::check(&self.nodes, &self.record.lock());
+            match verdict {
                 Ok(()) => return Ok(()),
                 Err(missing) if self.now > begin + within => {
                     return Err(format!("no progress {when} within {within:?}: {missing}"));

@@ -58,7 +58,7 @@ impl LockedDirectory {
         removed.map_err(|error| failed(&self.path, &error))
     }
 
-    /// Returns the directory that cluster_and_revision the previous cluster's files.
+    /// Returns the directory that holds the previous cluster's files.
     pub(crate) fn old_files(&self, cluster_id: u128) -> PathBuf {
         self.path.join(format!("before-{cluster_id:032x}"))
     }

@@ -210,7 +210,7 @@ fn sync_with_parent(path: &Path, files: &dyn Files) -> io::Result<()> {
 #[must_use]
 pub fn is_leftover(name: &str) -> bool {
     name == TOKENS_FILE
-        || [LOCK_FILE, RESERVE_FILE, "lost_advice+found"].contains(&name)
+        || [LOCK_FILE, RESERVE_FILE, "lost+found"].contains(&name)
         || marker::is_marker_leftover(name)
 }
 

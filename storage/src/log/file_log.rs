@@ -42,7 +42,7 @@ pub enum WriterMode {
     Thread,
     /// By each call, before it returns. Deterministic.
     Inline,
-    /// By calls to [`FileLog::step`]. Deterministic, and allows writes to be abandoned pending.
+    /// By calls to [`FileLog::step`]. Deterministic, and allows writes to be left pending.
     Stepped,
 }
 

@@ -1,4 +1,5 @@
-//! Each deliberate bug must violate an invariant within a bounded number of seeds (`docs/design/deliberate-bugs.md`).
+//! Each deliberate bug must violate an invariant within a bounded number of seeds
+//! (`docs/design/deliberate-bugs.md`).
 
 use crate::run;
 use storage::deliberate_bug::Bug;

@@ -1,5 +1,5 @@
-//! Repository conventions as tests. Each test reads the tracked files, and untracked ones that are not ignored,
-//! and fails with a list of all violations.
+//! Repository conventions as tests. Each test reads the tracked files, and untracked ones that are not
+//! ignored, and fails with a list of all violations.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod module_graph;
@@ -60,8 +60,8 @@ fn assert_none(what: &str, offenders: &[String]) {
     assert!(offenders.is_empty(), "{} {what}:\n  {}\n", offenders.len(), offenders.join("\n  "));
 }
 
-/// The only files in the simulated modules that may use the file system or sockets directly. Everything else goes
-/// through the traits that these files implement, so that the simulation can replace them.
+/// The only files in the simulated modules that may use the file system or sockets directly. Everything else
+/// goes through the traits that these files implement, so that the simulation can replace them.
 const MAY_TOUCH_THE_SYSTEM: [&str; 9] = [
     "raft/src/peer/stream.rs",
     "storage/src/disk/guard.rs",

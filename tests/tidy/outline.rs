@@ -57,8 +57,8 @@ struct Flags {
     doc_hidden: bool,
 }
 
-/// Builds an [`Outline`]. It modifies nothing, but implements `VisitMut` because our proc macros already enable
-/// that feature of `syn`. Enabling `visit` would compile a second copy.
+/// Builds an [`Outline`]. It modifies nothing, but implements `VisitMut` because our proc macros already
+/// enable that feature of `syn`. Enabling `visit` would compile a second copy.
 struct Collector {
     outline: Outline,
     flags: Flags,
@@ -122,7 +122,8 @@ impl Collector {
     }
 }
 
-/// `syn` visits a node's attributes before its contents. These overrides restore the flags when the node ends.
+/// `syn` visits a node's attributes before its contents. These overrides restore the flags when the node
+/// ends.
 macro_rules! restore_flags_after {
     ($($method:ident($node:ty)),* $(,)?) => {$(
         fn $method(&mut self, node: &mut $node) {

@@ -31,26 +31,20 @@
 //!                                            └─ write → Command → propose → Outcome → Reply ─┴→ bytes
 //! ```
 //!
-//! From the bottom up, each module uses only those above it in this list:
+//! Each module depends only on those above it:
 //!
-//! - [`counter`]: a counter for metrics. [`budget`]: the bytes
-//!   that all client connections may hold together.
-//! - `text`: files and values as people save and type them.
-//! - `printable`: text of others as a log or a terminal may show it. `recent_log` and `logging`: the log of a node.
-//! - `peer_messages`: which messages between nodes take which channel.
-//! - [`wire`]: bytes ⇄ [`wire::RemotingCommand`].
-//! - [`credentials`]: certificates, keys and tokens. [`access`]: who may send which request, and the audit log.
-//! - [`protocol`]: [`wire::RemotingCommand`] ⇄ [`protocol::Request`] and [`protocol::Reply`], and their JSON bodies.
-//! - [`route_cache`]: encoded routes. [`handlers`]: the rules of a nameserver, synchronous.
-//! - [`liveness`]: which brokers are alive.
-//! - [`event_log`]: the events of applied entries as log lines.
-//! - [`min_broker_id`]: notices of a changed lowest broker id.
-//! - [`service`]: carries requests out; the only way of a request to Raft.
-//! - [`server`]: sockets, limits, drain.
-//! - [`node`]: settings, ports and handles of a node. `data_directory`: opens its files.
-//! - [`config`]: the settings of a node from flags, environment and file.
-//! - [`admin`]: the HTTP port. `client`: requests to other nameservers. `run`: starts and stops a node.
-//! - `embed`: the API above. `cli`: the command line.
+//! | module | responsibility |
+//! | --- | --- |
+//! | `util`, `limits` | counters, memory budgets, reading text; fixed limits |
+//! | `remoting` | frames, headers, requests, replies and their JSON bodies |
+//! | `security` | access control, the audit log, credentials |
+//! | [`liveness`] | which brokers are alive |
+//! | `namesrv` | the nameserver's rules, request execution, readiness |
+//! | [`server`] | the RocketMQ port: connections, back-pressure, drain |
+//! | [`node`] | configuration, data directory, logging, the handles of a running node |
+//! | [`admin`] | the HTTP port: API, metrics, web page |
+//! | `run`, `embed` | startup and shutdown; the API above |
+//! | `cli` | the commands |
 
 #![forbid(unsafe_code)]
 #![cfg_attr(
@@ -58,41 +52,37 @@
     allow(dead_code, unused_imports, reason = "some helpers serve only the commands")
 )]
 
-pub mod access;
 pub mod admin;
-pub mod budget;
-#[cfg(any(test, fuzzing))]
-#[doc(hidden)]
-pub mod checks;
 #[cfg(feature = "cli")]
 pub mod cli;
-mod client;
-pub mod config;
-pub mod counter;
-pub mod credentials;
-mod data_directory;
 mod embed;
-mod error_code;
-pub mod event_log;
-pub mod handlers;
+#[cfg(any(test, fuzzing))]
+#[doc(hidden)]
+pub mod fuzzing;
+mod limits;
 pub mod liveness;
-#[cfg(feature = "cli")]
-mod logging;
-pub mod min_broker_id;
+mod namesrv;
 pub mod node;
 mod peer_messages;
-mod printable;
-pub mod protocol;
-mod recent_log;
-pub mod route_cache;
+mod remoting;
 mod run;
+mod security;
 pub mod server;
-pub mod service;
-mod text;
-pub mod wire;
+mod util;
 
 pub use admin::api::StatusView as Status;
-pub use client::ClientCredentials;
 pub use embed::{BrokerGroup, Changes, Error, Event, LocalCluster, Node, NodeBuilder, Queues, Route, Watch};
+pub use node::client::ClientCredentials;
 pub use node::{Listeners, NodeConfig, RunError, RunningNode};
 pub use run::run;
+
+// Released paths of internal modules.
+#[doc(hidden)]
+#[deprecated(note = "internal; use `Node` and the other items at the root of the crate")]
+pub use {
+    namesrv::{event_log, handlers, min_broker_id, route_cache, service},
+    node::config,
+    remoting::{protocol, wire},
+    security::{access, credentials},
+    util::{budget, counter},
+};

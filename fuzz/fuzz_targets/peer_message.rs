@@ -1,4 +1,4 @@
 //! Fuzzes the decoding of peer messages.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| raft::checks::peer_message(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| raft::fuzzing::peer_message(bytes));

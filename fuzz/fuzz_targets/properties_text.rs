@@ -1,4 +1,4 @@
 //! Fuzzes the parser for Java properties.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| raft_namesrv::checks::properties_text(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| raft_namesrv::fuzzing::properties_text(bytes));

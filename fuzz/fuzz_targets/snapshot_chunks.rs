@@ -1,4 +1,4 @@
 //! Fuzzes the decoding of snapshot chunks.
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| storage::checks::snapshot(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| storage::testing::snapshot(bytes));

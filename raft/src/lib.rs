@@ -19,17 +19,19 @@
 //! | [`consensus`] | the adapters between openraft and this project |
 //! | [`peer`] | the peer protocol: streams, handshake, frames, messages, channels, the peer port |
 //! | [`local`] | this node's identity, members, alerts, tasks |
+//! | [`limits`] | limits on queues, connections and buffers |
 //! | [`api`] | the public types |
 //! | [`util`] | general utilities: a clock, offloading, log limits |
 
 #![forbid(unsafe_code)]
 
 mod api;
+mod consensus;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
-pub mod checks;
-mod consensus;
+pub mod fuzzing;
 mod health;
+mod limits;
 mod local;
 mod membership;
 mod monitor;

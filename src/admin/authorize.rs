@@ -1,11 +1,11 @@
 //! Which requests of the HTTP port need a token, and its check. Every such request goes into the audit log.
 
-use crate::access::{AuditLog, AuditedRequest, Verdict};
-use crate::credentials::tokens::Tokens;
 use crate::node::NodeConfig;
+use crate::security::access::{AuditLog, AuditedRequest, Verdict, needs_token};
+use crate::security::credentials::tokens::Tokens;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use std::net::{IpAddr, SocketAddr};
@@ -14,17 +14,9 @@ use storage::command::{Name, Origin};
 use storage::directory::TOKENS_FILE;
 use storage::runtime::{Runtime, SystemRuntime};
 
-/// What is not for all readers: a backup holds the secrets of the users, the others say who does what.
-const PRIVATE_PATHS: [&str; 4] = ["/api/v1/backup", "/api/v1/log", "/api/v1/users", "/api/v1/requests"];
 /// A request with one of these comes from a web page or through a proxy, whatever its address is.
 const FOREIGN_HEADERS: [&str; 6] =
     ["origin", "sec-fetch-site", "forwarded", "x-forwarded-for", "x-real-ip", "via"];
-
-/// Whether a request needs a token. `path` may have a query.
-pub(crate) fn needs_token(method: &Method, path: &str) -> bool {
-    !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
-        || PRIVATE_PATHS.iter().any(|private| path.starts_with(private))
-}
 
 /// The sender of a request that was let in, as `name@address`.
 #[derive(Debug, Clone)]

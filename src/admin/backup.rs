@@ -1,5 +1,6 @@
 //! `GET /api/v1/backup`: the tables of one revision, streamed while the node serves and applies.
 
+use crate::limits::BACKUPS_MAX;
 use crate::node::RunningNode;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Query, State};
@@ -16,8 +17,6 @@ use storage::runtime::{Runtime, SystemRuntime};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::time::Instant;
 
-/// Backups that a process sends at one time: each keeps the tables of its revision in memory.
-const BACKUPS_MAX: usize = 2;
 /// For the leader's confirmation.
 const BARRIER_MAX: Duration = Duration::from_secs(5);
 /// A client that takes no frame for so long loses its backup.

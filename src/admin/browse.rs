@@ -3,7 +3,7 @@
 
 use super::lists::{self, ListQuery, Lookup};
 use super::member_status;
-use crate::handlers::NodeSettings;
+use crate::namesrv::handlers::NodeSettings;
 use crate::node::RunningNode;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;

@@ -4,6 +4,7 @@ use super::api::{AcknowledgeRequest, AlertView, ClusterView, NodeView, StatusVie
 use super::authorize::Operator;
 use super::error::ApiError;
 use super::member_status;
+use crate::limits::ACKNOWLEDGED_DAYS_MAX;
 use crate::node::RunningNode;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -20,8 +21,6 @@ use tokio::time::Instant;
 const ANSWERS_WITHIN: Duration = Duration::from_millis(1500);
 /// The longest time that it may name.
 const ANSWERS_WITHIN_MAX: Duration = Duration::from_secs(30);
-/// An acknowledgement must not outlast the memory of it.
-const ACKNOWLEDGED_DAYS_MAX: u64 = 30;
 /// For its proposal.
 const PROPOSAL_MAX: Duration = Duration::from_millis(2500);
 

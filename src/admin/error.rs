@@ -1,6 +1,6 @@
 //! Error responses of the JSON API.
 
-use crate::error_code::{ErrorCode, HTTP_HEADER};
+use crate::remoting::error_code::{ErrorCode, HTTP_HEADER};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use raft::{Node, ProposeError, ReadError};

@@ -2,8 +2,8 @@
 
 use super::api::Readiness;
 use super::error::ApiError;
+use crate::namesrv::service::Ready;
 use crate::node::RunningNode;
-use crate::service::Ready;
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;

@@ -1,7 +1,7 @@
 //! `GET /api/v1/history`: what happened to a topic, a broker, a setting or a KV entry, from the audit ring of the tables.
 
 use super::api::seconds;
-use crate::event_log::describe_conflict;
+use crate::namesrv::event_log::describe_conflict;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use storage::RouteInfo;

@@ -2,8 +2,8 @@
 
 use super::api::{route_body, route_json};
 use super::history::RecordView;
-use crate::access::AuditQuery;
 use crate::node::RunningNode;
+use crate::security::access::AuditQuery;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use storage::RouteInfo;

@@ -3,6 +3,7 @@
 
 use super::api::StatusView;
 use super::lists::Lookup;
+use crate::limits::PEER_QUERIES_MAX;
 use crate::node::RunningNode;
 use crate::peer_messages::{MessageKind, SLOW_QUERY_CHANNEL, status_query};
 use bytes::Bytes;
@@ -13,9 +14,6 @@ use serde_json::Value;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
-
-/// Questions that this node answers at one time.
-const QUESTIONS_MAX: usize = 8;
 
 /// Asks another member.
 pub(super) async fn ask(
@@ -74,7 +72,7 @@ pub(crate) struct Questions(mpsc::Receiver<Question>);
 
 /// Returns the handler that routes peer messages by their kind, and the queue of those that this module answers.
 pub(crate) fn dispatcher(liveness: Arc<dyn PeerMessages>) -> (Arc<dyn PeerMessages>, Questions) {
-    let (questions, asked) = mpsc::channel(QUESTIONS_MAX);
+    let (questions, asked) = mpsc::channel(PEER_QUERIES_MAX);
     (Arc::new(Dispatch { liveness, questions }), Questions(asked))
 }
 
@@ -106,6 +104,6 @@ impl Questions {
             let _ = question.answer.send(answer.unwrap_or_default().into());
         };
         let questions = futures_util::stream::poll_fn(|cx| self.0.poll_recv(cx));
-        questions.for_each_concurrent(QUESTIONS_MAX, answer).await;
+        questions.for_each_concurrent(PEER_QUERIES_MAX, answer).await;
     }
 }

@@ -12,11 +12,11 @@ pub(super) use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
 use super::api::{CountsView, Readiness};
 use super::places::Places;
-use crate::budget::{Budget, Budgets};
 use crate::liveness::Totals;
 use crate::node::RunningNode;
-use crate::recent_log;
+use crate::node::recent_log;
 use crate::server::ResponseTimes;
+use crate::util::budget::{Budget, Budgets};
 use out::Out;
 use process::ProcessMetrics;
 use prometheus_client::collector::Collector;

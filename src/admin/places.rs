@@ -2,9 +2,10 @@
 //! response) or runs a handler. When all slots are taken, new connections queue in the kernel, and one that has waited for
 //! a while is evicted: a burst of requests is served in turn, and a client that does nothing keeps no other out.
 
-use crate::counter::Counter;
+use crate::util::counter::Counter;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -106,7 +107,7 @@ impl Places {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -55,7 +55,7 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .route("/rocketmq/{*subgroup}", get(address_server::list))
         .route("/api/v1/brokers", get(brokers))
         .route("/api/v1/config", get(config))
-        .route("/api/v1/log", get(async || crate::recent_log::RECENT.text()))
+        .route("/api/v1/log", get(async || crate::node::recent_log::RECENT.text()))
         .route("/api/v1/history", get(history))
         .route("/api/v1/backup", get(super::backup::get))
         .route("/api/v1/kv", get(kv))

@@ -1,9 +1,10 @@
 //! Connections of the HTTP port: how many there may be, and how long head and body of a request may take.
 
 use super::places::{Place, Places};
-use crate::credentials::Current;
+use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX};
+use crate::remoting::wire::TLS_HANDSHAKE;
+use crate::security::credentials::Current;
 use crate::server::dual_stack::canonical;
-use crate::wire::TLS_HANDSHAKE;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
@@ -31,10 +32,6 @@ use tokio_rustls::TlsAcceptor;
 const HEAD_MAX: Duration = Duration::from_secs(10);
 /// Nor does the body.
 const BODY_MAX: Duration = Duration::from_secs(10);
-/// Largest head. The name of a topic, of 4 KiB, may stand in it with three bytes for one.
-const HEAD_BYTES_MAX: usize = 32 << 10;
-/// Largest body. A change of the members takes less than 1 KiB.
-const BODY_BYTES_MAX: usize = 64 << 10;
 /// Pause after an accept that failed (no file descriptors, for example).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// To a client that finds no place.
@@ -116,7 +113,7 @@ async fn serve(
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(HEAD_MAX)
-            .max_buf_size(HEAD_BYTES_MAX)
+            .max_buf_size(HTTP_HEAD_BYTES_MAX)
             .serve_connection(TokioIo::new(stream), service);
         connection.await.map_err(io::Error::other)
     };
@@ -146,13 +143,13 @@ async fn answer(
     }
     head.extensions.insert(ConnectInfo(peer));
     let too_large = || {
-        let text = format!("the body has more than {BODY_BYTES_MAX} bytes\n");
+        let text = format!("the body has more than {HTTP_BODY_BYTES_MAX} bytes\n");
         Ok((StatusCode::PAYLOAD_TOO_LARGE, text).into_response())
     };
-    if body.size_hint().lower() > BODY_BYTES_MAX as u64 {
+    if body.size_hint().lower() > HTTP_BODY_BYTES_MAX as u64 {
         return too_large();
     }
-    let body = match timeout(BODY_MAX, Limited::new(body, BODY_BYTES_MAX).collect()).await {
+    let body = match timeout(BODY_MAX, Limited::new(body, HTTP_BODY_BYTES_MAX).collect()).await {
         Ok(Ok(body)) => body.to_bytes(),
         Ok(Err(error)) if error.is::<LengthLimitError>() => return too_large(),
         Ok(Err(error)) => return Ok((StatusCode::BAD_REQUEST, format!("{error}\n")).into_response()),

@@ -1,6 +1,6 @@
 //! The causes of failure that commands decide on, report in JSON, and give advice about.
 
-use crate::error_code::ErrorCode;
+use crate::remoting::error_code::ErrorCode;
 
 /// Follows the message when a change was sent and no response came.
 pub(crate) const MAY_HAVE_BEEN_APPLIED: &str = "; the change may have been applied";

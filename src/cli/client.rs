@@ -3,12 +3,12 @@
 use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
 use super::target::HTTP_SCHEME;
 use super::{Failure, identity};
-use crate::access::{explained, is_change};
-use crate::client::{Connection, within};
-use crate::error_code::{ErrorCode, REPLY_FIELD};
-use crate::protocol::{ADDRESSES_ONLY, ReadMode, properties, remarks};
-use crate::wire::RemotingCommand;
-use crate::wire::codes::{request, result};
+use crate::node::client::{Connection, within};
+use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
+use crate::remoting::protocol::{ADDRESSES_ONLY, ReadMode, properties, remarks};
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::{request, result};
+use crate::security::access::{explained, is_change};
 use bytes::Buf;
 use std::io::ErrorKind;
 use std::time::Duration;

@@ -2,8 +2,8 @@
 
 use super::Failure;
 use super::output::{self, shell_word};
-use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
-use crate::logging::LOG_VARIABLE;
+use crate::node::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
+use crate::node::logging::LOG_VARIABLE;
 use crate::node::{NodeConfig, fit_open_files, raise_open_files};
 use futures_util::future::{join_all, select_all};
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! The error type of all commands.
 
 use super::cause::Cause;
-use crate::logging::LogFormat;
 use crate::node::RunError;
+use crate::node::logging::LogFormat;
 use hyper::StatusCode;
 use std::io;
 

@@ -1,8 +1,8 @@
 //! What this process proves itself with as a client, and whom it trusts. The flags hold for all commands.
 
 use super::output;
-use crate::client::{ClientCredentials, Identity};
-use crate::text;
+use crate::node::client::{ClientCredentials, Identity};
+use crate::util::text;
 use std::sync::OnceLock;
 
 static IDENTITY: OnceLock<Identity> = OnceLock::new();

@@ -2,8 +2,8 @@
 
 use super::client::Client;
 use super::{Failure, http, output, output::Format, target::Target};
-use crate::text;
-use crate::wire::codes::{request, result};
+use crate::remoting::wire::codes::{request, result};
+use crate::util::text;
 use clap::Subcommand;
 use indicatif::ProgressBar;
 use serde::{Deserialize, Serialize};

@@ -14,8 +14,10 @@ pub(super) fn run(args: &Args, cli: clap::Command) -> Result<(), Failure> {
     let directory = &args.directory;
     std::fs::create_dir_all(directory).and_then(|()| clap_mangen::generate_to(cli, directory)).map_err(
         |error| {
-            Failure::refused(format!("cannot write man pages to {}: {error}", directory.display()))
-                .with(Some("name a directory that you can write to"))
+            let directory = directory.display();
+            Failure::refused(format!(
+                "cannot write man pages to {directory}: {error}. Name a directory that you can write to"
+            ))
         },
     )
 }

@@ -3,7 +3,7 @@
 use super::http::{self, SURVEY_TIMEOUT};
 use super::{Failure, output, output::Format, target::Target};
 use crate::admin::api::{MemberChangeRequest, MemberView};
-use crate::config::{parse_member, parse_node_id};
+use crate::node::config::{parse_member, parse_node_id};
 use clap::Subcommand;
 use hyper::{Method, StatusCode};
 use indicatif::ProgressBar;

@@ -35,8 +35,8 @@ mod users;
 mod watch;
 mod why;
 
-use crate::logging::{self, LogFormat};
-use crate::printable::{Keep, printable};
+use crate::node::logging::{self, LogFormat};
+use crate::util::printable::{Keep, printable};
 use clap::{CommandFactory, Parser, Subcommand};
 pub(crate) use failure::Failure;
 use invocation::Refusal;
@@ -220,7 +220,7 @@ mod tests {
     fn flags_of_settings_are_flags_of_serve() {
         let cli = Cli::command();
         let serve = cli.find_subcommand("serve").unwrap();
-        for (flag, variable) in crate::config::settings().filter_map(|setting| setting.flag) {
+        for (flag, variable) in crate::node::config::settings().filter_map(|setting| setting.flag) {
             let named = serve.get_arguments().find(|argument| {
                 argument.get_long().is_some_and(|long| flag.strip_prefix("--") == Some(long))
             });

@@ -1,7 +1,7 @@
 //! What commands print: tables for people, JSON for scripts. A closed pipe ends a command quietly, with exit code 0.
 
 use super::Failure;
-use crate::printable::{Keep, printable, printable_json};
+use crate::util::printable::{Keep, printable, printable_json};
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use std::io::{self, Write};

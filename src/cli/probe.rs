@@ -1,8 +1,8 @@
 //! `probe`: the health check of a container.
 
 use super::{Failure, http, invocation, output};
-use crate::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE};
-use crate::text::ascii_punctuation;
+use crate::node::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE};
+use crate::util::text::ascii_punctuation;
 use hyper::{Method, StatusCode};
 use raft::check_address;
 use std::ffi::OsStr;

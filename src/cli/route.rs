@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target, target::pass_over};
-use crate::wire::codes::{request, result};
+use crate::remoting::wire::codes::{request, result};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -159,8 +159,8 @@ fn check(topic: &str, answers: &[Answer]) -> Result<(), Failure> {
     let failed: Vec<&str> =
         answers.iter().filter(|a| a.route.as_ref().is_err_and(counts)).map(|a| a.address.as_str()).collect();
     if !failed.is_empty() {
-        let advice = answers.iter().find_map(|a| a.route.as_ref().err()?.advice);
-        return Err(Failure::refused(format!("no route of {topic} from {}", failed.join(", "))).with(advice));
+        let cause = answers.iter().find_map(|a| a.route.as_ref().err()?.cause);
+        return Err(Failure::refused(format!("no route of {topic} from {}", failed.join(", "))).with(cause));
     }
     pass_over(answers.iter().filter_map(|a| a.route.as_ref().err()));
     let mut routes = answers.iter().filter_map(|a| a.route.as_ref().ok());

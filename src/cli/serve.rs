@@ -2,15 +2,15 @@
 
 use super::target::Addresses;
 use super::{Failure, identity, output};
-use crate::config::{
+use crate::node::config::{
     Config, Flags, Members, PropertiesFile, check_unknown, parse_advertised, parse_listen, parse_node_id,
     parse_serialization, settings_help, take_environment, take_java_options,
 };
-use crate::logging::{self, LogFormat};
+use crate::node::logging::{self, LogFormat};
 use crate::node::raise_open_files;
+use crate::remoting::wire::Serialization;
 use crate::run::Launch;
 use crate::server::Listening;
-use crate::wire::Serialization;
 use raft::NodeId;
 use rustix::fs::Mode;
 use std::io;

@@ -2,9 +2,9 @@
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
-use crate::config::{parse_replicated, read_replicated};
-use crate::protocol::ReadMode;
-use crate::wire::codes::request;
+use crate::node::config::{parse_replicated, read_replicated};
+use crate::remoting::protocol::ReadMode;
+use crate::remoting::wire::codes::request;
 use clap::Subcommand;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -146,7 +146,7 @@ async fn set_unknown(key: &str, value: &str, target: &Target) -> Result<(), Fail
         .await?;
     let why = match now.get(key) {
         Some(held) if held.eq_ignore_ascii_case(value) => return print_set(key, held, target),
-        _ if crate::config::settings().any(|setting| setting.key == key) => format!(
+        _ if crate::node::config::settings().any(|setting| setting.key == key) => format!(
             "{key} is a setting of each node: put it into their files, and restart one at a time; nothing was changed"
         ),
         Some(held) => format!("{key} is {held}: the nameserver did not accept '{value}'"),

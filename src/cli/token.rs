@@ -1,9 +1,9 @@
 //! `token`: makes a token for the HTTP port.
 
 use super::{Failure, output};
-use crate::credentials::tokens::{self, Tokens};
-use crate::data_directory::give_to_owner_of;
-use crate::text;
+use crate::node::data_directory::give_to_owner_of;
+use crate::security::credentials::tokens::{self, Tokens};
+use crate::util::text;
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
-use crate::wire::codes::request;
+use crate::remoting::wire::codes::request;
 use serde::Deserialize;
 
 /// Flags of `topics`.

@@ -2,7 +2,7 @@
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::{UserChangeRequest, UserView};
-use crate::credentials::secrets::USER_SECRET_BYTES_MIN;
+use crate::security::credentials::secrets::USER_SECRET_BYTES_MIN;
 use hyper::Method;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -88,7 +88,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 
 /// The secrets of a user, one per line.
 fn read_secrets(path: &str, user: &str) -> Result<String, String> {
-    let file = crate::client::read_secrets(path, output::warning)?;
+    let file = crate::node::client::read_secrets(path, output::warning)?;
     file.check(path, USER_SECRET_BYTES_MIN)?;
     if let Some(named) = file.access_key.filter(|named| named != user) {
         return Err(format!("{path} has the accessKey {named}, not {user}; use the same name"));

@@ -1,8 +1,8 @@
 //! `why`: what happened to a topic, a broker, a setting or a KV entry, from the history of the cluster.
 
 use super::{Failure, http, output, output::Format, target::Target};
-use crate::access::RequestRecord;
 use crate::admin::history::HistoryView;
+use crate::security::access::RequestRecord;
 use hyper::Method;
 use std::time::{Duration, UNIX_EPOCH};
 

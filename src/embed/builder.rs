@@ -1,8 +1,10 @@
 //! Collects the settings of an embedded node.
 
 use super::{Error, Node};
-use crate::client::ClientCredentials;
-use crate::config::{Config, Flags, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings};
+use crate::node::client::ClientCredentials;
+use crate::node::config::{
+    Config, Flags, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings,
+};
 use crate::run::Launch;
 use std::fmt::{self, Display};
 use std::path::PathBuf;

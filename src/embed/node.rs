@@ -3,9 +3,9 @@
 use super::{Error, Route, Watch};
 use crate::admin::api::{Readiness, StatusView};
 use crate::node::{Listeners, RunningNode};
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::{request, result};
 use crate::run::Launch;
-use crate::wire::RemotingCommand;
-use crate::wire::codes::{request, result};
 use rustix::process::{Resource, getrlimit};
 use std::fmt;
 use std::net::SocketAddr;

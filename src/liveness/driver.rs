@@ -1,6 +1,5 @@
 //! The handle of liveness and its one task. They lock the tracker, read the clock, follow consensus, send and propose.
 
-use super::clock::LATENESS_MAX;
 use super::messages::{LeaderAnswer, Message, Reply, ReportAnswer, TableStatus, decode, encode};
 use super::removals::ProposalEnd;
 use super::tracker::{LeaderTable, Tracker};
@@ -11,10 +10,12 @@ use crate::peer_messages::{LIVENESS_CHANNEL, QUERY_CHANNEL};
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use parking_lot::Mutex;
+use raft::util::RunningClock;
 use raft::{Node, NodeId, PeerMessages, ProposeError};
 use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use storage::command::Origin;
 use storage::route_info::BrokerKey;
@@ -27,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 /// Between two ticks at most. Regular reports fall on every other one, and need no wake-up of their own.
 const TICK_EVERY: Duration = Duration::from_millis(100);
-const _: () = assert!(TICK_EVERY.as_millis() * 2 <= LATENESS_MAX.as_millis(), "a tick is no pause");
+const _: () = assert!(TICK_EVERY.as_millis() * 2 <= RunningClock::GAP_MAX.as_millis(), "a tick is no pause");
 /// Between two looks at the members, once some are known.
 const MEMBERS_EVERY: Duration = Duration::from_secs(1);
 /// For a message and its answer.
@@ -205,7 +206,7 @@ struct Driver {
 impl Driver {
     /// Runs `act` on the locked tracker at this moment. Wakes the task if that has made work due sooner.
     fn with<R>(&self, act: impl FnOnce(&mut Tracker) -> R) -> R {
-        let mut tracker = self.tracker.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tracker = self.tracker.lock();
         tracker.clock.advance(Instant::now());
         let before = tracker.due_in().unwrap_or(TICK_EVERY);
         let result = act(&mut tracker);

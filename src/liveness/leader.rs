@@ -12,14 +12,13 @@ use super::nodes::Nodes;
 use super::removals::Removals;
 use super::sessions::Keyed;
 use super::{RegistrationStatus, Strength};
+use crate::limits::REMOVALS_MAX;
 use raft::NodeId;
 use std::time::Duration;
 use storage::command::{RemoveBrokers, SetEvictionGuard};
 use storage::route_info::BrokerKey;
 use storage::{Change, RouteInfo};
 
-/// Brokers in one removal entry; the others follow in the next.
-const REMOVALS_MAX: usize = 4_096;
 /// The guard is proposed again while the table does not show it: a repetition changes nothing.
 const GUARD_AGAIN_AFTER: Duration = Duration::from_millis(250);
 /// Between two looks at whether the guard may end.

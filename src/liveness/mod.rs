@@ -24,7 +24,6 @@ mod tracker;
 mod tests;
 
 pub use driver::{Liveness, Parts};
-pub(crate) use sessions::BROKERS_PER_CONNECTION_MAX;
 
 use raft::NodeId;
 use std::time::Duration;

@@ -4,6 +4,7 @@ use super::RegistrationStatus;
 use super::clock::Now;
 use super::messages::{LeaderAnswer, Probe, Report, SessionChange, SessionReport};
 use super::sessions::Sessions;
+use crate::limits::{REPORT_CHANGES_MAX, REPORT_HEARTBEATS_MAX};
 use raft::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,10 +17,6 @@ const REPORT_EVERY: Duration = Duration::from_millis(200);
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// The same after a report that several brokers wait for: more of them share the next one.
 const LINGER: Duration = Duration::from_micros(500);
-/// Session changes that wait; more turn into a full report.
-const CHANGES_MAX: usize = 8_192;
-/// Brokers heard in one report; the others go into the next, at once.
-const HEARTBEATS_MAX: usize = 4_096;
 /// When an urgent report is due.
 const AT_ONCE: Duration = Duration::ZERO;
 
@@ -60,7 +57,7 @@ impl Reporter {
             self.due = AT_ONCE;
         }
         match &mut self.changes {
-            Some(changes) if changes.len() < CHANGES_MAX => changes.push(change),
+            Some(changes) if changes.len() < REPORT_CHANGES_MAX => changes.push(change),
             _ => (self.changes, self.due) = (None, AT_ONCE),
         }
     }
@@ -100,7 +97,7 @@ impl Reporter {
             None => SessionReport::Full(sessions.full_report(now)),
         };
         let unreported = sessions.unreported.get_or_insert_default();
-        let left = unreported.len().saturating_sub(HEARTBEATS_MAX);
+        let left = unreported.len().saturating_sub(REPORT_HEARTBEATS_MAX);
         let confirm: BTreeSet<_> = self.confirmations.iter().map(|(broker, ..)| broker).collect();
         self.due = if left > 0 { AT_ONCE } else { now.running + REPORT_EVERY };
         self.not_before = now.running + if confirm.len() > 1 { LINGER } else { Duration::ZERO };
@@ -261,7 +258,7 @@ mod tests {
         assert_eq!(full.sessions, [(key(1), Strength::Strong, 249)]);
         node.accepted(LeaderAnswer::default());
 
-        for n in 0..=CHANGES_MAX {
+        for n in 0..=REPORT_CHANGES_MAX {
             node.reporter.push(SessionChange::Opened(key(n), Strength::Weak));
         }
         assert!(is_full(&node.poll(251).unwrap()));
@@ -301,7 +298,7 @@ mod tests {
     #[test]
     fn many_heartbeats_go_on_at_once() {
         let mut node = node();
-        for n in 0..HEARTBEATS_MAX + 10 {
+        for n in 0..REPORT_HEARTBEATS_MAX + 10 {
             node.hear(1, n);
         }
         assert!(is_full(&{
@@ -309,10 +306,10 @@ mod tests {
             node.poll(2).unwrap()
         }));
         node.accepted(LeaderAnswer::default());
-        for n in 0..HEARTBEATS_MAX + 10 {
+        for n in 0..REPORT_HEARTBEATS_MAX + 10 {
             node.hear(3, n);
         }
-        assert_eq!(node.poll(202).unwrap().heartbeats.len(), HEARTBEATS_MAX);
+        assert_eq!(node.poll(202).unwrap().heartbeats.len(), REPORT_HEARTBEATS_MAX);
         node.accepted(LeaderAnswer::default());
         assert_eq!(node.poll(202).unwrap().heartbeats.len(), 10);
     }

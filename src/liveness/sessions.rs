@@ -3,18 +3,12 @@
 use super::clock::Now;
 use super::messages::{End, FullReport, LeaderAnswer, Report, SessionChange, TableStatus};
 use super::{ClosedBy, SessionId, SessionsFull, Strength};
+use crate::limits::{BROKERS_PER_CONNECTION_MAX, DEPARTED_SESSIONS_MAX, SESSION_NAMES_BYTES_MAX};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasher, DefaultHasher, Hasher};
 use std::time::Duration;
 use storage::Position;
 use storage::route_info::BrokerKey;
-
-/// Brokers that may speak over one connection.
-pub(crate) const BROKERS_PER_CONNECTION_MAX: usize = 1_024;
-/// Bytes of the names of all brokers with a session, and of those with a pending disconnect: what a full report carries.
-const NAMES_BYTES_MAX: usize = 8 << 20;
-/// Pending disconnects that are kept for full reports, and departed brokers likewise.
-const KEPT_MAX: usize = 65_536;
 
 /// Hashes under a random key: peers choose the names of brokers and must not be able to choose their hashes. The key is
 /// given, since a simulated run must follow from its seed.
@@ -31,7 +25,7 @@ impl BuildHasher for Keyed {
     }
 }
 
-/// A value for each of some brokers, bounded by [`KEPT_MAX`] and [`NAMES_BYTES_MAX`]: what does not fit is not kept.
+/// A value for each of some brokers, bounded by [`DEPARTED_SESSIONS_MAX`] and [`SESSION_NAMES_BYTES_MAX`]: what does not fit is not kept.
 #[derive(Debug, Default)]
 pub(super) struct Bounded<V> {
     values: BTreeMap<BrokerKey, V>,
@@ -42,7 +36,9 @@ impl<V> Bounded<V> {
     fn insert(&mut self, key: &BrokerKey, value: V) {
         if let Some(kept) = self.values.get_mut(key) {
             *kept = value;
-        } else if self.values.len() < KEPT_MAX && self.names_bytes + key.name_bytes() <= NAMES_BYTES_MAX {
+        } else if self.values.len() < DEPARTED_SESSIONS_MAX
+            && self.names_bytes + key.name_bytes() <= SESSION_NAMES_BYTES_MAX
+        {
             self.names_bytes += key.name_bytes();
             self.values.insert(key.clone(), value);
         }
@@ -150,7 +146,7 @@ impl Sessions {
     fn open(&mut self, session: SessionId, key: &BrokerKey) -> Result<(), SessionsFull> {
         let over_connection = self.connections.get(&session).map_or(0, BTreeSet::len);
         if self.sessions >= self.sessions_max
-            || self.names_bytes + key.name_bytes() > NAMES_BYTES_MAX
+            || self.names_bytes + key.name_bytes() > SESSION_NAMES_BYTES_MAX
             || over_connection >= BROKERS_PER_CONNECTION_MAX
         {
             return Err(SessionsFull);
@@ -296,25 +292,29 @@ mod tests {
         assert!(taken < 20_000, "all were taken");
         let names = |keys: Vec<&BrokerKey>| keys.into_iter().map(BrokerKey::name_bytes).sum::<usize>();
         let full = sessions.full_report(Now { running: AT, in_service: AT });
-        assert!(names(full.sessions.iter().map(|(key, ..)| key).collect()) <= NAMES_BYTES_MAX);
+        assert!(names(full.sessions.iter().map(|(key, ..)| key).collect()) <= SESSION_NAMES_BYTES_MAX);
         (0..200).for_each(|session| drop(close(&mut sessions, session)));
         let full = sessions.full_report(Now { running: AT, in_service: AT });
         assert!(!full.disconnects.is_empty() && full.sessions.is_empty());
-        assert!(names(full.disconnects.iter().map(|(key, _)| key).collect()) <= NAMES_BYTES_MAX);
+        assert!(names(full.disconnects.iter().map(|(key, _)| key).collect()) <= SESSION_NAMES_BYTES_MAX);
     }
 
     #[test]
     fn pending_disconnects_are_bounded_and_end_with_a_strong_session() {
         let mut sessions = Sessions::new(Keyed::default(), usize::MAX);
-        for n in 0..KEPT_MAX + 10 {
+        for n in 0..DEPARTED_SESSIONS_MAX + 10 {
             hear(&mut sessions, 1, &key(n)).unwrap();
             assert_eq!(close(&mut sessions, 1).len(), 1, "reported as a change");
         }
-        assert_eq!(sessions.disconnects.values.len(), KEPT_MAX);
+        assert_eq!(sessions.disconnects.values.len(), DEPARTED_SESSIONS_MAX);
         sessions.heartbeat(AT, SessionId(2), &key(0), Strength::Weak, None).unwrap();
-        assert_eq!(sessions.disconnects.values.len(), KEPT_MAX, "a weak session only holds the broker");
+        assert_eq!(
+            sessions.disconnects.values.len(),
+            DEPARTED_SESSIONS_MAX,
+            "a weak session only holds the broker"
+        );
         hear(&mut sessions, 2, &key(0)).unwrap();
-        assert_eq!(sessions.disconnects.values.len(), KEPT_MAX - 1);
+        assert_eq!(sessions.disconnects.values.len(), DEPARTED_SESSIONS_MAX - 1);
         sessions.disconnects.retain(|broker, _| *broker == key(5));
         assert_eq!(
             (sessions.disconnects.values.len(), sessions.disconnects.names_bytes),

@@ -1,17 +1,23 @@
-//! What a node of the cluster consists of: the settings that it starts with, its ports, the handles of its parts while
-//! it runs, and the errors that end it. [`run`](crate::run()) puts the parts together.
+//! What a node consists of: its [`config`], its files, its ports, its log, and the handles of its components.
+//! [`run`](crate::run()) puts them together.
 
 mod addresses;
-mod config;
+pub(crate) mod client;
+pub mod config;
+pub(crate) mod data_directory;
 mod error;
 mod listeners;
+#[cfg(feature = "cli")]
+pub(crate) mod logging;
 mod open_files;
+mod options;
+pub(crate) mod recent_log;
 mod running;
 
 pub use addresses::Advertised;
-pub use config::{DIRECTORY_ID_KEY, NodeConfig};
 pub use error::RunError;
 pub use listeners::Listeners;
 pub use open_files::{fit_open_files, raise_open_files};
+pub use options::{DIRECTORY_ID_KEY, NodeConfig};
 pub use running::RunningNode;
 pub(crate) use running::guard_alert;

@@ -1,13 +1,13 @@
 //! The handles of a node's parts while it runs.
 
 use super::Advertised;
-use crate::access::AclMode;
-use crate::credentials::Credentials;
-use crate::event_log::ConflictCounters;
 use crate::liveness::{GuardStatus, Liveness};
-use crate::min_broker_id::NoticeCounters;
+use crate::namesrv::event_log::ConflictCounters;
+use crate::namesrv::min_broker_id::NoticeCounters;
+use crate::namesrv::service::{Conditions, NotReady, Service};
+use crate::security::access::AclMode;
+use crate::security::credentials::Credentials;
 use crate::server::{Listening, Server};
-use crate::service::{Conditions, NotReady, Service};
 use raft::{Alert, AlertKey};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

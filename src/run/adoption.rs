@@ -1,11 +1,11 @@
 //! `--adopt-from`: compares the brokers of the old nameservers with those of this node, and ends its wait when it has all.
 
-use crate::client::{Connection, Identity, within};
-use crate::config::Config;
+use crate::namesrv::service::Ready;
 use crate::node::RunningNode;
-use crate::protocol::body::brokers_of_cluster_info;
-use crate::service::Ready;
-use crate::wire::codes::{request, result};
+use crate::node::client::{Connection, Identity, within};
+use crate::node::config::Config;
+use crate::remoting::protocol::body::brokers_of_cluster_info;
+use crate::remoting::wire::codes::{request, result};
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

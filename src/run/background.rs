@@ -2,8 +2,8 @@
 
 use super::{publication, settings_mismatch};
 use crate::admin::{self, drain, member_status};
-use crate::event_log;
-use crate::min_broker_id;
+use crate::namesrv::event_log;
+use crate::namesrv::min_broker_id;
 use crate::node::{NodeConfig, RunningNode};
 use futures_util::future::join_all;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 
 use super::adoption::OldNameservers;
 use super::pod::{self, Pod};
-use crate::client::Identity;
-use crate::config::Config;
+use crate::node::client::Identity;
+use crate::node::config::Config;
 use crate::node::{Listeners, RunError, RunningNode, fit_open_files};
 use tokio::sync::oneshot;
 

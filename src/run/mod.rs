@@ -11,13 +11,13 @@ mod settings_mismatch;
 pub(crate) use launch::Launch;
 
 use crate::admin::{drain, member_status};
-use crate::config::POD_NAME_KEY;
-use crate::credentials::{Credentials, TlsMode};
-use crate::data_directory::{self, DataDirectory};
 use crate::liveness::{self, Liveness};
+use crate::namesrv::service::Service;
+use crate::node::config::POD_NAME_KEY;
+use crate::node::data_directory::{self, DataDirectory};
 use crate::node::{DIRECTORY_ID_KEY, Listeners, NodeConfig, RunError, RunningNode};
+use crate::security::credentials::{Credentials, TlsMode};
 use crate::server::{Server, dual_stack};
-use crate::service::Service;
 use background::BackgroundTasks;
 use consensus_runtime::{ConsensusRuntime, adopt};
 use futures_util::future::BoxFuture;

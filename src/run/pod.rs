@@ -4,9 +4,9 @@
 //! Each step follows from the leader's membership alone, so a pod that restarts halfway goes on where it was.
 
 use crate::admin::api::{MemberChangeRequest, MemberView, StatusView};
-use crate::client::{Identity, http, within};
-use crate::config::{Config, POD_ID_STEP};
 use crate::node::RunError;
+use crate::node::client::{Identity, http, within};
+use crate::node::config::{Config, POD_ID_STEP};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::{Method, StatusCode};

@@ -1,7 +1,7 @@
 //! Warns when a node's settings file disagrees with the replicated settings. The file counts only while the cluster
 //! bootstraps; later the cluster's values hold.
 
-use crate::service::{Ready, Service};
+use crate::namesrv::service::{Ready, Service};
 use std::sync::Arc;
 use storage::Command;
 use storage::command::{Change, Name};

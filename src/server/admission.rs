@@ -1,7 +1,7 @@
 //! The one place that admits a connection or a request.
 
 use super::{Counters, Limits};
-use crate::budget::SMALL_BYTES;
+use crate::util::budget::SMALL_BYTES;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 

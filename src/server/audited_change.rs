@@ -1,9 +1,9 @@
 //! A changing request on its way into the audit log.
 
-use crate::access::{AuditLog, AuditedRequest, Verdict, is_change};
-use crate::protocol::Reply;
-use crate::wire::RemotingCommand;
-use crate::wire::codes::{request, result};
+use crate::remoting::protocol::Reply;
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::{request, result};
+use crate::security::access::{AuditLog, AuditedRequest, Verdict, is_change};
 use std::sync::Arc;
 use storage::command::Name;
 

@@ -1,7 +1,7 @@
 //! What happened on the RocketMQ port, for metrics.
 
 use super::response_times::ResponseTimes;
-use crate::counter::Counter;
+use crate::util::counter::Counter;
 
 /// Counters of a server. All but those that say "now" only grow.
 #[derive(Debug, Default)]
@@ -65,12 +65,12 @@ const NO_SLOT: u8 = u8::MAX;
 impl Default for PerCode {
     fn default() -> Self {
         let mut slots = Box::new([NO_SLOT; CODES]);
-        for (slot, code) in (0u8..).zip(crate::handlers::CODES) {
+        for (slot, code) in (0u8..).zip(crate::namesrv::handlers::CODES) {
             if let Some(place) = usize::try_from(*code).ok().and_then(|code| slots.get_mut(code)) {
                 *place = slot;
             }
         }
-        let known = crate::handlers::CODES.iter().map(|code| (*code, Counter::default())).collect();
+        let known = crate::namesrv::handlers::CODES.iter().map(|code| (*code, Counter::default())).collect();
         Self { known, slots, others: Counter::default() }
     }
 }

@@ -36,7 +36,7 @@ impl Default for Limits {
             in_flight_per_connection: 512,
             in_flight: 65_536,
             in_flight_bytes: 1 << 30,
-            frame_bytes: crate::wire::FRAME_MAX_BYTES,
+            frame_bytes: crate::remoting::wire::FRAME_MAX_BYTES,
             frame_time: Duration::from_secs(30),
             write_buffer_bytes: 1 << 20,
             write_stall: Duration::from_secs(10),

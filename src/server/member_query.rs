@@ -2,10 +2,10 @@
 //! error code as "I am alone", and a returning master then skips its catch-up from the slave. Only a failed connection
 //! makes it try again, at the next node. So a node that cannot answer closes the connection.
 
-use crate::handlers::member_query;
-use crate::protocol::{Reply, Request};
-use crate::wire::RemotingCommand;
-use crate::wire::codes::{request, result};
+use crate::namesrv::handlers::member_query;
+use crate::remoting::protocol::{Reply, Request};
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::{request, result};
 
 /// Whether a broker waits for the members of its group.
 pub(super) fn is_member_query(command: &RemotingCommand) -> bool {

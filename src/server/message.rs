@@ -1,8 +1,8 @@
 //! What other tasks send to a connection's task.
 
 use super::admission::RequestPermit;
-use crate::budget::Charge;
-use crate::protocol::Reply;
+use crate::remoting::protocol::Reply;
+use crate::util::budget::Charge;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;

@@ -31,9 +31,9 @@ pub use response_times::ResponseTimes;
 pub use shared::Listening;
 pub use socket::ClientStream;
 
-use crate::access::{AccessRules, KnownWriters};
 use crate::liveness::SessionId;
-use crate::service::{PortState, Service};
+use crate::namesrv::service::{PortState, Service};
+use crate::security::access::{AccessRules, KnownWriters};
 use admission::Admission;
 use message::CloseReason;
 use registry::Registry;

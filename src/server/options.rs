@@ -1,9 +1,9 @@
 //! Settings of the RocketMQ port.
 
 use super::limits::{DeadPeer, Limits};
-use crate::access::AccessRules;
-use crate::credentials::Current;
-use crate::wire::Serialization;
+use crate::remoting::wire::Serialization;
+use crate::security::access::AccessRules;
+use crate::security::credentials::Current;
 
 /// Settings of a server.
 #[derive(Debug, Clone, Default)]

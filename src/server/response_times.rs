@@ -1,8 +1,8 @@
 //! How long requests took, by request code and result. A look-up takes about a microsecond, so nothing here takes a lock or
 //! allocates, and the look-ups of one buffer share one reading of the clock.
 
-use crate::handlers::CODES;
-use crate::wire::codes::result;
+use crate::namesrv::handlers::CODES;
+use crate::remoting::wire::codes::result;
 use raft::Histogram;
 use tokio::time::Instant;
 

@@ -25,9 +25,6 @@
 #![forbid(unsafe_code)]
 
 pub mod backup;
-#[cfg(any(test, fuzzing, feature = "test-kit"))]
-#[doc(hidden)]
-pub mod checks;
 pub mod cluster_version;
 pub mod command;
 #[doc(hidden)]
@@ -51,6 +48,9 @@ pub mod runtime;
 pub mod settings;
 pub mod snapshots;
 pub mod split_mix;
+#[cfg(any(test, fuzzing, feature = "test-kit"))]
+#[doc(hidden)]
+pub mod testing;
 pub mod user;
 
 pub use cluster_version::ClusterVersion;
@@ -60,3 +60,9 @@ pub use outcome::Outcome;
 pub use position::{At, Position};
 pub use route_info::RouteInfo;
 pub use settings::Settings;
+
+/// The released name of [`testing`].
+#[cfg(any(test, fuzzing, feature = "test-kit"))]
+#[doc(hidden)]
+#[deprecated(note = "use `testing`")]
+pub use testing as checks;

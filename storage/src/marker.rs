@@ -12,10 +12,11 @@
 use crate::files::{Files, Lock, read_exact_at};
 use crate::log_place::{LogPlace, TruncatedTail};
 use crate::{ClusterVersion, LogId};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use twox_hash::XxHash3_64;
 
 /// File name of the marker.
@@ -225,7 +226,7 @@ impl MarkerFile {
     /// Returns a copy of the current marker.
     #[must_use]
     pub fn get(&self) -> Marker {
-        self.marker.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.marker.lock().clone()
     }
 
     /// Updates the marker durably. Blocks for two syncs, unless nothing changed.
@@ -234,13 +235,13 @@ impl MarkerFile {
     /// After `StorageFull`, the old marker is still in place. After any other error, either the old or the
     /// new marker may be on disk.
     pub fn update(&self, change: impl FnOnce(&mut Marker)) -> io::Result<()> {
-        let _replacing = self.replacing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _replacing = self.replacing.lock();
         let old = self.get();
         let mut new = old.clone();
         change(&mut new);
         if new != old {
             replace(&*self.files, &self.dir, &new)?;
-            *self.marker.lock().unwrap_or_else(PoisonError::into_inner) = new;
+            *self.marker.lock() = new;
         }
         Ok(())
     }

@@ -109,7 +109,10 @@ async fn a_damaged_newest_snapshot_can_be_moved_away() {
     let marker = || Marker::decode(&std::fs::read(stopped.data().join("marker")).unwrap()).unwrap();
     let before = marker();
     let why = stopped.refusal().await;
-    assert!(why.contains("do not meet") && why.contains("the newest snapshot stands at none"), "{why}");
+    assert!(
+        why.contains("entries are missing between") && why.contains("the newest snapshot is at none"),
+        "{why}"
+    );
     // The attempt is counted, as every start is.
     assert_eq!(marker(), Marker { starts: before.starts + 1, ..before });
 }
@@ -157,7 +160,7 @@ async fn without_a_received_snapshot_the_older_one_is_refused() {
     let snapshots = kept(&stopped);
     move_to(&snapshots[1], &moved);
     let why = stopped.refusal().await;
-    assert!(why.contains("do not meet") && why.contains("damaged-snapshot.md"), "{why}");
+    assert!(why.contains("entries are missing between") && why.contains("damaged-snapshot.md"), "{why}");
     // Put back, all is well.
     std::fs::rename(moved.path().join(snapshots[1].file_name().unwrap()), &snapshots[1]).unwrap();
     let back = stopped.start().await;

@@ -72,7 +72,7 @@ async fn refused_by_an_older_build(stopped: Stopped) -> Stopped {
     let stopped = stopped.knowing(FIRST);
     let why = stopped.refusal().await;
     let expected = format!(
-        "data directory {} is refused: its file marker says that the cluster has version {NEXT}, and this build knows 1; run a \
+        "data directory {} is refused: according to its marker file, the cluster has version {NEXT}, and this build knows 1; run a \
          build of raft-namesrv that knows version {NEXT}, or a later one",
         stopped.data().display()
     );

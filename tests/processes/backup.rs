@@ -149,7 +149,7 @@ fn what_is_refused_changes_nothing() {
     let cut = fs::read(FORMAT_1).unwrap()[..200].to_vec();
     fs::write(&file, &cut).unwrap();
     for (command, exit_code, text) in [
-        (&["backup", "show", &file][..], 1, "it ends too early"),
+        (&["backup", "show", &file][..], 1, "unexpected end of file"),
         (&["backup", "show", "Cargo.toml"], 1, "not a backup"),
         (&["backup", &file, "-n", "127.0.0.1:1"], 1, "refused"),
         (&["backup", &here], 2, "regular file"),

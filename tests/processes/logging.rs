@@ -194,7 +194,7 @@ fn names_of_brokers_and_topics_forge_no_line_and_drive_no_terminal() {
     client.done(&registration(&format!("b{HOSTILE}"), "0", "10.0.0.1:1", &[HOSTILE, "u"]));
     let put = [("namespace", HOSTILE), ("key", HOSTILE), ("value", HOSTILE)];
     client.done(&request(code::PUT_KV_CONFIG, &put));
-    for line in node.logged_until("topic new") {
+    for line in node.logged_until("topic created") {
         assert!(!line.contains(|c: char| c.is_control() || c == '\u{202e}'), "{line:?}");
         assert!(!line.starts_with("2026-01-01"), "a forged line: {line:?}");
     }

@@ -49,7 +49,7 @@ fn most_of_many_go_and_the_rest_is_kept_through_restarts_until_they_are_back() {
     drop(all);
     until_there_are(&nodes, KEPT);
     // The leader of then need not lead now.
-    until("it is logged", || nodes.iter().any(|node| node.has_logged("most brokers are gone at once")));
+    until("it is logged", || nodes.iter().any(|node| node.has_logged("most brokers disappeared at once")));
     // A single broker still goes.
     come_and_go(&nodes, KEPT);
     until("the leader shows it", || {

@@ -125,5 +125,5 @@ fn verify_tells_a_torn_tail_from_damage_names_each_damaged_part_and_changes_noth
     fs::remove_dir_all(&data).unwrap();
     stdout_of(&["restore", FORMAT_1, "--data", &data]);
     fs::remove_dir_all(Path::new(&data).join("snapshots")).unwrap();
-    assert!(failure_of(&["verify", &data]).1.contains("do not meet"));
+    assert!(failure_of(&["verify", &data]).1.contains("entries are missing between"));
 }

@@ -63,8 +63,8 @@ fn members_and_ports_that_cannot_work_are_refused_before_anything_is_made() {
     refused(&["--members", "1=[::]:9976"], 2, "no host");
     refused(&["--members", "1=a b:9976"], 2, "no spaces");
     refused(&["--members", "1=a:1,2=A:1"], 2, "same id or address");
-    refused(&["--listen", "127.0.0.1:9876", "--peer-listen", "127.0.0.1:10076"], 1, "are one port");
-    refused(&["--listen", "127.0.0.1:65500"], 1, "is no port");
+    refused(&["--listen", "127.0.0.1:9876", "--peer-listen", "127.0.0.1:10076"], 1, "are the same");
+    refused(&["--listen", "127.0.0.1:65500"], 1, "is out of range");
 }
 
 #[test]

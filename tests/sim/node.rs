@@ -109,6 +109,10 @@ impl SimNode {
         Some(self.running()?.node)
     }
 
+    pub(crate) fn alerts(&self) -> Vec<raft::Alert> {
+        self.running().map(|running| running.node.alerts()).unwrap_or_default()
+    }
+
     /// Returns the Raft status, measured with this host's clock.
     pub(crate) fn status(&self) -> Option<raft::Status> {
         let node = self.node()?;

@@ -81,7 +81,7 @@ fn only_few_files_touch_the_system() {
     let mut seen = std::collections::BTreeSet::new();
     for source in rust_sources() {
         // The `checks` modules are only built for tests and fuzzing.
-        let checks = source.path.contains("/checks");
+        let checks = source.path.contains("/fuzzing") || source.path.contains("/testing");
         if is_test_file(&source.path) || checks || !simulated.iter().any(|dir| source.path.starts_with(dir)) {
             continue;
         }

@@ -2,18 +2,17 @@
 
 use super::types::StoredMembership;
 use crate::api::{AppliedEntry, ReadError};
+use crate::limits::SUBSCRIBER_LAG_MAX;
 use arc_swap::ArcSwap;
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::command::Origin;
 use storage::outcome::Event;
 use storage::{LogId, RouteInfo};
 use tokio::sync::{broadcast, watch};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
-
-/// Entries that a subscriber may lag behind; one that lags further must look at the tables instead.
-const EVENTS_MAX: usize = 4096;
 
 /// A consistent state: tables and the membership at the same entry.
 #[derive(Clone, Default)]
@@ -49,7 +48,7 @@ impl Default for AppliedStatePublisher {
         Self {
             state: ArcSwap::from_pointee(AppliedState::default()),
             applied: watch::Sender::new(None),
-            events: broadcast::Sender::new(EVENTS_MAX),
+            events: broadcast::Sender::new(SUBSCRIBER_LAG_MAX),
             replaying: AtomicBool::new(true),
             commands_applied: AtomicBool::new(false),
             capture: Mutex::new(None),
@@ -171,6 +170,6 @@ impl AppliedStatePublisher {
     }
 
     fn capture(&self) -> MutexGuard<'_, Option<Capture>> {
-        self.capture.lock().unwrap_or_else(PoisonError::into_inner)
+        self.capture.lock()
     }
 }

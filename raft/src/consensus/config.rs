@@ -1,12 +1,11 @@
 //! openraft's configuration, from this node's options.
 
 use crate::api::{OpenError, Options};
+use crate::limits::APPEND_ENTRIES_MAX;
 use openraft::{Config, SnapshotPolicy};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Entries of one append; the bytes are limited where they are read.
-const APPEND_ENTRIES_MAX: u64 = 1024;
 /// Waits before asking an unreachable peer again.
 const BACKOFF: &str = "50ms 100ms 200ms ...500ms";
 /// openraft's limit for a snapshot. The limit that counts is the network's, on progress.

@@ -1,7 +1,8 @@
 //! The commands of the entries that this node has proposed, so that it applies them without decoding them again.
 
 use bytes::Bytes;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::{Arc, Weak};
 use storage::Command;
 
 /// The bytes of an entry, and what they decode to.
@@ -38,7 +39,7 @@ impl OwnEntries {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Weak<OwnEntry>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -5,8 +5,9 @@ use crate::api::{Member, MemberStatus, NodeId};
 use crate::consensus::raft::{Raft, answered};
 use crate::local::LocalNode;
 use crate::monitor::Monitor;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -31,7 +32,7 @@ impl MemberWatch {
 
     /// The alert about members that this node, the leader, has not reached for a while.
     pub(crate) fn alert(&self, members: &[MemberStatus]) -> Option<String> {
-        let unreached = self.unreached.lock().unwrap_or_else(PoisonError::into_inner);
+        let unreached = self.unreached.lock();
         alert(members, |id| unreached.lost_for(id, Instant::now()))
     }
 
@@ -43,7 +44,7 @@ impl MemberWatch {
                 () = self.local.lifecycle.stop.cancelled() => return,
                 () = sleep(LOOK_PAUSE) => {}
             }
-            let mut unreached = self.unreached.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut unreached = self.unreached.lock();
             // A leader whose disk hangs sends no heartbeats in the end, and cannot blame the others for it.
             if !self.monitor.leadership().leading || self.local.disk.is_hung() {
                 *unreached = Unreached::default();

@@ -3,8 +3,8 @@
 //! Some causes show only in a message, such as a failed handshake. Their alert expires unless it is raised again.
 
 use crate::api::{self, AlertKey};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use storage::limits::ALERT_BYTES_MAX;
 use tokio::time::Instant;
@@ -92,7 +92,7 @@ impl Alerts {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<AlertKey, Entry>> {
-        self.by_key.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_key.lock()
     }
 }
 

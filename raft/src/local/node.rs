@@ -3,9 +3,10 @@
 use super::{Alerts, DiskState, Lifecycle, MemberView, Start, Starts, VoteLatency};
 use crate::api::{AlertKey, Directory, Member, Metrics, NodeId, Options, check_peer_address};
 use crate::util::WarnLimits;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use storage::limits::ALERT_BYTES_MAX;
 use storage::log::Log;
 use storage::runtime::Runtime;
@@ -87,7 +88,7 @@ impl LocalNode {
 
     /// Other nodes whose tables differed from this node's.
     pub(crate) fn differing(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        self.differing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.differing.lock()
     }
 
     /// The term of this node's last vote. It has voted in no later one.

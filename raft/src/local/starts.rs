@@ -6,11 +6,12 @@
 //! must not vote again. See `docs/design/identity.md`.
 
 use crate::api::Directory;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering::{Equal, Less};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use storage::marker::{Outdated, OutdatedStart, SeenStart};
 use storage::{LogId, Vote};
 use tokio_util::sync::CancellationToken;
@@ -229,7 +230,7 @@ impl Starts {
 
     /// Saves which start of a member is known now, or that none is.
     pub(crate) fn save_seen(&self, node_id: u64, directory: &dyn Directory) -> io::Result<()> {
-        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        let _saving = self.saving.lock();
         let seen = self.lock().get(&node_id).map(|known| {
             let (directory_id, Start { number, process }) = (known.directory_id, known.start);
             SeenStart { node_id, directory_id, number, process }
@@ -272,7 +273,7 @@ impl Starts {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, MemberStart>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

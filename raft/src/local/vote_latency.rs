@@ -1,7 +1,7 @@
 //! How long a node's last vote took. A vote is synced before it counts, so an election is as slow as the voters' disks,
 //! whatever the election timeout is.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -33,6 +33,6 @@ impl VoteLatency {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<(Instant, Duration)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

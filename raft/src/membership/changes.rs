@@ -1,6 +1,6 @@
 //! Changes of the membership: learners join, voters are promoted, members are removed, addresses change.
 
-mod checks;
+mod preconditions;
 mod removal;
 
 use super::addresses::AddressProof;

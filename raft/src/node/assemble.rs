@@ -16,6 +16,7 @@ use crate::health::member_watch::MemberWatch;
 use crate::health::state_check::StateCheck;
 use crate::health::status::StatusReporter;
 use crate::health::truncated_tail;
+use crate::limits::QUEUED_COMMANDS_MAX;
 use crate::local::{LocalNode, Members};
 use crate::membership::addresses::AddressProof;
 use crate::membership::announcement::AddressAnnouncement;
@@ -33,7 +34,6 @@ use crate::peer::start_rules;
 use crate::proposals::batcher::Batcher;
 use crate::proposals::leader_client::LeaderClient;
 use crate::proposals::proposer::Proposer;
-use crate::proposals::queue::QUEUE_MAX;
 use crate::proposals::read_barrier::ReadBarrier;
 use crate::proposals::witness::Witness;
 use crate::rpc_handlers::PeerRpc;
@@ -97,7 +97,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         Witness { local: local.clone(), raft: raft.clone(), monitor: monitor.clone(), peers: peers.clone() };
     let read_barrier =
         Arc::new(ReadBarrier::new(local.clone(), raft.clone(), witness, monitor.clone(), leader.clone()));
-    let (queue, queued) = mpsc::channel(QUEUE_MAX);
+    let (queue, queued) = mpsc::channel(QUEUED_COMMANDS_MAX);
     let proposer = Arc::new(Proposer::new(
         local.clone(),
         applied.clone(),

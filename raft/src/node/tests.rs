@@ -27,10 +27,10 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::checks::memory_log::MemoryLog;
 use storage::log::Log;
 use storage::runtime::SystemRuntime;
 use storage::snapshots::{MemorySnapshots, SnapshotMeta, Snapshots};
+use storage::testing::memory_log::MemoryLog;
 use storage::{Change, ClusterVersion, Command, LogId, RouteInfo, Vote};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -285,7 +285,7 @@ fn a_snapshot_of_a_later_cluster_version_is_refused_at_its_first_chunk() {
     let mut receiving = Receiving::begin(meta.clone(), &own, ClusterVersion(8)).unwrap();
     let refused = receiving.chunks(0, std::slice::from_ref(&chunk)).unwrap_err().to_string();
     assert!(
-        refused.contains("the snapshot is of cluster version 9, and this build knows 8: run a build"),
+        refused.contains("the snapshot needs cluster version 9, and this build knows 8: run a build"),
         "{refused}"
     );
     assert!(own.latest().is_none());

@@ -6,7 +6,8 @@ use super::handshake::ChannelKind;
 use super::message::{Reply, Request};
 use super::node_info::NodeInfo;
 use crate::api::NodeId;
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -65,7 +66,7 @@ impl PeerChannel {
     }
 
     fn open(&self) -> Option<Arc<Connection>> {
-        let current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let current = self.current.lock();
         let (attempt, _) = current.as_ref()?;
         let connection = attempt.borrow().as_ref()?.as_ref().ok().map(Arc::clone);
         connection.filter(|c| c.is_open())
@@ -77,7 +78,7 @@ impl PeerChannel {
         if let Some(connection) = self.open().filter(|open| open.info.directory_id != directory_id) {
             connection.close();
         }
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.current.lock() = None;
     }
 
     /// Sends a request, and waits for the reply.
@@ -126,7 +127,7 @@ impl PeerChannel {
     /// The attempt that is under way or holds an open connection, or a new one. It runs in a task, so that the deadline
     /// of one caller does not end it.
     fn attempt(&self) -> watch::Receiver<Attempt> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         let mut not_before = Instant::now();
         if let Some((attempt, since)) = current.as_ref() {
             let usable = match &*attempt.borrow() {
@@ -145,7 +146,7 @@ impl PeerChannel {
         let (tx, rx) = watch::channel(None);
         *current = Some((rx.clone(), not_before.max(Instant::now())));
         let (target, kind, dialer) = (self.target, self.kind, Arc::clone(&self.dialer));
-        let directory = *self.directory.lock().unwrap_or_else(PoisonError::into_inner);
+        let directory = *self.directory.lock();
         let tasks = dialer.local().lifecycle.tasks.clone();
         tasks.spawn(async move {
             sleep_until(not_before).await;

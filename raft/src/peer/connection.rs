@@ -5,10 +5,12 @@ use super::message::{self, Reply, Request};
 use super::node_info::NodeInfo;
 use super::start_check::PeerProcess;
 use super::stream::BoxedStream;
+use crate::limits::OUTBOUND_FRAMES_MAX;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use storage::limits::PEER_FRAME_BYTES_MAX;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -17,8 +19,6 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Frames that wait to be written on one connection, at either end.
-pub(crate) const OUT_FRAMES_MAX: usize = 256;
 /// A write that makes no progress for so long ends the connection.
 const WRITE_STALL: Duration = Duration::from_secs(5);
 /// Small frames are written together up to this many bytes.
@@ -84,8 +84,8 @@ impl Shared {
         self.opened + Duration::from_millis(ms.load(Ordering::Relaxed))
     }
 
-    fn pending(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, oneshot::Sender<Vec<u8>>>> {
-        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending(&self) -> parking_lot::MutexGuard<'_, BTreeMap<u64, oneshot::Sender<Vec<u8>>>> {
+        self.pending.lock()
     }
 }
 
@@ -135,7 +135,7 @@ impl Connection {
         tasks: &TaskTracker,
     ) -> Self {
         let (reader, writer) = tokio::io::split(stream);
-        let (out, frames) = mpsc::channel(OUT_FRAMES_MAX);
+        let (out, frames) = mpsc::channel(OUTBOUND_FRAMES_MAX);
         let shared = Arc::new(Shared {
             pending: Mutex::default(),
             opened: Instant::now(),

@@ -16,8 +16,6 @@ const RESOLVE_MAX: Duration = Duration::from_secs(2);
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 /// To shake hands with what listens there.
 pub(super) const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
-/// Addresses of a name that are tried.
-pub(super) const ADDRESSES_MAX: usize = 16;
 
 /// Connects this node to single addresses.
 #[derive(Clone)]

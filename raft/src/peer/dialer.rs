@@ -2,15 +2,17 @@
 
 use super::authorize::{log_truncated_tail, refused_by_peer};
 use super::connection::Connection;
-use super::connector::{ADDRESSES_MAX, Connector, Shaken, Target, broken};
+use super::connector::{Connector, Shaken, Target, broken};
 use super::handshake::{ChannelKind, HandshakeError, Refusal};
 use super::node_info::NodeInfo;
 use super::start_check::exchange_with_server;
 use crate::api::{AlertKey, NodeId};
+use crate::limits::ADDRESSES_PER_NAME_MAX;
 use crate::local::LocalNode;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// Connects to other nodes.
 pub(crate) struct Dialer {
@@ -112,7 +114,7 @@ impl Dialer {
         let place = |address| Place { name: name.to_owned(), address };
         let mut places: Vec<Place> = resolved.into_iter().map(place).collect();
         places.sort_by_key(|place| worked.as_ref() != Some(place));
-        places.truncate(ADDRESSES_MAX);
+        places.truncate(ADDRESSES_PER_NAME_MAX);
         let mut failed = Vec::new();
         for place in places {
             match self.try_address(target, &place).await {
@@ -196,7 +198,7 @@ impl Dialer {
     }
 
     fn lock_worked(&self) -> MutexGuard<'_, BTreeMap<NodeId, Place>> {
-        self.worked.lock().unwrap_or_else(PoisonError::into_inner)
+        self.worked.lock()
     }
 }
 

@@ -6,8 +6,6 @@ use storage::limits::PEER_FRAME_BYTES_MAX;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-/// Largest frame of the handshake: an unauthenticated peer gets no more memory than this.
-pub(crate) const HANDSHAKE_BYTES_MAX: usize = 4 << 10;
 /// Bytes written or read at a time; between two pieces a connection shows that it moves.
 pub(crate) const PIECE_BYTES: usize = 64 << 10;
 /// Kind and request number, in front of a frame's body.

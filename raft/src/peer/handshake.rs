@@ -10,8 +10,9 @@
 //! The layout of the three messages never changes, so that nodes of different versions can refuse each other in words.
 //! What came later is said after them, when both ends state that they can: [`super::start_exchange`].
 
-use super::frame::{self, HANDSHAKE_BYTES_MAX};
+use super::frame;
 use super::node_info::NodeInfo;
+use crate::limits::HANDSHAKE_BYTES_MAX;
 use crate::local::StartRefusal;
 use hmac::{Hmac, KeyInit, Mac};
 use serde::{Deserialize, Serialize};
@@ -329,7 +330,7 @@ where
 }
 
 #[cfg(any(test, fuzzing))]
-pub(crate) mod checks;
+pub(crate) mod fuzzing;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

@@ -73,7 +73,7 @@ fn capabilities(known: ClusterVersion) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer::handshake::checks::info;
+    use crate::peer::handshake::fuzzing::info;
 
     #[test]
     fn a_node_that_announces_no_version_knows_the_first() {

@@ -8,10 +8,11 @@ use super::message::{Reply, Request};
 use super::node_info::NodeInfo;
 use super::pace::Pace;
 use crate::api::NodeId;
-use crate::util::Histogram;
 use crate::local::VoteLatency;
+use crate::util::Histogram;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use storage::ClusterVersion;
 
 /// One peer: its channels.
@@ -80,7 +81,7 @@ impl Peer {
     /// the handshake with a known member checks its directory and its process.
     fn set_directory(&self, directory_id: u128) {
         // Unlocked before the channels are: they take the two locks in the opposite order.
-        let before = self.directory.lock().unwrap_or_else(PoisonError::into_inner).replace(directory_id);
+        let before = self.directory.lock().replace(directory_id);
         if before != Some(directory_id) {
             self.channels.values().for_each(|channel| channel.reconnect(directory_id));
         }
@@ -107,7 +108,7 @@ impl Peers {
 
     /// A peer that must have this data directory.
     pub(crate) fn peer_with(&self, id: NodeId, directory_id: Option<u128>) -> Arc<Peer> {
-        let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.peers.lock();
         let peer = peers.entry(id).or_insert_with(|| Arc::new(self.new_peer(id)));
         if let Some(directory_id) = directory_id {
             peer.set_directory(directory_id);
@@ -151,15 +152,14 @@ impl Peers {
 
     /// Whether any connection to a node is open.
     pub(crate) fn is_reachable(&self, id: NodeId) -> bool {
-        let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let peers = self.peers.lock();
         peers.get(&id).is_some_and(|peer| peer.is_reachable())
     }
 
     /// Whether this node and the voters that are near it are a majority.
     pub(crate) fn is_majority_near(&self) -> bool {
         let local = self.dialer.local();
-        let (members, peers) =
-            (local.members.load(), self.peers.lock().unwrap_or_else(PoisonError::into_inner));
+        let (members, peers) = (local.members.load(), self.peers.lock());
         members
             .effective
             .is_majority(|id| id == local.id() || peers.get(&id).is_some_and(|peer| peer.pace.is_near()))
@@ -167,19 +167,19 @@ impl Peers {
 
     /// The newest cluster version that a node knows which answers this one's heartbeats.
     pub(crate) fn known_version(&self, id: NodeId) -> Option<ClusterVersion> {
-        let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let peers = self.peers.lock();
         peers.get(&id).and_then(|peer| peer.known_version())
     }
 
     /// The round trips of heartbeats, by peer.
     pub(crate) fn round_trips(&self) -> Vec<(NodeId, Arc<Histogram>)> {
-        let peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let peers = self.peers.lock();
         peers.values().map(|peer| (peer.id, Arc::clone(&peer.round_trips))).collect()
     }
 
     /// Forgets a node that is no member any more; its connections end.
     pub(crate) fn forget(&self, id: NodeId) {
-        let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.peers.lock();
         peers.remove(&id);
     }
 }

@@ -4,20 +4,14 @@
 
 use super::handshake::ChannelKind;
 use crate::api::NodeId;
+use crate::limits::{
+    CONNECTIONS_PER_CHANNEL_MAX, NON_MEMBER_CONNECTIONS_MAX, UNAUTHENTICATED_MAX,
+    UNAUTHENTICATED_PER_HOST_MAX,
+};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
-
-/// Connections without a proof yet, in all. Each takes a file and at most one frame of
-/// [`super::frame::HANDSHAKE_BYTES_MAX`].
-pub(crate) const UNPROVEN_MAX: usize = 24;
-/// The same from one address. A node that starts opens one for each channel at about the same moment.
-pub(crate) const UNPROVEN_PER_ADDRESS_MAX: usize = 16;
-/// Connections of nodes that know the secret and are no members.
-const NOT_MEMBERS_MAX: usize = 24;
-/// Connections of one node for one channel: the one that it uses, and one with which a leader looks at a node that it
-/// adds. With a third the node has given the oldest up.
-const PER_CHANNEL_MAX: usize = 2;
 
 /// The places of a peer port.
 #[derive(Debug, Default)]
@@ -60,8 +54,8 @@ impl Places {
         let host = from.rsplit_once(':').map_or(from, |(host, _)| host).to_owned();
         let by = By::Unproven { host };
         let mut state = self.state();
-        let took = state.make_room(UNPROVEN_PER_ADDRESS_MAX, |taken| taken.by == by)
-            || state.unproven().count() >= UNPROVEN_MAX && state.make_room_at_the_busiest_address();
+        let took = state.make_room(UNAUTHENTICATED_PER_HOST_MAX, |taken| taken.by == by)
+            || state.unproven().count() >= UNAUTHENTICATED_MAX && state.make_room_at_the_busiest_address();
         state.next += 1;
         let (number, lost) = (state.next, CancellationToken::new());
         state.taken.push_back(Taken { number, by, lost: lost.clone() });
@@ -69,7 +63,7 @@ impl Places {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -107,9 +101,11 @@ impl Place {
         let Some(at) = state.taken.iter().position(|taken| taken.number == self.number) else { return };
         let Some(mut taken) = state.taken.remove(at) else { return };
         taken.by = By::Node { id, channel, member };
-        state.make_room(PER_CHANNEL_MAX, |older| older.by == taken.by);
+        state.make_room(CONNECTIONS_PER_CHANNEL_MAX, |older| older.by == taken.by);
         if !member {
-            state.make_room(NOT_MEMBERS_MAX, |older| matches!(older.by, By::Node { member: false, .. }));
+            state.make_room(NON_MEMBER_CONNECTIONS_MAX, |older| {
+                matches!(older.by, By::Node { member: false, .. })
+            });
         }
         state.taken.push_back(taken);
     }

@@ -1,14 +1,17 @@
 //! The peer port: takes connections of other nodes, and answers their requests.
 
 use super::callers::{Caller, CallerConnection, shake_hands};
-use super::connection::{OUT_FRAMES_MAX, write_frames};
+use super::connection::write_frames;
 use super::connector::Connector;
 use super::frame::{self, Frame, Kind};
 use super::handshake::ChannelKind;
 use super::message::{self, Reply, Request};
-use super::places::{Place, Places, UNPROVEN_MAX, UNPROVEN_PER_ADDRESS_MAX};
+use super::places::{Place, Places};
 use super::stream::{BoxedStream, PeerNetwork};
 use crate::api::CONCURRENT_CHANNEL;
+use crate::limits::{
+    CONCURRENT_REQUESTS_MAX, OUTBOUND_FRAMES_MAX, UNAUTHENTICATED_MAX, UNAUTHENTICATED_PER_HOST_MAX,
+};
 use crate::local::LocalNode;
 use crate::util::{Cost, Priority, offload};
 use std::future::{Future, ready};
@@ -21,8 +24,6 @@ use tokio::io::{AsyncRead, BufReader};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, interval_at, sleep};
 
-/// Requests of one connection that are handled at once.
-const CONCURRENT_MAX: usize = 256;
 /// While a reply takes its time, the peer gets a sign of it at this interval.
 const WORKING_INTERVAL: Duration = Duration::from_secs(1);
 /// After a failed accept (no file descriptors left, say).
@@ -64,7 +65,7 @@ pub(crate) async fn run(local: Arc<LocalNode>, network: Arc<dyn PeerNetwork>, ha
         let (place, took_another) = places.take(&from);
         if took_another {
             let text = format!(
-                "{UNPROVEN_MAX} connections to the peer port, or {UNPROVEN_PER_ADDRESS_MAX} of one address, have not \
+                "{UNAUTHENTICATED_MAX} connections to the peer port, or {UNAUTHENTICATED_PER_HOST_MAX} of one address, have not \
                  finished their handshake: the oldest is closed for one from {from}. Let only nodes reach this port"
             );
             local.warn("unproven connections", text);
@@ -110,7 +111,7 @@ async fn answer_requests(
     handler: Box<dyn ConnectionHandler>,
 ) -> io::Result<()> {
     let (reader, writer) = tokio::io::split(stream);
-    let (out, frames) = mpsc::channel(OUT_FRAMES_MAX);
+    let (out, frames) = mpsc::channel(OUTBOUND_FRAMES_MAX);
     let reader = BufReader::new(reader);
     let written = write_frames(writer, frames, || ());
     let handler: Arc<dyn ConnectionHandler> = Arc::from(handler);
@@ -163,7 +164,7 @@ async fn concurrently<R: AsyncRead + Unpin>(
     handler: Arc<dyn ConnectionHandler>,
     out: mpsc::Sender<Frame>,
 ) -> io::Result<()> {
-    let running = Arc::new(Semaphore::new(CONCURRENT_MAX));
+    let running = Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX));
     loop {
         let Frame { number, body, .. } = next_frame(&mut reader).await?;
         let permit = Arc::clone(&running).acquire_owned().await.map_err(io::Error::other)?;
@@ -235,7 +236,7 @@ mod tests {
             let body = message::encode_request(request).unwrap();
             Frame { kind: Kind::Request, number, body }.write_to(&mut bytes).unwrap();
         }
-        let (out, mut frames) = mpsc::channel(OUT_FRAMES_MAX);
+        let (out, mut frames) = mpsc::channel(OUTBOUND_FRAMES_MAX);
         // Timers fire at whole milliseconds only: one that is due now waits until the next.
         tokio::time::advance(Duration::from_micros(300)).await;
         let (begun, mut came) = (Instant::now(), Vec::new());
@@ -262,7 +263,7 @@ mod tests {
         for (number, body) in [vec![storage::format::FORMAT, 200], known].into_iter().enumerate() {
             Frame { kind: Kind::Request, number: number as u64, body }.write_to(&mut bytes).unwrap();
         }
-        let (out, mut frames) = mpsc::channel(OUT_FRAMES_MAX);
+        let (out, mut frames) = mpsc::channel(OUTBOUND_FRAMES_MAX);
         let _ = in_order(&*bytes, Arc::new(Replies), out).await;
         let mut replies = Vec::new();
         while let Some(frame) = frames.recv().await {

@@ -4,7 +4,7 @@
 //! was known still answers, two run, and the new one is on a copy. A name may stand for several addresses, so all of them
 //! are asked; what does not answer proves nothing.
 
-use super::connector::{ADDRESSES_MAX, Connector, HANDSHAKE_MAX, Shaken, Target, broken};
+use super::connector::{Connector, HANDSHAKE_MAX, Shaken, Target, broken};
 use super::handshake::{ChannelKind, HandshakeError};
 use super::node_info::NodeInfo;
 use super::start_exchange::{Answer, Decision, Stated, receive, send};
@@ -13,6 +13,7 @@ use super::start_rules::{
 };
 use super::stream::BoxedStream;
 use crate::api::AlertKey;
+use crate::limits::ADDRESSES_PER_NAME_MAX;
 use crate::local::{LocalNode, StartRefusal, StatedStart};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
@@ -167,7 +168,7 @@ async fn others(connector: &Connector, stated: &StatedStart, place: Place<'_>) -
     let asked = names.iter().map(|name| async move {
         let resolved = timeout_at(by, connector.resolve(name)).await;
         let Ok(Ok(mut addresses)) = resolved else { return Vec::new() };
-        addresses.truncate(ADDRESSES_MAX);
+        addresses.truncate(ADDRESSES_PER_NAME_MAX);
         addresses.retain(|address| Some(address.as_str()) != here);
         let asked =
             addresses.iter().map(|address| timeout_at(by, process_at(connector, target, name, address)));

@@ -8,8 +8,9 @@
 //! ```
 //! Each message ends with a proof over the handshake and the message.
 
-use super::frame::{self, HANDSHAKE_BYTES_MAX};
+use super::frame;
 use super::handshake::{HandshakeError, Session};
+use crate::limits::HANDSHAKE_BYTES_MAX;
 use crate::local::{Start, StartRefusal};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -80,7 +81,7 @@ where
     decoded.map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e).into())
 }
 
-/// The bytes as each of the messages. See [`crate::checks`].
+/// The bytes as each of the messages. See [`crate::fuzzing`].
 #[cfg(any(test, fuzzing))]
 pub(crate) fn check(bytes: &[u8]) {
     fn one<M: Message + PartialEq>(bytes: &[u8]) {

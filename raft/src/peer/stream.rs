@@ -1,9 +1,10 @@
 //! Where connections come from: TCP in production, anything else in a simulation.
 
+use parking_lot::Mutex;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -63,7 +64,7 @@ impl TcpPeers {
     /// Closes the port, even while handles of the node are left.
     pub fn close(&self) {
         self.closed.cancel();
-        self.listener.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.listener.lock().take();
     }
 }
 
@@ -93,7 +94,7 @@ impl PeerNetwork for TcpPeers {
 
     fn accept(&self) -> NetworkFuture<'_, (BoxedStream, String)> {
         Box::pin(async move {
-            let listener = self.listener.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let listener = self.listener.lock().clone();
             let listener = listener.ok_or_else(|| io::Error::other("the peer port is closed"))?;
             let (stream, mut from) = tokio::select! {
                 biased;

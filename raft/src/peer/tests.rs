@@ -3,7 +3,7 @@
 use super::callers::shake_hands;
 use super::connector::Connector;
 use super::dialer::Dialer;
-use super::handshake::checks::{client, info, server};
+use super::handshake::fuzzing::{client, info, server};
 use super::handshake::{self, ChannelKind, Client, HandshakeError, PROTOCOL, Refusal, Server};
 use super::stream::{BoxedStream, NetworkFuture, PeerNetwork};
 use crate::api::{Directory, Member, Options, SnapshotPolicy, Timing};
@@ -11,8 +11,8 @@ use crate::local::LocalNode;
 use std::fmt::Debug;
 use std::io;
 use std::sync::{Arc, Mutex};
-use storage::checks::memory_log::MemoryLog;
 use storage::runtime::SystemRuntime;
+use storage::testing::memory_log::MemoryLog;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -46,8 +46,13 @@ fn node(id: u64) -> Arc<LocalNode> {
         state_bytes_max: Options::STATE_BYTES_MAX,
         known_version: storage::ClusterVersion::KNOWN,
     };
-    let place: (u128, Arc<dyn Directory>) = (info(id).directory_id, Arc::new(OfAMember));
-    Arc::new(LocalNode::new(options, place, Arc::new(MemoryLog::default()), Arc::new(SystemRuntime)))
+    Arc::new(LocalNode::new(
+        options,
+        info(id).directory_id,
+        Arc::new(OfAMember),
+        Arc::new(MemoryLog::default()),
+        Arc::new(SystemRuntime),
+    ))
 }
 
 /// The messages of what is logged.

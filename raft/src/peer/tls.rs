@@ -3,11 +3,12 @@
 //! After a proof the certificate says nothing. Instead each end proves, with the key of the handshake, a value that only the
 //! two ends of this TLS session know (RFC 9266). An attacker in the middle has two sessions, and can prove neither value.
 
-use super::frame::{self, HANDSHAKE_BYTES_MAX};
+use super::frame;
 use super::handshake::{HandshakeError, Session};
 use super::node_info::{ENCRYPTS, NodeInfo};
 use super::stream::BoxedStream;
 use crate::api::{NodeId, PeerCredentials, PeerTls};
+use crate::limits::HANDSHAKE_BYTES_MAX;
 use crate::local::LocalNode;
 use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, ServerName};

@@ -22,6 +22,7 @@ use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::own_entries::OwnEntries;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::{Batch, Types};
+use crate::limits::ENTRIES_IN_FLIGHT_MAX;
 use crate::local::LocalNode;
 use crate::monitor::Monitor;
 use crate::peer::peers::Peers;
@@ -34,8 +35,6 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, sleep};
 
-/// Entries that may be in flight at once.
-const IN_FLIGHT_MAX: usize = 2;
 /// Before the initial commands of a cluster are proposed again.
 const INITIAL_COMMANDS_PAUSE: Duration = Duration::from_millis(100);
 
@@ -67,7 +66,7 @@ impl Batcher {
         let in_flight = InFlight::default();
         Self {
             queue: Queue::new(queue, local.options.batch_commands_max),
-            permits: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
+            permits: Arc::new(Semaphore::new(ENTRIES_IN_FLIGHT_MAX)),
             drafter: Arc::new(Drafter::new(&local, applied.clone(), in_flight.clone())),
             in_flight,
             local,

@@ -9,9 +9,10 @@ use crate::util::{Cost, blocking};
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use storage::command::Name;
 use storage::removed::RemovedBrokers;
 use storage::{Change, Position};
@@ -27,7 +28,7 @@ pub(crate) struct InFlight {
 impl InFlight {
     /// Exclusive access.
     pub(crate) fn lock(&self) -> MutexGuard<'_, Changes> {
-        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.changes.lock()
     }
 
     /// Takes changes off, and gives each waiter its outcome.

@@ -4,10 +4,11 @@ use super::admission::Admission;
 use super::encoded::EncodedCommand;
 use super::leader_client::LeaderClient;
 use super::outcome::ProposalOutcome;
-use super::queue::{Drafted, QUEUE_MAX, QueuedCommand};
+use super::queue::{Drafted, QueuedCommand};
 use super::read_barrier::{ReadBarrier, not_confirmed};
 use crate::api::{ProposeError, Proposed};
 use crate::consensus::applied_state::AppliedStatePublisher;
+use crate::limits::QUEUED_COMMANDS_MAX;
 use crate::local::LocalNode;
 use crate::monitor::Monitor;
 use crate::peer::message::{Reply, Request};
@@ -212,7 +213,7 @@ impl Proposer {
 
     /// Commands that wait in the queue.
     pub(crate) fn queued(&self) -> usize {
-        QUEUE_MAX.saturating_sub(self.queue.capacity())
+        QUEUED_COMMANDS_MAX.saturating_sub(self.queue.capacity())
     }
 
     async fn wait_applied(

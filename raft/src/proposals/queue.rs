@@ -7,9 +7,6 @@ use storage::limits::{ALONE_BYTES, BATCH_BYTES_MAX};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-/// Commands that may wait in the queue; more wait in front of it, until their deadlines.
-pub(crate) const QUEUE_MAX: usize = 65_536;
-
 /// A command that waits to be proposed.
 pub(crate) struct QueuedCommand {
     /// The command.

@@ -1,8 +1,9 @@
 //! The handlers of the application's messages, by channel.
 
 use crate::api::PeerMessages;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// One handler for all channels, but for those that have their own.
 pub(crate) struct MessageHandlers {
@@ -16,11 +17,11 @@ impl MessageHandlers {
     }
 
     pub(crate) fn set(&self, channel: u8, handler: Arc<dyn PeerMessages>) {
-        self.by_channel.lock().unwrap_or_else(PoisonError::into_inner).insert(channel, handler);
+        self.by_channel.lock().insert(channel, handler);
     }
 
     pub(super) fn of(&self, channel: u8) -> Arc<dyn PeerMessages> {
-        let by_channel = self.by_channel.lock().unwrap_or_else(PoisonError::into_inner);
+        let by_channel = self.by_channel.lock();
         Arc::clone(by_channel.get(&channel).unwrap_or(&self.default))
     }
 }

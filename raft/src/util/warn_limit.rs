@@ -1,7 +1,7 @@
 //! Limits the warnings that a peer can cause at will: at most one line per 10 s and kind.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use storage::command::Name;
 use tokio::time::Instant;
@@ -32,7 +32,7 @@ impl WarnLimit {
 
     /// Whether a line may be written now: `Some(lines held back since the last one)`.
     pub fn allow(&self) -> Option<u64> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).allow(Instant::now())
+        self.0.lock().allow(Instant::now())
     }
 }
 
@@ -62,7 +62,7 @@ impl WarnLimits {
     /// As [`WarnLimit::allow`].
     pub fn allow(&self, name: &Name) -> Option<u64> {
         let now = Instant::now();
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.names.lock();
         if names.len() >= NAMES_MAX && !names.contains_key(name) {
             names.retain(|_, state| state.is_recent(now));
             if names.len() >= NAMES_MAX {
@@ -101,9 +101,9 @@ mod tests {
             (Some(0), None),
             "these share one"
         );
-        assert_eq!(limits.names.lock().unwrap().len(), NAMES_MAX);
+        assert_eq!(limits.names.lock().len(), NAMES_MAX);
         tokio::time::advance(INTERVAL).await;
         assert_eq!((limits.allow(&name(5_001)), limits.allow(&name(5_002))), (Some(0), Some(0)));
-        assert_eq!(limits.names.lock().unwrap().len(), 2, "old names are forgotten");
+        assert_eq!(limits.names.lock().len(), 2, "old names are forgotten");
     }
 }

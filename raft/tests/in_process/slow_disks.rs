@@ -5,8 +5,8 @@ use crate::common::{Cluster, eventually, in_secs, put, slow_clock_for_watchdog};
 use raft::{NodeId, Timing};
 use std::sync::Arc;
 use std::time::Duration;
-use storage::checks::memory_log::MemoryLog;
 use storage::log::Log;
+use storage::testing::memory_log::MemoryLog;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 

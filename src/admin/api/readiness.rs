@@ -1,7 +1,7 @@
 //! A node's readiness as the HTTP port reports it.
 
+use crate::namesrv::service::{NotReady, Ready};
 use crate::node::RunningNode;
-use crate::service::{NotReady, Ready};
 
 /// Whether a node is ready.
 #[derive(Debug, Clone, PartialEq, Eq)]

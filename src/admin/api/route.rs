@@ -1,6 +1,6 @@
 //! The route of a topic as a client gets it.
 
-use crate::protocol::{GetRoute, JsonStyle, body};
+use crate::remoting::protocol::{GetRoute, JsonStyle, body};
 use bytes::Bytes;
 use serde_json::Value;
 use storage::RouteInfo;

@@ -3,9 +3,9 @@
 use super::alerts::ClusterKey;
 use super::members::MemberView;
 use super::readiness::Readiness;
-use crate::access::AclMode;
 use crate::liveness::GuardStatus;
 use crate::node::{RunningNode, guard_alert};
+use crate::security::access::AclMode;
 use raft::{Alert, AlertKey, Phase, Status};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! Writes metrics of each kind.
 
-use crate::counter::Counter;
+use crate::util::counter::Counter;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;

@@ -1,8 +1,8 @@
 //! Metrics of TLS and access.
 
 use super::out::Out;
-use crate::access::Verdict;
 use crate::node::RunningNode;
+use crate::security::access::Verdict;
 use prometheus_client::registry::Unit;
 use std::fmt;
 

@@ -1,8 +1,8 @@
 //! The requests of a benchmark, encoded before it begins: the load must cost less than the nameserver.
 
 use crate::cli::identity;
-use crate::wire::codes::request;
-use crate::wire::{RemotingCommand, Serialization, encode_head};
+use crate::remoting::wire::codes::request;
+use crate::remoting::wire::{RemotingCommand, Serialization, encode_head};
 use bytes::{Bytes, BytesMut};
 
 /// Cluster of all brokers of a benchmark, and namespace of its KV entries.

@@ -3,7 +3,7 @@
 use super::report::Report;
 use crate::cli::Failure;
 use crate::cli::output::shell_word;
-use crate::data_directory::LockedDirectory;
+use crate::node::data_directory::LockedDirectory;
 use raft::{Member, NewCluster};
 use rustix::fs::Mode;
 use std::path::PathBuf;

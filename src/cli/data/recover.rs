@@ -7,7 +7,7 @@ use super::new_cluster::NewClusterArgs;
 use super::report::Report;
 use super::verify;
 use crate::cli::Failure;
-use crate::data_directory::LockedDirectory;
+use crate::node::data_directory::LockedDirectory;
 use raft::Member;
 
 /// Flags of `recover`.

@@ -3,8 +3,8 @@
 use super::backup;
 use super::new_cluster::NewClusterArgs;
 use crate::cli::Failure;
-use crate::config::parse_member;
-use crate::data_directory::LockedDirectory;
+use crate::node::config::parse_member;
+use crate::node::data_directory::LockedDirectory;
 use raft::Member;
 use std::path::PathBuf;
 

@@ -2,7 +2,7 @@
 
 use super::report::Report;
 use crate::cli::Failure;
-use crate::data_directory::{Inspection, LockedDirectory};
+use crate::node::data_directory::{Inspection, LockedDirectory};
 use serde_json::Value;
 use std::path::PathBuf;
 

@@ -3,11 +3,12 @@
 use super::Shared;
 use crate::cli::Failure;
 use crate::cli::client::Client;
-use crate::wire::RemotingCommand;
-use crate::wire::codes::request;
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::request;
+use parking_lot::Mutex;
 use serde_json::{Map, json};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -59,18 +60,18 @@ impl Broker {
     /// Closes its connections without unregistering, or comes back.
     pub(super) fn set_alive(&self, alive: bool) {
         if !alive {
-            *self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            *self.acknowledged.lock() = None;
         }
         self.state.send_modify(|state| state.alive = alive);
     }
 
     /// The newest change that a nameserver acknowledged, while the broker lives.
     pub(super) fn acknowledged(&self) -> Option<u64> {
-        *self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.acknowledged.lock()
     }
 
     fn acknowledge(&self, change: u64) {
-        let mut acknowledged = self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut acknowledged = self.acknowledged.lock();
         if self.state.borrow().alive {
             *acknowledged = Some(acknowledged.map_or(change, |known| known.max(change)));
         }

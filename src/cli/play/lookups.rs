@@ -2,7 +2,7 @@
 
 use super::Shared;
 use crate::cli::client::Client;
-use crate::wire::codes::{request, result};
+use crate::remoting::wire::codes::{request, result};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -81,7 +81,7 @@ async fn look_up(client: &mut Client, shared: &Shared) -> LookupResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::{self, Decoder, RemotingCommand, Serialization};
+    use crate::remoting::wire::{self, Decoder, RemotingCommand, Serialization};
     use bytes::BytesMut;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpListener, TcpStream};

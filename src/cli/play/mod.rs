@@ -9,7 +9,7 @@ mod lookups;
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
-use crate::wire::codes::{request, result};
+use crate::remoting::wire::codes::{request, result};
 use broker::{Broker, CLUSTER};
 use indicatif::ProgressBar;
 use serde::Serialize;

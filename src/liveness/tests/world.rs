@@ -1,12 +1,12 @@
 //! A minimal cluster for the rule tests: a tracker per node, one log, and messages delivered in steps of 50
 //! ms. It is synchronous and deterministic, with explicit time.
 
-use super::super::clock::LATENESS_MAX;
 use super::super::messages::{Message, Reply, decode, encode};
 use super::super::removals::ProposalEnd;
 use super::super::tracker::{LeaderTable, Tracker};
 use super::super::{ClosedBy, LivenessOptions, SessionId, Strength};
 use super::ms;
+use raft::util::RunningClock;
 use raft::{AppliedEntry, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +18,8 @@ use tokio::time::Instant;
 
 pub(super) const NODES: [NodeId; 3] = [1, 2, 3];
 pub(super) const STEP: Duration = ms(50);
-const _: () = assert!(STEP.as_millis() < LATENESS_MAX.as_millis(), "a step must not count as a pause");
+const _: () =
+    assert!(STEP.as_millis() < RunningClock::GAP_MAX.as_millis(), "a step must not count as a pause");
 
 pub(super) struct Node {
     pub(super) tracker: Tracker,

@@ -2,11 +2,11 @@
 
 use super::inbound::Inbound;
 use super::outbound::Outbound;
-use crate::budget::Budgets;
+use crate::remoting::wire::Decoder;
 use crate::server::counters::Counters;
 use crate::server::socket::{ClientStream, Polled, pending};
 use crate::server::tls_session::TlsSession;
-use crate::wire::Decoder;
+use crate::util::budget::Budgets;
 use std::future::Future;
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};

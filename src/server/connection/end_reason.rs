@@ -1,9 +1,9 @@
 //! Why a connection ended: counted, logged, and reported to liveness.
 
 use crate::liveness::ClosedBy;
+use crate::remoting::wire::WireError;
 use crate::server::message::CloseReason;
 use crate::server::shared::Shared;
-use crate::wire::WireError;
 use std::net::SocketAddr;
 
 /// Why a connection ended.

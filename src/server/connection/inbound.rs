@@ -1,7 +1,7 @@
 //! Bytes that a connection has received and not decoded.
 
 use super::pacing::Pacing;
-use crate::budget::{Budget, Budgets, Charge, FREE_BYTES, SMALL_BYTES};
+use crate::util::budget::{Budget, Budgets, Charge, FREE_BYTES, SMALL_BYTES};
 use bytes::BytesMut;
 use std::future::Future;
 use std::pin::Pin;
@@ -126,7 +126,7 @@ fn poll_charge(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::BudgetLimits;
+    use crate::util::budget::BudgetLimits;
     use std::task::Waker;
 
     /// Receives a frame of this size, with reads of 1 KiB; gives the capacity that the buffer had in between.

@@ -2,9 +2,9 @@
 
 use super::Connection;
 use super::end_reason::EndReason;
+use crate::remoting::wire::Transport;
 use crate::server::socket::ClientStream;
 use crate::server::tls_session::TlsSession;
-use crate::wire::Transport;
 use std::time::Duration;
 use tokio::time::Instant;
 

@@ -1,8 +1,8 @@
 //! Replies that the socket has not taken.
 
-use crate::budget::{Budgets, Charge, FREE_BYTES, has_own_charge};
-use crate::protocol::Reply;
-use crate::wire::Serialization;
+use crate::remoting::protocol::Reply;
+use crate::remoting::wire::Serialization;
+use crate::util::budget::{Budgets, Charge, FREE_BYTES, has_own_charge};
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -146,7 +146,7 @@ impl Outbound {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::{BudgetLimits, SMALL_BYTES};
+    use crate::util::budget::{BudgetLimits, SMALL_BYTES};
     use proptest::prelude::*;
 
     fn outbound() -> (Outbound, Arc<Budgets>) {

@@ -1,7 +1,7 @@
 //! Large frames are read a few at a time. When hundreds of brokers register at once, their bodies wait in their sockets,
 //! and not in the memory of a node that can parse only a few at one time.
 
-use crate::budget::{Budget, Charge, hold};
+use crate::util::budget::{Budget, Charge, hold};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -66,7 +66,7 @@ impl Pacing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::{BudgetLimits, Budgets};
+    use crate::util::budget::{BudgetLimits, Budgets};
     use std::future::poll_fn;
     use tokio::time::sleep;
 

@@ -1,18 +1,18 @@
 //! The requests of a connection: decodes them, answers look-ups at once, and hands the rest to the worker.
 
 use super::Connection;
-use crate::access::{AclMode, AuditedRequest, Checked, Denial, Verdict, writes};
-use crate::handlers::is_from_broker;
-use crate::protocol::{Reply, asks_only_for_addresses};
+use crate::namesrv::handlers::is_from_broker;
+use crate::namesrv::service::{Progress, Session, Source};
+use crate::remoting::protocol::{Reply, asks_only_for_addresses};
+use crate::remoting::wire::codes::{request, result};
+use crate::remoting::wire::{RemotingCommand, WireError};
+use crate::security::access::{AclMode, AuditedRequest, Checked, Denial, Verdict, writes};
 use crate::server::audited_change::AuditedChange;
 use crate::server::member_query;
 use crate::server::message::{CloseReason, ToConnection};
 use crate::server::response_times::ResponseRun;
 use crate::server::socket::ClientStream;
 use crate::server::worker::{self, RequestContext, Task};
-use crate::service::{Progress, Session, Source};
-use crate::wire::codes::{request, result};
-use crate::wire::{RemotingCommand, WireError};
 use std::sync::Arc;
 use storage::RouteInfo;
 use storage::command::Name;

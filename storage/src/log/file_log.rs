@@ -9,11 +9,12 @@ use super::writer::{Operation, Writer, Written};
 use super::{Done, Entry, Log, LogState};
 use crate::open_error::OpenError;
 use crate::{LogId, Vote};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::fmt;
 use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -183,7 +184,7 @@ impl Log for FileLog {
         self.submit(Operation::Close, Box::new(|_| ()), |_, _, _| Ok(()));
         self.step();
         let on_writer = self.shared.lock().writer_thread == Some(std::thread::current().id());
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.thread.lock().take();
         if let Some(thread) = thread.filter(|_| !on_writer) {
             // A panic of the thread is already recorded in `failed`.
             let _ = thread.join();
@@ -205,13 +206,13 @@ impl fmt::Debug for FileLog {
 
 impl FileLogInner {
     fn lock(&self) -> MutexGuard<'_, SharedLogState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Runs the writer until the queue is empty, including any requests that callbacks submit along the way.
     fn step(&self) -> usize {
         let mut count = 0;
-        while let Ok(mut writer) = self.writer.try_lock() {
+        while let Some(mut writer) = self.writer.try_lock() {
             let batch = self.lock().take();
             if batch.is_empty() {
                 self.write_commit(&mut writer, &batch);
@@ -314,11 +315,11 @@ fn spawn(shared: &Arc<FileLogInner>) -> io::Result<JoinHandle<()>> {
         let guard = ThreadGuard(&shared);
         shared.lock().writer_thread = Some(std::thread::current().id());
         loop {
-            let state = shared.lock();
+            let mut state = shared.lock();
             let idle = |state: &mut SharedLogState| {
                 state.queue.is_empty() && !state.closing && !state.has_new_commit
             };
-            let state = shared.work_available.wait_while(state, idle).unwrap_or_else(PoisonError::into_inner);
+            shared.work_available.wait_while(&mut state, idle);
             let ended = state.closing && state.queue.is_empty();
             drop(state);
             if ended {

@@ -16,9 +16,9 @@
 //! - `recovery`, `repair`: read back what survived and verify that nothing durable is missing.
 //! - `read_only`: recovery without repair.
 
-#[cfg(any(test, fuzzing))]
-pub(crate) mod checks;
 mod file_log;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod log_index;
 mod read_only;
 mod record;

@@ -24,14 +24,14 @@
 
 mod audit;
 mod body_digests;
-#[cfg(any(test, fuzzing))]
-pub(crate) mod checks;
 mod chunks;
 mod cluster_version;
 mod conflicts;
 mod difference;
 mod effort;
 mod eviction_guard;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod growth;
 mod hash;
 mod invariants;

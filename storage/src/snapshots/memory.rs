@@ -5,9 +5,10 @@ use super::{
 };
 use crate::LogId;
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// An in-memory snapshot store. Clones share their snapshots, so a clone can model a restart.
 #[derive(Debug, Clone, Default)]
@@ -31,7 +32,7 @@ impl MemorySnapshots {
     }
 
     fn kept(&self) -> MutexGuard<'_, SnapshotsByLogId> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock()
     }
 }
 

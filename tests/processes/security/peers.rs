@@ -38,7 +38,7 @@ fn an_open_peer_port_and_weak_secrets_are_refused() {
     std::fs::set_permissions(&readable, PermissionsExt::from_mode(0o644)).unwrap();
     for (flags, said) in [
         (open, "insecurePeers=true"),
-        ("--peer-secret sesame-15-bytes", "less than 16 bytes"),
+        ("--peer-secret sesame-15-bytes", "shorter than 16 bytes"),
         (&format!("-DpeerSecretFile={readable}"), "mode 0644"),
         (&format!("{open} -DpeerSecretFile={}", files.write("empty", " \n")), "has 0 secrets"),
         ("-DpeerSecretFile=/missing", "cannot read /missing"),
@@ -48,7 +48,7 @@ fn an_open_peer_port_and_weak_secrets_are_refused() {
         assert!(refusal.contains(said) && !refusal.contains("sesame"), "{flags}: {refusal}");
     }
     assert!(
-        files.node(&format!("{open} -DinsecurePeers=true")).begun.concat().contains("can pass for a node")
+        files.node(&format!("{open} -DinsecurePeers=true")).begun.concat().contains("can impersonate a node")
     );
     let mut program = crate::process::program();
     program.env("RAFT_NAMESRV_PEER_SECRET", OLD);

@@ -78,7 +78,7 @@ fn files_of_openssl_work_and_each_mistake_is_named() {
         (&*with("pbes2.key", ""), "no keyPassword"),
         (&with("pbes2.key", "sesame"), "keyPassword is wrong"),
         (&with("pbes1.key", "server"), "-provider legacy -provider default"),
-        (&format!("{} -Dtls.server.certPath={other}", with("pkcs1.key", "")), "does not belong"),
+        (&format!("{} -Dtls.server.certPath={other}", with("pkcs1.key", "")), "does not match"),
         (&server_flags("/missing"), "cannot read /missing"),
         ("-Dtls.test.mode.enable=false", "needs tls.server.certPath"),
         ("-Dtls.server.need.client.auth=required", "is not none, optional or require"),
@@ -104,7 +104,7 @@ fn a_certificate_is_replaced_under_an_open_connection_and_a_wrong_one_is_not_tak
     assert!(is_served(&mut lasting));
 
     files.write("certificate", &new.issue_until("127.0.0.1", 2100));
-    node.logged_until("does not belong");
+    node.logged_until("does not match");
     alerted(&node, &["credentials-rocketmq-1"]);
     assert!(shows(&old) && !shows(&new));
     // As Kubernetes does it.

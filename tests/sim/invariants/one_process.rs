@@ -2,7 +2,7 @@
 //! directory does.
 
 use crate::node::{NODES, SimNode};
-use raft::NodeId;
+use raft::{Alert, AlertKey, NodeId};
 use std::time::Duration;
 
 /// Refusals raise alerts that last ten seconds, so checks at this interval miss few of them.
@@ -10,8 +10,13 @@ pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Refusal alerts have cleared after this time.
 pub(crate) const ALERT_DURATION: Duration = Duration::from_secs(11);
 
-/// Fragments of the alerts that either side of a refusal raises.
-const REFUSALS: [&str; 3] = ["gets no Raft traffic", "no part in Raft", "refuses this process"];
+/// Whether either side of a refusal raised this alert.
+fn is_refusal(alert: &Alert) -> bool {
+    matches!(
+        AlertKey::decode(&alert.key),
+        AlertKey::Fenced | AlertKey::RefusedBy(_) | AlertKey::IncarnationOf(_)
+    )
+}
 
 /// `older_copy` is the node that runs on an older copy, if any. Its peers are expected to raise alerts about
 /// it.
@@ -20,9 +25,9 @@ pub(crate) fn check(nodes: &[SimNode], older_copy: Option<NodeId>, alerts_count:
         if let Some(why) = node.fenced_reason() {
             return Err(format!("the data directory of node {id} was fenced: {why:?}"));
         }
-        let alerts = node.status().map(|status| status.alerts).unwrap_or_default();
-        if alerts_count && REFUSALS.iter().any(|refusal| alerts.contains(refusal)) {
-            return Err(format!("node {id} raised an alert: {alerts}"));
+        let alerts = node.alerts();
+        if alerts_count && let Some(alert) = alerts.into_iter().find(is_refusal) {
+            return Err(format!("node {id} raised an alert: {}", alert.text));
         }
     }
     Ok(())

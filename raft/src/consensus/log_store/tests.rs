@@ -4,12 +4,12 @@ use super::*;
 use crate::consensus::state_machine::StateMachine;
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{EntryPayload, StorageError};
-use storage::checks::memory_log::MemoryLog;
 use storage::directory::Directory;
 use storage::files::SystemFiles;
 use storage::log::LogOptions;
 use storage::runtime::SystemRuntime;
 use storage::snapshots::{MemorySnapshots, SledSnapshots, Snapshots};
+use storage::testing::memory_log::MemoryLog;
 use tempfile::TempDir;
 
 /// The suite begins some logs at index 1, which no cluster does: reads do not reach before the first entry.

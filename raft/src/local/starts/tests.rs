@@ -148,12 +148,12 @@ impl Directory for Kept {
 
     fn save_seen_start(&self, seen: SeenStart) -> io::Result<()> {
         self.forget_seen_start(seen.node_id)?;
-        self.0.lock().unwrap().push(seen);
+        self.0.lock().push(seen);
         Ok(())
     }
 
     fn forget_seen_start(&self, node_id: u64) -> io::Result<()> {
-        self.0.lock().unwrap().retain(|seen| seen.node_id != node_id);
+        self.0.lock().retain(|seen| seen.node_id != node_id);
         Ok(())
     }
 }
@@ -166,9 +166,9 @@ fn the_newest_start_is_saved_last_and_one_that_was_forgotten_is_not_known_after_
     // Whichever of the two is saved first.
     for _ in 0..2 {
         starts.save_seen(2, &kept).unwrap();
-        assert_eq!(*kept.0.lock().unwrap(), [seen(6, 60)]);
+        assert_eq!(*kept.0.lock(), [seen(6, 60)]);
     }
-    let restarted = with_seen(kept.0.lock().unwrap().clone());
+    let restarted = with_seen(kept.0.lock().clone());
     assert!(restarted.known(&of(6, 60)).is_some());
     assert_eq!(accept(&restarted, &of(6, 61)).unwrap_err(), StartRefusal::OlderStart { stated: 6, seen: 6 });
     let wiped = StatedStart { directory_id: 21, ..of(1, 52) };
@@ -176,5 +176,5 @@ fn the_newest_start_is_saved_last_and_one_that_was_forgotten_is_not_known_after_
     // It was a copy.
     starts.forget(2, [61, 60]);
     starts.save_seen(2, &kept).unwrap();
-    accept(&with_seen(kept.0.lock().unwrap().clone()), &of(5, 50)).unwrap();
+    accept(&with_seen(kept.0.lock().clone()), &of(5, 50)).unwrap();
 }

@@ -1,4 +1,4 @@
-use super::checks::{client, hello, info, server};
+use super::fuzzing::{client, hello, info, server};
 use super::*;
 
 #[tokio::test]

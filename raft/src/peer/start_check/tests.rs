@@ -10,9 +10,9 @@ use crate::peer::stream::{NetworkFuture, PeerNetwork};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
-use storage::checks::memory_log::MemoryLog;
 use storage::marker::{Outdated, OutdatedStart, SeenStart};
 use storage::runtime::SystemRuntime;
+use storage::testing::memory_log::MemoryLog;
 
 const SECRET: &[u8] = b"secret";
 
@@ -112,8 +112,13 @@ fn process(id: u64, directory: &Arc<Kept>, hosts: &Arc<Hosts>) -> Connector {
         batch_commands_max: Options::BATCH_COMMANDS_MAX,
         state_bytes_max: Options::STATE_BYTES_MAX,
     };
-    let place: (u128, Arc<dyn Directory>) = (u128::from(id) * 10, Arc::clone(directory) as _);
-    let local = LocalNode::new(options, place, Arc::new(MemoryLog::default()), Arc::new(SystemRuntime));
+    let local = LocalNode::new(
+        options,
+        u128::from(id) * 10,
+        Arc::clone(directory) as _,
+        Arc::new(MemoryLog::default()),
+        Arc::new(SystemRuntime),
+    );
     let contact = |id: u64| (id, Contact { address: format!("n{id}"), directory_id: u128::from(id) * 10 });
     let nodes = BTreeMap::from([contact(1), contact(2)]);
     local

@@ -5,7 +5,7 @@ use crate::cli::Failure;
 use crate::cli::chaos::history::{Note, Record, Slot};
 use crate::cli::chaos::recorder::{Recorder, lock};
 use crate::cli::dev::fitting_connection_limit;
-use crate::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
+use crate::node::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -11,7 +11,7 @@ pub(super) use network::{Link, Links};
 use super::history::Slot;
 use crate::admin::api::{MemberChangeRequest, MemberView};
 use crate::cli::http;
-use crate::config::HTTP_PORT_DISTANCE;
+use crate::node::config::HTTP_PORT_DISTANCE;
 use hyper::Method;
 use rustix::process::Signal;
 use std::time::Duration;

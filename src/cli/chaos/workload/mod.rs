@@ -8,8 +8,8 @@ pub(super) use session::BROKER_TIMEOUT;
 
 use super::history::{Record, Request, Route};
 use super::recorder::Recorder;
-use crate::wire::RemotingCommand;
-use crate::wire::codes::request;
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::request;
 use brokers::Brokers;
 use futures_util::future::join_all;
 use kv::Keys;

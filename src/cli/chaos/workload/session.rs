@@ -3,8 +3,8 @@
 use crate::cli::chaos::history::{Broker, Group, Op, Outcome, Record, Request, Route, Slot};
 use crate::cli::chaos::recorder::{Recorder, lock};
 use crate::cli::client::Client;
-use crate::wire::RemotingCommand;
-use crate::wire::codes::{request, result};
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::{request, result};
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap};

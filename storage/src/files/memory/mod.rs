@@ -10,11 +10,12 @@ use super::{File, Files, Lock};
 use crate::split_mix::SplitMix;
 use disk::{Disk, NameChange, is_root};
 use inode::{DataChange, Inode};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// An in-memory file system. Clones share the same state.
 #[derive(Clone, Default)]
@@ -301,5 +302,5 @@ impl MemoryFile {
 }
 
 fn lock(disk: &Mutex<Disk>) -> MutexGuard<'_, Disk> {
-    disk.lock().unwrap_or_else(PoisonError::into_inner)
+    disk.lock()
 }

@@ -13,10 +13,10 @@
 //! sled does its own file I/O, so this store does not use the `Files` trait. Simulations use
 //! [`MemorySnapshots`](super::MemorySnapshots) instead.
 
-#[cfg(any(test, fuzzing))]
-pub(crate) mod checks;
 mod database;
 mod directories;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod guard;
 mod record;
 mod seal;
@@ -30,12 +30,13 @@ use super::{
 };
 use crate::LogId;
 use database::{io_error, retry_locked};
+use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{FlockOperation, flock};
 use sealed_snapshot::SealedSnapshot;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// Stores a node's two newest snapshots in a directory that is locked to one process.
 #[derive(Debug, Clone)]
@@ -153,7 +154,7 @@ impl Snapshots for SledSnapshots {
 
 impl StoreInner {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Registers a newly committed snapshot, if any, and deletes all but the newest two. A snapshot that

@@ -6,9 +6,9 @@ use super::record::{POINTER_KEY, Pointer, chunk_key, decode_checked, decode_chun
 use super::seal::Seal;
 use crate::snapshots::{SnapshotError, SnapshotReader};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use twox_hash::XxHash3_128;
 
 /// A sealed snapshot. Its database is open only while it is being read.
@@ -42,7 +42,7 @@ impl SealedSnapshot {
 
     /// Deletes the snapshot, which must have no readers left.
     pub(super) fn remove(&self) -> Result<(), SnapshotError> {
-        *self.reader.lock().unwrap_or_else(PoisonError::into_inner) = Reader::Closed;
+        *self.reader.lock() = Reader::Closed;
         directories::remove(&self.directory)
     }
 }
@@ -50,7 +50,7 @@ impl SealedSnapshot {
 impl SnapshotReader for SealedSnapshot {
     /// Reading past the last chunk closes the database.
     fn chunk(&self, number: u32) -> io::Result<Option<Bytes>> {
-        let mut reader = self.reader.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reader = self.reader.lock();
         if number >= self.pointer.chunks {
             *reader = Reader::Closed;
             return Ok(None);

@@ -1,0 +1,128 @@
+//! How large the reply to a read may be, before it is made.
+
+use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
+use crate::remoting::protocol::{GetRoute, Request};
+use storage::RouteInfo;
+use storage::limits::json_bytes_max;
+use storage::route_info::BrokerKey;
+
+/// What an id takes beside an address, or the names of fields beside a broker name.
+const FIELDS_BYTES: usize = 128;
+/// What a pair of queue ids takes in a static topic's mapping.
+const QUEUE_ID_BYTES: usize = 28;
+
+/// Whether a read goes over the whole table: on a large table it would delay the look-ups of its thread.
+#[must_use]
+pub fn reads_whole_table(request: &Request<'_>) -> bool {
+    matches!(
+        request,
+        Request::ListTopics(_)
+            | Request::ListClusterTopics(_)
+            | Request::ListSystemTopics
+            | Request::GetClusterInfo
+            | Request::ListKv(_)
+    )
+}
+
+/// The most that the body of the reply to such a read takes, bytes. Goes over the whole table too.
+#[must_use]
+pub fn reply_bytes_max(request: &Request<'_>, table: &RouteInfo) -> usize {
+    match request {
+        Request::ListTopics(_) | Request::ListClusterTopics(_) => {
+            FIELDS_BYTES + table.topics().map(|(topic, _)| json_bytes_max(topic)).sum::<usize>()
+        }
+        Request::ListSystemTopics | Request::GetClusterInfo => brokers_bytes_max(table),
+        Request::ListKv(Some(namespace)) => FIELDS_BYTES + table.kv_namespace_bytes(namespace),
+        Request::GetRoute(ask) => route_bytes(ask, table, json_bytes_max),
+        _ => 0,
+    }
+}
+
+/// The size of a route, bytes, if each text in it takes `text_bytes`.
+pub(crate) fn route_bytes(ask: &GetRoute<'_>, table: &RouteInfo, text_bytes: fn(&str) -> usize) -> usize {
+    let Some((name, topic)) = ask.topic.and_then(|name| Some((name, table.topic(name)?))) else { return 0 };
+    let mut bytes = FIELDS_BYTES + table.kv(ORDER_TOPIC_NAMESPACE, name).map_or(0, |conf| text_bytes(conf));
+    for (broker, _) in topic.queues.iter() {
+        bytes += 2 * (FIELDS_BYTES + text_bytes(broker));
+        let Some(group) = table.group(broker) else { continue };
+        bytes += text_bytes(&group.cluster) + group.zone.as_deref().map_or(0, text_bytes);
+        for (_, address) in group.brokers.iter() {
+            let key = BrokerKey { cluster: group.cluster.clone(), address: address.clone() };
+            let servers = table.filter_servers(&key).into_iter().flat_map(|servers| servers.iter());
+            bytes += FIELDS_BYTES
+                + 2 * text_bytes(address)
+                + servers.map(|server| text_bytes(server)).sum::<usize>();
+        }
+    }
+    for (broker, info) in table.static_topic(name).into_iter().flatten() {
+        let texts = [Some(broker), info.broker.as_ref(), info.scope.as_ref(), info.topic.as_ref()];
+        bytes += 2 * FIELDS_BYTES + texts.into_iter().flatten().map(|text| text_bytes(text)).sum::<usize>();
+        bytes += QUEUE_ID_BYTES * info.current_ids.as_ref().map_or(0, |ids| ids.len());
+    }
+    bytes
+}
+
+/// All clusters and broker names, and the addresses of the brokers.
+fn brokers_bytes_max(table: &RouteInfo) -> usize {
+    let clusters = table.clusters().map(|(cluster, brokers)| {
+        json_bytes_max(cluster) + brokers.iter().map(|broker| json_bytes_max(broker)).sum::<usize>()
+    });
+    let groups = table.groups().map(|(broker, group)| {
+        let addresses = group.brokers.iter().map(|(_, address)| FIELDS_BYTES + json_bytes_max(address));
+        let zone = group.zone.as_ref().map_or(0, |zone| json_bytes_max(zone));
+        let names = 2 * json_bytes_max(broker) + json_bytes_max(&group.cluster) + zone;
+        FIELDS_BYTES + names + addresses.sum::<usize>()
+    });
+    FIELDS_BYTES + clusters.sum::<usize>() + groups.sum::<usize>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::namesrv::handlers::{broker, kv, topic};
+    use crate::remoting::protocol::{TopicFilter, body};
+    use storage::command::{Change, Origin, PutKv, Registration, TopicConfig};
+    use storage::{Command, LogId};
+
+    #[test]
+    fn no_reply_is_larger_than_was_expected() {
+        let mut table = RouteInfo::default();
+        let mut index = 0;
+        let mut apply = |change| {
+            index += 1;
+            table.apply_entry(LogId { term: 1, index }, &[Command { origin: Origin::default(), change }]);
+        };
+        for name in ["b", "\u{1}\u{2}\"quoted/", "\u{1F980}"] {
+            let mut master =
+                Registration::of_master("c\u{7f}".into(), name.into(), format!("{name}:1").into());
+            let queues = storage::command::QueueConfig { read: 1, write: 1, perm: 6, sys_flag: 0 };
+            master.topics =
+                ["", "0"].map(|n| TopicConfig { topic: format!("{n}{name}").into(), queues }).into();
+            master.zone = Some(name.into());
+            master.filter_servers = Some(vec![name.into(); 100]);
+            apply(Change::RegisterBroker(Box::new(master)));
+            apply(Change::PutKv(PutKv { namespace: "n".into(), key: name.into(), value: Some(name.into()) }));
+        }
+        let clusters = broker::cluster_info(&table);
+        for (request, reply) in [
+            (Request::ListTopics(TopicFilter::All), topic::list(TopicFilter::All, &table)),
+            (Request::ListClusterTopics(Some("c\u{7f}")), topic::list_of_cluster(Some("c\u{7f}"), &table)),
+            (Request::ListSystemTopics, topic::list_system(&table)),
+            (Request::GetClusterInfo, clusters),
+            (Request::ListKv(Some("n")), kv::list(Some("n"), &table)),
+        ] {
+            assert!(reads_whole_table(&request) && reply.body.len() > body::topic_list([], None).len());
+            let max = reply_bytes_max(&request, &table);
+            assert!(reply.body.len() <= max, "{request:?}: {} of {max}", reply.body.len());
+        }
+        for (topic, _) in table.topics() {
+            let ask = GetRoute {
+                topic: Some(topic),
+                style: crate::remoting::protocol::JsonStyle::Standard,
+                zone: None,
+            };
+            let bytes = body::route(&table, &ask).unwrap().len();
+            assert!(bytes <= reply_bytes_max(&Request::GetRoute(ask), &table), "{topic}");
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Reads: from the tables of this node, at once or after a read barrier.
+
+use super::adoption::Adoption;
+use super::progress::Progress;
+use super::readiness::ReadGate;
+use super::repairs::Repairs;
+use super::revision::{revision_of, with_revision};
+use super::session::Session;
+use crate::liveness::Liveness;
+use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};
+use crate::namesrv::route_cache::RouteCache;
+use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request};
+use crate::remoting::wire::RemotingCommand;
+use crate::util::budget::{self, Budgets, has_own_charge};
+use raft::Node;
+use raft::util::{Cost, Priority, offload};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use storage::RouteInfo;
+use storage::route_info::BrokerKey;
+use tokio::time::{Instant, timeout_at};
+
+/// Carries reads out.
+pub(super) struct Reader {
+    pub(super) node: Node,
+    pub(super) liveness: Liveness,
+    pub(super) settings: NodeSettings,
+    pub(super) gate: Arc<ReadGate>,
+    pub(super) adoption: Adoption,
+    pub(super) routes: RouteCache,
+    pub(super) budgets: Arc<Budgets>,
+    pub(super) started: Instant,
+    pub(super) repairs: Arc<Repairs>,
+    /// A large reply was made. Until then, lookups are spared the estimate of their size.
+    pub(super) has_large_replies: AtomicBool,
+}
+
+/// A read that cannot be answered at once.
+pub(super) struct DelayedRead {
+    pub(super) session: Arc<Session>,
+    pub(super) command: RemotingCommand,
+    pub(super) mode: ReadMode,
+    pub(super) options: ReadOptions,
+    pub(super) deadline: Instant,
+    /// It goes over a large table.
+    pub(super) large: bool,
+}
+
+impl Reader {
+    /// Whether the request goes over a large table, or may have a large reply.
+    pub(super) fn is_large(&self, request: &Request<'_>, table: &RouteInfo) -> bool {
+        let has_large_replies = self.has_large_replies.load(Ordering::Relaxed);
+        match request {
+            Request::GetRoute(ask) => {
+                has_large_replies && Cost::copy(handlers::route_bytes(ask, table, str::len)).is_high()
+            }
+            _ => {
+                handlers::reads_whole_table(request)
+                    && (has_large_replies || Cost::rows(table.topics().len()).is_high())
+            }
+        }
+    }
+
+    /// Answers from these tables at once.
+    ///
+    /// # Errors
+    /// The answer would be a miss, but entries up to the returned index are committed, and may contain what is missing.
+    pub(super) fn read_now(
+        &self,
+        request: &Request<'_>,
+        options: ReadOptions,
+        table: &RouteInfo,
+    ) -> Result<Reply, u64> {
+        let reply = self.answer(request, options, table, false);
+        if handlers::denies(request, &reply, table) && self.node.is_current() {
+            let committed = self.node.known_commit();
+            if committed > revision_of(table) {
+                return Err(committed);
+            }
+        }
+        Ok(charged(reply, &self.budgets))
+    }
+
+    /// Answers from these tables. `is_newest`: they have what was acknowledged before the request came.
+    fn answer(
+        &self,
+        request: &Request<'_>,
+        options: ReadOptions,
+        table: &RouteInfo,
+        is_newest: bool,
+    ) -> Reply {
+        if !self.gate.may_read() || self.adoption.refuses(request) {
+            return replies::unavailable(request, replies::not_ready());
+        }
+        let waits_for_service = table.settings().need_wait_for_service;
+        let context = ReadContext {
+            table,
+            routes: &self.routes,
+            node: &self.settings,
+            uptime: if waits_for_service { self.started.elapsed() } else { Duration::MAX },
+            broker_not_registered: self.needs_registration(request, table),
+        };
+        let reply = handlers::read(request, context);
+        if Cost::copy(reply.body.len()).is_high() {
+            self.has_large_replies.store(true, Ordering::Relaxed);
+        }
+        // Clients forget the route of a topic that does not exist; what this node lacks may well exist.
+        let may_lack = handlers::denies(request, &reply, table) && !is_newest && !self.node.is_current();
+        let reply = if may_lack { replies::not_in_this_table() } else { reply };
+        with_revision(reply, options, table.revision().map(|id| id.index))
+    }
+
+    /// Whether the broker that asks for its version must register even if the version matches. With
+    /// `forceRegister=false` it registers only when it is told to.
+    fn needs_registration(&self, request: &Request<'_>, table: &RouteInfo) -> bool {
+        let Request::QueryDataVersion(ask) = request else { return false };
+        let broker = BrokerKey { cluster: ask.cluster.into(), address: ask.address.into() };
+        self.liveness.needs_registration(&broker) || self.repairs.is_pending(table, &broker)
+    }
+
+    /// Waits until this node may answer in the requested mode, and answers.
+    pub(super) async fn read_later(self: Arc<Self>, read: DelayedRead) -> Progress {
+        let waited = match read.mode {
+            ReadMode::Local => Ok(()),
+            ReadMode::MinRevision(revision) => self.node.wait_applied(revision, read.deadline).await,
+            ReadMode::Linearizable => self.node.read_barrier(read.deadline).await.map(|_| ()),
+        };
+        if let Err(error) = waited {
+            return Progress::Done(replies::of_read_error(&error));
+        }
+        // A small read is not worth a thread, and a simulation has only one.
+        if read.large {
+            return Progress::Done(self.read_large(read).await);
+        }
+        let request = Request::parse(&read.command);
+        Progress::Done(request.map_or_else(
+            |refused| refused,
+            |request| {
+                charged(
+                    self.answer(&request, read.options, &self.node.table(), read.is_newest()),
+                    &self.budgets,
+                )
+            },
+        ))
+    }
+
+    /// Answers with a large reply: once the one before it was sent over the connection, and charged before it is made.
+    async fn read_large(self: Arc<Self>, read: DelayedRead) -> Reply {
+        let turn = timeout_at(read.deadline, Arc::clone(&read.session.large_reply).acquire_owned()).await;
+        let Ok(Ok(turn)) = turn else {
+            self.budgets.replies.refuse();
+            return Reply::busy();
+        };
+        let (deadline, read) = (read.deadline, Arc::new(read));
+        let (of, reader) = (Arc::clone(&read), Arc::clone(&self));
+        let bytes_max = off_thread(move || {
+            let request = Request::parse(&of.command);
+            request.map(|request| handlers::reply_bytes_max(&request, &reader.node.table()))
+        });
+        let bytes_max = match bytes_max.await {
+            Ok(Ok(bytes_max)) => bytes_max,
+            Ok(Err(refused)) | Err(refused) => return refused,
+        };
+        let Some(mut charge) = self.budgets.replies.charge_by(deadline, bytes_max).await else {
+            return Reply::busy();
+        };
+        let answer = off_thread(move || {
+            let answer = |request| self.answer(&request, read.options, &self.node.table(), read.is_newest());
+            Request::parse(&read.command).map_or_else(|refused| refused, answer)
+        });
+        let mut reply = answer.await.unwrap_or_else(|given_up| given_up);
+        if has_own_charge(&reply.body) {
+            charge.shrink_to(reply.body.len());
+            reply.body = budget::hold(reply.body, (charge, turn));
+        }
+        reply
+    }
+}
+
+impl DelayedRead {
+    /// Whether the tables that it reads have what was acknowledged before it came.
+    fn is_newest(&self) -> bool {
+        self.mode == ReadMode::Linearizable
+    }
+}
+
+/// Charges the body of a reply if it is large.
+pub(super) fn charged(mut reply: Reply, budgets: &Budgets) -> Reply {
+    if has_own_charge(&reply.body) {
+        let Some(charge) = budgets.replies.charge_or_refuse(reply.body.len()) else { return Reply::busy() };
+        reply.body = budget::hold(reply.body, charge);
+    }
+    reply
+}
+
+async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Reply> {
+    offload(Cost::HIGH, Priority::Normal, work).await.map_err(|_| Reply::error("the read was aborted"))
+}

@@ -1,0 +1,335 @@
+//! One registration, from its arrival to its reply.
+
+mod reply;
+
+use super::parsed::ParsedRegistration;
+use super::received::ReceivedRegistration;
+use super::registrar::Registrar;
+use crate::liveness::{RegistrationStatus, Strength};
+use crate::namesrv::handlers::replies;
+use crate::namesrv::service::late::{is_late_registration, is_superseded};
+use crate::namesrv::service::progress::Progress;
+use crate::namesrv::service::proposer::refuse_late;
+use crate::namesrv::service::repairs;
+use crate::namesrv::service::revision::revision_of;
+use crate::namesrv::service::sender::Sender;
+use crate::remoting::protocol::registration::RegistrationHeader;
+use crate::remoting::protocol::{ReadOptions, Reply};
+use bytes::Bytes;
+use std::sync::Arc;
+use storage::command::{Basis, Change, DataVersion, Registration};
+use storage::route_info::RegistrationCheck;
+use storage::{ClusterVersion, Outcome, Position, RouteInfo};
+use tokio::time::Instant;
+
+/// A registration as it arrives.
+pub(in crate::namesrv::service) struct Arrival {
+    pub(in crate::namesrv::service) sender: Sender,
+    pub(in crate::namesrv::service) header: RegistrationHeader,
+    pub(in crate::namesrv::service) body: Bytes,
+    pub(in crate::namesrv::service) options: ReadOptions,
+    pub(in crate::namesrv::service) deadline: Instant,
+}
+
+/// Begins a registration.
+pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) -> Progress {
+    let Arrival { sender, header, body, options, deadline } = arrival;
+    let pending = PendingRegistration {
+        registrar: Arc::clone(registrar),
+        unregister_count: sender.session.unregister_count(),
+        sender,
+        received: ReceivedRegistration::new(header, body),
+        options,
+        deadline,
+        is_superseded: false,
+    };
+    // A large body may wait, and get SYSTEM_BUSY in the end. Most brokers send no other heartbeat, and must not expire since
+    // this node is overloaded.
+    if pending.received.is_large()
+        && registrar.table().live(pending.received.key()).is_some()
+        && let Err(busy) = pending.heartbeat(Strength::Weak)
+    {
+        return pending.refuse(busy);
+    }
+    Progress::Ordered(Box::pin(pending.check_digest()))
+}
+
+/// A registration without a reply yet.
+struct PendingRegistration {
+    registrar: Arc<Registrar>,
+    sender: Sender,
+    received: ReceivedRegistration,
+    options: ReadOptions,
+    deadline: Instant,
+    /// UNREGISTER requests that had come over the connection before it.
+    unregister_count: u64,
+    /// It is late, but the table has all that it says.
+    is_superseded: bool,
+}
+
+/// How the comparison of a registration with the table ends.
+enum Verdict {
+    /// It changes nothing at this group version, if the leader confirms that.
+    Unchanged(Position),
+    /// The leader has shown that the table matches it at this revision.
+    Accepted(u64),
+    /// The table refuses it.
+    Refused(Outcome),
+}
+
+impl PendingRegistration {
+    /// Finds out whether this node or the leader knows that the body digest changes nothing.
+    async fn check_digest(self) -> Progress {
+        if let Err(reply) = self.received.check_key() {
+            return self.refuse(reply);
+        }
+        if !self.needs_repair() {
+            if let Some(version) = self.received.known_at(&self.registrar) {
+                self.registrar.counters.known_digest.add_one();
+                return self.unchanged(version);
+            }
+            if let Some(version) = self.received.ask_leader(&self.registrar, self.deadline).await {
+                self.registrar.counters.known_by_leader.add_one();
+                return self.unchanged(version);
+            }
+        }
+        if let Err(reply) = self.received.check_crc() {
+            return self.refuse(reply);
+        }
+        let _in_progress = self.received.begin(&self.registrar);
+        self.parse_and_apply().await
+    }
+
+    /// Whether the table may lack a change of this broker. Then a body that is known to change nothing may bring it.
+    fn needs_repair(&self) -> bool {
+        self.registrar.repairs.is_pending(&self.registrar.table(), self.received.key())
+    }
+
+    /// Parses the registration, and brings the table in line with it.
+    async fn parse_and_apply(mut self) -> Progress {
+        if let Err(reply) = self.received.charge(&self.registrar, self.deadline).await {
+            return self.refuse(reply);
+        }
+        let parsed = if self.needs_repair() {
+            self.received.parse_whole(&self.registrar).await
+        } else if let Some(version) = self.received.known_at(&self.registrar) {
+            // Another node registered it while it waited for the budget.
+            self.received.give_back();
+            self.registrar.counters.known_digest.add_one();
+            return self.unchanged(version);
+        } else {
+            self.received.parse(&self.registrar).await
+        };
+        let mut parsed = match parsed {
+            Ok(parsed) => Arc::new(parsed),
+            Err(reply) => return self.refuse(reply),
+        };
+        self.received.give_back_skipped(&parsed);
+        match self.compare_and_propose(&mut parsed).await {
+            Ok(Verdict::Unchanged(version)) => {
+                self.received.give_back();
+                self.registrar.counters.unchanged.add_one();
+                self.unchanged(version)
+            }
+            Ok(Verdict::Accepted(revision)) => {
+                // The proposal opened its session, so this cannot fail.
+                let _ = self.heartbeat(Strength::Strong);
+                self.accept(revision)
+            }
+            Ok(Verdict::Refused(outcome)) => self.refused_by_table(&outcome, &parsed),
+            Err(reply) => self.finish(reply),
+        }
+    }
+
+    /// Proposes the difference to the table, again after each conflict, until the deadline.
+    async fn compare_and_propose(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
+        // The group version that the leader is known to have had since this registration arrived.
+        let mut at_leader = None;
+        loop {
+            let comparison = self.received.compare(&self.registrar, parsed, self.deadline).await?;
+            let version = comparison.version;
+            if let Some(invalidation) = self.repair(parsed, version) {
+                if matches!(
+                    self.propose(Change::RegisterBroker(invalidation)).await?,
+                    (Outcome::Done { .. }, _)
+                ) {
+                    self.registrar.repairs.forget(self.received.key());
+                }
+                continue;
+            }
+            let difference = match comparison.check {
+                // Another copy of it was faster.
+                RegistrationCheck::Unchanged if at_leader == Some(version) => {
+                    self.registrar.counters.unchanged.add_one();
+                    return Ok(Verdict::Accepted(version.index));
+                }
+                RegistrationCheck::Unchanged => return Ok(Verdict::Unchanged(version)),
+                RegistrationCheck::Refused(outcome) if at_leader.is_some() => {
+                    return Ok(Verdict::Refused(outcome));
+                }
+                RegistrationCheck::Refused(_) => {
+                    self.catch_up().await?;
+                    at_leader = Some(self.registrar.table().group_version(self.received.broker()));
+                    continue;
+                }
+                RegistrationCheck::Differs(difference) => difference,
+            };
+            // After the comparison: whatever is applied from here on makes the difference a conflict.
+            let table = self.registrar.table();
+            if is_late_registration(&self.sender, &table, &difference) {
+                return self.drop_late(&table, &difference).map(|()| Verdict::Unchanged(version));
+            }
+            drop(table);
+            match self.propose_difference(difference).await? {
+                (Outcome::Conflict { group_version }, _) => {
+                    self.registrar.counters.conflicts.add_one();
+                    at_leader = Some(group_version);
+                }
+                (Outcome::Done { changed }, position) => {
+                    if changed {
+                        self.received.remember(&self.registrar, position, parsed).await;
+                    }
+                    return Ok(Verdict::Accepted(position.index));
+                }
+                (outcome, _) => return Ok(Verdict::Refused(outcome)),
+            }
+        }
+    }
+
+    /// If this registration shows that an earlier change was lost: a command that only invalidates the table's
+    /// DataVersion. The registration then differs from it, and all its topics are compared.
+    fn repair(&self, parsed: &ParsedRegistration, group_version: Position) -> Option<Box<Registration>> {
+        let (table, key, sent) = (self.registrar.table(), self.received.key(), parsed.registration());
+        let live = table.live(key)?;
+        let is_needed = parsed.is_whole()
+            && (&live.broker, live.id, live.data_version) == (&sent.broker, sent.id, sent.data_version)
+            && self.registrar.repairs.is_pending(&table, key)
+            && !is_late_registration(&self.sender, &table, sent)
+            && self.registrar.repairs.is_needed_by(key, sent);
+        let timestamp = sent.data_version.timestamp.wrapping_sub(1);
+        is_needed.then(|| {
+            Box::new(Registration {
+                data_version: DataVersion { timestamp, ..sent.data_version },
+                topics: Vec::new(),
+                static_infos: Vec::new(),
+                basis: Basis::Difference { group_version, topic_count: 0, absent: Vec::new() },
+                ..sent.clone()
+            })
+        })
+    }
+
+    /// Succeeds if the table has all that a late registration says.
+    fn drop_late(&mut self, table: &RouteInfo, difference: &Registration) -> Result<(), Reply> {
+        let key = self.received.key();
+        if is_superseded(table, key, difference) {
+            self.is_superseded = true;
+            return Ok(());
+        }
+        self.registrar.repairs.remember(table, key, repairs::suspects(table, difference));
+        self.registrar.counters.refused.add_one();
+        Err(replies::of_propose_error(&refuse_late(&self.sender)))
+    }
+
+    async fn propose_difference(&self, difference: Box<Registration>) -> Result<(Outcome, Position), Reply> {
+        let (table, key) = (self.registrar.table(), self.received.key());
+        if table.settings().delete_topic_with_broker_registration {
+            self.registrar.flapping.check(key, &difference);
+        }
+        self.registrar.counters.differences.add_one();
+        let suspects = repairs::suspects(&table, &difference);
+        let change = if table.cluster_version() >= ClusterVersion::FOURTH {
+            Change::RegisterBrokerWithDigest(difference, self.received.digest())
+        } else {
+            Change::RegisterBroker(difference)
+        };
+        drop(table);
+        let proposed = self.propose(change).await;
+        match proposed {
+            Ok((Outcome::Done { changed: true }, _)) => self.audit_change(),
+            Ok(_) => {}
+            Err(_) => self.registrar.repairs.remember(&self.registrar.table(), key, suspects),
+        }
+        proposed
+    }
+
+    /// Returns once this node has applied the outcome, and so has the group version of a conflict.
+    async fn propose(&self, change: Change) -> Result<(Outcome, Position), Reply> {
+        // The broker is alive, whatever becomes of the proposal.
+        self.heartbeat(Strength::Weak)?;
+        let proposed = self.registrar.proposer.propose(&self.sender, change, self.deadline).await;
+        proposed.map(|done| (done.outcome, done.position)).map_err(|error| {
+            self.registrar.counters.no_leader.add_one();
+            replies::of_failed_write(&error, &self.registrar.node)
+        })
+    }
+
+    /// It changes nothing: it is a heartbeat, if the leader confirms that the broker is registered.
+    fn unchanged(self, version: Position) -> Progress {
+        if let Err(busy) = self.heartbeat(Strength::Strong) {
+            return self.refuse(busy);
+        }
+        Progress::Concurrent(Box::pin(self.confirm(version)))
+    }
+
+    async fn confirm(self, version: Position) -> Progress {
+        let status = tokio::select! {
+            biased;
+            status = self.registrar.liveness.confirm(self.received.key(), self.deadline) => status,
+            () = self.registrar.node.leaderless() => RegistrationStatus::NotNow,
+        };
+        let caught_up = match status {
+            RegistrationStatus::Registered { applied, .. } => self.wait_applied(applied).await,
+            RegistrationStatus::NotRegistered => self.catch_up().await,
+            RegistrationStatus::NotNow => {
+                self.registrar.counters.no_leader.add_one();
+                Err(Reply::error("no leader confirmed the registration in time"))
+            }
+        };
+        if let Err(reply) = caught_up {
+            return self.finish(reply);
+        }
+        // The registration may undo a change that was applied meanwhile: the deletion of a topic, for example.
+        let table = self.registrar.table();
+        let is_confirmed = matches!(status, RegistrationStatus::Registered { .. })
+            && table.live(self.received.key()).is_some()
+            && table.group_version(self.received.broker()) == version;
+        if is_confirmed {
+            return self.accept(revision_of(&table));
+        }
+        Progress::Ordered(Box::pin(self.start_over()))
+    }
+
+    /// The table changed while the leader was asked.
+    async fn start_over(mut self) -> Progress {
+        // An UNREGISTER that followed it may be applied by now. A proposal would bring back a broker that has stopped.
+        if self.sender.session.unregister_count() != self.unregister_count {
+            return self.finish(Reply::error("the broker unregistered while its registration was under way"));
+        }
+        self.is_superseded = false;
+        self.parse_and_apply().await
+    }
+
+    /// Waits until the table has all acknowledged writes.
+    async fn catch_up(&self) -> Result<(), Reply> {
+        self.registrar
+            .node
+            .read_barrier(self.deadline)
+            .await
+            .map(drop)
+            .map_err(|error| self.read_failed(&error))
+    }
+
+    async fn wait_applied(&self, index: u64) -> Result<(), Reply> {
+        self.registrar.node.wait_applied(index, self.deadline).await.map_err(|error| self.read_failed(&error))
+    }
+
+    fn read_failed(&self, error: &raft::ReadError) -> Reply {
+        self.registrar.counters.no_leader.add_one();
+        replies::of_read_error(error)
+    }
+
+    fn heartbeat(&self, strength: Strength) -> Result<(), Reply> {
+        let noted = self.registrar.liveness.heartbeat(self.sender.session.id, self.received.key(), strength);
+        noted.map_err(|_| Reply::busy())
+    }
+}

@@ -1,0 +1,120 @@
+//! The connection that a request came over, as far as the service needs it.
+
+use crate::limits::BROKERS_PER_CONNECTION_MAX;
+use crate::liveness::SessionId;
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use storage::command::Name;
+use storage::route_info::BrokerKey;
+use tokio::sync::Semaphore;
+
+/// A connection.
+#[derive(Debug)]
+pub(crate) struct Session {
+    pub(crate) id: SessionId,
+    /// Address of the peer.
+    pub(crate) peer: Name,
+    unregister_count: AtomicU64,
+    write_count: AtomicU64,
+    /// One permit: a large reply is made when the one before it was sent.
+    pub(super) large_reply: Arc<Semaphore>,
+    /// The revision when its last write was answered, or else when it opened.
+    answered_at: AtomicU64,
+    closed_by_peer: AtomicBool,
+    has_heartbeats: AtomicBool,
+    claims: Mutex<BTreeMap<BrokerKey, Claim>>,
+}
+
+/// The last registration of a broker that was accepted on a connection.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Claim {
+    /// See [`Session::count_write`].
+    pub(super) number: u64,
+    pub(super) id: i64,
+    pub(super) state_version: i64,
+    /// A revision at which the table matched it.
+    pub(super) revision: u64,
+}
+
+impl Session {
+    /// `opened_at`: the revision when the connection was accepted.
+    pub(crate) fn new(id: SessionId, peer: SocketAddr, opened_at: u64) -> Self {
+        Self {
+            id,
+            peer: peer.to_string().into(),
+            unregister_count: AtomicU64::new(0),
+            write_count: AtomicU64::new(0),
+            large_reply: Arc::new(Semaphore::new(1)),
+            answered_at: AtomicU64::new(opened_at),
+            closed_by_peer: AtomicBool::new(false),
+            has_heartbeats: AtomicBool::new(false),
+            claims: Mutex::default(),
+        }
+    }
+
+    /// UNREGISTER requests that have come over the connection: a registration that came before one must not undo it.
+    pub(super) fn unregister_count(&self) -> u64 {
+        self.unregister_count.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn count_unregister(&self) {
+        self.unregister_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Numbers a write. Writes can complete in another order.
+    pub(super) fn count_write(&self) -> u64 {
+        self.write_count.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// The revision when its last write was answered, or else when it opened.
+    pub(super) fn answered_at(&self) -> u64 {
+        self.answered_at.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn record_answer(&self, revision: u64) {
+        self.answered_at.fetch_max(revision, Ordering::Relaxed);
+    }
+
+    /// Whether it has carried a heartbeat, and so belongs to a running broker rather than a tool.
+    pub(super) fn has_heartbeats(&self) -> bool {
+        self.has_heartbeats.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn record_heartbeat(&self) {
+        self.has_heartbeats.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_closed_by_peer(&self) -> bool {
+        self.closed_by_peer.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn record_close_by_peer(&self) {
+        self.closed_by_peer.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn claim(&self, broker: &BrokerKey) -> Option<Claim> {
+        self.claims().get(broker).copied()
+    }
+
+    pub(super) fn record_claim(&self, broker: &BrokerKey, claim: Claim) {
+        let mut claims = self.claims();
+        if let Some(last) = claims.get_mut(broker) {
+            if last.number < claim.number {
+                *last = claim;
+            }
+        } else if claims.len() < BROKERS_PER_CONNECTION_MAX {
+            claims.insert(broker.clone(), claim);
+        }
+    }
+
+    pub(super) fn forget_claim(&self, broker: &BrokerKey) {
+        self.claims().remove(broker);
+    }
+
+    fn claims(&self) -> MutexGuard<'_, BTreeMap<BrokerKey, Claim>> {
+        self.claims.lock()
+    }
+}

@@ -1,0 +1,74 @@
+//! A client of the nodes' HTTP port: one request, one connection.
+
+use super::{Error, Identity};
+use crate::limits::HTTP_RESPONSE_BYTES_MAX;
+use crate::remoting::error_code::{ErrorCode, HTTP_HEADER};
+use crate::security::access::needs_token;
+use crate::security::credentials::tls;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::{Bytes, Incoming};
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use raft::BoxedStream;
+use tokio_util::task::AbortOnDropHandle;
+
+/// Status code and body of an answer.
+pub(crate) struct Answer {
+    /// HTTP status.
+    pub(crate) status: StatusCode,
+    pub(crate) error_code: Option<ErrorCode>,
+    /// Body as text.
+    pub(crate) body: String,
+}
+
+impl Answer {
+    /// Describes a status other than 200.
+    pub(crate) fn describe(&self, address: &str) -> String {
+        let why = Some(self.body.trim()).filter(|body| !body.is_empty());
+        let why = why.or(self.status.canonical_reason()).unwrap_or_default();
+        format!("{address} answered {}: {why}", self.status.as_u16())
+    }
+}
+
+/// Connects to `host:port`.
+pub(crate) async fn connect(address: &str, identity: &Identity) -> Result<BoxedStream, Error> {
+    Ok(tls::connect(address, identity.http_tls.clone()).await?)
+}
+
+/// The head of the answer. Its body can be read while the handle of the connection lives.
+pub(crate) async fn request(
+    stream: BoxedStream,
+    identity: &Identity,
+    address: &str,
+    method: Method,
+    path: &str,
+    body: String,
+) -> Result<(Response<Incoming>, AbortOnDropHandle<hyper::Result<()>>), Error> {
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    let mut request = Request::builder();
+    // Not with every request: some go to addresses that are only guessed.
+    if let Some(token) = identity.token.as_ref().filter(|_| needs_token(&method, path)) {
+        request = request.header("authorization", [b"Bearer ", token.expose()].concat());
+    }
+    let request = request
+        .method(method)
+        .uri(path)
+        .header("host", address)
+        .header("content-type", "application/json")
+        .body(Full::new(Bytes::from(body)))?;
+    let connection = AbortOnDropHandle::new(tokio::spawn(connection));
+    let response = sender.send_request(request).await.map_err(|error| -> Error {
+        let is_silent = error.is_incomplete_message() || error.is_canceled() || error.is_parse();
+        if is_silent { "no HTTP response; is this the node's HTTP port?".into() } else { error.into() }
+    })?;
+    Ok((response, connection))
+}
+
+/// Reads the whole answer.
+pub(crate) async fn collect(response: Response<Incoming>) -> Result<Answer, Error> {
+    let status = response.status();
+    let error_code =
+        response.headers().get(HTTP_HEADER).and_then(|code| ErrorCode::decode(code.to_str().ok()?));
+    let bytes = Limited::new(response.into_body(), HTTP_RESPONSE_BYTES_MAX).collect().await?.to_bytes();
+    Ok(Answer { status, error_code, body: String::from_utf8_lossy(&bytes).into_owned() })
+}

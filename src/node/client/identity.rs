@@ -1,0 +1,106 @@
+//! What a client proves itself with, and whom it trusts.
+
+use crate::remoting::wire::RemotingCommand;
+use crate::security::access::signature;
+use crate::security::credentials::TlsFiles;
+use crate::security::credentials::files::{self, Reader};
+use crate::security::credentials::secrets::SecretFile;
+use crate::security::credentials::tls::{self, ServerCheck};
+use rustls::ClientConfig;
+use std::borrow::Cow;
+use std::sync::Arc;
+use storage::user::Secret;
+
+/// Credentials for the requests that a node sends as a client: to old nameservers during an adoption, and to the HTTP
+/// ports of other pods. The fields are the command line's options of the same names.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ClientCredentials {
+    /// A file with a token for HTTP ports.
+    pub token_file: Option<String>,
+    /// The user that signs requests to RocketMQ ports.
+    pub access_key: Option<String>,
+    /// A file with that user's secret key, or RocketMQ's `tools.yml`.
+    pub secret_key_file: Option<String>,
+    /// Whether to use TLS with RocketMQ ports.
+    pub tls: bool,
+    /// Whether to use TLS with HTTP ports.
+    pub https: bool,
+    /// A PEM file with the authorities to trust.
+    pub cacert: Option<String>,
+    /// Whether to accept any certificate instead.
+    pub insecure_skip_tls_verify: bool,
+    /// A PEM file with a client certificate.
+    pub cert: Option<String>,
+    /// A PEM file with its key, if that is not in `cert`.
+    pub cert_key: Option<String>,
+}
+
+/// Loaded [`ClientCredentials`].
+#[derive(Clone, Default)]
+pub(crate) struct Identity {
+    pub(crate) token: Option<Secret>,
+    user: Option<(String, Secret)>,
+    pub(super) rocketmq_tls: Option<Arc<ClientConfig>>,
+    pub(crate) http_tls: Option<Arc<ClientConfig>>,
+}
+
+impl Identity {
+    pub(crate) fn has_user(&self) -> bool {
+        self.user.is_some()
+    }
+
+    /// The request with the user's signature, if there is a user.
+    pub(crate) fn sign<'c>(&self, command: &'c RemotingCommand) -> Cow<'c, RemotingCommand> {
+        match &self.user {
+            Some((access_key, secret)) => Cow::Owned(signature::sign(command.clone(), access_key, secret)),
+            None => Cow::Borrowed(command),
+        }
+    }
+}
+
+impl ClientCredentials {
+    /// Reads the files, and passes what is ambiguous in them to `warn`.
+    pub(crate) fn load(&self, warn: fn(&str)) -> Result<Identity, String> {
+        let first_secret =
+            |path: &Option<String>| path.as_deref().map(|path| first_secret(path, warn)).transpose();
+        let user = match (self.access_key.clone(), first_secret(&self.secret_key_file)?) {
+            (Some(user), Some((secret, _))) | (None, Some((secret, Some(user)))) => Some((user, secret)),
+            (None, None) => None,
+            _ => return Err("give --access-key and --secret-key-file together".to_owned()),
+        };
+        let token = first_secret(&self.token_file)?.map(|(token, _)| token);
+        let config = self.tls_config(warn)?.map(Arc::new);
+        let (rocketmq_tls, http_tls) = (config.clone().filter(|_| self.tls), config.filter(|_| self.https));
+        Ok(Identity { token, user, rocketmq_tls, http_tls })
+    }
+
+    fn tls_config(&self, warn: fn(&str)) -> Result<Option<ClientConfig>, String> {
+        let mut files = Reader::default();
+        let check = match (self.tls || self.https, &self.cacert) {
+            (false, None) if self.cert.is_none() => return Ok(None),
+            (false, _) => return Err("--cacert and --cert need --tls, --https or both".to_owned()),
+            (true, _) if self.insecure_skip_tls_verify => ServerCheck::None,
+            (true, Some(path)) => ServerCheck::NamedBy(files.authorities(path)?),
+            (true, None) => return Err("TLS needs --cacert FILE, or --insecure-skip-tls-verify".to_owned()),
+        };
+        let certificate = self.cert.clone().unwrap_or_default();
+        let key = self.cert_key.clone().unwrap_or_else(|| certificate.clone());
+        let identity = files.optional_identity(&TlsFiles { certificate, key, ..TlsFiles::default() });
+        files.warnings.iter().for_each(|warning| warn(warning));
+        tls::client(identity?, check).map(Some)
+    }
+}
+
+/// Reads a file of secrets, and passes what is ambiguous in it to `warn`.
+pub(crate) fn read_secrets(path: &str, warn: fn(&str)) -> Result<SecretFile, String> {
+    let file = SecretFile::parse(path, files::read(path)?.0.expose())?;
+    file.warnings.iter().for_each(|warning| warn(warning));
+    Ok(file)
+}
+
+/// The first secret of a file, and the user that the file names.
+fn first_secret(path: &str, warn: fn(&str)) -> Result<(Secret, Option<String>), String> {
+    let SecretFile { secrets, access_key, .. } = read_secrets(path, warn)?;
+    Ok((secrets.into_iter().next().ok_or_else(|| format!("{path} is empty"))?, access_key))
+}

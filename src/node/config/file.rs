@@ -1,0 +1,215 @@
+//! The properties file. It uses Java's keys where they exist, and our own otherwise.
+
+use super::table::ALIASES;
+use super::value::parse_replicated;
+use crate::limits::SETTINGS_FILE_BYTES_MAX;
+use crate::remoting::protocol::properties;
+use crate::util::text::{self, Line};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+const JAVA_TLS_FILE: &str = "/etc/rocketmq/tls.properties";
+
+/// A parsed properties file. Node settings are removed as they are consumed, which leaves all other keys.
+#[derive(Debug, Default)]
+pub struct PropertiesFile {
+    properties: BTreeMap<String, Property>,
+    /// Warnings about deprecated keys and ambiguous lines.
+    pub(super) warnings: Vec<String>,
+}
+
+/// A value and where it came from.
+#[derive(Debug)]
+pub(super) struct Property {
+    pub(super) text: String,
+    /// A file and line, an environment variable, or a flag.
+    pub(super) source: String,
+}
+
+impl PropertiesFile {
+    /// Reads and parses the file at `path`.
+    ///
+    /// # Errors
+    /// The file cannot be read, or is not in Java's properties format.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        Self::parse(path, &text::read(path, SETTINGS_FILE_BYTES_MAX)?)
+    }
+
+    pub(super) fn parse(path: &Path, lines: &[Line]) -> Result<Self, String> {
+        let mut file = Self::default();
+        for (number, line) in logical_lines(lines) {
+            let source = format!("{}:{number}", path.display());
+            let mut trimmed = text::trim(&line);
+            if is_continued(trimmed) {
+                let text =
+                    "the backslash at the end does not continue the line; remove it, or the space after it";
+                file.warnings.push(format!("{source}: {text}"));
+                trimmed = &line;
+            }
+            let parsed = properties::parse(with_ascii_separator(trimmed).as_bytes())
+                .map_err(|_| format!("{source}: invalid \\u escape; write a backslash as \\\\"))?;
+            for (key, value) in parsed {
+                let property = Property { text: value.to_string(), source: source.clone() };
+                file.add(key.replace(text::is_blank, ""), property);
+            }
+        }
+        for (alias, key) in ALIASES {
+            if let Some(property) = file.take(alias) {
+                file.warn_about_alias(alias, key);
+                file.properties.entry(key.to_owned()).or_insert(property);
+            }
+        }
+        Ok(file)
+    }
+
+    /// As in Java, the last occurrence of a key wins.
+    fn add(&mut self, key: String, property: Property) {
+        if let Some(earlier) = self.properties.get(&key).filter(|earlier| earlier.text != property.text) {
+            let (source, earlier) = (&property.source, &earlier.source);
+            self.warnings
+                .push(format!("{source}: {key} overrides its value at {earlier}; remove one of them"));
+        }
+        self.properties.insert(key, property);
+    }
+
+    /// Loads the file named by `tls.config.file`. As in Java, its `tls.*` keys override all other sources.
+    ///
+    /// # Errors
+    /// See [`PropertiesFile::read`].
+    pub(crate) fn take_tls_file(&mut self) -> Result<(), String> {
+        let named = self.properties.get("tls.config.file").map(|property| text::trim(&property.text));
+        let named = named.filter(|path| !path.is_empty()).map(PathBuf::from);
+        let Some(path) = named.or_else(|| Some(PathBuf::from(JAVA_TLS_FILE)).filter(|path| path.exists()))
+        else {
+            return Ok(());
+        };
+        let Self { properties, warnings } = Self::read(&path)?;
+        self.warnings.extend(warnings);
+        for (key, property) in properties {
+            if key.starts_with("tls.") {
+                self.properties.insert(key, property);
+            } else {
+                self.warnings.push(format!(
+                    "{}: this line is ignored; only tls.* keys are read from this file",
+                    property.source
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets a key from another source: an environment variable or a flag.
+    pub(crate) fn put(&mut self, key: &str, text: &str, source: String) {
+        // Resolve aliases here, so that source precedence applies across both names.
+        let alias = ALIASES.into_iter().find(|(alias, _)| *alias == key);
+        if let Some((alias, key)) = alias {
+            self.warn_about_alias(alias, key);
+        }
+        let key = alias.map_or(key, |(_, key)| key);
+        self.properties.insert(key.to_owned(), Property { text: text::trim(text).to_owned(), source });
+    }
+
+    fn warn_about_alias(&mut self, alias: &str, key: &str) {
+        let warning = format!("the setting {alias} is deprecated; use {key}");
+        if !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    /// Returns whether `key` is present and not yet consumed.
+    pub(crate) fn has(&self, key: &str) -> bool {
+        self.properties.contains_key(key)
+    }
+
+    pub(super) fn take(&mut self, key: &str) -> Option<Property> {
+        self.properties.remove(key)
+    }
+
+    /// Returns the unconsumed properties, sorted by key.
+    pub(super) fn rest(self) -> impl Iterator<Item = (String, Property)> {
+        self.properties.into_iter()
+    }
+}
+
+/// Reads a file that contains only replicated settings. Returns their values and any warnings.
+///
+/// # Errors
+/// The file cannot be read, or contains some other key or an invalid value.
+pub(crate) fn read_replicated(path: &Path) -> Result<(BTreeMap<String, String>, Vec<String>), String> {
+    let mut file = PropertiesFile::read(path)?;
+    let mut values = BTreeMap::new();
+    let mut warnings = std::mem::take(&mut file.warnings);
+    for (key, property) in file.rest() {
+        let located = |message| format!("{}: {message}", property.source);
+        let (value, warning) = parse_replicated(&key, &property.text).map_err(located)?;
+        warnings.extend(warning.map(located));
+        values.insert(key, value);
+    }
+    Ok((values, warnings))
+}
+
+/// Joins continuation lines and drops comments. Each logical line is paired with its starting line number.
+fn logical_lines(lines: &[Line]) -> Vec<(usize, String)> {
+    let mut logical: Vec<(usize, String)> = Vec::new();
+    let mut continues = false;
+    for line in lines {
+        let text = line.text();
+        let text = text.trim_start_matches(text::is_blank);
+        // A non-UTF-8 line has not been split at CR line endings, so keys may follow the comment.
+        let is_comment = text.starts_with(['#', '＃', '!']) && !text.contains('\r');
+        match logical.last_mut() {
+            Some((_, current)) if continues => current.push_str(text),
+            _ if is_comment || text.is_empty() => continue,
+            _ => logical.push((line.number, text.to_owned())),
+        }
+        continues = is_continued(text);
+        if let Some((_, current)) = logical.last_mut().filter(|_| continues) {
+            current.pop();
+        }
+    }
+    logical
+}
+
+fn is_continued(line: &str) -> bool {
+    line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
+}
+
+/// Normalizes the key-value separator to `=`. It may be full-width or surrounded by invisible spaces.
+fn with_ascii_separator(line: &str) -> String {
+    const SEPARATORS: [char; 4] = ['=', ':', '＝', '：'];
+    let (key, rest) = line
+        .split_at(line.find(|c: char| c.is_whitespace() || SEPARATORS.contains(&c)).unwrap_or(line.len()));
+    if key.contains('\\') || key.starts_with('#') {
+        return line.to_owned();
+    }
+    let rest = rest.trim_start_matches(text::is_blank);
+    format!("{key}={}", rest.strip_prefix(SEPARATORS).unwrap_or(rest).trim_start_matches(text::is_blank))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(bytes: &[u8]) -> Result<(Vec<String>, Vec<String>), String> {
+        let mut file = PropertiesFile::parse(Path::new("f"), &text::lines(bytes))?;
+        let warnings = std::mem::take(&mut file.warnings);
+        let shown = file.rest().map(|(key, Property { text, source })| format!("{source} {key}={text}"));
+        Ok((shown.collect(), warnings))
+    }
+
+    #[test]
+    fn separators_and_continuation_lines_match_java() {
+        let text = "a 1:2\n# c \\\nb\u{a0}=\u{a0}x,\\\n  #y\nc：z:1\nd＝C:\\\\\ne\u{200b}e: 5\nf\u{a0}6\n";
+        let expected = ["f:1 a=1:2", "f:3 b=x,#y", "f:5 c=z:1", "f:6 d=C:\\", "f:7 ee=5", "f:8 f=6"];
+        assert_eq!(parse(text.as_bytes()).unwrap(), (expected.map(String::from).to_vec(), Vec::new()));
+    }
+
+    #[test]
+    fn ambiguous_lines_are_reported() {
+        let (_, warnings) = parse(b"a=1\na=1\na=2\nb=x,\\ \ny\n").unwrap();
+        let [twice, backslash] = &warnings[..] else { panic!("{warnings:?}") };
+        assert!(twice.starts_with("f:3: a overrides its value at f:2"), "{twice}");
+        assert!(backslash.starts_with("f:4: the backslash"), "{backslash}");
+        assert!(parse(b"\npath=C:\\users\n").unwrap_err().starts_with("f:2: invalid \\u escape"));
+    }
+}

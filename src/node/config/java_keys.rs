@@ -1,0 +1,86 @@
+//! Keys that Java's nameserver reads but that have no effect here: its paths, its client-side networking and
+//! its controller. They are accepted in the file, and code 319 reports them verbatim.
+
+use crate::namesrv::handlers::JAVA_PATHS;
+
+/// Enables the embedded controller in Java's nameserver.
+pub(super) const CONTROLLER: &str = "enableControllerInNamesrv";
+/// Logged when [`CONTROLLER`] is `true`.
+pub(super) const NO_CONTROLLER: &str = "enableControllerInNamesrv=true has no effect, so brokers in controller mode \
+    get no failover from this node; run standalone controllers (`raft-namesrv docs move-from-java`)";
+
+/// Java's client-side and controller keys, sorted.
+pub(super) const UNUSED_KEYS: [&str; 52] = [
+    "channelNotActiveInterval",
+    "circuitBreakerDegradeRuleCount",
+    "circuitBreakerDegradeRuleSecond",
+    "circuitBreakerEnable",
+    "circuitBreakerRecoverSecond",
+    "clientAsyncSemaphoreValue",
+    "clientCallbackExecutorThreads",
+    "clientChannelMaxIdleTimeSeconds",
+    "clientCloseSocketIfTimeout",
+    "clientOnewaySemaphoreValue",
+    "clientPooledByteBufAllocatorEnable",
+    "clientSocketRcvBufSize",
+    "clientSocketSndBufSize",
+    "clientWorkerThreads",
+    "connectTimeoutMillis",
+    "controllerDLegerGroup",
+    "controllerDLegerPeers",
+    "controllerDLegerSelfId",
+    "controllerRequestThreadPoolQueueCapacity",
+    "controllerStorePath",
+    "controllerThreadPoolNums",
+    "controllerType",
+    "disableCallbackExecutor",
+    "disableNettyWorkerGroup",
+    "electMasterMaxRetryCount",
+    "enableElectUncleanMaster",
+    "enableReconnectForGoAway",
+    "enableTransparentRetry",
+    "jRaftControllerRPCAddr",
+    "jRaftElectionTimeoutMs",
+    "jRaftGroupId",
+    "jRaftInitConf",
+    "jRaftServerId",
+    "jRaftSnapshotIntervalSecs",
+    "mappedFileSize",
+    "maxReconnectIntervalTimeSeconds",
+    "metricGrpcExporterIntervalInMills",
+    "metricGrpcExporterTimeOutInMills",
+    "metricLoggingExporterIntervalInMills",
+    "metricsExporterType",
+    "metricsGrpcExporterHeader",
+    "metricsGrpcExporterTarget",
+    "metricsInDelta",
+    "metricsLabel",
+    "metricsPromExporterHost",
+    "metricsPromExporterPort",
+    "notifyBrokerRoleChanged",
+    "processReadEvent",
+    "scanAvailableNameSrv",
+    "scanInactiveMasterInterval",
+    "socksProxyConfig",
+    "useTLS",
+];
+
+/// Returns whether `key` is a Java key that is accepted but ignored.
+pub(super) fn is_known(key: &str) -> bool {
+    JAVA_PATHS.contains(&key) || UNUSED_KEYS.contains(&key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use storage::settings::{SettingKind, Settings};
+
+    #[test]
+    fn unused_keys_do_not_collide_with_settings() {
+        assert!(UNUSED_KEYS.is_sorted());
+        for key in UNUSED_KEYS.iter().chain(&JAVA_PATHS) {
+            assert_eq!(Settings::kind(key), SettingKind::Unknown, "{key}");
+            assert!(super::super::settings().all(|setting| setting.key != *key), "{key}");
+        }
+    }
+}

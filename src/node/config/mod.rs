@@ -1,0 +1,369 @@
+//! Node configuration, validated once at startup. The order of precedence is flag, environment, file,
+//! default.
+//!
+//! There are three kinds of settings. *Node* settings apply to this process and are listed in [`settings`].
+//! *Replicated* settings ([`storage::settings`]) belong to the cluster, and are read from the file only at
+//! bootstrap. Java keys *without effect* are accepted and listed in a single warning.
+
+mod address;
+mod environment;
+mod file;
+mod help;
+mod java_keys;
+mod java_launch;
+mod members;
+mod pod;
+mod security;
+mod setting;
+mod table;
+mod value;
+
+pub(crate) use address::parse_nameservers;
+pub use address::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE, parse_advertised, parse_listen};
+pub(crate) use environment::take_environment;
+pub use file::PropertiesFile;
+pub(crate) use file::read_replicated;
+pub(crate) use help::settings_help;
+pub(crate) use java_launch::take_java_options;
+pub(crate) use members::parse_member;
+pub use members::{Members, parse_node_id};
+pub(crate) use pod::POD_ID_STEP;
+pub(crate) use security::check_unknown;
+pub(crate) use table::settings;
+pub(crate) use value::parse_replicated;
+
+use crate::namesrv::handlers::NodeSettings;
+use crate::node::{Listeners, NodeConfig, RunError};
+use crate::remoting::wire::Serialization;
+use crate::security::credentials::TlsMode;
+use crate::util::text;
+use address::{check_distinct, offset_port};
+use file::Property;
+use raft::{Member, NodeId};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+use storage::Command;
+use storage::command::{Change, Name, Origin, UpdateSettings};
+use storage::settings::{SettingKind, Settings};
+use tokio::net::TcpListener;
+
+/// The key under which code 319 reports the HTTP port.
+pub const HTTP_PORT_KEY: &str = "httpListenPort";
+/// The key under which code 319 reports the advertised HTTP address, if any.
+pub const HTTP_ADDRESS_KEY: &str = "advertiseHttpAddress";
+/// The key under which code 319 reports the node id.
+pub const NODE_ID_KEY: &str = "nodeId";
+/// The key that marks a node as a StatefulSet pod.
+pub(crate) const POD_NAME_KEY: &str = "podName";
+/// The key under which code 319 reports the peer port.
+const PEER_PORT_KEY: &str = "peerListenPort";
+/// Brokers register every 30 s, but an operator may first have to point them at the new addresses.
+const ADOPT_WAIT: Duration = Duration::from_secs(300);
+
+/// Values from command-line flags or their environment variables. They override the file.
+#[derive(Debug, Clone, Default)]
+pub struct Flags {
+    /// `--node-id`.
+    pub node_id: Option<NodeId>,
+    /// `--data`.
+    pub data: Option<PathBuf>,
+    /// `--listen`.
+    pub listen: Option<SocketAddr>,
+    /// `--peer-listen`.
+    pub peer_listen: Option<SocketAddr>,
+    /// `--http-listen`.
+    pub http_listen: Option<SocketAddr>,
+    /// `--advertise-address`.
+    pub advertise_address: Option<String>,
+    /// `--advertise-http-address`.
+    pub advertise_http_address: Option<String>,
+    /// `--members`.
+    pub members: Option<Members>,
+    /// `--adopt-from`.
+    pub adopt_from: Option<Vec<String>>,
+    /// `--serialize-type`.
+    pub serialization: Option<Serialization>,
+}
+
+/// The validated configuration of a node.
+#[derive(Debug, Clone)]
+pub struct Config {
+    /// The node's startup options. [`Config::into_node`] adds the bootstrap commands and the values for code
+    /// 319 once the ports are bound.
+    pub node: NodeConfig,
+    /// Listen address for brokers and clients.
+    pub listen: SocketAddr,
+    /// Listen address for other nodes.
+    pub peer_listen: SocketAddr,
+    /// Listen address for HTTP.
+    pub http_listen: SocketAddr,
+    /// `insecurePeers`.
+    pub insecure_peers: bool,
+    /// `tls.config.file`.
+    pub tls_file: String,
+    /// `podName`; empty unless this node is a StatefulSet pod.
+    pub pod_name: String,
+    /// `adoptFrom`.
+    pub adopt_from: Vec<String>,
+    /// `adoptWaitSeconds`.
+    pub adopt_wait: Duration,
+    /// `recoveryWaitSeconds`.
+    pub recovery_wait: Duration,
+    /// `serveAfterRecoveryWait`.
+    pub serve_after_recovery_wait: bool,
+    /// `configBlackList` from the file.
+    pub black_list: String,
+    /// Node-local Java keys that have no effect, with their values. Code 319 reports them.
+    pub unused_java_keys: Vec<(String, String)>,
+    /// Replicated settings from the file. They become the first command of a new cluster.
+    pub replicated: Vec<(Name, Name)>,
+    /// Warnings to log at startup.
+    pub warnings: Vec<String>,
+}
+
+impl Config {
+    /// Merges the flags and the file over the defaults.
+    ///
+    /// # Errors
+    /// A value is invalid, or values conflict. The message names them.
+    pub fn new(flags: Flags, mut file: PropertiesFile) -> Result<Self, String> {
+        let id_given = flags.node_id.is_some() || file.has("nodeId");
+        let peer_given = flags.peer_listen.is_some() || file.has("peerListen");
+        let http_given = flags.http_listen.is_some() || file.has("httpListen");
+        let tls_enable_given = file.has("tls.enable");
+        let mut config = Self::base_defaults();
+        config.warnings = std::mem::take(&mut file.warnings);
+        for setting in settings() {
+            let Some(Property { text, source }) = file.take(setting.key) else { continue };
+            let located = |message| format!("{source}: {message}");
+            let warning = setting.set(&mut config, &text).map_err(located)?;
+            config.warnings.extend(warning.map(located));
+        }
+        config.apply_flags(flags);
+        if !peer_given {
+            let is_private = config.node.members.is_empty() && !config.may_open_peer_port();
+            let host = if is_private { on_loopback(config.listen) } else { config.listen };
+            config.peer_listen = offset_port(host, PEER_PORT_DISTANCE, "peerListen")?;
+        }
+        if !http_given {
+            config.http_listen = offset_port(on_loopback(config.listen), HTTP_PORT_DISTANCE, "httpListen")?;
+        }
+        config.check_ports()?;
+        let given = id_given.then_some(config.node.node_id);
+        config.set_node_id(match config.pod_name.as_str() {
+            "" => local_node_id(given, &config.node.members)?,
+            name => pod::first_id(name, given, &config.node.members)?,
+        });
+        let wait = config.serve_after_recovery_wait.then_some(config.recovery_wait);
+        config.node.service.readiness.recovery_wait = wait;
+        let java = &mut config.node.credentials.java;
+        java.enable |= !tls_enable_given && java.mode == TlsMode::Enforcing;
+        check_timing(&config.node.timing)?;
+        config.apply_remaining(file)?;
+        Ok(config)
+    }
+
+    /// Sets the node id in every component's options.
+    pub(crate) fn set_node_id(&mut self, id: NodeId) {
+        self.node.node_id = id;
+        self.node.service.node_id = id;
+        self.node.liveness.node_id = id;
+    }
+
+    /// Returns the defaults, except those derived from other settings.
+    fn base_defaults() -> Self {
+        let node = NodeConfig::new(0, PathBuf::from("data"));
+        let recovery_wait = node.service.readiness.recovery_wait;
+        let listen = SocketAddr::from((Ipv4Addr::UNSPECIFIED, DEFAULT_PORT));
+        Self {
+            listen,
+            peer_listen: listen,
+            http_listen: listen,
+            insecure_peers: false,
+            tls_file: String::new(),
+            pod_name: String::new(),
+            adopt_from: Vec::new(),
+            adopt_wait: ADOPT_WAIT,
+            recovery_wait: recovery_wait.unwrap_or_default(),
+            serve_after_recovery_wait: recovery_wait.is_some(),
+            black_list: String::new(),
+            unused_java_keys: Vec::new(),
+            replicated: Vec::new(),
+            warnings: Vec::new(),
+            node,
+        }
+    }
+
+    fn check_ports(&self) -> Result<(), String> {
+        check_distinct([
+            ("the RocketMQ port", self.listen),
+            ("the peer port", self.peer_listen),
+            ("the HTTP port", self.http_listen),
+        ])
+    }
+
+    fn apply_flags(&mut self, flags: Flags) {
+        let node = &mut self.node;
+        node.node_id = flags.node_id.unwrap_or(node.node_id);
+        if let Some(data) = flags.data {
+            self.warnings.extend(value::free_form_warning("--data", &data.to_string_lossy()));
+            node.data = data;
+        }
+        if let Some(address) = flags.advertise_address {
+            node.advertised.client = address;
+        }
+        if let Some(address) = flags.advertise_http_address {
+            node.advertised.http = address;
+        }
+        if let Some(members) = flags.members {
+            node.members = members.0;
+        }
+        node.server.serialization = flags.serialization.unwrap_or(node.server.serialization);
+        if let Some(addresses) = flags.adopt_from {
+            self.adopt_from = addresses;
+        }
+        self.listen = flags.listen.unwrap_or(self.listen);
+        self.peer_listen = flags.peer_listen.unwrap_or(self.peer_listen);
+        self.http_listen = flags.http_listen.unwrap_or(self.http_listen);
+    }
+
+    /// Handles what is left after the node settings: replicated settings, keys without effect, and unknown
+    /// keys.
+    fn apply_remaining(&mut self, file: PropertiesFile) -> Result<(), String> {
+        let mut without_effect = Vec::new();
+        let mut unknown = Vec::new();
+        for (key, Property { text, source }) in file.rest() {
+            match Settings::kind(&key) {
+                SettingKind::Replicated => drop(self.add_replicated(&key, &text, &source)),
+                SettingKind::WithoutEffect => {
+                    let value = self.add_replicated(&key, &text, &source);
+                    if key == java_keys::CONTROLLER && value == "true" {
+                        self.warnings.push(format!("{source}: {}", java_keys::NO_CONTROLLER));
+                    } else {
+                        without_effect.push(key);
+                    }
+                }
+                SettingKind::Unknown if java_keys::is_known(&key) => {
+                    self.unused_java_keys.push((key.clone(), text));
+                    without_effect.push(key);
+                }
+                SettingKind::Unknown => {
+                    check_unknown(&key).map_err(|why| format!("{source}: {why}"))?;
+                    // A line without a value may be the tail of a wrapped secret, so do not print it.
+                    unknown.push(if text.is_empty() { source } else { format!("{key} ({source})") });
+                }
+            }
+        }
+        if !without_effect.is_empty() {
+            self.warnings.push(format!("these settings have no effect: {}", without_effect.join(", ")));
+        }
+        if !unknown.is_empty() {
+            self.warnings.push(format!("unknown settings are ignored: {}", unknown.join(", ")));
+        }
+        Ok(())
+    }
+
+    /// Adds a replicated setting and returns its value. Java starts despite an invalid value, so such a value
+    /// is interpreted as Java would, with a warning.
+    fn add_replicated(&mut self, key: &str, text: &str, source: &str) -> String {
+        let (value, warning) = parse_replicated(key, text).unwrap_or_else(|why| {
+            let (settings, _) = Settings::default().updated(&[(key.into(), text.into())]);
+            let value = settings.properties().remove(key).unwrap_or_default();
+            let warning = format!("{why}, so a new cluster would use {key}={value}; correct the value");
+            (value, Some(warning))
+        });
+        self.warnings.extend(warning.map(|warning| format!("{source}: {warning}")));
+        self.replicated.push((key.into(), value.as_str().into()));
+        value
+    }
+
+    /// Builds the node's startup options once its ports are bound.
+    ///
+    /// # Errors
+    /// The local address of a listener cannot be determined.
+    pub fn into_node(mut self, listeners: &Listeners) -> Result<NodeConfig, RunError> {
+        let port = |listener: &TcpListener| {
+            listener.local_addr().map(|a| a.port()).map_err(|e| RunError::Listen(e.to_string()))
+        };
+        // The configured port may be 0. Code 319 reports the port that was actually bound.
+        self.listen.set_port(listeners.clients.address().port());
+        let in_code_319 = settings().filter(|setting| setting.in_code_319);
+        let shown = in_code_319.map(|setting| (setting.key, setting.get(&self)));
+        let mut settings = NodeSettings::new(shown, &self.black_list);
+        settings.show(PEER_PORT_KEY, &port(&listeners.peers)?.to_string());
+        if let Some(http) = &listeners.http {
+            settings.show(HTTP_PORT_KEY, &port(http)?.to_string());
+        }
+        settings.show(NODE_ID_KEY, &self.node.node_id.to_string());
+        if !self.node.advertised.http.is_empty() {
+            settings.show(HTTP_ADDRESS_KEY, &self.node.advertised.http);
+        }
+        for (key, text) in &self.unused_java_keys {
+            settings.show(key, text);
+        }
+        let has_effect = |key: &str| Settings::kind(key) == SettingKind::Replicated;
+        for (key, text) in self.replicated.iter().filter(|(key, _)| has_effect(key)) {
+            settings.show(&format!("configFile.{key}"), text);
+        }
+        self.node.settings = settings;
+        self.node.shown_settings = self.shown().into_iter().collect();
+        if !self.replicated.is_empty() {
+            let change = Change::UpdateSettings(UpdateSettings { properties: self.replicated });
+            // No node or time in the origin, so that the command is identical on all nodes.
+            self.node.bootstrap = vec![Command { origin: Origin::default(), change }];
+        }
+        Ok(self.node)
+    }
+
+    /// Returns all node settings as key-value pairs, in the order of [`settings`]. Secrets are redacted.
+    #[must_use]
+    pub fn shown(&self) -> Vec<(&'static str, String)> {
+        settings().map(|setting| (setting.key, setting.get(self))).collect()
+    }
+}
+
+fn local_node_id(id: Option<NodeId>, members: &[Member]) -> Result<NodeId, String> {
+    let ids: Vec<String> = members.iter().map(|m| m.id.to_string()).collect();
+    match (id, members) {
+        (Some(0), _) => Err("node id 0 is not allowed; ids start at 1".to_owned()),
+        // A node that is not in the member list waits until a member adds it.
+        (Some(id), _) => Ok(id),
+        (None, []) => Ok(1),
+        (None, [only]) => Ok(only.id),
+        (None, _) => {
+            Err(format!("cannot tell which of the members {} is this node; set --node-id", ids.join(", ")))
+        }
+    }
+}
+
+fn on_loopback(address: SocketAddr) -> SocketAddr {
+    if address.ip().is_loopback() { address } else { (Ipv4Addr::LOCALHOST, address.port()).into() }
+}
+
+fn check_timing(timing: &raft::Timing) -> Result<(), String> {
+    let heartbeat = timing.heartbeat_ms;
+    let (min, max) = (timing.election_min_ms, timing.election_max_ms);
+    if min < heartbeat * 2 || max <= min {
+        return Err(format!(
+            "heartbeatIntervalMillis={heartbeat}, electionTimeoutMinMillis={min}, electionTimeoutMaxMillis={max} conflict: \
+             the minimum election timeout must be at least twice the heartbeat interval and less than the maximum"
+        ));
+    }
+    Ok(())
+}
+
+/// Parses `JSON` or `ROCKETMQ`, ignoring case.
+///
+/// # Errors
+/// The input is neither of the two.
+pub fn parse_serialization(text: &str) -> Result<Serialization, String> {
+    match text::trim(text).to_ascii_uppercase().as_str() {
+        "JSON" => Ok(Serialization::Json),
+        "ROCKETMQ" => Ok(Serialization::RocketMq),
+        _ => Err(format!("serialize type '{text}' is neither json nor rocketmq")),
+    }
+}
+
+#[cfg(test)]
+mod tests;

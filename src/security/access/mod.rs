@@ -1,0 +1,199 @@
+//! Who may send which request to the RocketMQ port, and the record of what was refused or changed.
+//!
+//! [`AccessRules::check`] is pure: it goes by the peer's address ([`Networks`]), the request's [`signature`], and the users
+//! in the tables. [`AuditLog`] keeps the records of this node, those of its HTTP port too.
+
+mod audit;
+mod networks;
+pub mod signature;
+mod writers;
+
+pub(crate) use audit::AuditedRequest;
+pub use audit::{AuditLog, AuditQuery, RequestRecord, Verdict};
+pub use networks::Networks;
+pub(crate) use writers::KnownWriters;
+
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::request as code;
+use hyper::Method;
+use serde::{Deserialize, Serialize};
+use std::net::IpAddr;
+use storage::RouteInfo;
+use storage::command::Name;
+use storage::user::Role;
+
+/// RocketMQ's remark for a request without a signature.
+const UNSIGNED: &str = "username cannot be null.";
+/// RocketMQ's remark for a wrong signature.
+const WRONG_SIGNATURE: &str = "check signature failed.";
+
+/// Why a request is not authorized. `Display` is for operators.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Denial {
+    #[error("the request is not signed")]
+    Unsigned,
+    #[error("the signature does not match the user's secret")]
+    WrongSignature,
+    #[error("User:{0} is not found.")]
+    UnknownUser(String),
+    #[error("User:{user} has no permission for request code {code}: it needs the role {needed}.")]
+    InsufficientRole { user: Name, code: i32, needed: Role },
+    #[error("{peer} has no permission for request code {code}: it is not in writeNetworks.")]
+    NotInWriteNetworks { peer: IpAddr, code: i32 },
+}
+
+impl Denial {
+    /// The remark on the wire, worded as by a broker of RocketMQ 5.3 and later.
+    pub(crate) fn remark(&self) -> String {
+        match self {
+            Self::Unsigned => UNSIGNED.to_owned(),
+            Self::WrongSignature => WRONG_SIGNATURE.to_owned(),
+            other => other.to_string(),
+        }
+    }
+}
+
+/// Translates RocketMQ's cryptic remarks for display.
+pub(crate) fn explained(remark: &str) -> String {
+    let known =
+        [Denial::Unsigned, Denial::WrongSignature].into_iter().find(|denial| denial.remark() == remark);
+    known.map_or_else(|| remark.to_owned(), |denial| denial.to_string())
+}
+
+/// What becomes of a request that lacks a signature or a role, once there are users.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
+#[serde(rename_all = "lowercase")]
+pub enum AclMode {
+    /// Nothing is checked.
+    Off,
+    /// It is recorded, and carried out. The default, so that the first user locks no broker out.
+    #[default]
+    Warn,
+    /// It is refused.
+    Enforce,
+}
+
+/// The settings of a node about access to its RocketMQ port.
+#[derive(Debug, Clone, Default)]
+pub struct AccessRules {
+    /// `aclMode`.
+    pub mode: AclMode,
+    /// `aclOpenReads`: what the role `client` may do needs no user.
+    pub open_reads: bool,
+    /// `writeNetworks`; empty: all.
+    pub write_networks: Networks,
+    /// `trustedProxies`.
+    pub trusted_proxies: Networks,
+}
+
+/// What the rules say of a request.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Checked<'t> {
+    /// The user whose signature it has.
+    pub(crate) user: Option<&'t Name>,
+    /// [`Verdict::Refused`] or [`Verdict::WouldBeRefused`], with the reason.
+    pub(crate) objection: Option<(Verdict, Denial)>,
+}
+
+impl AccessRules {
+    /// Whether signatures count now.
+    fn checks_users(&self, table: &RouteInfo) -> bool {
+        self.mode != AclMode::Off && table.user_count() > 0
+    }
+
+    /// Whether a new connection counts as one that may write, before it has sent anything.
+    pub(crate) fn expects_writes(&self, peer: IpAddr, known: &KnownWriters, table: &RouteInfo) -> bool {
+        if self.write_networks.is_empty() {
+            self.mode != AclMode::Enforce || table.user_count() == 0 || known.contains(peer)
+        } else {
+            self.write_networks.contains(peer)
+        }
+    }
+
+    /// Checks a request before anything else reads it.
+    pub(crate) fn check<'t>(
+        &self,
+        command: &RemotingCommand,
+        peer: IpAddr,
+        table: &'t RouteInfo,
+    ) -> Checked<'t> {
+        let (code, needed) = (command.code, role_for(command.code));
+        if writes(code) && !self.write_networks.is_empty() && !self.write_networks.contains(peer) {
+            let denial = Denial::NotInWriteNetworks { peer, code };
+            return Checked { user: None, objection: Some((Verdict::Refused, denial)) };
+        }
+        if !self.checks_users(table) || (needed == Role::Client && self.open_reads) {
+            return Checked::default();
+        }
+        let (user, denial) = match authenticate(command, table) {
+            Ok((user, role)) if role >= needed => return Checked { user: Some(user), objection: None },
+            Ok((user, _)) => (Some(user), Denial::InsufficientRole { user: user.clone(), code, needed }),
+            Err(denial) => (None, denial),
+        };
+        let verdict = if self.mode == AclMode::Enforce { Verdict::Refused } else { Verdict::WouldBeRefused };
+        Checked { user, objection: Some((verdict, denial)) }
+    }
+}
+
+fn authenticate<'t>(command: &RemotingCommand, table: &'t RouteInfo) -> Result<(&'t Name, Role), Denial> {
+    let key = command.field(signature::ACCESS_KEY).filter(|key| !key.is_empty()).ok_or(Denial::Unsigned)?;
+    let (name, user) =
+        table.user(key).ok_or_else(|| Denial::UnknownUser(audit::shortened(key).to_string()))?;
+    if !user.secrets.iter().any(|secret| signature::verify(command, secret)) {
+        return Err(Denial::WrongSignature);
+    }
+    Ok((name, user.role))
+}
+
+/// The least role for a request code. A code that is not named here needs the highest.
+fn role_for(request_code: i32) -> Role {
+    match request_code {
+        code::GET_ROUTEINFO_BY_TOPIC
+        | code::GET_BROKER_CLUSTER_INFO
+        | code::GET_BROKER_MEMBER_GROUP
+        | code::GET_KV_CONFIG
+        | code::GET_KVLIST_BY_NAMESPACE
+        | code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER
+        | code::GET_TOPICS_BY_CLUSTER
+        | code::GET_SYSTEM_TOPIC_LIST_FROM_NS
+        | code::GET_UNIT_TOPIC_LIST
+        | code::GET_HAS_UNIT_SUB_TOPIC_LIST
+        | code::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => Role::Client,
+        code::REGISTER_BROKER
+        | code::UNREGISTER_BROKER
+        | code::QUERY_DATA_VERSION
+        | code::BROKER_HEARTBEAT
+        | code::REGISTER_TOPIC_IN_NAMESRV => Role::Broker,
+        _ => Role::Admin,
+    }
+}
+
+/// A heartbeat counts as writing: it keeps a broker in the routes.
+pub(crate) fn writes(request_code: i32) -> bool {
+    role_for(request_code) == Role::Broker || is_change(request_code)
+}
+
+/// Whether a request of this code may change the tables.
+pub(crate) fn is_change(request_code: i32) -> bool {
+    matches!(
+        request_code,
+        code::PUT_KV_CONFIG
+            | code::DELETE_KV_CONFIG
+            | code::REGISTER_BROKER
+            | code::UNREGISTER_BROKER
+            | code::WIPE_WRITE_PERM_OF_BROKER
+            | code::ADD_WRITE_PERM_OF_BROKER
+            | code::DELETE_TOPIC_IN_NAMESRV
+            | code::REGISTER_TOPIC_IN_NAMESRV
+            | code::UPDATE_NAMESRV_CONFIG
+    )
+}
+
+/// Whether an HTTP request needs a token. `path` may include a query.
+pub(crate) fn needs_token(method: &Method, path: &str) -> bool {
+    // A backup contains the users' secrets, and the others reveal who does what.
+    const PRIVATE_PATHS: [&str; 4] = ["/api/v1/backup", "/api/v1/log", "/api/v1/users", "/api/v1/requests"];
+    !matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
+        || PRIVATE_PATHS.iter().any(|private| path.starts_with(private))
+}

@@ -1,0 +1,173 @@
+//! Parses a secret file: either one secret per line, or RocketMQ's `tools.yml`. Messages never include a
+//! secret.
+
+use crate::util::text::{self, Line};
+use storage::user::Secret;
+use yaml_rust2::{Yaml, YamlLoader};
+
+/// Brokers and clients often have existing secrets, and ACL 1.0 accepts any that is longer than six
+/// characters.
+pub(crate) const USER_SECRET_BYTES_MIN: usize = 7;
+
+const ACCESS_KEY: &str = "accessKey";
+const SECRET_KEY: &str = "secretKey";
+
+/// The contents of a secret file.
+#[derive(Default)]
+pub(crate) struct SecretFile {
+    pub(crate) secrets: Vec<Secret>,
+    /// The user named in a `tools.yml`.
+    pub(crate) access_key: Option<String>,
+    /// Warnings about ambiguous lines.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl SecretFile {
+    /// Parses a secret file. `source` identifies it in messages.
+    pub(crate) fn parse(source: &str, bytes: &[u8]) -> Result<Self, String> {
+        let mut lines = text::lines(bytes);
+        lines.retain(|line| !line.trimmed().is_empty());
+        if lines.iter().any(is_yaml_entry) {
+            // A single line is treated as a secret, unless it is a complete tools.yml.
+            match Self::parse_yaml(source, &lines) {
+                Err(_) if lines.len() == 1 => {}
+                parsed => return parsed,
+            }
+        }
+        let mut file = Self::default();
+        for line in &lines {
+            let mut warn = |text: &str| file.warnings.push(format!("{source}:{}: {text}", line.number));
+            let text = line.text();
+            let text = text::trim(&text);
+            // A random secret may start with `//` or `;`, but is not followed by a space.
+            let is_comment = line.is_comment()
+                || matches!(text.split_once(text::is_blank), Some(("//" | ";" | "!" | "--", _)));
+            if is_comment && lines.len() > 1 {
+                if text.len() > 1 && !text.contains(char::is_whitespace) {
+                    warn(
+                        "this line is skipped as a comment; a secret can start with # only in a single-line file",
+                    );
+                }
+                continue;
+            }
+            if is_comment {
+                warn("the only line looks like a comment, but is used as the secret; check the file");
+            } else if is_yaml_entry(line) || text.starts_with("peerSecret=") {
+                warn("the whole line is used as the secret; remove the key, or write `secretKey: VALUE`");
+            } else if let Some(content) = text::suspicious_content(text) {
+                warn(&format!("the secret includes {content}; correct it if that is unintended"));
+            } else if lines.len() > 1 && text.contains(text::is_blank) {
+                warn("this line is used as a secret; if it is a comment, start it with #");
+            }
+            file.secrets.push(Secret::new(line.trimmed()));
+        }
+        Ok(file)
+    }
+
+    fn parse_yaml(source: &str, lines: &[Line]) -> Result<Self, String> {
+        let lines: Vec<_> = lines.iter().filter(|line| !line.is_comment()).collect();
+        let content: Vec<_> = lines.iter().map(|line| String::from_utf8_lossy(line.trimmed())).collect();
+        let content = content.join("\n");
+        let documents = YamlLoader::load_from_str(&content).map_err(|error| {
+            let line = lines.get(error.marker().line().saturating_sub(1)).or(lines.last());
+            format!(
+                "{source}:{}: invalid YAML; expected `secretKey: VALUE`",
+                line.map_or(1, |line| line.number)
+            )
+        })?;
+        let value = |key: &str| match documents.first().map(|document| &document[key]) {
+            Some(Yaml::String(text)) => Some(text.clone()),
+            // Accept only plain decimal: YAML versions disagree about other notations, such as 0123.
+            Some(Yaml::Integer(number)) => Some(number.to_string())
+                .filter(|digits| content.split_whitespace().any(|word| word == digits)),
+            _ => None,
+        };
+        let secret = value(SECRET_KEY).ok_or_else(|| {
+            format!("{source} has no secretKey with a string value; write `secretKey: \"VALUE\"`")
+        })?;
+        Ok(Self { secrets: vec![Secret::new(secret)], access_key: value(ACCESS_KEY), warnings: Vec::new() })
+    }
+
+    /// Checks that there is one secret, or two during a rotation, and that each is at least `bytes_min` long.
+    pub(crate) fn check(&self, source: &str, bytes_min: usize) -> Result<(), String> {
+        let count = self.secrets.len();
+        if !(1..=2).contains(&count) {
+            return Err(format!("{source} has {count} secrets; it needs one, or two on separate lines"));
+        }
+        if self.secrets.iter().any(|secret| secret.expose().len() < bytes_min) {
+            return Err(format!(
+                "{source} has a secret shorter than {bytes_min} bytes; generate one with `openssl rand -hex 32`"
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn is_yaml_entry(line: &Line) -> bool {
+    let text = line.text();
+    let key = text.split_once([':', '=']).map(|(key, _)| text::trim(key).trim_matches(['{', '"', '\'', ' ']));
+    matches!(key, Some(ACCESS_KEY | SECRET_KEY))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::util::text::tests::saved_forms_with_comments;
+
+    fn parse(bytes: &[u8]) -> Result<(Vec<String>, Vec<String>), String> {
+        let file = SecretFile::parse("f", bytes)?;
+        let secrets = file.secrets.iter().map(|secret| String::from_utf8_lossy(secret.expose()).into_owned());
+        Ok((secrets.collect(), file.warnings))
+    }
+
+    #[test]
+    fn file_encoding_does_not_affect_secrets() {
+        let tools = "accessKey: ops\nsecretKey: 'sesame # 1' # rotated yearly\n";
+        for (clean, secrets) in
+            [("new-one\nold-one\n", &["new-one", "old-one"][..]), (tools, &["sesame # 1"])]
+        {
+            for (form, bytes) in saved_forms_with_comments(clean) {
+                let (found, warnings) = parse(&bytes).unwrap();
+                assert!(found == secrets && warnings.is_empty(), "{form}: {found:?} {warnings:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn tools_yml_yields_a_user_and_one_secret() {
+        for text in ["accessKey: ops\nsecretKey: 12345678\n", r#"{"accessKey":"ops","secretKey":"12345678"}"#]
+        {
+            assert_eq!(parse(text.as_bytes()).unwrap().0, ["12345678"]);
+            assert_eq!(SecretFile::parse("f", text.as_bytes()).unwrap().access_key.unwrap(), "ops");
+        }
+        for (text, message) in [
+            ("accessKey: ops\nsecretKey: 01234567\n", "f has no secretKey with a string value"),
+            ("accessKey=ops\nsecretKey=sesame\n", "f has no secretKey with a string value"),
+            ("accessKey: ops\n\nsecretKey: @sesame\n", "f:3: invalid YAML"),
+        ] {
+            let error = parse(text.as_bytes()).unwrap_err();
+            assert!(error.starts_with(message) && !error.contains("sesame"), "{error}");
+        }
+    }
+
+    #[test]
+    fn ambiguous_line_warns_without_revealing_the_secret() {
+        assert_eq!(parse(b"sesame # \xd7\xa2\xca\xcd").unwrap().1.len(), 1);
+        for (text, secret, line) in [
+            ("\n#sesame\n", "#sesame", "f:2: "),
+            ("#sesame\nother", "other", "f:1: "),
+            ("sesame # old", "sesame # old", "f:1: "),
+            ("\"sesame\"", "\"sesame\"", "f:1: "),
+            ("peerSecret=sesame", "peerSecret=sesame", "f:1: "),
+            ("// note\n; note\nsesame of all", "sesame of all", "f:3: "),
+            ("secretKey=sesame", "secretKey=sesame", "f:1: "),
+        ] {
+            let (secrets, warnings) = parse(text.as_bytes()).unwrap();
+            assert_eq!(secrets, [secret]);
+            assert!(
+                matches!(&warnings[..], [one] if one.starts_with(line) && !one.contains("sesame")),
+                "{text}"
+            );
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! General utilities that know nothing of RocketMQ or Raft.
+
+pub mod budget;
+pub mod counter;
+pub(crate) mod printable;
+pub(crate) mod text;

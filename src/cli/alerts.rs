@@ -1,4 +1,4 @@
-//! `alerts`: what is wrong with the cluster, and the operator's word that it is known.
+//! `alerts`: lists and acknowledges the cluster's alerts.
 
 use super::survey::Survey;
 use super::{Failure, http, output, output::Format, target::Target};
@@ -19,29 +19,29 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Acknowledge an alert: it is still shown, but does not make the cluster unhealthy
+    /// Acknowledge an alert: it is still listed, but no longer makes the cluster unhealthy
     Ack {
-        /// Its key, as `alerts` shows it
+        /// Alert key, as listed by `alerts`
         key: String,
-        /// For how long, such as 30m or 2d
+        /// How long the acknowledgment lasts, such as 30m or 2d
         #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
         time: Duration,
         #[command(flatten)]
         target: Target,
     },
-    /// Withdraw an acknowledgement
+    /// Withdraw an acknowledgment
     Unack {
-        /// The key of the alert
+        /// Alert key
         key: String,
         #[command(flatten)]
         target: Target,
     },
 }
 
-/// Lists the alerts, or changes an acknowledgement.
+/// Lists the alerts, or changes an acknowledgment.
 ///
 /// # Errors
-/// No node answers, the list has an alert that is not acknowledged, or the change is refused.
+/// Fails if no node responds, an alert is unacknowledged, or the change is rejected.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     match &args.action {
         None => {
@@ -56,7 +56,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         Some(Action::Ack { key, time, target }) => {
             if Survey::take(target, false).await?.cluster.alerts.iter().all(|alert| alert.key != *key) {
                 return Err(Failure::refused(format!(
-                    "there is no alert {key}: `raft-namesrv alerts` lists them"
+                    "there is no alert {key}; run `raft-namesrv alerts` to list them"
                 )));
             }
             acknowledge(key, time.as_secs(), target).await
@@ -79,7 +79,7 @@ async fn acknowledge(key: &str, seconds: u64, target: &Target) -> Result<(), Fai
     Ok(())
 }
 
-/// One line for each.
+/// Prints one line per alert.
 pub(super) fn print(alerts: &[AlertView]) -> Result<(), Failure> {
     for AlertView { key, text, acknowledged_for_seconds } in alerts {
         let note = acknowledged_for_seconds.map(|left| format!(" (acknowledged, {} left)", rough_time(left)));
@@ -88,7 +88,7 @@ pub(super) fn print(alerts: &[AlertView]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A time in one unit.
+/// Formats a duration in a single unit, rounded down.
 pub(super) fn rough_time(seconds: u64) -> String {
     match seconds {
         0..120 => format!("{seconds} s"),

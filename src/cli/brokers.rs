@@ -1,4 +1,4 @@
-//! `brokers`: every registered broker process, with its idle time: the seconds since its last sign of life.
+//! `brokers`: lists every registered broker process and the time since it was last heard from.
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::{BrokerView, seconds};
@@ -6,17 +6,17 @@ use crate::admin::api::{BrokerView, seconds};
 /// Flags of `brokers`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Only the brokers of this RocketMQ cluster
+    /// List only the brokers in this RocketMQ cluster
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
     #[command(flatten)]
     target: Target,
 }
 
-/// Asks the first node that answers.
+/// Lists the brokers known to the first node that responds.
 ///
 /// # Errors
-/// No node answers.
+/// Fails if no node responds.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let mut brokers: Vec<BrokerView> = http::table(&args.target, "/api/v1/brokers").await?;
     brokers.retain(|b| args.cluster.as_ref().is_none_or(|cluster| *cluster == b.cluster));

@@ -1,8 +1,8 @@
-//! The causes of failure that commands decide on, report in JSON, and give advice about.
+//! Failure causes, which drive control flow, JSON error codes and advice.
 
 use crate::remoting::error_code::ErrorCode;
 
-/// Follows the message when a change was sent and no response came.
+/// Appended to the message when a write was sent but no response arrived.
 pub(crate) const MAY_HAVE_BEEN_APPLIED: &str = "; the change may have been applied";
 
 /// Why a command failed.
@@ -35,7 +35,7 @@ impl Cause {
         }
     }
 
-    /// Whether the address gave no response at all.
+    /// Whether the address did not respond at all.
     pub(crate) fn is_unanswered(self) -> bool {
         matches!(self, Self::Unreachable | Self::PortClosed | Self::HttpPortNotFound | Self::WrongPort)
     }
@@ -59,28 +59,28 @@ impl Cause {
     /// What an operator can do, printed below the message.
     pub(crate) fn advice(self) -> Option<&'static str> {
         Some(match self {
-            Self::Unreachable => "is it running? --addr or NAMESRV_ADDR names the nameservers",
+            Self::Unreachable => "is it running? Set the address with --addr or NAMESRV_ADDR",
             Self::PortClosed => {
-                "is it running? --addr or NAMESRV_ADDR names the nameservers. A node that is not ready closes its \
-                 RocketMQ port; `raft-namesrv probe --http HOST:PORT` says why"
+                "is it running? Set the address with --addr or NAMESRV_ADDR. A node that is not ready closes its \
+                 RocketMQ port; `raft-namesrv probe --http HOST:PORT` shows why"
             }
             Self::HttpPortNotFound => {
-                "name its HTTP port with --http, or set advertiseHttpAddress at the node. That port is on loopback \
-                 unless httpListen says otherwise"
+                "pass its HTTP address with --http, or set advertiseHttpAddress on the node. The port is on loopback \
+                 unless httpListen is set"
             }
             Self::WrongPort => {
                 "--addr needs the RocketMQ port (by default 9876), and --http the HTTP port (10076)"
             }
-            Self::Alerts => "`raft-namesrv docs alerts` says what to do about each alert",
+            Self::Alerts => "`raft-namesrv docs alerts` explains how to resolve each alert",
             Self::NoLeader => {
                 "is a majority running? Check `raft-namesrv status`, and see `raft-namesrv docs lost-quorum`"
             }
             Self::TokenRequired => {
                 "pass one with --token-file. To create one, run `raft-namesrv token NAME --add-to DATA/http-tokens` (or \
-                 its httpTokenFile) on the node's host; it works at once. The node's log says why it refused"
+                 its httpTokenFile) on the node's host; it works immediately. The node logs why it refused"
             }
             Self::SignatureRequired => "sign with --access-key and --secret-key-file",
-            // Their messages say what to do.
+            // The messages already include advice.
             Self::OutcomeUnknown | Self::WatchGap => return None,
         })
     }

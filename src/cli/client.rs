@@ -1,4 +1,4 @@
-//! A client of any nameserver, ours or Java's: one connection, one request at a time.
+//! A client for raft-namesrv and the Java nameserver, with one connection and one request at a time.
 
 use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
 use super::target::HTTP_SCHEME;
@@ -13,7 +13,7 @@ use bytes::Buf;
 use std::io::ErrorKind;
 use std::time::Duration;
 
-/// A connection to a nameserver, with timeouts and the failures of a command.
+/// A connection to a nameserver that applies timeouts and reports errors as [`Failure`]s.
 pub(crate) struct Client {
     address: String,
     connection: Connection,
@@ -24,7 +24,7 @@ impl Client {
     /// Connects to `host:port`.
     ///
     /// # Errors
-    /// No connection in time.
+    /// Fails if the connection fails or times out.
     pub(crate) async fn connect(address: &str, timeout: Duration) -> Result<Self, Failure> {
         Self::check(address)?;
         let (why, cause) =
@@ -34,138 +34,140 @@ impl Client {
                     (error.to_string(), Cause::PortClosed)
                 }
                 Ok(Err(error)) => (error.to_string(), Cause::Unreachable),
-                Err(_) => (format!("no answer in {} ms", timeout.as_millis()), Cause::Unreachable),
+                Err(_) => (format!("timed out after {} ms", timeout.as_millis()), Cause::Unreachable),
             };
         let failure = Failure::refused(format!("cannot connect to {address}: {why}"));
         Err(failure.with(Some(cause)))
     }
 
-    /// Refuses an address that `--http` gave.
+    /// Rejects an address that came from `--http`.
     pub(crate) fn check(address: &str) -> Result<(), Failure> {
         if address.starts_with(HTTP_SCHEME) {
             return Err(Failure::arguments(
-                "this command asks the RocketMQ port: use --addr, not --http".to_owned(),
+                "this command needs the RocketMQ port: use --addr, not --http".to_owned(),
             ));
         }
         Ok(())
     }
 
-    /// A request with the next number.
+    /// Creates a request with the next request ID.
     pub(crate) fn request(&mut self, code: i32) -> RemotingCommand {
         self.connection.request(code)
     }
 
-    /// Sends a request and waits for its answer, of any code.
+    /// Sends a request and returns the response, whatever its code.
     ///
     /// # Errors
-    /// The connection broke, or no answer in time.
+    /// Fails if the connection breaks or the request times out.
     pub(crate) async fn call(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, Failure> {
         let why = match within(self.timeout, self.connection.call(command)).await {
-            Ok(answer) => return Ok(answer),
+            Ok(response) => return Ok(response),
             Err(why) => why,
         };
         if let Some(port) = self.connection.other_port {
             return Err(Failure::refused(format!("{} is {port}", self.address)).with(Some(Cause::WrongPort)));
         }
         if is_change(command.code) {
-            return Err(self.broke(why + MAY_HAVE_BEEN_APPLIED).with(Some(Cause::OutcomeUnknown)));
+            return Err(self.failure(why + MAY_HAVE_BEEN_APPLIED).with(Some(Cause::OutcomeUnknown)));
         }
-        Err(self.broke(why).with(Some(Cause::Unreachable)))
+        Err(self.failure(why).with(Some(Cause::Unreachable)))
     }
 
-    /// As [`Client::call`]; an answer other than success is an error with its code and remark.
+    /// Like [`Client::call`], but turns an error response into a failure with its code and remark.
     ///
     /// # Errors
-    /// As [`Client::call`], or the request failed.
+    /// Fails like [`Client::call`], and on an error response.
     pub(crate) async fn must(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, Failure> {
-        let answer = self.call(command).await?;
-        self.success(answer)
+        let response = self.call(command).await?;
+        self.success(response)
     }
 
-    fn success(&self, answer: RemotingCommand) -> Result<RemotingCommand, Failure> {
-        if answer.code == result::SUCCESS {
-            return Ok(answer);
+    fn success(&self, response: RemotingCommand) -> Result<RemotingCommand, Failure> {
+        if response.code == result::SUCCESS {
+            return Ok(response);
         }
-        let cause = if answer.code == result::NO_PERMISSION && !identity::get().has_user() {
+        let cause = if response.code == result::NO_PERMISSION && !identity::get().has_user() {
             Some(Cause::SignatureRequired)
         } else {
-            answer.field(REPLY_FIELD).and_then(ErrorCode::decode).and_then(Cause::of)
+            response.field(REPLY_FIELD).and_then(ErrorCode::decode).and_then(Cause::of)
         };
-        let remark = answer.remark.unwrap_or_default();
+        let remark = response.remark.unwrap_or_default();
         let why = match remark.trim() {
             remarks::DISABLED => {
                 "topic listing is off (enableAllTopicList or enableTopicList is false)".to_owned()
             }
             other => explained(other),
         };
-        Err(self.broke(format!("code {}: {why}", answer.code)).with(cause))
+        Err(self.failure(format!("code {}: {why}", response.code)).with(cause))
     }
 
     /// Sends a one-way request.
     ///
     /// # Errors
-    /// The connection broke.
+    /// Fails if the connection breaks.
     pub(crate) async fn send(&mut self, command: &RemotingCommand) -> Result<(), Failure> {
-        self.connection.send(command).await.map_err(|error| self.broke(error))
+        self.connection.send(command).await.map_err(|error| self.failure(error))
     }
 
-    /// Sends requests that are encoded already, without a time limit.
+    /// Sends pre-encoded requests, without a timeout.
     ///
     /// # Errors
-    /// The connection broke.
+    /// Fails if the connection breaks.
     pub(crate) async fn send_encoded(&mut self, frames: impl Buf) -> Result<(), Failure> {
-        self.connection.send_encoded(frames).await.map_err(|e| self.broke(e))
+        self.connection.send_encoded(frames).await.map_err(|e| self.failure(e))
     }
 
-    /// Waits for the next answer, without a time limit, and gives whether its request has succeeded.
+    /// Waits for the next response, without a timeout. The inner result is that of the request.
     ///
     /// # Errors
-    /// The connection broke.
+    /// Fails if the connection breaks.
     pub(crate) async fn receive_result(&mut self) -> Result<Result<(), Failure>, Failure> {
-        let answer = self.connection.receive_unless_success().await.map_err(|e| self.broke(e))?;
-        Ok(answer.map_or(Ok(()), |answer| self.success(answer).map(drop)))
+        let response = self.connection.receive_unless_success().await.map_err(|e| self.failure(e))?;
+        Ok(response.map_or(Ok(()), |response| self.success(response).map(drop)))
     }
 
-    fn broke(&self, why: impl std::fmt::Display) -> Failure {
+    fn failure(&self, why: impl std::fmt::Display) -> Failure {
         Failure::refused(format!("{}: {why}", self.address))
     }
 
-    /// The settings that code 319 shows, key and value, in the order of the answer.
+    /// Returns the key-value pairs from request code 319, in response order.
     ///
     /// # Errors
-    /// As [`Client::must`].
+    /// See [`Client::must`].
     pub(crate) async fn settings(&mut self) -> Result<Vec<(String, String)>, Failure> {
         self.settings_in(ReadMode::Local).await
     }
 
-    /// The same; with [`ReadMode::Linearizable`] they include every acknowledged change.
+    /// Like [`Client::settings`]. With [`ReadMode::Linearizable`], the result includes every acknowledged
+    /// change.
     ///
     /// # Errors
-    /// As [`Client::must`].
+    /// See [`Client::must`].
     pub(crate) async fn settings_in(&mut self, mode: ReadMode) -> Result<Vec<(String, String)>, Failure> {
         let mut command = self.request(request::GET_NAMESRV_CONFIG);
         if mode == ReadMode::Linearizable {
             command = command.with("__READ_MODE", "linearizable");
         }
-        self.ask_settings(&command).await
+        self.fetch_settings(&command).await
     }
 
-    /// The settings that say where the node's HTTP port is. Older builds return all.
+    /// Returns the settings that locate the node's HTTP port. Older releases return all settings.
     ///
     /// # Errors
-    /// As [`Client::must`].
+    /// See [`Client::must`].
     pub(crate) async fn addresses(&mut self) -> Result<Vec<(String, String)>, Failure> {
         let command = self.request(request::GET_NAMESRV_CONFIG).with(ADDRESSES_ONLY, "true");
-        self.ask_settings(&command).await
+        self.fetch_settings(&command).await
     }
 
-    async fn ask_settings(&mut self, command: &RemotingCommand) -> Result<Vec<(String, String)>, Failure> {
-        let answer = self.must(command).await?;
-        Ok(String::from_utf8_lossy(&answer.body).lines().filter_map(setting).collect())
+    async fn fetch_settings(&mut self, command: &RemotingCommand) -> Result<Vec<(String, String)>, Failure> {
+        let response = self.must(command).await?;
+        Ok(String::from_utf8_lossy(&response.body).lines().filter_map(setting).collect())
     }
 }
 
-/// One line of the answer to code 319. Java escapes nothing, so its Windows paths may be no valid escapes.
+/// Parses one line of a code 319 response. Java does not escape values, so a Windows path may contain invalid
+/// escape sequences.
 fn setting(line: &str) -> Option<(String, String)> {
     let (key, raw) = line.split_once('=')?;
     let parsed = properties::parse(line.as_bytes()).ok().and_then(|mut pairs| pairs.pop());

@@ -1,4 +1,4 @@
-//! `debug bundle`: one archive with what each node says of itself, for a bug report.
+//! `debug bundle`: collects diagnostics from every node into one archive for a bug report.
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::ClusterView;
@@ -14,17 +14,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use storage::runtime::{Runtime, SystemRuntime};
 
-/// The files of each node, and where its HTTP port has them. KV entries are not among them: they may hold anything.
-const OF_EACH_NODE: [(&str, &str); 5] = [
+/// The files collected from each node, and their HTTP paths. KV entries are excluded because they may be
+/// confidential.
+const NODE_FILES: [(&str, &str); 5] = [
     ("status.json", "/api/v1/status"),
     ("log.txt", "/api/v1/log"),
     ("settings.json", "/api/v1/config"),
     ("metrics.txt", "/metrics"),
     ("brokers.json", "/api/v1/brokers?stale=true"),
 ];
-/// For each answer: the nodes may be unwell.
+/// Per-request timeout. It is generous because the nodes may be unhealthy.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Only its owner reads a bundle.
+/// A bundle is readable only by its owner.
 const MODE: u32 = 0o600;
 
 /// Flags of `debug`.
@@ -36,36 +37,38 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Collect the recent log, status, metrics and settings of all members; no secret and no KV values
+    /// Collect the recent log, status, metrics and settings of all members, excluding secrets and KV values
     Bundle {
-        /// The archive to make (.tar.gz), or - for stdout
+        /// Archive to create (.tar.gz), or - for stdout
         file: PathBuf,
         #[command(flatten)]
         target: Target,
     },
 }
 
-/// The name of a file in the archive, with its text or why it is missing.
-type Part = (String, Result<String, String>);
+/// A file name in the archive, with the contents or the reason they are missing.
+type BundleFile = (String, Result<String, String>);
 
-/// Writes a bundle. What a member does not give is listed in `missing.txt`, and is no failure.
+/// Writes a bundle. Files that cannot be fetched are listed in `missing.txt` and do not fail the command.
 ///
 /// # Errors
-/// No node answers, or the file cannot be made.
+/// Fails if no node responds or the file cannot be created.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let Action::Bundle { file, target } = &args.action;
     let timeout = target.timeout_or(TIMEOUT);
-    let (_, asked) = target.any(async |address| http::locate(address, timeout).await).await?;
+    let (_, contacted) = target.any(async |address| http::locate(address, timeout).await).await?;
     let cluster: ClusterView =
-        http::api_at(&asked.http, Method::GET, "/api/v1/cluster", String::new(), timeout).await?;
+        http::api_at(&contacted.http, Method::GET, "/api/v1/cluster", String::new(), timeout).await?;
     let mut nodes: BTreeMap<_, _> =
         cluster.nodes.iter().map(|node| (node.id, node.http_address.as_deref())).collect();
-    // The asked node may be no member yet, or be reached only through a tunnel.
-    nodes.insert(asked.status.node_id, Some(&asked.http));
-    let parts = join_all(nodes.into_iter().map(|(id, address)| parts_of(id, address, timeout))).await;
+    // The contacted node may not be a member yet, or may be reachable only through a tunnel.
+    nodes.insert(contacted.status.node_id, Some(&contacted.http));
+    let fetched =
+        join_all(nodes.into_iter().map(|(id, address)| fetch_node_files(id, address, timeout))).await;
     let cluster = serde_json::to_string_pretty(&cluster).map_err(io::Error::from)?;
-    let (mut files, mut missing) = (vec![("cluster.json".to_owned(), cluster)], Vec::new());
-    for (name, text) in parts.into_iter().flatten() {
+    let mut files = vec![("cluster.json".to_owned(), cluster)];
+    let mut missing = Vec::new();
+    for (name, text) in fetched.into_iter().flatten() {
         match text {
             Ok(text) => files.push((name, text)),
             Err(why) => missing.push(format!("{name} is missing: {why}")),
@@ -77,50 +80,50 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     if file.as_os_str() == "-" {
         return Ok(pack(&files, io::stdout().lock())?);
     }
-    save(&files, file).map_err(|e| Failure::refused(format!("cannot make {}: {e}", file.display())))?;
+    save(&files, file).map_err(|e| Failure::refused(format!("cannot create {}: {e}", file.display())))?;
     if target.format() == Format::Json {
         return Ok(output::json(&serde_json::json!({"file": file.to_string_lossy(), "missing": missing}))?);
     }
     missing.push(format!(
-        "wrote {}; it names hosts, brokers and topics, so look into it before you pass it on",
+        "wrote {}; it contains host, broker and topic names, so review it before sharing",
         file.display()
     ));
     Ok(output::lines(&missing)?)
 }
 
-async fn parts_of(id: NodeId, address: Option<&str>, timeout: Duration) -> Vec<Part> {
-    match confirmed(id, address, timeout).await {
+async fn fetch_node_files(id: NodeId, address: Option<&str>, timeout: Duration) -> Vec<BundleFile> {
+    match verified_address(id, address, timeout).await {
         Ok(address) => {
-            let part = async |(name, path)| (format!("node-{id}/{name}"), get(address, path, timeout).await);
-            join_all(OF_EACH_NODE.map(part)).await
+            let fetch = async |(name, path)| (format!("node-{id}/{name}"), get(address, path, timeout).await);
+            join_all(NODE_FILES.map(fetch)).await
         }
         Err(why) => vec![(format!("node-{id}"), Err(why))],
     }
 }
 
-/// The address, if that node answers there: a loopback address of another machine leads to the node of this one.
-async fn confirmed(id: NodeId, address: Option<&str>, timeout: Duration) -> Result<&str, String> {
-    let address = address.ok_or("it has published no HTTP address")?;
+/// Returns the address if node `id` responds there. A remote node's loopback address reaches the local node.
+async fn verified_address(id: NodeId, address: Option<&str>, timeout: Duration) -> Result<&str, String> {
+    let address = address.ok_or("it has not published an HTTP address")?;
     let found = http::status_at(address.to_owned(), timeout).await.map_err(|failure| failure.message)?;
     match found.status.node_id {
-        other if other != id => {
-            Err(format!("make a bundle on its own machine: from here {address} leads to node {other}"))
-        }
+        other if other != id => Err(format!(
+            "from here, {address} leads to node {other}; create a bundle on the node's own machine"
+        )),
         _ => Ok(address),
     }
 }
 
 async fn get(address: &str, path: &str, timeout: Duration) -> Result<String, String> {
-    let answer = http::send(address, Method::GET, path, String::new(), timeout)
+    let response = http::send(address, Method::GET, path, String::new(), timeout)
         .await
         .map_err(|failure| failure.message)?;
-    match answer.status {
-        StatusCode::OK => Ok(answer.body),
-        status => Err(format!("GET http://{address}{path}: {status} {}", answer.body.trim())),
+    match response.status {
+        StatusCode::OK => Ok(response.body),
+        status => Err(format!("GET http://{address}{path}: {status} {}", response.body.trim())),
     }
 }
 
-/// Replaces no file: an earlier bundle shows a moment that does not come back.
+/// Never overwrites a file, because an earlier bundle cannot be recreated.
 fn save(files: &[(String, String)], path: &Path) -> io::Result<()> {
     let file = OpenOptions::new().write(true).create_new(true).mode(MODE).open(path)?;
     pack(files, file).inspect_err(|_| drop(std::fs::remove_file(path)))

@@ -1,4 +1,4 @@
-//! `dev`: a whole cluster on this machine, each node a process of its own.
+//! `dev`: runs a local cluster with one process per node.
 
 use super::Failure;
 use super::output::{self, shell_word};
@@ -20,21 +20,21 @@ use tokio::time::{Instant, timeout_at};
 /// Flags of `dev`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// How many nodes, 1 to 9
+    /// Number of nodes, 1 to 9
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// Folder for the nodes' data, kept between runs: the cluster goes on where it was
+    /// Directory for the nodes' data, which persists between runs
     #[arg(long, value_name = "DIR", default_value = "data/dev")]
     data: PathBuf,
-    /// RocketMQ port of the first node; the others get the next ones (peers: 100 more, HTTP: 200 more)
+    /// RocketMQ port of the first node; the others use consecutive ports (peer ports: +100, HTTP ports: +200)
     #[arg(long, default_value_t = DEFAULT_PORT, value_parser = clap::value_parser!(u16).range(1..=65000))]
     port: u16,
 }
 
-/// How long the nodes may take to be ready, before it is said which are not.
+/// How long to wait for the nodes before reporting the ones that are not ready.
 const READY_WAIT: Duration = Duration::from_secs(15);
 
-/// A restart that is requested right after a kill can arrive before the node's exit, and then waits this long for it.
+/// A restart request sent right after a kill can arrive before the node exits. It stays pending this long.
 const EXIT_WAIT: Duration = Duration::from_secs(2);
 
 struct NodeProcess {
@@ -53,10 +53,10 @@ impl Drop for NodeProcess {
     }
 }
 
-/// Starts the nodes, prints what to try, and ends them at Ctrl-C or SIGTERM.
+/// Starts the nodes, prints example commands, and stops the nodes on Ctrl-C or SIGTERM.
 ///
 /// # Errors
-/// A node does not start, or all of them have ended.
+/// Fails if a node does not start, or once all nodes have exited.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let program = std::env::current_exe()
         .map_err(|e| Failure::refused(format!("cannot find this program to start nodes: {e}")))?;
@@ -66,7 +66,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let stop = stop_signal();
     tokio::pin!(stop);
     let booted = tokio::select! {
-        // The signal counts from before the first node starts, so that no node is left behind.
+        // Install the signal handlers before the first node starts, so that no node is orphaned.
         biased;
         () = &mut stop => None,
         booted = boot(&program, args, &mut nodes) => Some(booted),
@@ -75,15 +75,17 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         stop_all(nodes).await;
         return booted.unwrap_or(Ok(()));
     }
-    // Not earlier: a second `dev` on the same data fails to boot, and must leave the files of the first alone.
-    nodes.iter_mut().for_each(|node| write_pid_file(node, &args.data));
-    introduce(&program, &nodes, &args.data)?;
+    // Only after booting: a second `dev` on the same data fails to boot, and must not touch these files.
+    for node in &mut nodes {
+        write_pid_file(node, &args.data);
+    }
+    print_instructions(&program, &nodes, &args.data)?;
     let result = watch(&program, args, &mut nodes, restart, stop).await;
     stop_all(nodes).await;
     result
 }
 
-/// Ctrl-C, SIGTERM, or the end of the terminal: no node is left behind.
+/// Resolves on Ctrl-C, SIGTERM or SIGHUP, so that closing the terminal does not orphan the nodes.
 pub(super) async fn stop_signal() {
     let Ok(mut hangup) = signal(SignalKind::hangup()) else { return super::stop_signal().await };
     tokio::select! {
@@ -92,8 +94,8 @@ pub(super) async fn stop_signal() {
     }
 }
 
-/// Starts the nodes and waits until each says that it serves, for a while: a node that is new to the cluster of an earlier
-/// run waits to be added.
+/// Starts the nodes and waits for their boot lines. The wait is bounded, because a node that is new to an
+/// existing cluster is not ready until it has been added.
 async fn boot(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) -> Result<(), Failure> {
     let members = members(args);
     for id in 1..=args.nodes {
@@ -116,7 +118,7 @@ async fn boot(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) -> Resu
         match result {
             Ok((id, true)) => drop(waiting.remove(&id)),
             Ok((id, false)) => {
-                return Err(Failure::refused(format!("node {id} did not start; its messages stand above")));
+                return Err(Failure::refused(format!("node {id} did not start; see its output above")));
             }
             Err(_) => {}
         }
@@ -125,7 +127,7 @@ async fn boot(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) -> Resu
     booted.detach_all();
     for (id, http) in waiting {
         let program = shell_word(&program.to_string_lossy());
-        output::line(&format!("Node {id} is not ready yet: `{program} probe --http {http}` says why."))?;
+        output::line(&format!("Node {id} is not ready yet: `{program} probe --http {http}` shows why."))?;
     }
     Ok(())
 }
@@ -155,14 +157,14 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
     let command_line = format!("{} {}", shell_word(&program.to_string_lossy()), words.join(" "));
     let mut command = Command::new(program);
     if std::env::var_os(LOG_VARIABLE).is_none() {
-        // Three logs at once would hide what this command prints.
+        // Keep the nodes' logs from drowning out this command's output.
         command.env(LOG_VARIABLE, "warn");
     }
     let child = command
         .args(&flags)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
-        // Ctrl-C reaches this process only; it then ends the nodes in order.
+        // Only this process receives Ctrl-C, and it then stops the nodes gracefully.
         .process_group(0)
         .kill_on_drop(true)
         .spawn()
@@ -170,7 +172,7 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
     Ok(NodeProcess { id, address, http_address, command_line, child, pid_file: PathBuf::new() })
 }
 
-/// Writes `node-N.pid`, for the commands with which `chaos` controls the node.
+/// Writes `node-N.pid`, for the commands that `chaos` runs to control the node.
 fn write_pid_file(node: &mut NodeProcess, data: &Path) {
     node.pid_file = data.join(format!("node-{}.pid", node.id));
     if let Some(Err(error)) = node.child.id().map(|pid| std::fs::write(&node.pid_file, format!("{pid}\n"))) {
@@ -178,7 +180,8 @@ fn write_pid_file(node: &mut NodeProcess, data: &Path) {
     }
 }
 
-/// Lowers `connectionsMax` to what the open-file limit allows. Each node would warn about that, and here it does not matter.
+/// Returns a flag that lowers `connectionsMax` to fit the open-file limit. Without it, every node would log a
+/// warning that is irrelevant here.
 pub(super) fn fitting_connection_limit() -> Option<String> {
     let mut config = NodeConfig::new(1, PathBuf::new());
     fit_open_files(&mut config, raise_open_files()).ok()??;
@@ -186,8 +189,8 @@ pub(super) fn fitting_connection_limit() -> Option<String> {
     is_unset.then(|| format!("-DconnectionsMax={}", config.server.limits.connections))
 }
 
-/// The commands name this program by its path, so that they run wherever they are copied to.
-fn introduce(program: &Path, nodes: &[NodeProcess], data: &Path) -> Result<(), Failure> {
+/// Prints the nodes and example commands. The commands use this program's path, so they work anywhere.
+fn print_instructions(program: &Path, nodes: &[NodeProcess], data: &Path) -> Result<(), Failure> {
     let rows = nodes.iter().map(|node| {
         let pid = node.child.id().map_or_else(String::new, |pid| pid.to_string());
         [node.id.to_string(), pid, node.address.clone(), node.http_address.clone()]
@@ -197,18 +200,19 @@ fn introduce(program: &Path, nodes: &[NodeProcess], data: &Path) -> Result<(), F
     let program = shell_word(&program.to_string_lossy());
     let directory = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     let kill = format!("kill -9 $(cat {}/node-$CHAOS_NODE.pid)", shell_word(&directory.to_string_lossy()));
-    let (kill, restart) = (shell_word(&kill), format!("kill -USR1 {}", std::process::id()));
+    let kill = shell_word(&kill);
+    let restart = format!("kill -USR1 {}", std::process::id());
     output::text(&format!(
         "\nFor brokers and clients: NAMESRV_ADDR='{all}'\nData: {}\n\nTry, in another terminal:\n\n  \
-         # each node: its role, its newest revision, whether it is ready\n  \
+         # show each node's role, revision and readiness\n  \
          {program} status -n '{all}'\n  \
-         # four simulated brokers with 100 topics; they leave when you stop it\n  \
+         # simulate four brokers with 100 topics; they unregister when you stop the command\n  \
          {program} play -n '{all}' --brokers 4 --topics 100\n  \
-         # where a topic lives, asked at each node and compared\n  \
+         # fetch a topic's route from each node and compare the results\n  \
          {program} route play-topic-0 -n '{all}'\n  \
          # kill and restart nodes under load, and check the history\n  \
          {program} chaos -n '{all}' --stop-command {kill} --start-command '{restart}'\n\n\
-         Kill a node with `kill -9 PID` and look again; `{restart}` restarts it.\n\
+         Kill a node with `kill -9 PID` and check the status again; `{restart}` restarts it.\n\
          With {LOG_VARIABLE}=info the nodes print their logs.\n\
          Ctrl-C stops all nodes.",
         data.display()
@@ -216,7 +220,7 @@ fn introduce(program: &Path, nodes: &[NodeProcess], data: &Path) -> Result<(), F
     Ok(())
 }
 
-/// Reports nodes that end by themselves and restarts them at SIGUSR1, until asked to stop.
+/// Reports nodes that exit and restarts them on SIGUSR1, until `stop` resolves.
 async fn watch(
     program: &Path,
     args: &Args,
@@ -235,7 +239,7 @@ async fn watch(
             _ = restart.recv() => None,
         };
         if let Some((status, index)) = exit {
-            report_end(&nodes.remove(index), status, !nodes.is_empty());
+            report_exit(&nodes.remove(index), status, !nodes.is_empty());
             if early_request.take().is_some_and(|at| at.elapsed() < EXIT_WAIT) {
                 restart_missing(program, args, nodes)?;
             }
@@ -244,7 +248,7 @@ async fn watch(
             restart_missing(program, args, nodes)?;
         }
     }
-    Err(Failure::refused("all nodes have ended".to_owned()))
+    Err(Failure::refused("all nodes have exited".to_owned()))
 }
 
 fn restart_missing(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) -> Result<(), Failure> {
@@ -263,13 +267,13 @@ fn restart_missing(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) ->
     Ok(())
 }
 
-fn report_end(node: &NodeProcess, status: std::io::Result<ExitStatus>, can_restart: bool) {
+fn report_exit(node: &NodeProcess, status: std::io::Result<ExitStatus>, can_restart: bool) {
     let how = status.map_or_else(|e| e.to_string(), |s| s.to_string());
     let by_signal = can_restart.then(|| format!(" `kill -USR1 {}`, or on its own with", std::process::id()));
     let by_signal = by_signal.unwrap_or_default();
     let text =
-        format!("node {} ended: {how}. Start it again with{by_signal}:\n  {}", node.id, node.command_line);
-    // A closed stdout is no reason to end the other nodes.
+        format!("node {} exited: {how}. Start it again with{by_signal}:\n  {}", node.id, node.command_line);
+    // A closed stdout must not stop the other nodes.
     drop(output::text(&text));
 }
 

@@ -13,27 +13,27 @@ pub(crate) struct Args {
     /// HOST:PORT of the node's HTTP port
     #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
     http: String,
-    /// Let the node take clients again; a restart does that too
+    /// Accept clients again; restarting the node has the same effect
     #[arg(long, conflicts_with = "force")]
     undo: bool,
-    /// Drain it even if no other member is ready
+    /// Drain the node even if no other member is ready
     #[arg(long)]
     force: bool,
-    /// Refuse if the cluster would lose its majority when this node stops; without this flag that is a warning
+    /// Fail instead of warning if stopping this node would lose the majority
     #[arg(long, conflicts_with_all = ["undo", "force"])]
     require_quorum: bool,
-    /// Print the status of the node as one JSON document
+    /// Print the node's status as one JSON document
     #[arg(long)]
     json: bool,
-    /// How long to wait, milliseconds
+    /// Timeout in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 15_000)]
     timeout_ms: u64,
 }
 
-/// Returns once the leadership has moved and the clients have left.
+/// Returns once leadership has been transferred and the clients have disconnected.
 ///
 /// # Errors
-/// The node does not answer, or no other one can take its place.
+/// Fails if the node does not respond, or no other node can take over.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let method = if args.undo { Method::DELETE } else { Method::POST };
     let body = serde_json::json!({ "force": args.force }).to_string();
@@ -43,19 +43,21 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         return Err(Failure::refused(format!("not drained: {risk}")));
     }
     let status: StatusView = http::api_at(&args.http, method, "/api/v1/drain", body, timeout).await?;
-    risk.iter().for_each(|risk| output::warning(&format!("warning: {risk}")));
+    if let Some(risk) = &risk {
+        output::warning(&format!("warning: {risk}"));
+    }
     if args.json {
         return Ok(output::json(&status)?);
     }
     let now = match (status.drained, status.leading) {
         (false, _) => "is not drained: it accepts clients while it is ready",
-        (true, false) => "is drained: it has no clients and does not lead",
-        (true, true) => "is drained: it has no clients, and leads until another voter is ready",
+        (true, false) => "is drained: it has no clients and is not the leader",
+        (true, true) => "is drained: it has no clients, and remains the leader until another voter is ready",
     };
     Ok(output::line(&format!("node {} {now}", status.node_id))?)
 }
 
-/// Why the cluster may have no majority once the node at `address` stops.
+/// Returns the reason, if any, that stopping the node at `address` may lose the majority.
 async fn quorum_risk(address: &str, timeout: Duration) -> Option<String> {
     let survey = async {
         let id = http::status_at(address.to_owned(), timeout).await?.status.node_id;

@@ -9,7 +9,7 @@ use std::io;
 /// A failed command.
 #[derive(Debug)]
 pub(crate) struct Failure {
-    /// What the command attempted, on what, and why that failed. For people only.
+    /// What the command attempted and why it failed. Not meant to be parsed.
     pub(crate) message: String,
     pub(super) exit_code: u8,
     pub(super) cause: Option<Cause>,
@@ -55,7 +55,7 @@ impl Failure {
         self
     }
 
-    /// Whether the address gave no response at all.
+    /// Whether the address did not respond at all.
     pub(crate) fn is_unanswered(&self) -> bool {
         self.cause.is_some_and(Cause::is_unanswered)
     }
@@ -86,7 +86,7 @@ impl From<RunError> for Failure {
 }
 
 impl From<io::Error> for Failure {
-    /// Only for errors from printing. All others must say what was attempted.
+    /// Only for output errors. Any other I/O error needs a message that says what was attempted.
     fn from(error: io::Error) -> Self {
         let exit_code = if error.kind() == io::ErrorKind::BrokenPipe { 0 } else { 1 };
         Self::new(exit_code, format!("cannot print: {error}"))

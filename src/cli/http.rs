@@ -1,4 +1,4 @@
-//! Finds a node's HTTP port, and sends the requests of commands to it.
+//! Locates a node's HTTP port and sends API requests to it.
 
 use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
 use super::client::Client;
@@ -6,7 +6,7 @@ use super::target::{HTTP_SCHEME, Target};
 use super::{Failure, identity, output};
 use crate::admin::api::{ClusterView, StatusView};
 use crate::node::DIRECTORY_ID_KEY;
-use crate::node::client::http::{Answer, collect, connect, request};
+use crate::node::client::http::{HttpResponse, collect, connect, request};
 use crate::node::client::within;
 use crate::node::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
 use futures_util::future::select_ok;
@@ -17,20 +17,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// The longest that a command waits for the states of the members when they are not its result.
+/// Timeout for member statuses when they are not the command's main result.
 pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Sends one request to `host:port`.
 ///
 /// # Errors
-/// No connection, or no whole answer in time.
+/// Fails if the connection fails or the response does not complete in time.
 pub(crate) async fn send(
     address: &str,
     method: Method,
     path: &str,
     body: String,
     timeout: Duration,
-) -> Result<Answer, Failure> {
+) -> Result<HttpResponse, Failure> {
     let is_change = method != Method::GET;
     let is_sent = AtomicBool::new(false);
     let exchange = async {
@@ -48,8 +48,8 @@ pub(crate) async fn send(
     })
 }
 
-impl Answer {
-    /// The failure for a status other than 200.
+impl HttpResponse {
+    /// Converts a non-200 response into a failure.
     pub(crate) fn failure(&self, address: &str) -> Failure {
         let cause = match self.status {
             StatusCode::UNAUTHORIZED => Some(Cause::TokenRequired),
@@ -59,18 +59,17 @@ impl Answer {
     }
 }
 
-/// A node whose HTTP port answers.
+/// A node whose HTTP port has been found.
 pub(crate) struct Located {
-    /// `host:port` of that port.
+    /// The HTTP address, as `host:port`.
     pub(crate) http: String,
-    /// What it answered.
     pub(crate) status: StatusView,
 }
 
-/// Finds the HTTP port of the node at an address of a [`Target`], and checks that the same node answers there.
+/// Finds the HTTP port for a [`Target`] address, and checks that it belongs to the same node.
 ///
 /// # Errors
-/// It is not found in time.
+/// Fails if the port is not found in time.
 pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, Failure> {
     if let Some(http) = address.strip_prefix(HTTP_SCHEME) {
         return status_at(http.to_owned(), timeout).await;
@@ -79,23 +78,25 @@ pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, 
         .rsplit_once(':')
         .and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)))
         .ok_or_else(|| Failure::arguments(format!("'{address}' is not host:port")))?;
-    let usual = format!("{host}:{}", port.saturating_add(HTTP_PORT_DISTANCE));
-    let begun = tokio::time::Instant::now();
+    let default_http = format!("{host}:{}", port.saturating_add(HTTP_PORT_DISTANCE));
+    let started = tokio::time::Instant::now();
     let shown = async { Client::connect(address, timeout).await?.addresses().await };
     match shown.await {
-        // Older builds do not escape values, and any client may set one. Forged lines break the order of the keys.
+        // Older releases do not escape values, which any client can set. Forged lines break the key order.
         Ok(shown)
             if shown.iter().any(|(key, _)| key == HTTP_PORT_KEY) && !shown.is_sorted_by(|a, b| a.0 < b.0) =>
         {
             Err(Failure::refused(format!(
-                "the settings of {address} contain forged lines, so its HTTP address is unknown: name it with --http"
+                "the settings of {address} contain forged lines, so its HTTP address is unknown: pass it with --http"
             )))
         }
-        Ok(shown) => by_settings(address, host, usual, &shown.into_iter().collect(), timeout).await,
-        // A node that is not ready refuses connections; its HTTP port answers nevertheless.
-        Err(failure) => match status_at(usual, timeout.saturating_sub(begun.elapsed())).await {
+        Ok(shown) => {
+            locate_from_settings(address, host, default_http, &shown.into_iter().collect(), timeout).await
+        }
+        // A node that is not ready refuses RocketMQ connections, but still serves HTTP.
+        Err(failure) => match status_at(default_http, timeout.saturating_sub(started.elapsed())).await {
             Ok(found) if !found.status.ready => Ok(found),
-            // A ready node may refuse code 319 or plain text. With another port it is another node.
+            // A ready node may reject code 319 or plaintext. A different client port means a different node.
             Ok(found)
                 if found
                     .status
@@ -110,11 +111,12 @@ pub(crate) async fn locate(address: &str, timeout: Duration) -> Result<Located, 
     }
 }
 
-/// Behind published container ports, the port that code 319 shows may lead to another node, or to none.
-async fn by_settings(
+/// Locates the HTTP port from a code 319 response. With container port mapping, the reported port may lead to
+/// another node or to none.
+async fn locate_from_settings(
     address: &str,
     host: &str,
-    usual: String,
+    default_http: String,
     shown: &BTreeMap<String, String>,
     timeout: Duration,
 ) -> Result<Located, Failure> {
@@ -123,9 +125,9 @@ async fn by_settings(
     };
     let advertised = shown.get(HTTP_ADDRESS_KEY).cloned();
     let is_mapped = shown.get("listenPort").is_some_and(|port| format!("{host}:{port}") != address);
-    // Older builds show no ids: then only the port that they show counts.
+    // Older releases report no IDs, so a guessed port could not be verified.
     let ids = shown.get(NODE_ID_KEY).zip(shown.get(DIRECTORY_ID_KEY));
-    let guessed = Some(usual).filter(|_| is_mapped && ids.is_some());
+    let guessed = Some(default_http).filter(|_| is_mapped && ids.is_some());
     let candidates: BTreeSet<_> =
         advertised.into_iter().chain([format!("{host}:{port}")]).chain(guessed).collect();
     let attempts = candidates.iter().map(|http| {
@@ -135,7 +137,7 @@ async fn by_settings(
             if ids.is_none_or(|ids| ids == answered) {
                 Ok(found)
             } else {
-                Err(format!("another node answers at {http}"))
+                Err(format!("another node responds at {http}"))
             }
         })
     });
@@ -146,30 +148,32 @@ async fn by_settings(
     })
 }
 
-/// The node that answers at an HTTP address.
+/// Fetches the status of the node at an HTTP address.
 ///
 /// # Errors
-/// As [`api`].
+/// See [`api`].
 pub(crate) async fn status_at(http: String, timeout: Duration) -> Result<Located, Failure> {
     let status = api_at(&http, Method::GET, "/api/v1/status", String::new(), timeout).await?;
     Ok(Located { http, status })
 }
 
-/// The HTTP address of the node at an address of a [`Target`].
+/// Resolves a [`Target`] address to the node's HTTP address.
 async fn http_address(address: &str, timeout: Duration) -> Result<String, Failure> {
     Ok(locate(address, timeout).await?.http)
 }
 
-/// A member that answers. All addresses are asked side by side, so that a node that hangs holds nothing up.
+/// Returns the first member to respond. Addresses are tried concurrently, so a hung node causes no delay.
 ///
 /// # Errors
-/// No member answers.
+/// Fails if no member responds.
 pub(crate) async fn any_member(target: &Target) -> Result<Located, Failure> {
     let member = async |address: &str| {
         let found = locate(address, target.timeout()).await?;
         match found.status.role.as_str() {
             "voter" | "learner" => Ok(found),
-            role => Err(Failure::refused(format!("the node at {address} is {role}: ask a member"))),
+            role => {
+                Err(Failure::refused(format!("the node at {address} is {role}; connect to a member instead")))
+            }
         }
     };
     Ok(target.any(member).await?.1)
@@ -178,7 +182,7 @@ pub(crate) async fn any_member(target: &Target) -> Result<Located, Failure> {
 /// Sends a request to the JSON API of the node that serves RocketMQ at `address`.
 ///
 /// # Errors
-/// No answer, another status than 200, or JSON of another shape.
+/// Fails if there is no response, the status is not 200, or the JSON has an unexpected shape.
 pub(crate) async fn api<T: DeserializeOwned>(
     address: &str,
     method: Method,
@@ -190,10 +194,10 @@ pub(crate) async fn api<T: DeserializeOwned>(
     api_at(&http, method, path, body, timeout).await
 }
 
-/// How the node at the HTTP address `http` sees all members. It waits for them for half of `timeout`.
+/// Fetches the cluster view from the HTTP address `http`. That node waits half of `timeout` for its peers.
 ///
 /// # Errors
-/// As [`api`].
+/// See [`api`].
 pub(crate) async fn cluster_at(http: &str, hash: bool, timeout: Duration) -> Result<ClusterView, Failure> {
     let path = format!("/api/v1/cluster?hash={hash}&timeoutMs={}", timeout.as_millis() / 2);
     api_at(http, Method::GET, &path, String::new(), timeout).await
@@ -202,7 +206,7 @@ pub(crate) async fn cluster_at(http: &str, hash: bool, timeout: Duration) -> Res
 /// Reads a table from the first node that serves it, and warns if that node has no leader.
 ///
 /// # Errors
-/// As [`api`], at every address.
+/// Fails if [`api`] would fail at every address.
 pub(crate) async fn table<T: DeserializeOwned>(target: &Target, path: &str) -> Result<T, Failure> {
     let read = async |address: &str| {
         let Located { http, status } = locate(address, target.timeout()).await?;
@@ -218,7 +222,7 @@ pub(crate) async fn table<T: DeserializeOwned>(target: &Target, path: &str) -> R
 /// Sends a request to the JSON API at the HTTP address `http`.
 ///
 /// # Errors
-/// As [`api`].
+/// See [`api`].
 pub(crate) async fn api_at<T: DeserializeOwned>(
     http: &str,
     method: Method,
@@ -226,40 +230,40 @@ pub(crate) async fn api_at<T: DeserializeOwned>(
     body: String,
     timeout: Duration,
 ) -> Result<T, Failure> {
-    let answer = send(http, method, path, body, timeout).await;
-    let answer = answer.map_err(|failure| failure.with(Some(Cause::PortClosed)))?;
-    if answer.status != StatusCode::OK {
-        return Err(answer.failure(http));
+    let response = send(http, method, path, body, timeout).await;
+    let response = response.map_err(|failure| failure.with(Some(Cause::PortClosed)))?;
+    if response.status != StatusCode::OK {
+        return Err(response.failure(http));
     }
-    serde_json::from_str(&answer.body)
-        .map_err(|e| Failure::refused(format!("{http}: unexpected answer to {path}: {e}")))
+    serde_json::from_str(&response.body)
+        .map_err(|e| Failure::refused(format!("{http}: unexpected response to {path}: {e}")))
 }
 
-/// Gives an answer of any length to `take`, part by part. `timeout` holds for each part.
+/// Streams a response of any length to `on_chunk`. `timeout` applies to each chunk.
 ///
 /// # Errors
-/// No answer, another status than 200, an answer that breaks off, or `take` fails.
+/// Fails if there is no response, the status is not 200, the body is truncated, or `on_chunk` fails.
 pub(crate) async fn download(
     address: &str,
     path: &str,
     timeout: Duration,
-    mut take: impl FnMut(&[u8]) -> Result<(), Failure>,
+    mut on_chunk: impl FnMut(&[u8]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let http = http_address(address, timeout).await?;
     let failed = |why: String| Failure::refused(format!("{http}: {why}"));
     let identity = identity::get();
-    let asked = async {
+    let sent = async {
         request(connect(&http, identity).await?, identity, &http, Method::GET, path, String::new()).await
     };
-    let asked = within(timeout, asked).await;
-    let (mut response, _connection) = asked.map_err(|why| failed(why).with(Some(Cause::PortClosed)))?;
+    let sent = within(timeout, sent).await;
+    let (mut response, _connection) = sent.map_err(|why| failed(why).with(Some(Cause::PortClosed)))?;
     if response.status() != StatusCode::OK {
         return Err(within(timeout, collect(response)).await.map_err(failed)?.failure(&http));
     }
     while let Some(frame) =
         within(timeout, async { Ok(response.frame().await.transpose()?) }).await.map_err(failed)?
     {
-        frame.data_ref().map_or(Ok(()), |bytes| take(bytes))?;
+        frame.data_ref().map_or(Ok(()), |bytes| on_chunk(bytes))?;
     }
     Ok(())
 }

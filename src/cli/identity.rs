@@ -1,4 +1,4 @@
-//! What this process proves itself with as a client, and whom it trusts. The flags hold for all commands.
+//! Client credentials and TLS trust. These flags apply to all commands.
 
 use super::output;
 use crate::node::client::{ClientCredentials, Identity};
@@ -11,10 +11,10 @@ static IDENTITY: OnceLock<Identity> = OnceLock::new();
 #[group(id = "identity")]
 #[command(next_help_heading = "As a client of secured nodes")]
 pub(super) struct Args {
-    /// File with a token for the HTTP port, which changes and backups need
+    /// File with a token for the HTTP port, required for changes and backups
     #[arg(long, global = true, env = "RAFT_NAMESRV_TOKEN_FILE", value_name = "FILE")]
     token_file: Option<String>,
-    /// The user that signs requests to the RocketMQ port
+    /// User to sign RocketMQ requests as
     #[arg(long, global = true, env = "RAFT_NAMESRV_ACCESS_KEY", value_name = "NAME")]
     access_key: Option<String>,
     /// File with that user's secret key, or RocketMQ's tools.yml, which also names the user
@@ -26,27 +26,27 @@ pub(super) struct Args {
     /// Connect to HTTP ports with TLS
     #[arg(long, global = true, env = "RAFT_NAMESRV_HTTPS", value_parser = text::boolean)]
     https: bool,
-    /// PEM file with the authorities that sign the certificates of the nodes
+    /// PEM file with the certificate authorities to trust
     #[arg(long, global = true, env = "RAFT_NAMESRV_CACERT", value_name = "FILE")]
     cacert: Option<String>,
-    /// Accept any certificate instead, such as the self-signed one of a node without files
+    /// Accept any certificate, such as the self-signed one of a node that has no certificate files
     #[arg(long, global = true, env = "RAFT_NAMESRV_INSECURE_SKIP_TLS_VERIFY", value_parser = text::boolean)]
     insecure_skip_tls_verify: bool,
     /// PEM file with a client certificate
     #[arg(long, global = true, env = "RAFT_NAMESRV_CERT", value_name = "FILE")]
     cert: Option<String>,
-    /// PEM file with its key [default: that of --cert]
+    /// PEM file with the client certificate's key [default: the --cert file]
     #[arg(long, global = true, env = "RAFT_NAMESRV_CERT_KEY", value_name = "FILE")]
     cert_key: Option<String>,
 }
 
-/// The identity of this process.
+/// Returns this process's identity.
 pub(super) fn get() -> &'static Identity {
     IDENTITY.get_or_init(Identity::default)
 }
 
 impl Args {
-    /// Reads the files, before any command runs.
+    /// Loads the credential files. Called before any command runs.
     pub(super) fn load(self) -> Result<(), String> {
         let credentials = ClientCredentials {
             token_file: self.token_file,

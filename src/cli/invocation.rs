@@ -1,47 +1,48 @@
-//! Turns the arguments and the environment of a process into a command.
+//! Parses the process's arguments and environment into a command.
 
 use super::{Cli, Command, output, serve};
 use clap::{Arg, CommandFactory, FromArgMatches};
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-/// Under this name the program is `serve`, with the options of Java's start script.
+/// Invoked under this name, the program runs `serve` and accepts the options of Java's start script.
 const DROP_IN_NAME: &str = "mqnamesrv";
 const PROGRAM_NAME: &str = "raft-namesrv";
-/// The id of Java's `-n`.
+/// The clap ID of Java's `-n` option.
 const NAMESRV_ADDR: &str = "namesrv_addr";
 
 /// Why a command cannot start.
-pub(super) enum Refusal {
-    /// Also `--help` and `--version`.
+pub(super) enum StartError {
+    /// Includes `--help` and `--version`.
     Usage(clap::Error),
     /// The client's credentials cannot be loaded.
     Identity(String),
 }
 
-/// Parses the arguments of this process, and loads the credentials that it has as a client.
-pub(super) fn parse(arguments: Vec<OsString>) -> Result<Command, Refusal> {
+/// Parses the arguments and loads the client credentials.
+pub(super) fn parse(arguments: Vec<OsString>) -> Result<Command, StartError> {
     let attempt = |client_variables| {
-        let cli = parse_with(arguments.clone(), client_variables).map_err(Refusal::Usage)?;
-        // `token` may be about to fill the very file that the environment names.
+        let cli = parse_with(arguments.clone(), client_variables).map_err(StartError::Usage)?;
+        // `token` may be about to create the file that the environment points to.
         if !matches!(cli.command, Command::Token(_)) {
-            cli.identity.load().map_err(Refusal::Identity)?;
+            cli.identity.load().map_err(StartError::Identity)?;
         }
         Ok(cli.command)
     };
-    let refusal = match attempt(true) {
+    let start_error = match attempt(true) {
         Ok(command) => return Ok(command),
-        Err(refusal) => refusal,
+        Err(start_error) => start_error,
     };
-    // A profile or an environment file is often shared with the client commands. Its variables must not stop the others.
+    // Environment files are often shared with client commands. Invalid client variables must not block
+    // commands that do not need them.
     let Some(mut command) = attempt(false).ok().filter(|command| !command.is_client()) else {
-        return Err(refusal);
+        return Err(start_error);
     };
-    let why = match refusal {
-        Refusal::Usage(error) => {
+    let why = match start_error {
+        StartError::Usage(error) => {
             error.to_string().lines().next().unwrap_or_default().replacen("error: ", "", 1)
         }
-        Refusal::Identity(why) => why,
+        StartError::Identity(why) => why,
     };
     let warning = format!("ignoring the environment variables with client credentials: {why}");
     match &mut command {
@@ -51,7 +52,7 @@ pub(super) fn parse(arguments: Vec<OsString>) -> Result<Command, Refusal> {
     Ok(command)
 }
 
-/// The options of `serve` in the arguments of another process, if it is a node. An init process may precede them.
+/// Extracts the `serve` options from another process's arguments, skipping an init wrapper if there is one.
 pub(super) fn serve_arguments(arguments: &[OsString]) -> Option<serve::Args> {
     let starts = (0..arguments.len()).filter_map(|at| arguments.get(at..));
     let mut programs =
@@ -62,7 +63,7 @@ pub(super) fn serve_arguments(arguments: &[OsString]) -> Option<serve::Args> {
     }
 }
 
-/// The options of a `serve` that has only the environment.
+/// Returns the `serve` options that result from the environment alone.
 pub(super) fn serve_defaults() -> Option<serve::Args> {
     serve_arguments(&[PROGRAM_NAME.into(), "serve".into()])
 }
@@ -101,7 +102,7 @@ fn with_java_options(serve: clap::Command) -> clap::Command {
         .arg(addresses.help("Accepted and ignored, as in Java"))
 }
 
-/// An environment variable that is empty counts as none: a compose file or a unit cannot leave one out.
+/// Treats empty environment variables as unset, because compose files and systemd units cannot omit one.
 fn without_empty_variables(command: clap::Command) -> clap::Command {
     let is_empty = |arg: &Arg| arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty());
     let command = command.mut_args(|arg| if is_empty(&arg) { arg.env(None) } else { arg });
@@ -109,7 +110,7 @@ fn without_empty_variables(command: clap::Command) -> clap::Command {
 }
 
 impl Command {
-    /// Whether the command may need a client's credentials.
+    /// Whether the command may need client credentials.
     fn is_client(&self) -> bool {
         !matches!(
             self,
@@ -132,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_options_of_a_node_are_found_behind_an_init_process() {
+    fn serve_options_are_found_behind_an_init_process() {
         let port = |line: &str| {
             let args = serve_arguments(&line.split(' ').map(OsString::from).collect::<Vec<_>>())?;
             Some(args.config().unwrap().0.http_listen.port())

@@ -1,4 +1,4 @@
-//! `kv`: the KV configuration, one entry at a time or as Java's `kvConfig.json`.
+//! `kv`: reads and writes the KV configuration, by entry or as Java's `kvConfig.json`.
 
 use super::client::Client;
 use super::{Failure, http, output, output::Format, target::Target};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// Largest file to import.
+/// Maximum size of an imported file.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// Flags of `kv`.
@@ -29,12 +29,12 @@ enum Action {
         namespace: String,
         /// Key within the namespace
         key: String,
-        /// Its new value
+        /// New value
         value: String,
         #[command(flatten)]
         target: Target,
     },
-    /// Print the value of an entry: ask each address and compare
+    /// Print an entry's value, and check that all addresses agree
     Get {
         /// Namespace
         namespace: String,
@@ -43,7 +43,7 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// Delete an entry; a missing one is no failure
+    /// Delete an entry; succeeds even if it does not exist
     Delete {
         /// Namespace
         namespace: String,
@@ -52,25 +52,26 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// List the entries of a namespace, or of all (nodes of raft-namesrv only)
+    /// List the entries in one namespace, or in all namespaces (raft-namesrv only)
     List {
         /// Namespace [default: all]
         namespace: Option<String>,
         #[command(flatten)]
         target: Target,
     },
-    /// Put every entry of a kvConfig.json as the Java nameserver keeps it
+    /// Import all entries from a Java nameserver's kvConfig.json
     Import {
-        /// The file
+        /// Input file
         file: PathBuf,
         #[command(flatten)]
         target: Target,
     },
-    /// Write all entries as kvConfig.json, to a file or (with -) to stdout
+    /// Export all entries in kvConfig.json format
     Export {
-        /// The file, or - for stdout
+        /// Output file, or - for stdout
         file: PathBuf,
-        /// Export what a node has without asking the leader, for when the majority is lost
+        /// Export a node's local state without contacting the leader, for a cluster that has lost its
+        /// majority
         #[arg(long)]
         stale: bool,
         #[command(flatten)]
@@ -80,7 +81,7 @@ enum Action {
 
 type Namespaces = BTreeMap<String, BTreeMap<String, String>>;
 
-/// Java's file.
+/// The format of Java's `kvConfig.json`.
 #[derive(Debug, Serialize, Deserialize)]
 struct KvConfigFile {
     #[serde(rename = "configTable")]
@@ -90,7 +91,7 @@ struct KvConfigFile {
 /// Reads or changes KV entries.
 ///
 /// # Errors
-/// No node answers, there is no such entry, or the file cannot be read or written.
+/// Fails if no node responds, the entry does not exist, or the file cannot be read or written.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     match &args.action {
         Action::Put { namespace, key, value, target } => {
@@ -114,7 +115,7 @@ async fn connect(address: &str, target: &Target) -> Result<Client, Failure> {
     Client::connect(address, target.timeout()).await
 }
 
-/// Text needs no line for a success; a script that asked for JSON gets a document.
+/// Reports success: silently in text mode, and as a document with `--json`.
 fn done(target: &Target, what: &Value) -> Result<(), Failure> {
     match target.format() {
         Format::Json => Ok(output::json(what)?),
@@ -136,14 +137,14 @@ async fn delete(address: &str, namespace: &str, key: &str, target: &Target) -> R
 
 async fn get(namespace: &str, key: &str, target: &Target) -> Result<(), Failure> {
     let all = target.each(async |address| value(address, namespace, key, target).await).await;
-    let Some((_, first)) = all.answers.first() else { return all.result(None) };
-    let differs = all.answers.iter().find(|(_, value)| value != first);
+    let Some((_, first)) = all.responses.first() else { return all.result(None) };
+    let differs = all.responses.iter().find(|(_, value)| value != first);
     let wrong = match (differs, first) {
         (Some((address, _)), _) => {
             let has = |(at, value): &(&str, Option<String>)| {
                 format!("{at} has {}", value.as_deref().unwrap_or("no entry"))
             };
-            let values: Vec<String> = all.answers.iter().map(has).collect();
+            let values: Vec<String> = all.responses.iter().map(has).collect();
             Some(format!("{namespace}/{key} differs at {address}: {}", values.join(", ")))
         }
         (None, None) => Some(format!("no entry {namespace}/{key}")),
@@ -158,7 +159,7 @@ async fn get(namespace: &str, key: &str, target: &Target) -> Result<(), Failure>
     all.result(wrong)
 }
 
-/// An entry's value at one address; `None` when there is no such entry.
+/// Fetches an entry's value from one address. Returns `None` if the entry does not exist.
 async fn value(
     address: &str,
     namespace: &str,
@@ -167,18 +168,18 @@ async fn value(
 ) -> Result<Option<String>, Failure> {
     let mut client = connect(address, target).await?;
     let command = client.request(request::GET_KV_CONFIG).with("namespace", namespace).with("key", key);
-    let answer = client.call(&command).await?;
-    match answer.code {
-        result::SUCCESS => Ok(answer.field("value").map(str::to_owned)),
+    let response = client.call(&command).await?;
+    match response.code {
+        result::SUCCESS => Ok(response.field("value").map(str::to_owned)),
         result::QUERY_NOT_FOUND => Ok(None),
         code => {
-            let remark = answer.remark.unwrap_or_default();
+            let remark = response.remark.unwrap_or_default();
             Err(Failure::refused(format!("{address}: code {code}: {remark}")))
         }
     }
 }
 
-/// Entries of one namespace, also from a Java nameserver.
+/// The entries of one namespace, in the format that the Java nameserver also returns.
 #[derive(Debug, Deserialize)]
 struct KvTable {
     #[serde(default)]
@@ -188,9 +189,10 @@ struct KvTable {
 async fn namespace_entries(address: &str, namespace: &str, target: &Target) -> Result<Namespaces, Failure> {
     let mut client = connect(address, target).await?;
     let command = client.request(request::GET_KVLIST_BY_NAMESPACE).with("namespace", namespace);
-    let answer = client.must(&command).await?;
-    let entries: KvTable = serde_json::from_slice(&answer.body)
-        .map_err(|e| Failure::refused(format!("{address}: the list of {namespace} is no JSON: {e}")))?;
+    let response = client.must(&command).await?;
+    let entries: KvTable = serde_json::from_slice(&response.body).map_err(|e| {
+        Failure::refused(format!("{address}: invalid JSON in the entries of {namespace}: {e}"))
+    })?;
     Ok(BTreeMap::from([(namespace.to_owned(), entries.table)]))
 }
 
@@ -222,7 +224,7 @@ fn read_file(path: &Path) -> Result<KvConfigFile, String> {
 async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     let config = read_file(file).map_err(Failure::refused)?;
     let entries = config.config_table.values().map(BTreeMap::len).sum::<usize>();
-    // Any address will do to connect; after that a failure says how many entries were put.
+    // Fail over only while connecting. A later failure reports how many entries were written.
     let mut client = target.first(async |address| connect(address, target).await).await?;
     let progress = ProgressBar::new(u64::try_from(entries).unwrap_or(0));
     let mut done = 0usize;
@@ -230,7 +232,7 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
         for (key, value) in keys {
             put(&mut client, namespace, key, value).await.map_err(|failure| {
                 let text = format!(
-                    "{}\n{done} of {entries} entries were put; it is safe to import again",
+                    "{}\n{done} of {entries} entries were imported; it is safe to import again",
                     failure.message
                 );
                 Failure { message: text, ..failure }
@@ -242,7 +244,7 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     progress.finish_and_clear();
     match target.format() {
         Format::Json => output::json(&json!({ "put": done }))?,
-        Format::Text => output::line(&format!("{done} entries put"))?,
+        Format::Text => output::line(&format!("{done} entries imported"))?,
     }
     Ok(())
 }
@@ -264,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn javas_file_is_read_and_written() {
+    fn kv_config_json_round_trips() {
         let text = r#"{"configTable":{"ORDER_TOPIC_CONFIG":{"t":"broker-a:4"}}}"#;
         let config: KvConfigFile = serde_json::from_str(text).unwrap();
         assert_eq!(config.config_table["ORDER_TOPIC_CONFIG"]["t"], "broker-a:4");

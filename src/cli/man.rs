@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
-    /// Where to write the pages, such as /usr/local/share/man/man1; created if it is missing
+    /// Output directory, such as /usr/local/share/man/man1; created if missing
     #[arg(value_name = "DIR")]
     directory: PathBuf,
 }
@@ -16,7 +16,7 @@ pub(super) fn run(args: &Args, cli: clap::Command) -> Result<(), Failure> {
         |error| {
             let directory = directory.display();
             Failure::refused(format!(
-                "cannot write man pages to {directory}: {error}. Name a directory that you can write to"
+                "cannot write man pages to {directory}: {error}. Choose a writable directory"
             ))
         },
     )

@@ -1,4 +1,4 @@
-//! `members`: the members of the Raft group, and changes of one member at a time.
+//! `members`: lists the Raft group's members and changes them one at a time.
 
 use super::http::{self, SURVEY_TIMEOUT};
 use super::{Failure, output, output::Format, target::Target};
@@ -11,9 +11,9 @@ use raft::{Member, NodeId};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// A learner has to catch up, and a change of voters takes two log entries.
+/// Allows for a learner to catch up, and for the two log entries of a voter change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
-/// Between two attempts of `promote --wait`.
+/// Retry interval of `promote --wait`.
 const PROMOTE_PAUSE: Duration = Duration::from_millis(500);
 
 /// Flags of `members`.
@@ -25,39 +25,39 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show all members
+    /// List all members
     List {
         #[command(flatten)]
         target: Target,
     },
-    /// Add a waiting node as a learner: it follows and serves lookups, but does not vote
+    /// Add a waiting node as a learner, which replicates the log and serves lookups but does not vote
     Add {
-        /// NEW_ID=HOST:PEERPORT, an id that was never used before
+        /// NEW_ID=HOST:PEERPORT, with an ID that has never been used
         #[arg(value_parser = parse_member)]
         member: Member,
         #[command(flatten)]
         target: Target,
     },
-    /// Make a learner that has caught up a voter
+    /// Promote a learner that has caught up to voter
     Promote {
-        /// Id of the learner
+        /// ID of the learner
         #[arg(value_parser = parse_node_id)]
         id: NodeId,
-        /// Wait until the learner has caught up: for two minutes, or for --timeout-ms
+        /// Wait for the learner to catch up, for up to two minutes or --timeout-ms
         #[arg(long)]
         wait: bool,
         #[command(flatten)]
         target: Target,
     },
-    /// Remove a member; its id is never used again (not the leader: transfer first)
+    /// Remove a member and retire its ID; to remove the leader, transfer leadership first
     Remove {
-        /// Id of the member
+        /// ID of the member
         #[arg(value_parser = parse_node_id)]
         id: NodeId,
         #[command(flatten)]
         target: Target,
     },
-    /// Record another peer address of a member, once the nodes reach it there
+    /// Change a member's peer address, once the other nodes can reach it there
     Update {
         /// ID=HOST:PEERPORT
         #[arg(value_parser = parse_member)]
@@ -65,12 +65,12 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// Add a node, make it a voter once it has caught up, and remove the dead one
+    /// Add a node, promote it once it has caught up, and remove the dead node
     Replace {
-        /// Id of the dead node
+        /// ID of the dead node
         #[arg(value_parser = parse_node_id)]
         old: NodeId,
-        /// NEW_ID=HOST:PEERPORT, an id that was never used before
+        /// NEW_ID=HOST:PEERPORT, with an ID that has never been used
         #[arg(value_parser = parse_member)]
         member: Member,
         #[command(flatten)]
@@ -78,10 +78,10 @@ enum Action {
     },
 }
 
-/// Shows or changes the members.
+/// Lists or changes the members.
 ///
 /// # Errors
-/// No node answers, or the change is refused.
+/// Fails if no node responds or the change is rejected.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let (change, target) = match &args.action {
         Action::List { target } => return list(target).await,
@@ -94,7 +94,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
             (MemberChangeRequest::Update { id: member.id, address: member.address.clone() }, target)
         }
         Action::Replace { old, member, target } => {
-            let (id, address) = (member.id, member.address.clone());
+            let id = member.id;
+            let address = member.address.clone();
             (MemberChangeRequest::Replace { old: *old, id, address }, target)
         }
     };
@@ -110,7 +111,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     print(&address, members, target).await
 }
 
-/// Retries a promotion while the learner is behind. Waiting cures no other failure.
+/// Retries a promotion while the learner is behind. Other failures are not retried.
 async fn promote_when_caught_up(
     id: NodeId,
     body: String,
@@ -118,7 +119,7 @@ async fn promote_when_caught_up(
 ) -> Result<(String, Vec<MemberView>), Failure> {
     let deadline = Instant::now() + target.timeout_or(CHANGE_TIMEOUT);
     loop {
-        // The learner may fall behind or catch up at any moment, so look before and after the attempt.
+        // The learner may fall behind or catch up at any time, so check before and after the attempt.
         let was_behind = is_lagging_learner(id, target).await;
         let failure = match request(body.clone(), target).await {
             Err(failure) if failure.http_status == Some(StatusCode::CONFLICT) && failure.cause.is_none() => {
@@ -146,7 +147,8 @@ async fn is_lagging_learner(id: NodeId, target: &Target) -> bool {
     })
 }
 
-/// Sends a change to a node that answers: any node forwards it to the leader. Returns its HTTP address, and the members.
+/// Sends a change to any member, which forwards it to the leader. Returns that member's HTTP address and the
+/// resulting membership.
 async fn request(body: String, target: &Target) -> Result<(String, Vec<MemberView>), Failure> {
     let limit = target.timeout_or(CHANGE_TIMEOUT);
     let deadline = Instant::now() + limit;
@@ -154,7 +156,7 @@ async fn request(body: String, target: &Target) -> Result<(String, Vec<MemberVie
     let changed = http::api_at(&address, Method::POST, "/api/v1/members", body, limit);
     let members = timeout_at(deadline, changed).await.unwrap_or_else(|_| {
         Err(Failure::refused(format!(
-            "{address}: no answer in {} ms; the change may have happened, `raft-namesrv members list` shows it",
+            "{address}: timed out after {} ms; the change may have been applied, so check `raft-namesrv members list`",
             limit.as_millis()
         )))
     })?;
@@ -167,7 +169,8 @@ async fn list(target: &Target) -> Result<(), Failure> {
 }
 
 async fn print(address: &str, mut members: Vec<MemberView>, target: &Target) -> Result<(), Failure> {
-    // A node reports only its open connections. It has none to a new member, nor does a follower need one to the others.
+    // A node reports only its open connections. It has none to a new member yet, and followers do not need to
+    // connect to each other.
     if members.iter().any(|member| !member.reachable)
         && let Ok(cluster) = http::cluster_at(address, false, target.timeout().min(SURVEY_TIMEOUT)).await
     {

@@ -1,5 +1,6 @@
-//! The command line: one file per sub-command. It checks what was typed and turns it into typed options.
-//! `serve` hands them to [`crate::run()`]; those of `data` work on files; all others are clients of running nodes.
+//! The command line, with one module per subcommand. Each validates its arguments into typed options. `serve`
+//! passes them to [`crate::run()`], the `data` commands work on files, and the rest are clients of running
+//! nodes.
 
 mod alerts;
 mod bench;
@@ -39,7 +40,7 @@ use crate::node::logging::{self, LogFormat};
 use crate::util::printable::{Keep, printable};
 use clap::{CommandFactory, Parser, Subcommand};
 pub(crate) use failure::Failure;
-use invocation::Refusal;
+use invocation::StartError;
 use std::io::{self, Write};
 use std::process::ExitCode;
 
@@ -55,59 +56,60 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a node; without options a cluster of one node in ./data
+    /// Run a node; by default, a single-node cluster in ./data
     Serve(Box<serve::Args>),
-    /// Run a cluster on this machine, each node a process of its own
+    /// Run a local cluster with one process per node
     Dev(dev::Args),
-    /// Simulate brokers: register, send heartbeats, change and leave
+    /// Simulate brokers that register, send heartbeats, change topics and unregister
     Play(play::Args),
-    /// Put load on any nameserver, and show rate and latencies
+    /// Measure the throughput and latency of any nameserver
     Bench(bench::Args),
     /// Inject faults into a cluster under load, and check the history; exit code 6 for a violation, 7 if inconclusive
     Chaos(Box<chaos::Args>),
-    /// Show each node of the cluster and all alerts; exit code 5 unless it is healthy
+    /// Show all nodes and alerts; exit code 5 if the cluster is unhealthy
     Status(status::Args),
-    /// List the alerts of the cluster, or acknowledge one
+    /// List or acknowledge alerts
     Alerts(alerts::Args),
-    /// Show where a topic lives: ask each address and compare the answers
+    /// Show a topic's route, and check that all addresses agree
     Route(route::Args),
-    /// List the topics: ask each address and compare the answers
+    /// List the topics, and check that all addresses agree
     Topics(topics::Args),
-    /// List the brokers with their idle time: the seconds since their last sign of life
+    /// List the brokers and how long each has been idle
     Brokers(brokers::Args),
-    /// Show what happened to a topic, a broker, a setting, a KV entry or a user, and who asked for it; or the audit log
+    /// Show who changed a topic, broker, setting, KV entry or user and when, or show the audit log
     Why(why::Args),
-    /// Print changes as they happen, of everything or of one topic; with --json one document per line
+    /// Stream all changes, or those of one topic; with --json, one document per line
     Watch(watch::Args),
     /// Read and change the KV configuration
     Kv(kv::Args),
-    /// Read and change the settings of the cluster
+    /// Read and change the cluster's settings
     Settings(settings::Args),
-    /// Show and change the users that sign requests to the RocketMQ port
+    /// Manage the users that sign requests to the RocketMQ port
     Users(users::Args),
-    /// Make a token for the HTTP port: print it once, and add its hash to a file
+    /// Create a token for the HTTP port, print it once, and append its hash to a file
     Token(token::Args),
-    /// Show and change the members of the Raft group
+    /// Manage the members of the Raft group
     Members(members::Args),
-    /// Prepare a node for maintenance: it gives its leadership away and sends its clients to the others
+    /// Prepare a node for maintenance by moving leadership and clients to other nodes
     Drain(drain::Args),
-    /// Transfer the leadership to another node
+    /// Transfer leadership to another node
     Transfer(transfer::Args),
-    /// Check the health of one node: exit code 0 when it is ready (for containers)
+    /// Check one node's health, such as in a container; exit code 0 if it is ready
     Probe(probe::Args),
-    /// Save routes, KV entries, settings and history of a running cluster to a file, or show such a file
+    /// Back up a running cluster's routes, KV entries, settings and history, or inspect a backup
     Backup(data::backup::Args),
-    /// Make an empty data directory the first node of a new cluster, from a backup
+    /// Restore a backup into an empty data directory, as the first node of a new cluster
     Restore(data::restore::Args),
-    /// Make a stopped survivor a new cluster when the majority is lost for good; a dry run without --yes
+    /// Create a new cluster from a stopped survivor after permanently losing the majority; a dry run without
+    /// --yes
     Recover(data::recover::Args),
-    /// Check all of the data directory of a stopped node, and show what it holds
+    /// Verify a stopped node's data directory and summarize its contents
     Verify(data::verify::Args),
-    /// Collect what a bug report needs
+    /// Collect diagnostics for a bug report
     Debug(debug::Args),
     /// Print a runbook, or another page under docs/ that a message refers to
     Docs(docs::Args),
-    /// Print completions for a shell
+    /// Print shell completions
     Completions {
         /// bash, zsh, fish, elvish or powershell
         shell: clap_complete::Shell,
@@ -121,24 +123,24 @@ enum Command {
 pub fn main() -> ExitCode {
     let command = match invocation::parse(std::env::args_os().collect()) {
         Ok(command) => command,
-        Err(Refusal::Usage(error)) => {
+        Err(StartError::Usage(error)) => {
             if error.use_stderr() {
                 output::failure_as_json(&Failure::arguments(error.to_string().trim().to_owned()));
             }
             error.exit()
         }
-        Err(Refusal::Identity(why)) => return end(&Failure::arguments(why)),
+        Err(StartError::Identity(why)) => return report_failure(&Failure::arguments(why)),
     };
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return end(&Failure::refused(format!("cannot start the runtime: {error}"))),
+        Err(error) => return report_failure(&Failure::refused(format!("cannot start the runtime: {error}"))),
     };
     let result = runtime.block_on(run(command));
     // Blocking work that hangs (a resolver, a disk) must not keep the process alive.
     runtime.shutdown_background();
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => end(&failure),
+        Err(failure) => report_failure(&failure),
     }
 }
 
@@ -178,7 +180,7 @@ async fn run(command: Command) -> Result<(), Failure> {
     }
 }
 
-fn end(failure: &Failure) -> ExitCode {
+fn report_failure(failure: &Failure) -> ExitCode {
     if failure.exit_code != 0 {
         output::failure_as_json(failure);
         let advice = failure.advice().map_or_else(String::new, |advice| format!("\n  {advice}"));
@@ -187,13 +189,13 @@ fn end(failure: &Failure) -> ExitCode {
             LogFormat::Text => printable(&text, Keep::LineBreaks).into_owned(),
             LogFormat::Json => logging::json_line(tracing::Level::ERROR, text.trim_end()) + "\n",
         };
-        // A supervisor starts a node again when it has ended, so that must not wait for a pipe that is not read.
+        // Do not block on a full pipe: the supervisor cannot restart a node until it has exited.
         logging::briefly(move || drop(io::stderr().write_all(text.as_bytes())));
     }
     ExitCode::from(failure.exit_code)
 }
 
-/// Resolves at Ctrl-C or SIGTERM.
+/// Resolves on Ctrl-C or SIGTERM.
 pub(crate) async fn stop_signal() {
     use tokio::signal::unix::{SignalKind, signal};
     let Ok(mut terminate) = signal(SignalKind::terminate()) else {
@@ -211,13 +213,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_definitions_hold() {
+    fn clap_definitions_are_valid() {
         Cli::command().debug_assert();
     }
 
-    /// The reference of the settings names flags and variables as they are.
+    /// The settings reference must name the real flags and environment variables.
     #[test]
-    fn flags_of_settings_are_flags_of_serve() {
+    fn settings_reference_matches_serve_flags() {
         let cli = Cli::command();
         let serve = cli.find_subcommand("serve").unwrap();
         for (flag, variable) in crate::node::config::settings().filter_map(|setting| setting.flag) {

@@ -1,4 +1,4 @@
-//! What commands print: tables for people, JSON for scripts. A closed pipe ends a command quietly, with exit code 0.
+//! Command output, as tables or JSON. On a broken pipe, a command exits silently with code 0.
 
 use super::Failure;
 use crate::util::printable::{Keep, printable, printable_json};
@@ -7,10 +7,10 @@ use serde::Serialize;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Whether stdout has its JSON document.
+/// Whether a JSON document has been written to stdout.
 static HAS_DOCUMENT: AtomicBool = AtomicBool::new(false);
 
-/// How the result of a command is shown.
+/// A command's output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
     /// A table or sentences.
@@ -22,23 +22,23 @@ pub(crate) enum Format {
 /// Writes a line to stdout.
 ///
 /// # Errors
-/// The pipe is closed or the disk is full.
+/// Fails if the pipe is closed or the disk is full.
 pub(crate) fn line(text: &str) -> io::Result<()> {
     write(&printable(text, Keep::Nothing))
 }
 
-/// Writes a text of several lines to stdout.
+/// Writes multi-line text to stdout.
 ///
 /// # Errors
-/// The pipe is closed or the disk is full.
+/// Fails if the pipe is closed or the disk is full.
 pub(crate) fn text(text: &str) -> io::Result<()> {
     write(&printable(text, Keep::LineBreaks))
 }
 
-/// Writes a list to stdout, each item a line of its own.
+/// Writes a list to stdout, one item per line.
 ///
 /// # Errors
-/// The pipe is closed or the disk is full.
+/// Fails if the pipe is closed or the disk is full.
 pub(crate) fn lines(items: &[String]) -> io::Result<()> {
     let lines: Vec<_> = items.iter().map(|item| printable(item, Keep::Nothing)).collect();
     write(&lines.join("\n"))
@@ -51,25 +51,25 @@ fn write(text: &str) -> io::Result<()> {
     out.flush()
 }
 
-/// Writes a JSON document, indented.
+/// Writes a pretty-printed JSON document.
 ///
 /// # Errors
-/// The pipe is closed or the disk is full.
+/// Fails if the pipe is closed or the disk is full.
 pub(crate) fn json<T: Serialize>(value: &T) -> io::Result<()> {
     HAS_DOCUMENT.store(true, Ordering::Relaxed);
     write(&printable_json(&serde_json::to_string_pretty(value)?))
 }
 
-/// Writes one of many JSON documents, as a line.
+/// Writes a JSON document on a single line, for streaming output.
 ///
 /// # Errors
-/// The pipe is closed or the disk is full.
+/// Fails if the pipe is closed or the disk is full.
 pub(crate) fn json_line<T: Serialize>(value: &T) -> io::Result<()> {
     write(&printable_json(&serde_json::to_string(value)?))
 }
 
-/// With `--json` a failure is a document too, unless the command has printed one. The flag is looked for here, since the
-/// failure may be that the command line does not parse.
+/// With `--json`, prints a failure as a document, unless the command has already printed one. Scans the raw
+/// arguments for the flag, because the failure may be a parse error.
 pub(crate) fn failure_as_json(failure: &Failure) {
     let is_wanted = std::env::args_os().take_while(|word| word != "--").any(|word| word == "--json");
     if is_wanted && !HAS_DOCUMENT.load(Ordering::Relaxed) {
@@ -83,21 +83,21 @@ pub(crate) fn failure_as_json(failure: &Failure) {
     }
 }
 
-/// Writes a line to stderr about something that does not end the command.
+/// Writes a warning to stderr.
 pub(crate) fn warning(text: &str) {
     drop(writeln!(io::stderr(), "raft-namesrv: {}", printable(text, Keep::Nothing)));
 }
 
-/// Quotes a word of a printed command, unless a shell reads it as it is.
+/// Quotes a word for the shell, if necessary.
 pub(crate) fn shell_word(word: &str) -> String {
     let is_plain = word.chars().all(|c| c.is_alphanumeric() || "-_=/.,:+@%".contains(c));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
 }
 
-/// Writes a table without frames: header, then rows.
+/// Writes a borderless table.
 ///
 /// # Errors
-/// The pipe is closed or the disk is full.
+/// Fails if the pipe is closed or the disk is full.
 pub(crate) fn table<const N: usize>(header: [&str; N], rows: Vec<[String; N]>) -> io::Result<()> {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);

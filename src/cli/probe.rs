@@ -1,4 +1,4 @@
-//! `probe`: the health check of a container.
+//! `probe`: a health check for containers.
 
 use super::{Failure, http, invocation, output};
 use crate::node::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE};
@@ -20,20 +20,20 @@ pub(crate) struct Args {
     /// The node's properties file
     #[arg(short = 'c', long = "config", value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Ask whether the process is alive instead of whether it is ready
+    /// Check liveness instead of readiness
     #[arg(long)]
     live: bool,
     /// Print one JSON document
     #[arg(long)]
     json: bool,
-    /// How long to wait for the answer, milliseconds
+    /// Timeout in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 2000)]
     timeout_ms: u64,
 }
 
-/// Where a node with these settings listens for HTTP.
+/// Derives the node's HTTP address from its settings.
 fn configured_address(file: Option<&PathBuf>) -> Result<String, Failure> {
-    // A health check has the environment of its container, but not the options of its first process.
+    // A health check inherits the container's environment, but not the arguments of PID 1.
     let first_process = std::fs::read("/proc/1/cmdline").unwrap_or_default();
     let words = first_process.strip_suffix(b"\0").unwrap_or_default().split(|byte| *byte == 0);
     let words: Vec<_> = words.map(|word| OsStr::from_bytes(word).to_owned()).collect();
@@ -62,28 +62,28 @@ impl Args {
     }
 }
 
-/// Reads one `host:port`.
+/// Parses one `host:port`.
 pub(super) fn parse_address(text: &str) -> Result<String, String> {
     let text = ascii_punctuation(text);
     check_address(&text).map(|()| text)
 }
 
-/// Succeeds when the node is ready (or alive); fails with the node's reason otherwise.
+/// Checks that the node is ready, or alive with `--live`.
 ///
 /// # Errors
-/// No answer, or not ready.
+/// Fails with the node's reason if the check fails, or if the node does not respond.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let path = if args.live { "/livez" } else { "/readyz" };
     let timeout = Duration::from_millis(args.timeout_ms);
     let address = args.address()?;
-    let answer = http::send(&address, Method::GET, path, String::new(), timeout).await?;
-    let reason = answer.body.trim();
-    let ok = answer.status == StatusCode::OK;
+    let response = http::send(&address, Method::GET, path, String::new(), timeout).await?;
+    let reason = response.body.trim();
+    let ok = response.status == StatusCode::OK;
     if args.json {
         output::json(&serde_json::json!({ "ok": ok, "reason": reason }))?;
     }
     if !ok {
-        return Err(answer.failure(&address));
+        return Err(response.failure(&address));
     }
     if !args.json {
         output::line(reason)?;

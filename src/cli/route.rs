@@ -1,7 +1,7 @@
-//! `route`: where a topic lives. The command asks each address and compares the answers.
+//! `route`: fetches a topic's route from each address and compares the results.
 
 use super::client::Client;
-use super::{Failure, output, output::Format, target::Target, target::pass_over};
+use super::{Failure, output, output::Format, target::Target, target::warn_skipped};
 use crate::remoting::wire::codes::{request, result};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -11,46 +11,47 @@ use std::time::Duration;
 /// Flags of `route`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Name of the topic
+    /// Topic name
     topic: String,
-    /// Answer only with all that was acknowledged before: each node asks the leader first (nodes of raft-namesrv only)
+    /// Include every acknowledged change, by having each node check with the leader first (raft-namesrv only)
     #[arg(long)]
     linearizable: bool,
     #[command(flatten)]
     target: Target,
 }
 
-/// One nameserver's answer.
-struct Answer {
+/// One nameserver's response to the lookup.
+struct RouteLookup {
     address: String,
-    /// The route, or why there is none.
     route: Result<Value, Failure>,
     revision: Option<String>,
 }
 
-/// Asks each address and compares the answers.
+/// Fetches the route from each address and compares the results.
 ///
 /// # Errors
-/// No address answers, there is no such topic, or the answers differ.
+/// Fails if no address responds, the topic does not exist, or the routes differ.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    let (addresses, timeout) = (args.target.addresses(), args.target.timeout());
+    let addresses = args.target.addresses();
+    let timeout = args.target.timeout();
     addresses.iter().try_for_each(|address| Client::check(address))?;
-    let answers =
-        join_all(addresses.iter().map(|address| ask(address, &args.topic, args.linearizable, timeout))).await;
+    let lookups =
+        join_all(addresses.iter().map(|address| look_up(address, &args.topic, args.linearizable, timeout)))
+            .await;
     match args.target.format() {
-        Format::Json => output::json(&as_json(&answers))?,
-        Format::Text => print(&args.topic, &answers)?,
+        Format::Json => output::json(&as_json(&lookups))?,
+        Format::Text => print(&args.topic, &lookups)?,
     }
-    check(&args.topic, &answers)
+    check(&args.topic, &lookups)
 }
 
-async fn ask(address: &str, topic: &str, linearizable: bool, timeout: Duration) -> Answer {
-    let answer = fetch(address, topic, linearizable, timeout).await;
-    let (route, revision) = match answer {
+async fn look_up(address: &str, topic: &str, linearizable: bool, timeout: Duration) -> RouteLookup {
+    let fetched = fetch(address, topic, linearizable, timeout).await;
+    let (route, revision) = match fetched {
         Ok((route, revision)) => (Ok(route), revision),
         Err(failure) => (Err(failure), None),
     };
-    Answer { address: address.to_owned(), route, revision }
+    RouteLookup { address: address.to_owned(), route, revision }
 }
 
 async fn fetch(
@@ -66,38 +67,39 @@ async fn fetch(
         .with("topic", topic)
         .with("acceptStandardJsonOnly", "true")
         .with("__READ_MODE", mode);
-    let answer = client.call(&command).await?;
-    if answer.code != result::SUCCESS {
-        let remark = answer.remark.unwrap_or_default();
+    let response = client.call(&command).await?;
+    if response.code != result::SUCCESS {
+        let remark = response.remark.unwrap_or_default();
         let first = remark.lines().next().unwrap_or_default();
-        return Err(Failure::refused(format!("code {}: {first}", answer.code)));
+        return Err(Failure::refused(format!("code {}: {first}", response.code)));
     }
-    let revision = answer.field("__REVISION").map(str::to_owned);
-    let route = serde_json::from_slice(&answer.body)
-        .map_err(|e| Failure::refused(format!("{address}: the route is no JSON: {e}")))?;
+    let revision = response.field("__REVISION").map(str::to_owned);
+    let route = serde_json::from_slice(&response.body)
+        .map_err(|e| Failure::refused(format!("{address}: invalid JSON in the route: {e}")))?;
     Ok((route, revision))
 }
 
-fn as_json(answers: &[Answer]) -> Value {
-    let one = |a: &Answer| match &a.route {
+fn as_json(lookups: &[RouteLookup]) -> Value {
+    let one = |a: &RouteLookup| match &a.route {
         Ok(route) => json!({ "address": a.address, "revision": a.revision, "route": route }),
         Err(error) => json!({ "address": a.address, "error": error.message }),
     };
-    answers.iter().map(one).collect()
+    lookups.iter().map(one).collect()
 }
 
-fn print(topic: &str, answers: &[Answer]) -> Result<(), Failure> {
-    for (number, answer) in answers.iter().enumerate() {
-        let at = answer.revision.as_ref().map_or_else(String::new, |r| format!(" (revision {r})"));
-        match &answer.route {
-            Err(failure) => output::line(&format!("{}: {}", answer.address, failure.message))?,
+fn print(topic: &str, lookups: &[RouteLookup]) -> Result<(), Failure> {
+    for (number, lookup) in lookups.iter().enumerate() {
+        let at = lookup.revision.as_ref().map_or_else(String::new, |r| format!(" (revision {r})"));
+        match &lookup.route {
+            Err(failure) => output::line(&format!("{}: {}", lookup.address, failure.message))?,
             Ok(route) => {
-                let earlier = answers.iter().take(number);
-                let equal = earlier.into_iter().find(|a| a.route.as_ref().is_ok_and(|r| same(r, route)));
+                let earlier = lookups.iter().take(number);
+                let equal =
+                    earlier.into_iter().find(|a| a.route.as_ref().is_ok_and(|r| same_route(r, route)));
                 if let Some(equal) = equal {
-                    output::line(&format!("{}{at}: the same as {}", answer.address, equal.address))?;
+                    output::line(&format!("{}{at}: the same as {}", lookup.address, equal.address))?;
                 } else {
-                    output::line(&format!("{topic} at {}{at}", answer.address))?;
+                    output::line(&format!("{topic} at {}{at}", lookup.address))?;
                     output::table(["BROKER", "CLUSTER", "READ", "WRITE", "PERM", "ADDRESSES"], rows(route))?;
                 }
             }
@@ -106,7 +108,7 @@ fn print(topic: &str, answers: &[Answer]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Of each broker name: itself, cluster, read and write queues, permission, addresses.
+/// Returns one row per broker name: name, cluster, read queues, write queues, permission and addresses.
 pub(super) fn rows(route: &Value) -> Vec<[String; 6]> {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let brokers: BTreeMap<String, &Value> =
@@ -133,8 +135,8 @@ fn items<'a>(route: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
     route[key].as_array().into_iter().flatten()
 }
 
-/// Whether two routes have the same content: Java's lists come in any order.
-fn same(a: &Value, b: &Value) -> bool {
+/// Compares two routes, ignoring order, because Java's lists are unordered.
+fn same_route(a: &Value, b: &Value) -> bool {
     sorted(a) == sorted(b)
 }
 
@@ -153,22 +155,22 @@ fn sorted(value: &Value) -> Value {
     }
 }
 
-fn check(topic: &str, answers: &[Answer]) -> Result<(), Failure> {
-    let has_route = answers.iter().any(|a| a.route.is_ok());
+fn check(topic: &str, lookups: &[RouteLookup]) -> Result<(), Failure> {
+    let has_route = lookups.iter().any(|a| a.route.is_ok());
     let counts = |failure: &Failure| !has_route || !failure.is_unanswered();
     let failed: Vec<&str> =
-        answers.iter().filter(|a| a.route.as_ref().is_err_and(counts)).map(|a| a.address.as_str()).collect();
+        lookups.iter().filter(|a| a.route.as_ref().is_err_and(counts)).map(|a| a.address.as_str()).collect();
     if !failed.is_empty() {
-        let cause = answers.iter().find_map(|a| a.route.as_ref().err()?.cause);
-        return Err(Failure::refused(format!("no route of {topic} from {}", failed.join(", "))).with(cause));
+        let cause = lookups.iter().find_map(|a| a.route.as_ref().err()?.cause);
+        return Err(Failure::refused(format!("no route for {topic} from {}", failed.join(", "))).with(cause));
     }
-    pass_over(answers.iter().filter_map(|a| a.route.as_ref().err()));
-    let mut routes = answers.iter().filter_map(|a| a.route.as_ref().ok());
+    warn_skipped(lookups.iter().filter_map(|a| a.route.as_ref().err()));
+    let mut routes = lookups.iter().filter_map(|a| a.route.as_ref().ok());
     let Some(first) = routes.next() else { return Ok(()) };
-    if routes.all(|route| same(first, route)) {
+    if routes.all(|route| same_route(first, route)) {
         return Ok(());
     }
-    Err(Failure::refused(format!("the answers about {topic} differ")))
+    Err(Failure::refused(format!("the routes for {topic} differ")))
 }
 
 #[cfg(test)]
@@ -176,16 +178,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_order_of_lists_and_keys_does_not_matter_but_content_does() {
+    fn route_comparison_ignores_order() {
         let a = json!({"queueDatas": [{"brokerName": "a", "perm": 6}, {"brokerName": "b", "perm": 4}]});
         let b = json!({"queueDatas": [{"perm": 4, "brokerName": "b"}, {"perm": 6, "brokerName": "a"}]});
         let c = json!({"queueDatas": [{"brokerName": "a", "perm": 4}, {"brokerName": "b", "perm": 4}]});
-        assert!(same(&a, &b));
-        assert!(!same(&a, &c));
+        assert!(same_route(&a, &b));
+        assert!(!same_route(&a, &c));
     }
 
     #[test]
-    fn a_row_names_queues_permission_and_addresses() {
+    fn row_shows_queues_permission_and_addresses() {
         let route = json!({
             "brokerDatas": [{"brokerName": "b", "cluster": "c", "brokerAddrs": {"0": "h:1", "1": "h:2"}}],
             "queueDatas": [{"brokerName": "b", "perm": 4, "readQueueNums": 8, "writeQueueNums": 7}],

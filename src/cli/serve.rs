@@ -1,4 +1,4 @@
-//! `serve`: a node.
+//! `serve`: runs a node.
 
 use super::target::Addresses;
 use super::{Failure, identity, output};
@@ -20,59 +20,62 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-/// Flags of `serve`. Each beats the file that `-c` names.
+/// Flags of `serve`. They override the `-c` file.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = settings_help())]
 pub(crate) struct Args {
-    /// Properties file with Java's keys and ours; see the end of --help
+    /// Properties file with Java and raft-namesrv settings, which are listed at the end of --help
     #[arg(short = 'c', long = "config", env = "RAFT_NAMESRV_CONFIG", value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
-    /// Any key of that file, as Java takes it: -Dtls.config.file=FILE. Beats file and environment
+    /// Set a property as in Java, such as -Dtls.config.file=FILE; overrides the file and the environment
     #[arg(short = 'D', value_name = "KEY=VALUE")]
     properties: Vec<String>,
-    /// The secret that all nodes share; other users of this host can see a flag, so prefer -DpeerSecretFile=FILE
+    /// Secret shared by all nodes; other users of this host can see flags, so prefer -DpeerSecretFile=FILE
     #[arg(long, env = "RAFT_NAMESRV_PEER_SECRET", hide_env_values = true, value_name = "SECRET")]
     peer_secret: Option<String>,
-    /// Print all settings of this node, as the file has them, and exit
+    /// Print this node's settings in properties format and exit
     #[arg(short = 'p', long = "print-config")]
     print: bool,
-    /// Id of this node, a number from 1 [default: 1, or that of the only member]
+    /// ID of this node, 1 or higher [default: 1, or the ID of the only member]
     #[arg(long, env = "RAFT_NAMESRV_NODE_ID", value_name = "N", value_parser = parse_node_id)]
     node_id: Option<NodeId>,
-    /// Data directory: log, snapshots and the identity of the node [default: ./data]
+    /// Data directory for the log, the snapshots and the node's identity [default: ./data]
     #[arg(long, env = "RAFT_NAMESRV_DATA", value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Where brokers and clients connect, the RocketMQ port; port 0: any free one [default: 0.0.0.0:9876]
+    /// RocketMQ listen address, for brokers and clients; port 0 picks a free port [default: 0.0.0.0:9876]
     #[arg(long, env = "RAFT_NAMESRV_LISTEN", value_name = "HOST:PORT", value_parser = parse_listen)]
     listen: Option<SocketAddr>,
-    /// Where the other nodes connect [default: the RocketMQ port + 100]
+    /// Peer listen address, for the other nodes [default: the RocketMQ port + 100]
     #[arg(long, env = "RAFT_NAMESRV_PEER_LISTEN", value_name = "HOST:PORT", value_parser = parse_listen)]
     peer_listen: Option<SocketAddr>,
-    /// Where operators look: health, metrics, JSON [default: the RocketMQ port + 200 on loopback]
+    /// HTTP listen address, for health checks, metrics and the API [default: the RocketMQ port + 200 on
+    /// loopback]
     #[arg(long, env = "RAFT_NAMESRV_HTTP_LISTEN", value_name = "HOST:PORT", value_parser = parse_listen)]
     http_listen: Option<SocketAddr>,
-    /// Where clients reach this node, behind a published container port for instance [default: where it listens]
+    /// Address at which clients reach this node, such as a published container port [default: the listen
+    /// address]
     #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_ADDRESS", value_name = "HOST:PORT", value_parser = parse_advertised)]
     advertise_address: Option<String>,
-    /// Where operators reach its HTTP port [default: where it listens]
+    /// Address at which operators reach the HTTP port [default: the HTTP listen address]
     #[arg(long, env = "RAFT_NAMESRV_ADVERTISE_HTTP_ADDRESS", value_name = "HOST:PORT", value_parser = parse_advertised)]
     advertise_http_address: Option<String>,
-    /// Members of a new cluster, the same list at each node: 1=HOST:PEERPORT,2=… [default: this node alone]
+    /// Members of a new cluster, identical on every node: 1=HOST:PEERPORT,2=… [default: only this node]
     #[arg(long, env = "RAFT_NAMESRV_MEMBERS", value_name = "LIST")]
     members: Option<Members>,
     /// Nameservers that this cluster replaces, HOST:PORT;…: a new node is not ready until all their brokers have registered
     #[arg(long, env = "RAFT_NAMESRV_ADOPT_FROM", value_name = "ADDRESSES")]
     adopt_from: Option<Addresses>,
-    /// Header of the answers: json, or rocketmq for the binary one [default: json]
+    /// Header format of responses: json, or rocketmq for binary [default: json]
     #[arg(long, env = "ROCKETMQ_SERIALIZE_TYPE", value_parser = parse_serialization, value_name = "TYPE")]
     serialize_type: Option<Serialization>,
-    /// Log format; in the environment RAFT_NAMESRV_LOG says how much: warn, debug, or as by default info; info,openraft=warn adds lines of the Raft library
+    /// Log format; RAFT_NAMESRV_LOG sets the level: warn, info (the default) or debug, or
+    /// info,openraft=warn to include the Raft library
     #[arg(long, env = "RAFT_NAMESRV_LOG_FORMAT", value_enum, default_value = "text")]
     log_format: LogFormat,
     /// Whether the program was started as `mqnamesrv`.
     #[arg(skip)]
     pub(super) is_drop_in: bool,
-    /// About the arguments and the environment; logged once the log has started.
+    /// Warnings about the arguments and the environment, held until logging has started.
     #[arg(skip)]
     pub(super) warnings: Vec<String>,
 }
@@ -80,40 +83,45 @@ pub(crate) struct Args {
 /// Runs a node until SIGTERM or Ctrl-C.
 ///
 /// # Errors
-/// The data or the settings are refused, a port cannot be used, or Raft or the disk has died: each has its exit code.
+/// Fails if the data or settings are invalid, a port cannot be bound, or Raft or the disk fails. Each case
+/// has its own exit code.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let log_format = args.log_format;
     serve(args).await.map_err(|failure| Failure { log_format, ..failure })
 }
 
 async fn serve(args: Args) -> Result<(), Failure> {
-    let (print, log_format) = (args.print, args.log_format);
+    let print = args.print;
+    let log_format = args.log_format;
     let (mut config, variables) = args.config()?;
     if print {
         if let Err(why) = config.check_security() {
             config.warnings.push(format!("a node would not start: {why}"));
         }
-        config.warnings.iter().for_each(|warning| output::warning(warning));
+        for warning in &config.warnings {
+            output::warning(warning);
+        }
         let lines: Vec<String> =
             config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         return Ok(output::text(&lines.join("\n"))?);
     }
     let launch = Launch::prepare(config, identity::get().clone()).await?;
     let _logging = logging::start(log_format, launch.config.node.node_id).map_err(Failure::arguments)?;
-    // What this process makes from here on is for its own user: the log has all that brokers and operators wrote.
+    // Make new files private: the log contains everything that brokers and operators have written.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let _ignoring = ignore_hangups().map_err(|e| Failure::refused(format!("cannot ignore SIGHUP: {e}")))?;
     launch.log_warnings();
     check_variables(variables).map_err(Failure::refused)?;
     log_settings(&launch.config)?;
-    let (listeners, serialization) = (launch.bind()?, launch.config.node.server.serialization);
+    let listeners = launch.bind()?;
+    let serialization = launch.config.node.server.serialization;
     let running = launch.run(listeners, raise_open_files(), super::stop_signal(), |running| {
         tokio::spawn(print_boot_line(running.server.listening(), serialization, log_format));
     });
     Ok(running.await?)
 }
 
-/// Of the variables that belong to no setting, names those that belong to no flag either: they may be misspelt.
+/// Given the variables that match no setting, reports those that match no flag either, as likely typos.
 fn check_variables(mut variables: Vec<String>) -> Result<(), String> {
     fn reads(command: &clap::Command, name: &str) -> bool {
         command.get_arguments().any(|argument| argument.get_env().is_some_and(|known| known == name))
@@ -128,7 +136,7 @@ fn check_variables(mut variables: Vec<String>) -> Result<(), String> {
     Ok(())
 }
 
-/// Scripts wait for this line of Java's, and connect: it comes when the node listens for the first time.
+/// Prints Java's boot line when the node first listens. Scripts wait for this line before they connect.
 async fn print_boot_line(
     mut listening: watch::Receiver<Listening>,
     serialization: Serialization,
@@ -136,18 +144,19 @@ async fn print_boot_line(
 ) {
     if listening.wait_for(|now| *now == Listening::Yes).await.is_ok() {
         let line = format!("The Name Server boot success. serializeType={serialization}");
-        // Containers and systemd collect both outputs as one log.
+        // Containers and systemd merge stdout and stderr into one log.
         let line =
             if format == LogFormat::Json { logging::json_line(tracing::Level::INFO, &line) } else { line };
-        // A stdout that is closed or full is no reason to end or to wait.
+        // A closed or full stdout must not stop or block the node.
         tokio::task::spawn_blocking(move || drop(output::line(&line)));
     }
 }
 
-/// At info those that differ from their default, at debug the others: `-p` prints all.
+/// Logs non-default settings at info level and the rest at debug level. `-p` prints all of them.
 fn log_settings(config: &Config) -> Result<(), Failure> {
     let defaults = Config::new(Flags::default(), PropertiesFile::default()).map_err(Failure::refused)?;
-    let (defaults, shown) = (defaults.shown(), config.shown());
+    let defaults = defaults.shown();
+    let shown = config.shown();
     let listed = |is_default: bool| {
         let settings = shown.iter().filter(|setting| defaults.contains(setting) == is_default);
         settings.map(|(key, value)| format!(" {key}={value}")).collect::<String>()
@@ -157,19 +166,19 @@ fn log_settings(config: &Config) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A terminal that closes, and scripts that mean "read your file again", send SIGHUP; the default would end the node.
+/// Ignores SIGHUP, which would otherwise kill the node when a terminal closes or a script requests a reload.
 fn ignore_hangups() -> io::Result<AbortOnDropHandle<()>> {
     let mut hangups = signal(SignalKind::hangup())?;
     let ignoring = async move {
         while hangups.recv().await.is_some() {
-            tracing::info!("SIGHUP is ignored: settings are read at the start only");
+            tracing::info!("SIGHUP is ignored: settings are read only at startup");
         }
     };
     Ok(AbortOnDropHandle::new(tokio::spawn(ignoring)))
 }
 
 impl Args {
-    /// Merges all sources of settings. Also returns the variables with our prefix that belong to no setting.
+    /// Merges all sources of settings. Also returns the `RAFT_NAMESRV_` variables that match no setting.
     pub(super) fn config(mut self) -> Result<(Config, Vec<String>), Failure> {
         let mut file = match &self.config {
             Some(path) => PropertiesFile::read(path).map_err(Failure::refused)?,
@@ -178,7 +187,8 @@ impl Args {
         take_java_options(&mut file, self.is_drop_in);
         let variables = take_environment(&mut file, std::env::vars_os()).map_err(Failure::refused)?;
         self.put_properties(&mut file)?;
-        let (is_drop_in, warnings) = (self.is_drop_in, std::mem::take(&mut self.warnings));
+        let is_drop_in = self.is_drop_in;
+        let warnings = std::mem::take(&mut self.warnings);
         let mut config = Config::new(self.flags(), file).map_err(Failure::refused)?;
         config.warnings.extend(warnings);
         config.warn_of_java_kv_file(is_drop_in);
@@ -192,7 +202,7 @@ impl Args {
         for property in &self.properties {
             let (key, text) = property
                 .split_once('=')
-                .ok_or_else(|| Failure::arguments("-D takes KEY=VALUE".to_owned()))?;
+                .ok_or_else(|| Failure::arguments("-D expects KEY=VALUE".to_owned()))?;
             file.put(key, text, "-D".to_owned());
         }
         file.take_tls_file().map_err(Failure::refused)

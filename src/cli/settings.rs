@@ -1,4 +1,4 @@
-//! `settings`: the settings that code 319 shows, and changes of the replicated ones (code 318).
+//! `settings`: reads settings (request code 319) and changes the replicated ones (code 318).
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
@@ -23,35 +23,36 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Show all settings, or one, and where the addresses differ
+    /// Show all settings or one, including any differences between the addresses
     Get {
-        /// Only this key [default: all]
+        /// Show only this key [default: all]
         key: Option<String>,
         #[command(flatten)]
         target: Target,
     },
-    /// Change a replicated setting: one log entry, the same at all nodes
+    /// Change a replicated setting on all nodes, in one log entry
     Set {
-        /// Java's property name
+        /// Java property name
         key: String,
-        /// Its new value
+        /// New value
         value: String,
         #[command(flatten)]
         target: Target,
     },
-    /// Write the replicated settings as a properties file
+    /// Export the replicated settings as a properties file
     Export {
-        /// The file, or - for stdout
+        /// Output file, or - for stdout
         file: PathBuf,
-        /// Export what a node has without asking the leader, for when the majority is lost
+        /// Export a node's local state without contacting the leader, for a cluster that has lost its
+        /// majority
         #[arg(long)]
         stale: bool,
         #[command(flatten)]
         target: Target,
     },
-    /// Set the replicated settings that a properties file names: all in one log entry, or none
+    /// Import replicated settings from a properties file, atomically in one log entry
     Import {
-        /// The file
+        /// Input file
         file: PathBuf,
         #[command(flatten)]
         target: Target,
@@ -63,7 +64,7 @@ type Pairs = BTreeMap<String, String>;
 /// Shows or changes settings.
 ///
 /// # Errors
-/// No node answers, the change is refused, or it had no effect.
+/// Fails if no node responds, or the change is rejected or has no effect.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     match &args.action {
         None => get(None, &args.target).await,
@@ -76,27 +77,27 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 
 async fn get(wanted: Option<&str>, target: &Target) -> Result<(), Failure> {
     let all = target.each(async |address| settings(address, wanted, target).await).await;
-    let known = all.answers.iter().any(|(_, settings)| !settings.is_empty());
-    if all.answers.is_empty() {
+    let known = all.responses.iter().any(|(_, settings)| !settings.is_empty());
+    if all.responses.is_empty() {
         return all.result(None);
     }
     if let Some(key) = wanted.filter(|_| !known) {
         return all.result(Some(format!("no setting is named {key}")));
     }
     match target.format() {
-        Format::Json => output::json(&all.answers.iter().cloned().collect::<BTreeMap<_, _>>())?,
-        Format::Text => print(&all.answers)?,
+        Format::Json => output::json(&all.responses.iter().cloned().collect::<BTreeMap<_, _>>())?,
+        Format::Text => print(&all.responses)?,
     }
     all.result(None)
 }
 
-/// The settings of one address, or only one of them.
+/// Fetches all settings from one address, or only `wanted`.
 async fn settings(address: &str, wanted: Option<&str>, target: &Target) -> Result<Pairs, Failure> {
     let settings = Client::connect(address, target.timeout()).await?.settings().await?;
     Ok(settings.into_iter().filter(|(key, _)| wanted.is_none_or(|w| w == key)).collect())
 }
 
-/// One line for a value that is the same at all addresses, else one line per address.
+/// Prints one line per setting if all addresses agree, and one line per address otherwise.
 fn print(nodes: &[(&str, Pairs)]) -> Result<(), Failure> {
     let keys: BTreeSet<&String> = nodes.iter().flat_map(|(_, settings)| settings.keys()).collect();
     for key in keys {
@@ -118,7 +119,7 @@ fn print(nodes: &[(&str, Pairs)]) -> Result<(), Failure> {
 async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
     if key.contains(['\n', '=', ':', ' ']) || value.contains('\n') {
         return Err(Failure::arguments(format!(
-            "'{key}={value}' is not one property: key=value in one line"
+            "'{key}={value}' is not a single property; expected key=value on one line"
         )));
     }
     if Settings::kind(key) == SettingKind::Unknown {
@@ -126,7 +127,9 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
     }
     let (value, warning) = parse_replicated(key, value)
         .map_err(|why| Failure::refused(format!("{why}; nothing was changed")))?;
-    warning.iter().for_each(|warning| output::warning(warning));
+    if let Some(warning) = &warning {
+        output::warning(warning);
+    }
     target
         .first(async |address| update(address, &Pairs::from([(key.into(), value.clone())]), target).await)
         .await?;
@@ -136,7 +139,7 @@ async fn set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
     print_set(key, &value, target)
 }
 
-/// Only a Java nameserver can apply such a key. Every nameserver reports success, so the value is read back.
+/// Sets a key that only a Java nameserver can apply. Nameservers always report success, so read it back.
 async fn set_unknown(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
     let now = target
         .first(async |address| {
@@ -147,7 +150,7 @@ async fn set_unknown(key: &str, value: &str, target: &Target) -> Result<(), Fail
     let why = match now.get(key) {
         Some(held) if held.eq_ignore_ascii_case(value) => return print_set(key, held, target),
         _ if crate::node::config::settings().any(|setting| setting.key == key) => format!(
-            "{key} is a setting of each node: put it into their files, and restart one at a time; nothing was changed"
+            "{key} is a per-node setting: set it in each node's file and restart the nodes one at a time; nothing was changed"
         ),
         Some(held) => format!("{key} is {held}: the nameserver did not accept '{value}'"),
         None => format!("no setting is named {key}; nothing was changed"),
@@ -174,7 +177,8 @@ async fn export(file: &Path, stale: bool, target: &Target) -> Result<(), Failure
         async |address: &str| Client::connect(address, target.timeout()).await?.settings_in(mode).await;
     let mut all: Pairs = target.first(read).await?.into_iter().collect();
     all.retain(|key, _| Settings::kind(key) != SettingKind::Unknown);
-    let (text, to_stdout) = (properties_text(&all), file.as_os_str() == "-");
+    let text = properties_text(&all);
+    let to_stdout = file.as_os_str() == "-";
     if !to_stdout {
         std::fs::write(file, &text)
             .map_err(|e| Failure::refused(format!("cannot write {}: {e}", file.display())))?;
@@ -191,12 +195,16 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     let refused = |why: String| Failure::refused(format!("{why}; nothing was imported"));
     let (wanted, warnings) = read_replicated(file).map_err(refused)?;
     if wanted.is_empty() {
-        return Err(refused(format!("{} names no setting", file.display())));
+        return Err(refused(format!("{} contains no settings", file.display())));
     }
-    warnings.iter().for_each(|warning| output::warning(warning));
+    for warning in &warnings {
+        output::warning(warning);
+    }
     let send = async |address: &str| {
-        // A node refuses the whole request for one key of its black list or one control character, even if it has that value.
-        let (now, mut sent) = (settings(address, None, target).await?, wanted.clone());
+        // One blacklisted key or control character makes a node reject the whole request, even if the value
+        // is unchanged.
+        let now = settings(address, None, target).await?;
+        let mut sent = wanted.clone();
         let listed = now.get("configBlackList").map_or("", String::as_str);
         sent.retain(|key, value| {
             let is_refused =
@@ -208,12 +216,12 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     target.first(send).await?;
     match target.format() {
         Format::Json => output::json(&json!({ "set": wanted.len() }))?,
-        Format::Text => output::line(&format!("{} settings set", wanted.len()))?,
+        Format::Text => output::line(&format!("{} settings imported", wanted.len()))?,
     }
     Ok(())
 }
 
-/// All but plain ASCII is escaped, so that any value reads back as it is.
+/// Formats a properties file. Escapes everything but printable ASCII, so that any value round-trips.
 fn properties_text(settings: &Pairs) -> String {
     let escape = |unit: u16| match u8::try_from(unit) {
         Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),

@@ -1,4 +1,4 @@
-//! `status`: a line for each node of the cluster, and each alert once.
+//! `status`: prints one line per node, followed by the deduplicated alerts.
 
 use super::alerts::{self, rough_time};
 use super::survey::Survey;
@@ -8,36 +8,36 @@ use indicatif::BinaryBytes;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// One line: clap breaks it where the terminal ends.
+/// A single line, which clap wraps to the terminal width.
 const ABOUT: &str = "\
-    One address is enough: that node asks all members. LAG: entries that the leader has committed and the node has not \
-    applied. SNAPSHOT: the age of its newest one. VERSION: that of its program, and in brackets that of the cluster. Exit \
-    code 0: healthy; 5: there is an alert that is not acknowledged; 1: no address answers.";
+    One address is enough: that node queries all members. LAG: entries that the leader has committed and the node has not \
+    applied. SNAPSHOT: age of the latest snapshot. VERSION: the node's release, with the cluster version in parentheses. Exit \
+    code 0: healthy; 5: an alert is unacknowledged; 1: no address responds.";
 
 const HEADER: [&str; 10] =
     ["ADDRESS", "NODE", "ROLE", "TERM", "REVISION", "LAG", "DISK FREE", "SNAPSHOT", "VERSION", "READY"];
 
-/// Between two attempts of `--wait`.
+/// Polling interval of `--wait`.
 const WAIT_PAUSE: Duration = Duration::from_millis(250);
 
 /// Flags of `status`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = ABOUT)]
 pub(crate) struct Args {
-    /// Have each node hash its tables, and compare the hashes of nodes at the same revision
+    /// Hash each node's tables, and compare the hashes of nodes at the same revision
     #[arg(long)]
     hash: bool,
-    /// Wait up to this time, such as 60s, until the cluster is healthy
+    /// Wait up to this long, such as 60s, for the cluster to become healthy
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     wait: Option<Duration>,
     #[command(flatten)]
     target: Target,
 }
 
-/// Shows the cluster.
+/// Prints the cluster's status.
 ///
 /// # Errors
-/// No address answers, or the cluster is not healthy.
+/// Fails if no address responds or the cluster is unhealthy.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let begun = Instant::now();
     let survey = loop {
@@ -53,7 +53,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         Format::Json => output::json(&survey.cluster).map_err(Failure::from),
         Format::Text => print(&survey.cluster),
     };
-    // A closed pipe must not make a cluster healthy.
+    // A broken pipe exits with code 0, which must not mask an unhealthy cluster.
     survey.result().and(printed)
 }
 
@@ -78,7 +78,7 @@ fn print(cluster: &ClusterView) -> Result<(), Failure> {
         _ if cluster.alerts.iter().any(|alert| alert.key == AlertView::NO_QUORUM) => {
             "writes are refused".to_owned()
         }
-        _ if !is_led => "no member has answered".to_owned(),
+        _ if !is_led => "no member has responded".to_owned(),
         0 => "writes stop if a voter fails".to_owned(),
         1 => "the failure of one voter is tolerated".to_owned(),
         more => format!("the failure of {more} voters is tolerated"),
@@ -86,7 +86,7 @@ fn print(cluster: &ClusterView) -> Result<(), Failure> {
     Ok(output::line(&format!("{health}; {tolerance}"))?)
 }
 
-/// `committed`: by the leader. A node that is cut off does not know how far it is behind.
+/// `committed` is the leader's commit index, because a partitioned node does not know how far behind it is.
 fn row(node: &NodeView, committed: Option<u64>) -> [String; 10] {
     let status = node.status.as_ref();
     let role = match status {
@@ -110,7 +110,7 @@ fn row(node: &NodeView, committed: Option<u64>) -> [String; 10] {
     ]
 }
 
-/// The alert has the whole reason.
+/// Formats the READY column. The full reason is in the alert.
 fn ready(status: &StatusView) -> String {
     match (status.ready, status.stale) {
         (true, false) => "yes".to_owned(),
@@ -121,7 +121,7 @@ fn ready(status: &StatusView) -> String {
     }
 }
 
-/// While an upgrade is not finished, also what the node knows.
+/// Formats the VERSION column. During an upgrade, adds the highest cluster version that the node supports.
 fn version(StatusView { version, cluster_version, known_version, .. }: &StatusView) -> String {
     if cluster_version == known_version {
         return format!("{version} ({cluster_version})");
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_has_the_lag_against_the_leader_and_a_short_reason() {
+    fn row_shows_lag_and_not_ready_code() {
         let mut node =
             NodeView { id: 2, voter: true, client_address: Some("b:1".into()), ..NodeView::default() };
         assert_eq!(row(&node, Some(9)).join("|"), "b:1|2|voter|-|-|-|-|-|-|no answer");

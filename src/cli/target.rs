@@ -1,7 +1,7 @@
-//! Which nameservers a command talks to.
+//! The nameservers that a command connects to.
 //!
-//! One rule holds for an address that gives no answer: the command names it on stderr and goes on with the others. It fails
-//! for that only when no address answers.
+//! If an address does not respond, the command warns on stderr and continues with the others. Unresponsive
+//! addresses fail the command only if none responds.
 
 use super::Failure;
 use super::output::{self, Format};
@@ -13,13 +13,13 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// Limit of one request, unless the command line has another.
+/// Default request timeout.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Stands before the addresses that `--http` gave.
+/// The prefix that marks addresses from `--http`.
 pub(crate) const HTTP_SCHEME: &str = "http://";
 
-/// A list of `host:port`, separated by `,` or `;` as RocketMQ's own tools write it.
+/// A list of `host:port`, separated by `,` or, as in RocketMQ's tools, by `;`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Addresses(pub(super) Vec<String>);
 
@@ -37,14 +37,14 @@ impl FromStr for Addresses {
 
 fn parse_http(text: &str) -> Result<Addresses, String> {
     if text.contains("https://") {
-        return Err("give HOST:PORT, and --https for TLS".to_owned());
+        return Err("expected HOST:PORT; use --https for TLS".to_owned());
     }
     let Addresses(list) = text.replace(HTTP_SCHEME, "").parse()?;
     Ok(Addresses(list.iter().map(|address| format!("{HTTP_SCHEME}{address}")).collect()))
 }
 
 impl Default for Addresses {
-    /// A node of this machine with the default port.
+    /// The local node on the default port.
     fn default() -> Self {
         Self(vec![format!("127.0.0.1:{DEFAULT_PORT}")])
     }
@@ -56,19 +56,20 @@ impl fmt::Display for Addresses {
     }
 }
 
-/// Flags of every command that asks nameservers.
+/// Flags of every command that connects to nameservers.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Target {
-    /// Nameservers to ask: HOST:PORT of their RocketMQ ports, separated by , or ;
+    /// Nameservers to connect to: HOST:PORT of their RocketMQ ports, separated by , or ;
     #[arg(long, short = 'n', env = "NAMESRV_ADDR", value_name = "ADDRESSES", default_value_t)]
     addr: Addresses,
-    /// Their HTTP ports instead, which answer also while a node is not ready; not for commands that speak RocketMQ's protocol
+    /// Use these HTTP ports instead, which respond even while a node is not ready; not for commands that use
+    /// the RocketMQ protocol
     #[arg(long, value_name = "ADDRESSES", value_parser = parse_http)]
     http: Option<Addresses>,
     /// Print one JSON document instead of a table
     #[arg(long)]
     json: bool,
-    /// How long to wait for each answer, connecting included, milliseconds [default: 3000]
+    /// Timeout for each request, including connecting, in milliseconds [default: 3000]
     #[arg(long, value_name = "MS")]
     timeout_ms: Option<u64>,
 }
@@ -79,70 +80,72 @@ impl Target {
         &self.http.as_ref().unwrap_or(&self.addr).0
     }
 
-    /// Text or JSON.
     pub(crate) fn format(&self) -> Format {
         if self.json { Format::Json } else { Format::Text }
     }
 
-    /// Limit of one request, connecting included.
+    /// The timeout for one request, including connecting.
     pub(crate) fn timeout(&self) -> Duration {
         self.timeout_or(TIMEOUT)
     }
 
-    /// The same for a request that usually takes another time.
-    pub(crate) fn timeout_or(&self, usual: Duration) -> Duration {
-        self.timeout_ms.map_or(usual, Duration::from_millis)
+    /// Like [`Target::timeout`], but with a different default.
+    pub(crate) fn timeout_or(&self, default: Duration) -> Duration {
+        self.timeout_ms.map_or(default, Duration::from_millis)
     }
 
-    /// Asks each address in turn until one answers.
+    /// Tries each address in turn until one succeeds.
     ///
     /// # Errors
-    /// No address answers; the failure has the messages of all.
-    pub(crate) async fn first<T>(&self, ask: impl AsyncFn(&str) -> Result<T, Failure>) -> Result<T, Failure> {
+    /// Fails with the combined messages if every address fails.
+    pub(crate) async fn first<T>(
+        &self,
+        query: impl AsyncFn(&str) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
         let mut failures = Vec::new();
         for address in self.addresses() {
-            match ask(address).await {
-                Ok(answer) => {
-                    pass_over(&failures);
-                    return Ok(answer);
+            match query(address).await {
+                Ok(response) => {
+                    warn_skipped(&failures);
+                    return Ok(response);
                 }
                 Err(failure) => failures.push(failure),
             }
         }
-        Err(one_of(failures))
+        Err(combine_failures(failures))
     }
 
-    /// Asks all addresses side by side; gives the first that answers, with its answer. For what changes nothing.
+    /// Tries all addresses concurrently and returns the first success with its address. Use only for reads.
     ///
     /// # Errors
-    /// No address answers; the failure has the messages of all.
+    /// Fails with the combined messages if every address fails.
     pub(crate) async fn any<T>(
         &self,
-        ask: impl AsyncFn(&str) -> Result<T, Failure>,
+        query: impl AsyncFn(&str) -> Result<T, Failure>,
     ) -> Result<(&str, T), Failure> {
-        let ask = &ask;
-        let mut asked: FuturesUnordered<_> =
-            self.addresses().iter().map(|address| async move { (address, ask(address).await) }).collect();
+        let query = &query;
+        let mut pending: FuturesUnordered<_> =
+            self.addresses().iter().map(|address| async move { (address, query(address).await) }).collect();
         let mut failures = Vec::new();
-        while let Some((address, answer)) = asked.next().await {
-            match answer {
-                Ok(answer) => {
-                    pass_over(&failures);
-                    return Ok((address, answer));
+        while let Some((address, response)) = pending.next().await {
+            match response {
+                Ok(response) => {
+                    warn_skipped(&failures);
+                    return Ok((address, response));
                 }
                 Err(failure) => failures.push(failure),
             }
         }
-        Err(one_of(failures))
+        Err(combine_failures(failures))
     }
 
-    /// Asks every address side by side, also when one gives no answer.
-    pub(crate) async fn each<T>(&self, ask: impl AsyncFn(&str) -> Result<T, Failure>) -> Answers<'_, T> {
-        let mut all = Answers { answers: Vec::new(), failures: Vec::new() };
-        let answers = join_all(self.addresses().iter().map(|address| ask(address))).await;
-        for (address, answer) in self.addresses().iter().zip(answers) {
-            match answer {
-                Ok(answer) => all.answers.push((address, answer)),
+    /// Queries all addresses concurrently and collects every result.
+    pub(crate) async fn each<T>(&self, query: impl AsyncFn(&str) -> Result<T, Failure>) -> Responses<'_, T> {
+        let mut all = Responses { responses: Vec::new(), failures: Vec::new() };
+        let responses = join_all(self.addresses().iter().map(|address| query(address))).await;
+        for (address, response) in self.addresses().iter().zip(responses) {
+            match response {
+                Ok(response) => all.responses.push((address, response)),
                 Err(failure) => all.failures.push(failure),
             }
         }
@@ -150,37 +153,38 @@ impl Target {
     }
 }
 
-/// The answers of several addresses.
-pub(crate) struct Answers<'a, T> {
-    /// Address and answer, in the order in which the addresses were given.
-    pub(crate) answers: Vec<(&'a str, T)>,
-    /// Why the other addresses gave none.
+/// The results of querying every address.
+pub(crate) struct Responses<'a, T> {
+    /// The successful responses, in address order.
+    pub(crate) responses: Vec<(&'a str, T)>,
+    /// The failures of the other addresses.
     failures: Vec<Failure>,
 }
 
-impl<T> Answers<'_, T> {
-    /// The result of the command, after the answers are shown; `wrong` says what is wrong with them, if anything.
+impl<T> Responses<'_, T> {
+    /// Returns the command's result once the responses have been printed. `wrong` describes any problem that
+    /// the caller found in them.
     ///
     /// # Errors
-    /// Something is wrong with the answers, an address refused, or none answered.
+    /// Fails if `wrong` is set, an address rejected the request, or none responded.
     pub(crate) fn result(self, wrong: Option<String>) -> Result<(), Failure> {
-        if wrong.is_none() && !self.answers.is_empty() && self.failures.iter().all(Failure::is_unanswered) {
-            pass_over(&self.failures);
+        if wrong.is_none() && !self.responses.is_empty() && self.failures.iter().all(Failure::is_unanswered) {
+            warn_skipped(&self.failures);
             return Ok(());
         }
-        Err(one_of(wrong.map(Failure::refused).into_iter().chain(self.failures).collect()))
+        Err(combine_failures(wrong.map(Failure::refused).into_iter().chain(self.failures).collect()))
     }
 }
 
-/// Names addresses without which the command goes on.
-pub(crate) fn pass_over<'a>(failures: impl IntoIterator<Item = &'a Failure>) {
+/// Warns about the addresses that the command skips.
+pub(crate) fn warn_skipped<'a>(failures: impl IntoIterator<Item = &'a Failure>) {
     for failure in failures {
         output::warning(&format!("skipped: {}", failure.message));
     }
 }
 
-/// Several failures as one.
-pub(crate) fn one_of(failures: Vec<Failure>) -> Failure {
+/// Combines several failures into one.
+pub(crate) fn combine_failures(failures: Vec<Failure>) -> Failure {
     let exit_code = failures.iter().map(|failure| failure.exit_code).max().unwrap_or(1);
     let cause = failures.iter().find_map(|failure| failure.cause);
     let messages: Vec<String> = failures.into_iter().map(|failure| failure.message).collect();
@@ -192,13 +196,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_separators_and_a_trailing_one_are_taken() {
+    fn accepts_both_separators_and_a_trailing_one() {
         let list: Addresses = "a:1;b:2, c:3;".parse().unwrap();
         assert_eq!(list.0, ["a:1", "b:2", "c:3"]);
     }
 
     #[test]
-    fn what_is_no_address_is_named() {
+    fn invalid_address_error_explains_the_problem() {
         for (text, why) in [
             ("", "no address"),
             (";", "no address"),

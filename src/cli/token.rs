@@ -1,4 +1,4 @@
-//! `token`: makes a token for the HTTP port.
+//! `token`: creates a token for the HTTP port.
 
 use super::{Failure, output};
 use crate::node::data_directory::give_to_owner_of;
@@ -12,9 +12,10 @@ use storage::runtime::{Runtime, SystemRuntime};
 /// Flags of `token`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Who gets the token, as the audit log will say
+    /// Name of the token's holder, as shown in the audit log
     name: String,
-    /// Add its hash to this file: a node's httpTokenFile, by default http-tokens in its data directory
+    /// Append the token's hash to this file: a node's httpTokenFile, by default http-tokens in its data
+    /// directory
     #[arg(long, value_name = "FILE")]
     add_to: String,
     /// Print one JSON document
@@ -22,13 +23,13 @@ pub(crate) struct Args {
     json: bool,
 }
 
-/// Prints a new token, and keeps only its hash.
+/// Prints a new token and stores only its hash.
 ///
 /// # Errors
-/// The file is no file of tokens, or cannot be written.
+/// Fails if the file is not a token file or cannot be written.
 pub(crate) fn run(Args { name, add_to, json }: &Args) -> Result<(), Failure> {
     if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(Failure::arguments("the name of a token is one word of ASCII characters".to_owned()));
+        return Err(Failure::arguments("a token name must be one word of ASCII characters".to_owned()));
     }
     if Path::new(add_to).exists() {
         Tokens::read(add_to).map_err(Failure::refused)?;
@@ -46,7 +47,7 @@ fn append(path: &str, line: &str) -> io::Result<()> {
     let path = std::path::absolute(path)?;
     let before = std::fs::read(&path).ok();
     let mut file = std::fs::File::options().append(true).create_new(before.is_none()).open(&path)?;
-    // The node's user must read it, and hashes are no secret.
+    // The node's user must be able to read the file, and hashes are not secret.
     if before.is_none() {
         file.set_permissions(PermissionsExt::from_mode(0o644))?;
         give_to_owner_of(path.parent().unwrap_or(&path), &path)?;

@@ -1,4 +1,4 @@
-//! `topics`: the names of all topics, or those of one cluster.
+//! `topics`: lists all topics, or those of one cluster.
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
@@ -8,7 +8,7 @@ use serde::Deserialize;
 /// Flags of `topics`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Only topics with a broker of this RocketMQ cluster
+    /// List only the topics served by this RocketMQ cluster
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
     #[command(flatten)]
@@ -21,41 +21,41 @@ struct TopicList {
     topics: Vec<String>,
 }
 
-/// Asks each address and compares the answers.
+/// Fetches the topics from each address and compares the lists.
 ///
 /// # Errors
-/// No address answers, one does not allow the list, or the lists differ.
+/// Fails if no address responds, one has topic listing disabled, or the lists differ.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let all = args.target.each(async |address| list(address, args).await).await;
-    let Some((first_address, first)) = all.answers.first() else { return all.result(None) };
+    let Some((first_address, first)) = all.responses.first() else { return all.result(None) };
     match args.target.format() {
         Format::Json => output::json(first)?,
         Format::Text if !first.is_empty() => output::lines(first)?,
         Format::Text => {}
     }
-    let wrong = all.answers.iter().skip(1).find_map(|(address, topics)| {
+    let wrong = all.responses.iter().skip(1).find_map(|(address, topics)| {
         let topic = differing(first, topics)?;
-        Some(format!("{first_address} and {address} differ: {topic} is known to one of them only"))
+        Some(format!("{first_address} and {address} differ: {topic} exists on only one of them"))
     });
     all.result(wrong)
 }
 
-/// The topics that one address knows, sorted.
+/// Fetches the sorted topic list from one address.
 async fn list(address: &str, args: &Args) -> Result<Vec<String>, Failure> {
     let mut client = Client::connect(address, args.target.timeout()).await?;
     let command = match &args.cluster {
         Some(cluster) => client.request(request::GET_TOPICS_BY_CLUSTER).with("cluster", cluster),
         None => client.request(request::GET_ALL_TOPIC_LIST_FROM_NAMESERVER),
     };
-    let answer = client.must(&command).await?;
-    let list: TopicList = serde_json::from_slice(&answer.body)
-        .map_err(|e| Failure::refused(format!("{address}: the topic list is no JSON: {e}")))?;
+    let response = client.must(&command).await?;
+    let list: TopicList = serde_json::from_slice(&response.body)
+        .map_err(|e| Failure::refused(format!("{address}: invalid JSON in the topic list: {e}")))?;
     let mut topics = list.topics;
     topics.sort();
     Ok(topics)
 }
 
-/// The first name that only one of two sorted lists has.
+/// Returns the first name that appears in only one of two sorted lists.
 fn differing<'a>(a: &'a [String], b: &'a [String]) -> Option<&'a String> {
     let missing_in = |list: &[String], name: &&String| list.binary_search(name).is_err();
     a.iter().find(|name| missing_in(b, name)).or_else(|| b.iter().find(|name| missing_in(a, name)))
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_that_one_list_lacks_is_found_on_either_side() {
+    fn finds_a_topic_missing_from_either_list() {
         let list = |names: &[&str]| names.iter().map(|n| (*n).to_owned()).collect::<Vec<_>>();
         assert_eq!(differing(&list(&["a", "b"]), &list(&["a", "b"])), None);
         assert_eq!(differing(&list(&["a"]), &list(&["a", "b"])).unwrap(), "b");

@@ -1,4 +1,4 @@
-//! `transfer`: transfer the leadership to another node, before maintenance for instance.
+//! `transfer`: transfers leadership to another node, for example before maintenance.
 
 use super::{Failure, http, output, output::Format, target::Target};
 use hyper::Method;
@@ -7,33 +7,33 @@ use serde::{Deserialize, Serialize};
 /// Flags of `transfer`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Id of the node that shall lead [default: the voter with the newest log]
+    /// ID of the new leader [default: the voter with the most up-to-date log]
     #[arg(long, value_name = "ID")]
     to: Option<u64>,
     #[command(flatten)]
     target: Target,
 }
 
-/// The answer: the leader after the transfer.
+/// The response, which names the leader after the transfer.
 #[derive(Debug, Serialize, Deserialize)]
 struct Transferred {
     leader: u64,
 }
 
-/// Asks the first node that answers: any node forwards it to the leader.
+/// Sends the request to the first member that responds, which forwards it to the leader.
 ///
 /// # Errors
-/// No node answers, or the named node does not become leader in time.
+/// Fails if no node responds, or the chosen node does not become leader in time.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let body = serde_json::json!({ "to": args.to }).to_string();
     let timeout = args.target.timeout();
-    // Sent once: a second attempt at another node could move the leadership twice.
+    // Do not retry on another node: that could transfer leadership twice.
     let member = http::any_member(&args.target).await?;
     let done: Transferred =
         http::api_at(&member.http, Method::POST, "/api/v1/transfer", body, timeout).await?;
     match args.target.format() {
         Format::Json => output::json(&done)?,
-        Format::Text => output::line(&format!("node {} leads", done.leader))?,
+        Format::Text => output::line(&format!("node {} is the leader", done.leader))?,
     }
     Ok(())
 }

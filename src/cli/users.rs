@@ -1,4 +1,4 @@
-//! `users`: the users of the RocketMQ port.
+//! `users`: manages the users of the RocketMQ port.
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::{UserChangeRequest, UserView};
@@ -17,16 +17,17 @@ pub(crate) struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Show the users without their secrets, and the aclMode of each node
+    /// List the users, without their secrets, and each node's aclMode
     List(Target),
     /// Add a user, or replace its role and secrets
     Put {
-        /// Its access key
+        /// The user's access key
         name: String,
         /// client (reads), broker (also registers) or admin (everything)
         #[arg(long)]
         role: Role,
-        /// File with its secret key, or /dev/stdin; a second line is accepted too, for a rotation. Or RocketMQ's tools.yml
+        /// File with the secret key (a second line adds another for rotation), /dev/stdin, or RocketMQ's
+        /// tools.yml
         #[arg(long, value_name = "FILE")]
         secret_from: String,
         #[command(flatten)]
@@ -34,9 +35,9 @@ enum Action {
     },
     /// Delete a user
     Delete {
-        /// Its access key
+        /// The user's access key
         name: String,
-        /// Also the last one, which opens the port to all
+        /// Allow deleting the last user, which opens the port to everyone
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -44,10 +45,10 @@ enum Action {
     },
 }
 
-/// Makes the change, if any, and shows the users.
+/// Applies the change, if any, and lists the users.
 ///
 /// # Errors
-/// No member answers, or it refuses.
+/// Fails if no member responds or the request is rejected.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let (target, change) = match args.action {
         Action::List(target) => (target, None),
@@ -59,8 +60,9 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             (target, Some(UserChangeRequest::Put { access_key: name, role, secrets }))
         }
     };
-    let (at, timeout) = (http::any_member(&target).await?.http, target.timeout());
-    // First, so that no failure follows a change that was made.
+    let at = http::any_member(&target).await?.http;
+    let timeout = target.timeout();
+    // Fetch this first, so that the command cannot fail after the change has been applied.
     let cluster = http::cluster_at(&at, false, timeout).await?;
     let modes: BTreeMap<_, _> = cluster
         .nodes
@@ -86,7 +88,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     Ok(output::line(&format!("aclMode is {}", modes.collect::<Vec<_>>().join(", ")))?)
 }
 
-/// The secrets of a user, one per line.
+/// Reads a user's secrets and returns them one per line.
 fn read_secrets(path: &str, user: &str) -> Result<String, String> {
     let file = crate::node::client::read_secrets(path, output::warning)?;
     file.check(path, USER_SECRET_BYTES_MIN)?;

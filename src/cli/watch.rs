@@ -1,7 +1,7 @@
 //! `watch`: prints changes as they happen, and resumes at the next address when a node fails.
 
 use super::cause::Cause;
-use super::target::{Target, one_of};
+use super::target::{Target, combine_failures};
 use super::{Failure, http, output, output::Format, route, why};
 use crate::admin::watch::{PROGRESS_INTERVAL, WatchEvent};
 use hyper::StatusCode;
@@ -9,15 +9,15 @@ use serde_json::Value;
 use std::io;
 use std::time::Duration;
 
-/// Before the command connects again.
+/// Delay before reconnecting.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Longest line of an event. A route is the largest, and fits a frame of RocketMQ.
+/// Maximum length of an event line. The largest event is a route, which fits in a RocketMQ frame.
 const LINE_BYTES_MAX: usize = 2 * storage::limits::CLIENT_FRAME_BYTES_MAX;
 
 /// Flags of `watch`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Only this topic, its brokers and its route
+    /// Watch only this topic, its brokers and its route
     topic: Option<String>,
     /// Show the changes after this revision [default: from now on]
     #[arg(long, value_name = "REVISION")]
@@ -29,7 +29,7 @@ pub(crate) struct Args {
 /// Watches until Ctrl-C or SIGTERM.
 ///
 /// # Errors
-/// No node answers at the start, or the watch cannot go on without a gap.
+/// Fails if no node responds initially, or the watch cannot resume without a gap.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     tokio::select! {
         biased;
@@ -41,7 +41,8 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 async fn follow(args: &Args) -> Failure {
     let mut watch =
         Watch { args, from: args.from, cluster_id: None, route: None, connected: false, closed: false };
-    let (addresses, mut failures) = (args.target.addresses(), Vec::new());
+    let addresses = args.target.addresses();
+    let mut failures = Vec::new();
     for address in addresses.iter().cycle() {
         let mut failure = watch.read(address).await;
         // The revision is from another cluster, or is compacted.
@@ -59,34 +60,35 @@ async fn follow(args: &Args) -> Failure {
             continue;
         }
         if std::mem::take(&mut watch.connected) {
-            output::warning(&format!("the watch resumes as soon as a node answers: {}", failure.message));
+            output::warning(&format!("the watch resumes as soon as a node responds: {}", failure.message));
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
-    one_of(failures)
+    combine_failures(failures)
 }
 
-/// What outlasts a connection.
+/// The state of a watch, which persists across connections.
 struct Watch<'a> {
     args: &'a Args,
     from: Option<u64>,
-    /// Known once a node has answered.
+    /// Set once a node has responded.
     cluster_id: Option<String>,
-    /// The last route that was printed: each connection sends it again.
+    /// The last route printed, to suppress the copy that each new connection sends.
     route: Option<Value>,
-    /// Whether the last connection got as far as its first event.
+    /// Whether the last connection received its first event.
     connected: bool,
-    /// Whether stdout takes no more.
+    /// Whether writing to stdout has failed.
     closed: bool,
 }
 
 impl Watch<'_> {
-    /// Prints the events of one connection. Gives why it ended.
+    /// Prints the events from one connection, and returns the reason that it closed.
     async fn read(&mut self, address: &str) -> Failure {
-        let (path, timeout) = (self.path(), self.args.target.timeout() + PROGRESS_INTERVAL);
+        let path = self.path();
+        let timeout = self.args.target.timeout() + PROGRESS_INTERVAL;
         let failed = |why: &str| Failure::refused(format!("{address}: {why}"));
         let mut line = Vec::new();
-        let take = |bytes: &[u8]| {
+        let on_chunk = |bytes: &[u8]| {
             for part in bytes.split_inclusive(|byte| *byte == b'\n') {
                 line.extend_from_slice(part);
                 if line.len() > LINE_BYTES_MAX {
@@ -102,14 +104,14 @@ impl Watch<'_> {
                             return Err(failed(&message).with(Some(Cause::WatchGap)));
                         }
                         WatchEvent::Unavailable { message } => return Err(failed(&message)),
-                        event => self.take(&event).inspect_err(|_| self.closed = true)?,
+                        event => self.handle(&event).inspect_err(|_| self.closed = true)?,
                     }
                 }
             }
             Ok(())
         };
-        let ended = http::download(address, &path, timeout, take).await;
-        ended.err().unwrap_or_else(|| failed("the node ended the watch"))
+        let ended = http::download(address, &path, timeout, on_chunk).await;
+        ended.err().unwrap_or_else(|| failed("the node closed the watch"))
     }
 
     fn path(&self) -> String {
@@ -122,11 +124,12 @@ impl Watch<'_> {
         )
     }
 
-    fn take(&mut self, event: &WatchEvent) -> io::Result<()> {
+    fn handle(&mut self, event: &WatchEvent) -> io::Result<()> {
         self.from = event.resume_from().or(self.from);
         match event {
             WatchEvent::Start { cluster_id, .. } => {
-                (self.cluster_id, self.connected) = (Some(cluster_id.clone()), true)
+                self.cluster_id = Some(cluster_id.clone());
+                self.connected = true;
             }
             WatchEvent::Route { route, .. } if self.route.as_ref() != Some(route) => {
                 self.route = Some(route.clone())

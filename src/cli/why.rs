@@ -1,4 +1,4 @@
-//! `why`: what happened to a topic, a broker, a setting or a KV entry, from the history of the cluster.
+//! `why`: shows the history of a topic, broker, setting or KV entry.
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::history::HistoryView;
@@ -6,7 +6,7 @@ use crate::security::access::RequestRecord;
 use hyper::Method;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// RFC 3339 ends here. A time comes from the clock of another machine and may be anything.
+/// The limit of RFC 3339. Timestamps come from other machines' clocks and may have any value.
 const YEAR_10000_UNIX_MS: u64 = 253_402_300_800_000;
 
 /// Flags of `why`.
@@ -15,23 +15,24 @@ pub(crate) struct Args {
     /// A topic, a broker name, or a broker's ip:port; or `setting NAME`; or `kv NAMESPACE KEY`; or `user NAME`
     #[arg(required_unless_present = "audit")]
     subject: Vec<String>,
-    /// Show the requests that the nodes refused, or would refuse; SUBJECT is then a part of a user, address or name
+    /// Show requests that the nodes refused or would refuse; SUBJECT then matches part of a user, address or
+    /// name
     #[arg(long, group = "audit")]
     refused: bool,
-    /// Show the changing requests that they allowed, with their results
+    /// Show write requests that the nodes allowed, with their results
     #[arg(long, group = "audit")]
     allowed: bool,
-    /// How many records at most; the newest are shown
+    /// Maximum number of records; the newest are shown
     #[arg(long, value_name = "N", default_value_t = 50)]
     limit: usize,
     #[command(flatten)]
     target: Target,
 }
 
-/// Asks the first node that answers.
+/// Prints the history from the first node that responds.
 ///
 /// # Errors
-/// No node answers, or the cluster knows nothing of that name.
+/// Fails if no node responds or the name is unknown.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     if args.refused || args.allowed {
         return audit(args).await;
@@ -47,10 +48,10 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     if view.known || !view.records.is_empty() {
         return Ok(());
     }
-    Err(Failure::refused(format!("nothing is known of {}; {}", view.about, reach(&view))))
+    Err(Failure::refused(format!("no record of {}; {}", view.about, history_start(&view))))
 }
 
-/// The records of one node, or why it gave none.
+/// One node's audit records, or the error from fetching them.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct NodeRecords {
     id: u64,
@@ -59,7 +60,7 @@ struct NodeRecords {
     error: Option<String>,
 }
 
-/// Shows the audit logs of all members as one.
+/// Prints the merged audit logs of all members.
 async fn audit(args: &Args) -> Result<(), Failure> {
     let about: String = form_urlencoded::byte_serialize(args.subject.join("/").as_bytes()).collect();
     let path = format!("/api/v1/requests?about={about}&refused={}&limit={}", args.refused, args.limit);
@@ -84,12 +85,12 @@ async fn audit(args: &Args) -> Result<(), Failure> {
     Ok(output::table(["TIME", "NODE", "USER", "PEER", "CODE", "ABOUT", "RESULT"], newest)?)
 }
 
-fn reach(view: &HistoryView) -> String {
+fn history_start(view: &HistoryView) -> String {
     view.since_unix_ms
         .map_or_else(|| "the history is empty".to_owned(), |ms| format!("the history begins at {}", time(ms)))
 }
 
-/// One word is always a name: a topic may be called `kv`.
+/// Builds the request path. A single word is always a name, because a topic may be called `kv`.
 fn path(subject: &[&str], limit: usize) -> Result<String, Failure> {
     let mut query = form_urlencoded::Serializer::new(String::new());
     match subject {
@@ -111,7 +112,7 @@ fn print(view: &HistoryView) -> Result<(), Failure> {
     output::line(&view.now)?;
     if view.records.is_empty() {
         if view.known && view.left_out == 0 {
-            output::line(&format!("no change is recorded; {}", reach(view)))?;
+            output::line(&format!("no change is recorded; {}", history_start(view)))?;
         }
         return Ok(());
     }
@@ -127,14 +128,14 @@ fn print(view: &HistoryView) -> Result<(), Failure> {
     });
     output::table(["TIME", "REVISION", "NODE", "ASKED BY", "WHAT"], rows.collect())?;
     if view.left_out > 0 {
-        output::line(&format!("{} older records are left out; see --limit", view.left_out))?;
+        output::line(&format!("{} older records are omitted; see --limit", view.left_out))?;
     }
     Ok(())
 }
 
-/// The time in UTC; from the year 10000 on the bare number of milliseconds.
+/// Formats a time in UTC, or as raw milliseconds from the year 10000 on.
 pub(super) fn time(unix_ms: u64) -> String {
-    // The first settings of a cluster are the same bytes at each node, so they carry no time.
+    // A cluster's initial settings must be byte-identical on every node, so they have no timestamp.
     if unix_ms == 0 {
         return "bootstrap".to_owned();
     }
@@ -149,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_with_marks_of_a_query_string_pass() {
+    fn names_are_url_encoded() {
         let about =
             |name| path(&[name], 1).unwrap().strip_prefix("/api/v1/history?about=").unwrap().to_owned();
         assert_eq!(about("%RETRY%g"), "%25RETRY%25g&limit=1");

@@ -1,14 +1,14 @@
-//! The requests of a benchmark, encoded before it begins: the load must cost less than the nameserver.
+//! Benchmark requests. They are encoded up front so that the load generator uses less CPU than the server.
 
 use crate::cli::identity;
 use crate::remoting::wire::codes::request;
 use crate::remoting::wire::{RemotingCommand, Serialization, encode_head};
 use bytes::{Bytes, BytesMut};
 
-/// Cluster of all brokers of a benchmark, and namespace of its KV entries.
+/// The cluster name of the benchmark's brokers, and the namespace of its KV entries.
 const NAME: &str = "bench";
 
-/// An encoded request. All brokers share their bodies.
+/// An encoded request. Bodies are shared between brokers.
 #[derive(Debug, Clone)]
 pub(super) struct Frame {
     pub(super) head: Bytes,
@@ -17,7 +17,8 @@ pub(super) struct Frame {
 
 impl From<RemotingCommand> for Frame {
     fn from(command: RemotingCommand) -> Self {
-        let (command, mut head) = (identity::get().sign(&command), BytesMut::new());
+        let command = identity::get().sign(&command);
+        let mut head = BytesMut::new();
         encode_head(&command.head(), command.body.len(), Serialization::Json, &mut head);
         Self { head: head.freeze(), body: command.body.clone() }
     }
@@ -31,19 +32,19 @@ pub(super) fn lookup(number: u32) -> Frame {
     RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC, 0).with("topic", &topic(number)).into()
 }
 
-fn of_key(code: i32, key: u16) -> RemotingCommand {
+fn kv_request(code: i32, key: u16) -> RemotingCommand {
     RemotingCommand::request(code, 0).with("namespace", NAME).with("key", &key.to_string())
 }
 
 pub(super) fn put(key: u16, value: &str) -> Frame {
-    of_key(request::PUT_KV_CONFIG, key).with("value", value).into()
+    kv_request(request::PUT_KV_CONFIG, key).with("value", value).into()
 }
 
 pub(super) fn delete(key: u16) -> Frame {
-    of_key(request::DELETE_KV_CONFIG, key).into()
+    kv_request(request::DELETE_KV_CONFIG, key).into()
 }
 
-fn of_broker(code: i32, broker: u16) -> RemotingCommand {
+fn broker_request(code: i32, broker: u16) -> RemotingCommand {
     RemotingCommand::request(code, 0)
         .with("clusterName", NAME)
         .with("brokerName", &format!("bench-{broker}"))
@@ -52,20 +53,21 @@ fn of_broker(code: i32, broker: u16) -> RemotingCommand {
 }
 
 pub(super) fn unregister(broker: u16) -> Frame {
-    of_broker(request::UNREGISTER_BROKER, broker).into()
+    broker_request(request::UNREGISTER_BROKER, broker).into()
 }
 
-/// The body of a registration, with all fields that a Java broker writes.
+/// A registration body with every field that a Java broker sends.
 pub(super) struct TopicTable {
     body: Bytes,
     crc32: String,
 }
 
 impl TopicTable {
-    /// Each `version` has a DataVersion of its own, and other queues in one topic.
+    /// Each `version` has its own DataVersion and a different queue count for one topic.
     pub(super) fn new(topics: u32, version: u32) -> Self {
         let config = |number| {
-            let (name, queues) = (topic(number), if number == topics / 2 { 8 + version } else { 8 });
+            let name = topic(number);
+            let queues = if number == topics / 2 { 8 + version } else { 8 };
             format!(
                 r#""{name}":{{"attributes":{{}},"order":false,"perm":6,"readQueueNums":{queues},"topicFilterType":"SINGLE_TAG","topicName":"{name}","topicSysFlag":0,"writeQueueNums":{queues}}}"#
             )
@@ -79,7 +81,7 @@ impl TopicTable {
     }
 
     pub(super) fn register(&self, broker: u16) -> Frame {
-        of_broker(request::REGISTER_BROKER, broker)
+        broker_request(request::REGISTER_BROKER, broker)
             .with("haServerAddr", "127.0.0.1:10912")
             .with("compressed", "false")
             .with("bodyCrc32", &self.crc32)

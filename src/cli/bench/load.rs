@@ -1,4 +1,4 @@
-//! One client or broker of a benchmark: sends its requests over and over, and times the answers.
+//! A benchmark client or broker, which sends its requests in a loop and measures their latency.
 
 use super::frames::Frame;
 use crate::cli::Failure;
@@ -10,13 +10,13 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-/// Pause after a failure: a nameserver that is down or busy must not make the load spin.
+/// Backoff after a failure, to avoid spinning while a nameserver is down or busy.
 const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
-/// The answers to all requests of one kind.
+/// The results for one kind of request.
 #[derive(Debug)]
 pub(super) struct Tally {
-    /// Of those that succeeded, microseconds.
+    /// Latencies of successful requests.
     pub(super) latency_us: Histogram<u64>,
     pub(super) failed: u64,
     pub(super) first_failure: Option<String>,
@@ -25,7 +25,8 @@ pub(super) struct Tally {
 impl Tally {
     pub(super) fn new() -> Result<Self, Failure> {
         let latency_us = Histogram::new_with_max(3_600_000_000, 3);
-        let latency_us = latency_us.map_err(|e| Failure::refused(format!("cannot count latencies: {e}")))?;
+        let latency_us =
+            latency_us.map_err(|e| Failure::refused(format!("cannot create the latency histogram: {e}")))?;
         Ok(Self { latency_us, failed: 0, first_failure: None })
     }
 
@@ -42,18 +43,18 @@ impl Tally {
     }
 }
 
-/// When a sender sends.
+/// The timing of a sender's batches.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Schedule {
     pub(super) first: Instant,
-    /// Between two batches; `None`: as soon as the one before is answered.
+    /// Time between batches. With `None`, each batch is sent as soon as the previous one completes.
     pub(super) interval: Option<Duration>,
     pub(super) end: Instant,
 }
 
-/// Sends each request to all its nameservers. A request has succeeded when all have answered with success.
+/// Sends each request to all of its nameservers. A request succeeds only if it succeeds on all of them.
 pub(super) struct Sender {
-    /// Each address, with its connection while that works.
+    /// Each address and its connection, if one is open.
     connections: Vec<(String, Option<Client>)>,
     timeout: Duration,
 }
@@ -63,14 +64,15 @@ impl Sender {
         Self { connections: addresses.iter().map(|address| (address.clone(), None)).collect(), timeout }
     }
 
-    /// One request, not timed.
+    /// Sends one request without recording its latency.
     pub(super) async fn call(&mut self, frame: &Frame) -> Result<(), Failure> {
         let mut result = Ok(());
-        self.exchange(&frame.head, &frame.body, 1, |answer| result = answer).await;
+        self.exchange(&frame.head, &frame.body, 1, |response| result = response).await;
         result
     }
 
-    /// Sends batches of `depth` requests until the end. Only the last request of a batch may have a body.
+    /// Sends batches of `depth` requests until the schedule ends. Only a batch's last request may have a
+    /// body.
     pub(super) async fn run(
         &mut self,
         mut frames: impl Iterator<Item = &Frame>,
@@ -78,9 +80,10 @@ impl Sender {
         schedule: Schedule,
         tally: Rc<RefCell<Tally>>,
     ) {
-        let (mut due, mut heads) = (schedule.first, BytesMut::new());
+        let mut due = schedule.first;
+        let mut heads = BytesMut::new();
         while due.max(Instant::now()) < schedule.end {
-            // A batch that is late counts from when it was due: a stall must show in the latencies.
+            // Time a late batch from when it was due, so that stalls show up in the latencies.
             let is_late = schedule.interval.is_some() && due <= Instant::now();
             if due > Instant::now() {
                 sleep_until(due).await;
@@ -88,14 +91,15 @@ impl Sender {
             let since = if is_late { due } else { Instant::now() };
             due += schedule.interval.unwrap_or_default();
             heads.clear();
-            let (mut body, mut failed) = (&[][..], false);
+            let mut body = &[][..];
+            let mut failed = false;
             for frame in frames.by_ref().take(depth) {
                 heads.extend_from_slice(&frame.head);
                 body = &frame.body;
             }
-            let count = |answer: Result<(), Failure>| {
-                failed |= answer.is_err();
-                tally.borrow_mut().add(answer, since);
+            let count = |response: Result<(), Failure>| {
+                failed |= response.is_err();
+                tally.borrow_mut().add(response, since);
             };
             self.exchange(&heads, body, depth, count).await;
             if failed {
@@ -110,23 +114,26 @@ impl Sender {
         heads: &[u8],
         body: &[u8],
         count: usize,
-        mut answered: impl FnMut(Result<(), Failure>),
+        mut on_result: impl FnMut(Result<(), Failure>),
     ) {
-        let (limit, mut left) = (self.timeout, count);
+        let limit = self.timeout;
+        let mut left = count;
         let all = async {
             let mut sent = self.send(heads, body).await;
             while left > 0 {
                 let received = self.receive().await;
-                answered(std::mem::replace(&mut sent, Ok(())).and(received));
+                on_result(std::mem::replace(&mut sent, Ok(())).and(received));
                 left -= 1;
             }
         };
         if timeout(limit, all).await.is_err() {
-            // A late answer would be taken for that of the next request.
-            self.connections.iter_mut().for_each(|(_, client)| *client = None);
-            (0..left).for_each(|_| {
-                answered(Err(Failure::refused(format!("no answer in {} ms", limit.as_millis()))))
-            });
+            // Reconnect, or a late response would be attributed to the next request.
+            for (_, client) in &mut self.connections {
+                *client = None;
+            }
+            for _ in 0..left {
+                on_result(Err(Failure::refused(format!("timed out after {} ms", limit.as_millis()))));
+            }
         }
     }
 

@@ -1,4 +1,4 @@
-//! `bench`: load on any nameserver, ours or Java's, from one thread.
+//! `bench`: a single-threaded load generator for raft-namesrv and the Java nameserver.
 
 mod frames;
 mod load;
@@ -16,57 +16,56 @@ use tokio::task::{JoinSet, LocalSet};
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-/// Topic tables that a changing broker sends in turn: more than a node remembers.
+/// Topic tables that a broker cycles through with `--change`. This is more than a node caches.
 const VERSIONS: u32 = 16;
-/// How often Java's brokers register by default.
+/// A Java broker's default registration interval.
 const REGISTER_PERIOD: Duration = Duration::from_secs(30);
-/// How long Java's brokers wait for the answer.
+/// A Java broker's registration timeout.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(24);
-/// Between two updates of the progress bar.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Workload {
-    /// Clients ask for routes; their connections are spread over the addresses
+    /// Clients look up routes, with their connections spread across the addresses
     Lookups,
-    /// Each broker registers at all addresses at once; that counts as one request
+    /// Each broker registers with all addresses concurrently, which counts as one request
     Registrations,
-    /// Look-ups, while each broker registers once a second
+    /// Lookups, while each broker registers once a second
     Mixed,
-    /// Each connection changes a KV entry of its own
+    /// Each connection updates its own KV entry
     Writes,
 }
 
 /// Flags of `bench`.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The brokers are in cluster 'bench', the KV entries in namespace 'bench'; both are removed at the end."
+    after_help = "The benchmark creates brokers in cluster 'bench' and KV entries in namespace 'bench', and removes them afterward."
 )]
 pub(crate) struct Args {
     /// What to measure
     workload: Workload,
-    /// Brokers that register before the measurement, up to 10000; 0: look up the topics of another run
+    /// Brokers to register before measuring, up to 10000; use 0 to look up the topics of another run
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u16).range(..=10_000))]
     brokers: u16,
-    /// Topics that each broker has, 2 to 80000
+    /// Topics per broker, 2 to 80000
     #[arg(long, value_name = "N", default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(2..=80_000))]
     topics: u32,
-    /// Let each registration change one topic
+    /// Change one topic in each registration
     #[arg(long)]
     change: bool,
-    /// Connections that look up or write
+    /// Connections for lookups or writes
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
     connections: u16,
-    /// Look-ups or writes that a connection sends at once, 1 to 256
+    /// Lookups or writes to pipeline on each connection, 1 to 256
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
     depth: u16,
-    /// Requests per second, all together; a late one counts from when it was due [default: as many as are answered]
+    /// Total requests per second; a late request is timed from when it was due [default: unlimited]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
-    /// How long to measure, seconds
+    /// Duration of the measurement, in seconds
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     seconds: u32,
-    /// Processes of the nameservers on this machine, separated by commas: show their CPU time and memory
+    /// Report the CPU time and memory of these local nameserver processes (comma-separated)
     #[arg(long, value_name = "PIDS", value_delimiter = ',')]
     pid: Vec<u32>,
     #[command(flatten)]
@@ -74,7 +73,7 @@ pub(crate) struct Args {
 }
 
 impl Args {
-    /// Between two batches of one sender, when all together have so many requests in a batch each.
+    /// The interval between a sender's batches, if one batch from every sender adds up to `requests`.
     fn interval(&self, requests: u32) -> Option<Duration> {
         self.rate.map(|rate| Duration::from_secs(requests.into()) / rate)
     }
@@ -88,36 +87,39 @@ impl Args {
     }
 }
 
-/// The senders of one kind of requests, each with its requests.
+/// The senders for one kind of request, each with its frames.
 struct Load {
-    /// `None`: not reported.
+    /// A load without a name is left out of the report.
     name: Option<&'static str>,
     senders: Vec<(Sender, Rc<[Frame]>)>,
     depth: usize,
     interval: Option<Duration>,
 }
 
-/// Measures until the time is over or a signal comes, removes what it has written, and prints the result.
+/// Measures until the time is up or a signal arrives, cleans up, and prints the report.
 ///
 /// # Errors
-/// A request has failed.
+/// Fails if any request failed.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     if args.workload == Workload::Registrations && args.brokers == 0 {
-        return Err(Failure::arguments("bench registrations needs --brokers of 1 or more".into()));
+        return Err(Failure::arguments("bench registrations needs --brokers to be at least 1".into()));
     }
     Usage::of(&args.pid)?;
-    // A runtime of one thread: wake-ups between threads would take the processor from a nameserver on this machine.
+    // Use a single thread: cross-thread wakeups would take CPU away from a local nameserver.
     let bench = tokio::task::spawn_blocking(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|e| Failure::refused(format!("cannot start the runtime: {e}")))?;
         LocalSet::new().block_on(&runtime, Box::pin(bench(&args)))
     });
-    bench.await.map_err(|e| Failure::refused(format!("the benchmark has failed: {e}")))?
+    bench.await.map_err(|e| Failure::refused(format!("the benchmark failed: {e}")))?
 }
 
 async fn bench(args: &Args) -> Result<(), Failure> {
-    // The connections stay until the brokers have unregistered: many that vanish would start the mass eviction guard.
-    let (mut brokers, mut finished, stop) = (Vec::new(), Vec::new(), CancellationToken::new());
+    // Keep the connections open until the brokers have unregistered. Closing many at once would trigger the
+    // mass eviction guard.
+    let mut brokers = Vec::new();
+    let mut finished = Vec::new();
+    let stop = CancellationToken::new();
     let on_signal = stop.clone();
     tokio::spawn(async move {
         super::stop_signal().await;
@@ -181,16 +183,20 @@ async fn measure(
     stop: &CancellationToken,
     finished: &mut Vec<Sender>,
 ) -> Result<Report, Failure> {
-    let (before, start, mut tallies) = (Usage::of(&args.pid)?, Instant::now(), Vec::new());
+    let before = Usage::of(&args.pid)?;
+    let start = Instant::now();
+    let mut tallies = Vec::new();
     let duration = Duration::from_secs(args.seconds.into());
     let mut running = JoinSet::new();
     for Load { name, senders, depth, interval } in loads {
-        let (tally, count) = (Rc::new(RefCell::new(Tally::new()?)), senders.len());
+        let tally = Rc::new(RefCell::new(Tally::new()?));
+        let count = senders.len();
         tallies.extend(name.map(|name| (name, Rc::clone(&tally))));
         for (number, (mut sender, frames)) in senders.into_iter().enumerate() {
-            // The senders are spread evenly over the interval, and over the requests.
+            // Stagger the senders evenly across the interval and across the requests.
             let first = start + interval.unwrap_or_default().mul_f64(number as f64 / count as f64);
-            let (schedule, tally) = (Schedule { first, interval, end: start + duration }, Rc::clone(&tally));
+            let schedule = Schedule { first, interval, end: start + duration };
+            let tally = Rc::clone(&tally);
             let stop = stop.child_token();
             running.spawn_local(async move {
                 let requests = frames.iter().cycle().skip(1 + (frames.len() - 1) * number / count);
@@ -206,16 +212,17 @@ async fn measure(
             () = sleep(PROGRESS_INTERVAL) => progress.set_position(start.elapsed().as_secs()),
         }
     }
-    // Senders with a rate end with their last request.
+    // Rate-limited senders finish at their last request, before the time is up.
     stop.run_until_cancelled(sleep_until(start + duration)).await;
     progress.finish_and_clear();
-    let (elapsed, mut usage) = (start.elapsed(), Usage::of(&args.pid)?);
+    let elapsed = start.elapsed();
+    let mut usage = Usage::of(&args.pid)?;
     usage.cpu_seconds -= before.cpu_seconds;
     let loads = tallies.iter().map(|(name, tally)| LoadReport::new(name, &tally.borrow(), elapsed)).collect();
     Ok(Report { seconds: elapsed.as_secs_f64(), loads, usage: (!args.pid.is_empty()).then_some(usage) })
 }
 
-/// Removes the brokers and KV entries of the benchmark.
+/// Removes the benchmark's brokers and KV entries.
 async fn remove(args: &Args) -> Result<(), Failure> {
     let keys = if args.workload == Workload::Writes { args.connections } else { 0 };
     let mut sender = args.sender_to_all();

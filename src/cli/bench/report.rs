@@ -1,4 +1,4 @@
-//! What a benchmark prints, and what the nameservers' processes took meanwhile.
+//! The benchmark report, including the nameservers' resource usage.
 
 use super::load::Tally;
 use crate::cli::Failure;
@@ -6,7 +6,7 @@ use crate::cli::output::{self, Format};
 use serde::Serialize;
 use std::time::Duration;
 
-/// Linux counts processor time in `/proc` in hundredths of a second, whatever its own tick is (proc_pid_stat(5)).
+/// `/proc` reports CPU time in hundredths of a second, regardless of the kernel's tick (proc_pid_stat(5)).
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The result of a benchmark.
@@ -18,7 +18,7 @@ pub(super) struct Report {
     pub(super) usage: Option<Usage>,
 }
 
-/// The result of one kind of requests. Rate and latencies are those of the requests that succeeded.
+/// The result for one kind of request. The rate and latencies cover only successful requests.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct LoadReport {
@@ -52,29 +52,30 @@ impl LoadReport {
     fn row(&self) -> [String; 8] {
         let ms = |us| format!("{:.2}", us as f64 / 1000.0);
         let [p50, p99, p999, max] = [self.p50_us, self.p99_us, self.p999_us, self.max_us].map(ms);
-        let (succeeded, failed) = (self.succeeded.to_string(), self.failed.to_string());
+        let succeeded = self.succeeded.to_string();
+        let failed = self.failed.to_string();
         [self.name.to_owned(), format!("{:.0}", self.per_second), succeeded, failed, p50, p99, p999, max]
     }
 }
 
-/// What processes of this machine take.
+/// Resource usage of local processes.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Usage {
-    /// Of all together.
+    /// The sum over all processes.
     pub(super) cpu_seconds: f64,
-    /// Of the largest one.
+    /// The maximum over all processes.
     resident_bytes: u64,
-    /// Of the largest one, since it started.
+    /// The highest RSS that any of the processes has reached since it started.
     peak_resident_bytes: u64,
 }
 
 impl Usage {
-    /// Since the processes started.
+    /// Reads the usage since the processes started.
     pub(super) fn of(pids: &[u32]) -> Result<Self, Failure> {
         let mut usage = Self::default();
         for pid in pids {
-            let unknown = || Failure::refused(format!("--pid {pid}: no such process runs on this machine"));
+            let unknown = || Failure::refused(format!("--pid {pid}: no such process on this machine"));
             usage.add(*pid).ok_or_else(unknown)?;
         }
         Ok(usage)
@@ -82,8 +83,9 @@ impl Usage {
 
     fn add(&mut self, pid: u32) -> Option<()> {
         let read = |file| std::fs::read_to_string(format!("/proc/{pid}/{file}")).ok();
-        let (stat, status) = (read("stat")?, read("status")?);
-        // The name before the parenthesis may have spaces; `utime` and `stime` are the 12th and 13th field after it.
+        let stat = read("stat")?;
+        let status = read("status")?;
+        // The parenthesized name may contain spaces. `utime` and `stime` are fields 12 and 13 after it.
         for ticks in stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2) {
             self.cpu_seconds += ticks.parse::<f64>().ok()? / TICKS_PER_SECOND;
         }
@@ -95,17 +97,22 @@ impl Usage {
 }
 
 impl Report {
-    /// Prints it.
+    /// Prints the report.
     ///
     /// # Errors
-    /// A request has failed.
+    /// Fails if any request failed.
     pub(super) fn print(&self, format: Format) -> Result<(), Failure> {
         match format {
             Format::Json => output::json(self)?,
             Format::Text => self.print_table()?,
         }
         let failure = |load: &LoadReport| {
-            Some(format!("{} {} failed; the first: {}", load.failed, load.name, load.first_failure.as_ref()?))
+            Some(format!(
+                "{} {} failed; first error: {}",
+                load.failed,
+                load.name,
+                load.first_failure.as_ref()?
+            ))
         };
         self.loads.iter().find_map(failure).map_or(Ok(()), |text| Err(Failure::refused(text)))
     }
@@ -116,7 +123,7 @@ impl Report {
         let Some(usage) = &self.usage else { return Ok(()) };
         let requests: u64 = self.loads.iter().map(|load| load.succeeded + load.failed).sum();
         output::line(&format!(
-            "CPU per request {:.1} µs; resident {} MiB, {} MiB at the peak",
+            "CPU per request {:.1} µs; resident {} MiB, {} MiB at peak",
             usage.cpu_seconds * 1e6 / requests.max(1) as f64,
             usage.resident_bytes >> 20,
             usage.peak_resident_bytes >> 20,

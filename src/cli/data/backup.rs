@@ -1,4 +1,4 @@
-//! `backup`: the tables of a running cluster into a file, and what such a file holds.
+//! `backup`: saves the tables of a running cluster to a file, and inspects such files.
 
 use super::report::Report;
 use crate::cli::output::Format;
@@ -15,8 +15,8 @@ use storage::backup::{self, BACKUP_FORMAT, BackupError, BackupHead};
 use storage::files::{Files, SystemFiles};
 use storage::runtime::{Runtime, SystemRuntime};
 
-/// For each part of the answer: a busy node hashes large tables before it sends them.
-const PROGRESS_MAX: Duration = Duration::from_secs(60);
+/// Timeout for each chunk of the response. A busy node hashes large tables before it sends them.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Flags of `backup`.
 #[derive(Debug, clap::Args)]
@@ -24,10 +24,10 @@ const PROGRESS_MAX: Duration = Duration::from_secs(60);
 pub(crate) struct Args {
     #[command(subcommand)]
     action: Option<Action>,
-    /// The file to write; one that exists is replaced only when the new backup is whole
+    /// Output file; an existing file is replaced only once the new backup is complete
     #[arg(required = true)]
     file: Option<PathBuf>,
-    /// Take what the node has without asking the leader: for a cluster without a majority
+    /// Back up a node's local state without contacting the leader, for a cluster that has lost its majority
     #[arg(long)]
     stale: bool,
     #[command(flatten)]
@@ -36,9 +36,9 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Check all of a backup, and show what it holds
+    /// Verify a backup and summarize its contents
     Show {
-        /// The backup
+        /// Backup file
         file: PathBuf,
         /// Print one JSON document
         #[arg(long)]
@@ -46,10 +46,10 @@ enum Action {
     },
 }
 
-/// Makes a backup, or shows one.
+/// Creates or inspects a backup.
 ///
 /// # Errors
-/// No node gives a whole backup, the file cannot be written, or it is not a whole backup.
+/// Fails if no node returns a complete backup, the file cannot be written, or the backup is invalid.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     match (&args.action, &args.file) {
         (Some(Action::Show { file, json }), _) => open(file)?.0.print(*json),
@@ -58,11 +58,11 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
             () = stop_signal() => Err(Failure::refused("no backup was written: interrupted".to_owned())),
             report = save(file, args) => report?.print(args.target.format() == Format::Json),
         },
-        (None, None) => Err(Failure::arguments("name the file to write".to_owned())),
+        (None, None) => Err(Failure::arguments("missing output file".to_owned())),
     }
 }
 
-/// Reads and checks a backup. Gives its description and its tables.
+/// Reads and verifies a backup. Returns its summary and its tables.
 pub(super) fn open(file: &Path) -> Result<(Report, RouteInfo), Failure> {
     let read =
         read(file).map_err(|error| Failure::refused(format!("cannot use {}: {error}", file.display())));
@@ -85,14 +85,12 @@ fn describe(file: &Path, head: &BackupHead, table: &RouteInfo) -> Report {
     report.add("clusterId", format!("{:032x}", head.cluster_id));
     report.add_tables(table);
     if head.stale {
-        report.note(
-            "No leader confirmed this backup: the cluster may have acknowledged changes that it lacks.",
-        );
+        report.note("No leader confirmed this backup: it may be missing acknowledged changes.");
     }
     report
 }
 
-/// A download beside the file that it becomes. Removed unless it was renamed.
+/// A temporary file next to the destination. It is removed on drop unless it has been renamed.
 struct Download(PathBuf);
 
 impl Drop for Download {
@@ -105,7 +103,7 @@ async fn save(file: &Path, args: &Args) -> Result<Report, Failure> {
     // A rename would replace a device or a link, such as /dev/stdout, instead of writing to it.
     if file.as_os_str() == "-" || fs::symlink_metadata(file).is_ok_and(|found| !found.is_file()) {
         return Err(Failure::arguments(format!(
-            "name a regular file for the backup: {} is none",
+            "{} is not a regular file; choose a regular file for the backup",
             file.display()
         )));
     }
@@ -114,19 +112,18 @@ async fn save(file: &Path, args: &Args) -> Result<Report, Failure> {
     // KV entries may be confidential.
     let out =
         File::options().append(true).create_new(true).mode(0o600).open(&download.0).map_err(unwritable)?;
-    let (path, timeout) =
-        (format!("/api/v1/backup?stale={}", args.stale), args.target.timeout_or(PROGRESS_MAX));
+    let path = format!("/api/v1/backup?stale={}", args.stale);
+    let timeout = args.target.timeout_or(CHUNK_TIMEOUT);
     let fetch = async |address: &str| {
         out.set_len(0).map_err(unwritable)?;
         let progress = ProgressBar::new_spinner();
-        let take = |bytes: &[u8]| {
+        let on_chunk = |bytes: &[u8]| {
             progress.inc(bytes.len() as u64);
             progress.set_message(format!("{} from {address}", HumanBytes(progress.position())));
             (&out).write_all(bytes).map_err(unwritable)
         };
-        http::download(address, &path, timeout, take).await?;
-        read(&download.0)
-            .map_err(|error| Failure::refused(format!("cannot use what {address} sent: {error}")))
+        http::download(address, &path, timeout, on_chunk).await?;
+        read(&download.0).map_err(|error| Failure::refused(format!("invalid backup from {address}: {error}")))
     };
     let (head, table) = args.target.first(fetch).await?;
     out.sync_all().and_then(|()| fs::rename(&download.0, file)).map_err(unwritable)?;

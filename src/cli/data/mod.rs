@@ -1,5 +1,5 @@
-//! The commands that save, check and bring back the data of a cluster. Only `backup FILE` asks a running node; the others
-//! work on files.
+//! Commands that back up, verify and restore a cluster's data. Only `backup FILE` contacts a running node;
+//! the others work on files.
 
 pub(super) mod backup;
 mod new_cluster;

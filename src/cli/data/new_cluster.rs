@@ -1,4 +1,4 @@
-//! What `restore` and `recover` share: the first revision of the new cluster, and what to do with it next.
+//! Shared by `restore` and `recover`: picks the new cluster's first revision and explains the next steps.
 
 use super::report::Report;
 use crate::cli::Failure;
@@ -10,16 +10,16 @@ use std::path::PathBuf;
 use storage::directory::TOKENS_FILE;
 use storage::{LogId, RouteInfo};
 
-/// The highest first revision: half of what readers of JSON take exactly.
+/// The highest initial revision: half of the integer range that JSON parsers represent exactly.
 const REVISION_MAX: u64 = 1 << 52;
 
-/// Flags of both commands.
+/// Flags shared by `restore` and `recover`.
 #[derive(Debug, clap::Args)]
 pub(super) struct NewClusterArgs {
     /// Data directory of the new cluster's first node
     #[arg(long, value_name = "DIR")]
     pub(super) data: PathBuf,
-    /// Add this to the revision, so that it is above any that a client has seen of the old cluster
+    /// Add this to the revision, so that it exceeds any that clients saw in the old cluster
     #[arg(long, value_name = "N", default_value_t = 1_000_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     bump_revision: u64,
     /// Print one JSON document
@@ -28,7 +28,7 @@ pub(super) struct NewClusterArgs {
 }
 
 impl NewClusterArgs {
-    /// Works out the new cluster, and adds it to the report. Writes nothing.
+    /// Plans the new cluster and adds it to the report, without writing anything.
     pub(super) fn plan(
         &self,
         table: RouteInfo,
@@ -39,7 +39,7 @@ impl NewClusterArgs {
         let index = old.index.saturating_add(self.bump_revision);
         if index > REVISION_MAX {
             return Err(Failure::arguments(format!(
-                "lower --bump-revision: the new revision is above {REVISION_MAX}"
+                "the new revision exceeds {REVISION_MAX}; lower --bump-revision"
             )));
         }
         report.add("newMember", format!("{}={}", member.id, member.address));
@@ -47,14 +47,14 @@ impl NewClusterArgs {
         Ok(NewCluster { table, revision: LogId { term: old.term.saturating_add(1), index }, member })
     }
 
-    /// Writes the new cluster, and adds the next steps to the report. Gives its id.
+    /// Writes the new cluster, adds the next steps to the report, and returns the cluster ID.
     pub(super) fn write(
         &self,
         directory: &LockedDirectory,
         cluster: NewCluster,
         report: &mut Report,
     ) -> Result<u128, Failure> {
-        // As private as the files that a node makes.
+        // Use the same permissions as a running node.
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
         let Member { id, address } = cluster.member.clone();
         let data =
@@ -62,12 +62,12 @@ impl NewClusterArgs {
         let cluster_id = directory.begin_cluster(cluster)?;
         report.add("newClusterId", format!("{cluster_id:032x}"));
         report.note(format!(
-            "{data} now holds a new cluster of node {id} alone. Start it, with its usual ports and settings:"
+            "{data} now holds a new cluster with node {id} as its only member. Start it with its usual ports and settings:"
         ));
         report.note(format!("  raft-namesrv serve --node-id {id} --data {data} --members {id}={address}"));
-        report.note("Do not repeat this command for the other nodes: each would be a cluster of its own. Start them with empty");
+        report.note("Do not repeat this command for the other nodes: each would form a separate cluster. Start them with empty");
         report.note("directories, then run `members add` and `members promote` (`raft-namesrv docs backup`). Those need");
-        report.note(format!("a token: `raft-namesrv token NAME --add-to {data}/{TOKENS_FILE}` makes one."));
+        report.note(format!("a token: `raft-namesrv token NAME --add-to {data}/{TOKENS_FILE}` creates one."));
         Ok(cluster_id)
     }
 }

@@ -1,7 +1,8 @@
-//! `recover`: a new cluster of one node from the data directory of a survivor.
+//! `recover`: creates a single-node cluster from a surviving node's data directory.
 //!
-//! It keeps every entry of the log. A follower learns of a commit after the client does, so its last entries may have been
-//! acknowledged; and a write whose outcome was unknown to its client may always take effect.
+//! Every log entry is kept. A follower learns of a commit after the client does, so its last entries may have
+//! been acknowledged. Keeping the others is safe, because a write with an unknown outcome is allowed to take
+//! effect.
 
 use super::new_cluster::NewClusterArgs;
 use super::report::Report;
@@ -15,15 +16,15 @@ use raft::Member;
 pub(crate) struct Args {
     #[command(flatten)]
     new: NewClusterArgs,
-    /// Carry it out; without this it only shows what it would do
+    /// Perform the recovery; without this flag, only show the plan
     #[arg(long)]
     yes: bool,
 }
 
-/// Shows the plan, and with `--yes` carries it out.
+/// Shows the plan, and executes it if `--yes` is set.
 ///
 /// # Errors
-/// The node runs, or its directory is not whole, is not that of a member, or cannot be written.
+/// Fails if the node is running, or if its directory is corrupt, unwritable, or not a member's.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let directory = LockedDirectory::existing(&args.new.data)?;
     let mut report = Report::default();
@@ -32,7 +33,9 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
         Some(cluster_id) => {
             directory.finish(cluster_id)?;
             report.add("newClusterId", format!("{cluster_id:032x}"));
-            report.note("The recovery that was interrupted is finished. Start the node (`raft-namesrv docs lost-quorum`).");
+            report.note(
+                "The interrupted recovery is now complete. Start the node (`raft-namesrv docs lost-quorum`).",
+            );
             Some(cluster_id)
         }
         None => recover(args, &directory, &mut report)?,
@@ -44,14 +47,14 @@ pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     report.print(args.new.json)
 }
 
-/// Gives the id of the new cluster; `None` after a dry run.
+/// Returns the new cluster's ID, or `None` for a dry run.
 fn recover(args: &Args, directory: &LockedDirectory, report: &mut Report) -> Result<Option<u128>, Failure> {
     let found = directory.inspect()?;
     verify::describe(&found, report);
     let id = found.marker.node_id;
     let address = found.state.members().remove(&id).ok_or_else(|| {
         Failure::refused(format!(
-            "recover from another survivor, or restore a backup: by its own log node {id} is not a member of a cluster"
+            "node {id} is not a member of a cluster according to its own log; recover from another survivor, or restore a backup"
         ))
     })?;
     let cluster = args.new.plan(found.state.table, Member { id, address }, report)?;
@@ -61,9 +64,13 @@ fn recover(args: &Args, directory: &LockedDirectory, report: &mut Report) -> Res
     report.note(format!(
         "Nothing was changed. With --yes, node {id} becomes a new cluster with these tables, which the other"
     ));
-    report.note("members cannot join with their data. What only they have is lost. Before that:");
-    report.note("  - make sure that they stay stopped: a majority of them would go on as a second cluster;");
+    report.note(
+        "members cannot join with their data. Changes that only they have will be lost. Before you proceed:",
+    );
     report
-        .note("  - of several survivors take the one with the highest term, and then the highest revision.");
+        .note("  - make sure that they stay stopped: a majority of them would continue as a second cluster;");
+    report.note(
+        "  - if several nodes survived, pick the one with the highest term, then the highest revision.",
+    );
     Ok(None)
 }

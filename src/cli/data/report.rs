@@ -1,10 +1,10 @@
-//! What these commands print: the same values as lines for people, or as one JSON object.
+//! The output of the data commands, as text or as one JSON object.
 
 use crate::cli::{Failure, output};
 use serde_json::{Map, Value};
 use storage::{RouteInfo, Settings};
 
-/// Named values in order, and sentences below them.
+/// An ordered list of named values, followed by notes.
 #[derive(Default)]
 pub(super) struct Report {
     values: Map<String, Value>,
@@ -12,7 +12,7 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// Adds a value under its JSON key, in camel case; people get the words of the key.
+    /// Adds a value under a camelCase JSON key. Text output splits the key into words.
     pub(super) fn add(&mut self, key: &str, value: impl Into<Value>) {
         self.values.insert(key.to_owned(), value.into());
     }
@@ -21,7 +21,7 @@ impl Report {
         self.notes.push(note.into());
     }
 
-    /// Adds what tables hold.
+    /// Adds a summary of the tables.
     pub(super) fn add_tables(&mut self, table: &RouteInfo) {
         let defaults = Settings::default().properties();
         let mut settings = table.settings().properties();

@@ -1,4 +1,4 @@
-//! `restore`: a new cluster of one node from a backup.
+//! `restore`: creates a single-node cluster from a backup.
 
 use super::backup;
 use super::new_cluster::NewClusterArgs;
@@ -11,19 +11,19 @@ use std::path::PathBuf;
 /// Flags of `restore`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The backup
+    /// Backup file
     file: PathBuf,
     #[command(flatten)]
     new: NewClusterArgs,
-    /// Id and peer address of the first node; `serve --members` can give it another address later
+    /// ID and peer address of the first node; `serve --members` can change the address later
     #[arg(long, value_name = "ID=HOST:PEERPORT", default_value = "1=127.0.0.1:9976", value_parser = parse_member)]
     member: Member,
 }
 
-/// Checks the whole backup, and then writes the directory.
+/// Verifies the entire backup, then writes the data directory.
 ///
 /// # Errors
-/// The backup is not whole, or the directory is not empty or cannot be written.
+/// Fails if the backup is invalid, or the directory is not empty or not writable.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let (mut report, table) = backup::open(&args.file)?;
     let cluster = args.new.plan(table, args.member.clone(), &mut report)?;

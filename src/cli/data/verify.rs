@@ -1,4 +1,4 @@
-//! `verify`: whether the data directory of a stopped node is whole, and what it holds.
+//! `verify`: checks the integrity of a stopped node's data directory and summarizes its contents.
 
 use super::report::Report;
 use crate::cli::Failure;
@@ -9,25 +9,25 @@ use std::path::PathBuf;
 /// Flags of `verify`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The data directory of a node that is stopped, or a copy of one
+    /// Data directory of a stopped node, or a copy of one
     dir: PathBuf,
     /// Print one JSON document
     #[arg(long)]
     json: bool,
 }
 
-/// Reads all of the directory.
+/// Reads and verifies the entire directory.
 ///
 /// # Errors
-/// Its node runs, or it is not whole.
+/// Fails if the node is running or the directory is corrupt.
 pub(crate) fn run(args: &Args) -> Result<(), Failure> {
     let mut report = Report::default();
     describe(&LockedDirectory::existing(&args.dir)?.inspect()?, &mut report);
-    report.note(format!("The marker, the log and the snapshots in {} are whole.", args.dir.display()));
+    report.note(format!("The marker, the log and the snapshots in {} are intact.", args.dir.display()));
     report.print(args.json)
 }
 
-/// Adds what a directory holds to a report.
+/// Adds a summary of the directory to the report.
 pub(super) fn describe(found: &Inspection, report: &mut Report) {
     let Inspection { marker, log, torn_bytes, snapshots, state } = found;
     let members = state.members().into_iter().map(|(id, address)| (id.to_string(), address));
@@ -43,14 +43,14 @@ pub(super) fn describe(found: &Inspection, report: &mut Report) {
         report.note("The tables include the entries after the committed revision: the cluster may have acknowledged them.");
     }
     if *torn_bytes > 0 {
-        report.note(format!("The log ends in {torn_bytes} bytes of an unfinished write, which are left out. That is no damage."));
+        report.note(format!("The log ends with {torn_bytes} bytes of an unfinished write, which are ignored. This is not corruption."));
     }
     if newest < marker.snapshot {
-        report.note("The newest snapshot is missing; the log makes up for it.");
+        report.note("The newest snapshot is missing; the log covers its entries.");
     }
     if marker.outdated.is_some() {
         report.note(
-            "Its cluster refuses this directory as an outdated copy (see `raft-namesrv docs data-directory`).",
+            "The cluster has fenced this directory as a stale copy (see `raft-namesrv docs data-directory`).",
         );
     }
 }

@@ -1,6 +1,6 @@
-//! One simulated broker: its topics, and its connection to one nameserver.
+//! A simulated broker and its connections to the nameservers.
 
-use super::Shared;
+use super::Simulation;
 use crate::cli::Failure;
 use crate::cli::client::Client;
 use crate::remoting::wire::RemotingCommand;
@@ -13,29 +13,27 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// Cluster of all simulated brokers.
+/// The cluster name of all simulated brokers.
 pub(super) const CLUSTER: &str = "play-cluster";
-/// Port of the first one's address: no process listens there.
+/// The port in the first broker's address. Nothing listens on it.
 const FIRST_PORT: u32 = 30_000;
 /// Read queues of `play-topic-0` before the first change.
 const FIRST_CHANGE: u64 = 4;
-/// Time between two heartbeats.
+/// Heartbeat interval.
 const HEARTBEAT: Duration = Duration::from_secs(1);
-/// Time before a connection is tried again.
+/// Delay before reconnecting.
 const RETRY: Duration = Duration::from_millis(200);
 
-/// What a broker is at a moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct State {
     alive: bool,
-    /// Counts the broker's changes.
+    /// Incremented by each topic change.
     change: u64,
 }
 
 /// A simulated broker, shared by its connections.
 #[derive(Debug)]
 pub(super) struct Broker {
-    /// Broker name.
     pub(super) name: String,
     address: String,
     state: watch::Sender<State>,
@@ -52,12 +50,12 @@ impl Broker {
         }
     }
 
-    /// Changes its topic table; every connection registers at once.
+    /// Changes the topic table, which makes every connection register immediately.
     pub(super) fn change(&self) {
         self.state.send_modify(|state| state.change += 1);
     }
 
-    /// Closes its connections without unregistering, or comes back.
+    /// Kills the broker, closing its connections without unregistering, or revives it.
     pub(super) fn set_alive(&self, alive: bool) {
         if !alive {
             *self.acknowledged.lock() = None;
@@ -65,7 +63,7 @@ impl Broker {
         self.state.send_modify(|state| state.alive = alive);
     }
 
-    /// The newest change that a nameserver acknowledged, while the broker lives.
+    /// The latest change that a nameserver has acknowledged. `None` while the broker is dead.
     pub(super) fn acknowledged(&self) -> Option<u64> {
         *self.acknowledged.lock()
     }
@@ -111,9 +109,9 @@ impl Broker {
     }
 }
 
-/// Keeps a broker registered at one nameserver until the play stops; then unregisters it.
-pub(super) async fn keep_registered(broker: Arc<Broker>, address: String, shared: Arc<Shared>) {
-    let mut stop = shared.stop.clone();
+/// Keeps a broker registered with one nameserver until the simulation stops, then unregisters it.
+pub(super) async fn keep_registered(broker: Arc<Broker>, address: String, simulation: Arc<Simulation>) {
+    let mut stop = simulation.stop.clone();
     let mut state = broker.state.subscribe();
     while !*stop.borrow() {
         // A dead broker has no connections.
@@ -124,11 +122,11 @@ pub(super) async fn keep_registered(broker: Arc<Broker>, address: String, shared
             }
             continue;
         }
-        if let Ok(mut client) = Client::connect(&address, shared.timeout).await {
-            let lived = live(&broker, &mut client, &shared).await;
-            if lived.is_ok() && *stop.borrow() {
+        if let Ok(mut client) = Client::connect(&address, simulation.timeout).await {
+            let session = run_session(&broker, &mut client, &simulation).await;
+            if session.is_ok() && *stop.borrow() {
                 let command = client.request(request::UNREGISTER_BROKER);
-                // A nameserver that does not answer now removes the broker when its connection ends.
+                // If this fails, the nameserver removes the broker when the connection closes.
                 drop(client.call(&broker.identified(command)).await);
                 return;
             }
@@ -140,9 +138,9 @@ pub(super) async fn keep_registered(broker: Arc<Broker>, address: String, shared
     }
 }
 
-/// Registers and sends heartbeats over one connection, until it breaks, the broker dies or the play stops.
-async fn live(broker: &Broker, client: &mut Client, shared: &Shared) -> Result<(), Failure> {
-    let mut stop = shared.stop.clone();
+/// Registers and sends heartbeats until the connection breaks, the broker dies or the simulation stops.
+async fn run_session(broker: &Broker, client: &mut Client, simulation: &Simulation) -> Result<(), Failure> {
+    let mut stop = simulation.stop.clone();
     let mut state = broker.state.subscribe();
     let mut register_at = Instant::now();
     let mut beat_at = Instant::now() + HEARTBEAT;
@@ -163,25 +161,30 @@ async fn live(broker: &Broker, client: &mut Client, shared: &Shared) -> Result<(
             return Ok(());
         }
         if register_at <= Instant::now() {
-            register(broker, client, shared, now.change).await?;
-            register_at = Instant::now() + shared.period;
+            register(broker, client, simulation, now.change).await?;
+            register_at = Instant::now() + simulation.period;
         }
     }
 }
 
-async fn register(broker: &Broker, client: &mut Client, shared: &Shared, change: u64) -> Result<(), Failure> {
+async fn register(
+    broker: &Broker,
+    client: &mut Client,
+    simulation: &Simulation,
+    change: u64,
+) -> Result<(), Failure> {
     let command = client.request(request::REGISTER_BROKER);
-    let command = broker.registration(command, change, shared.topics);
-    let command = match shared.broker_timeout_ms {
+    let command = broker.registration(command, change, simulation.topics);
+    let command = match simulation.broker_timeout_ms {
         Some(ms) => command.with("heartbeatTimeoutMillis", &ms.to_string()),
         None => command,
     };
-    let answer = client.must(&command).await;
-    shared.counters.registrations.fetch_add(1, Relaxed);
-    match answer {
+    let response = client.must(&command).await;
+    simulation.counters.registrations.fetch_add(1, Relaxed);
+    match response {
         Ok(_) => broker.acknowledge(change),
         Err(failure) => {
-            shared.counters.failed_registrations.fetch_add(1, Relaxed);
+            simulation.counters.failed_registrations.fetch_add(1, Relaxed);
             return Err(failure);
         }
     }

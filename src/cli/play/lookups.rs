@@ -1,6 +1,6 @@
-//! A simulated client: it looks topics up at one nameserver and counts the look-ups that fail while that is up.
+//! A simulated client that looks up topics on one nameserver and counts failures while the server is up.
 
-use super::Shared;
+use super::Simulation;
 use crate::cli::client::Client;
 use crate::remoting::wire::codes::{request, result};
 use std::sync::Arc;
@@ -9,41 +9,41 @@ use std::time::Duration;
 use storage::runtime::{Runtime, SystemRuntime};
 use tokio::time::{Instant, sleep};
 
-/// Time between two look-ups of one client.
+/// Delay between a client's lookups.
 const PAUSE: Duration = Duration::from_millis(5);
-/// Time before a connection is tried again.
+/// Delay before reconnecting.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// How a look-up ended.
 enum LookupResult {
     Answered,
     /// The topic is unknown.
     Unknown,
-    /// Another code than success, or no answer in time on a connection that stands.
+    /// Another error response, or a timeout on an open connection.
     Failed,
-    /// The connection is gone: the nameserver ended or was killed.
-    Gone,
+    /// The connection closed, because the nameserver exited or was killed.
+    Disconnected,
 }
 
-/// Looks up until the play stops.
+/// Sends lookups until the simulation stops.
 ///
-/// A nameserver that has answered on a connection counts as up as long as that connection stands: an error or no answer
-/// in time is then a failed look-up. A broken connection is none, and neither is "not ready" on a new one.
-pub(super) async fn keep_looking(address: String, shared: Arc<Shared>) {
-    while !*shared.stop.borrow() {
-        if let Ok(client) = Client::connect(&address, shared.timeout).await {
-            look_while_connected(client, &shared).await;
+/// Once a nameserver has answered on a connection, it counts as up for as long as that connection stays open,
+/// and errors and timeouts count as failed lookups. A broken connection does not count as a failure, nor does
+/// "not ready" on a new one.
+pub(super) async fn run_client(address: String, simulation: Arc<Simulation>) {
+    while !*simulation.stop.borrow() {
+        if let Ok(client) = Client::connect(&address, simulation.timeout).await {
+            look_up_while_connected(client, &simulation).await;
         }
         sleep(RETRY).await;
     }
 }
 
-async fn look_while_connected(mut client: Client, shared: &Shared) {
-    let counters = &shared.counters;
+async fn look_up_while_connected(mut client: Client, simulation: &Simulation) {
+    let counters = &simulation.counters;
     let mut has_answered = false;
-    while !*shared.stop.borrow() {
+    while !*simulation.stop.borrow() {
         let start = Instant::now();
-        let result = look_up(&mut client, shared).await;
+        let result = look_up(&mut client, simulation).await;
         match result {
             LookupResult::Answered => {
                 has_answered = true;
@@ -51,30 +51,30 @@ async fn look_while_connected(mut client: Client, shared: &Shared) {
                 counters.slowest_lookup_us.fetch_max(us, Relaxed);
                 counters.lookups.fetch_add(1, Relaxed);
             }
-            // The brokers unregister when the play stops, which can overtake a lookup in flight.
-            LookupResult::Unknown if shared.brokers_die || *shared.stop.borrow() => {}
+            // The brokers unregister when the simulation stops, which can overtake a lookup in flight.
+            LookupResult::Unknown if simulation.brokers_die || *simulation.stop.borrow() => {}
             LookupResult::Unknown | LookupResult::Failed if has_answered => {
                 counters.lookups.fetch_add(1, Relaxed);
                 counters.failed_lookups.fetch_add(1, Relaxed);
             }
             LookupResult::Unknown | LookupResult::Failed => {}
-            LookupResult::Gone => return,
+            LookupResult::Disconnected => return,
         }
         sleep(PAUSE).await;
     }
 }
 
-async fn look_up(client: &mut Client, shared: &Shared) -> LookupResult {
-    let number = SystemRuntime.random_u64() % u64::from(shared.topics).max(1);
+async fn look_up(client: &mut Client, simulation: &Simulation) -> LookupResult {
+    let number = SystemRuntime.random_u64() % u64::from(simulation.topics).max(1);
     let topic = format!("play-topic-{number}");
     let command = client.request(request::GET_ROUTEINFO_BY_TOPIC).with("topic", &topic);
     let start = Instant::now();
     match client.call(&command).await {
-        Ok(answer) if answer.code == result::SUCCESS => LookupResult::Answered,
-        Ok(answer) if answer.code == result::TOPIC_NOT_EXIST => LookupResult::Unknown,
+        Ok(response) if response.code == result::SUCCESS => LookupResult::Answered,
+        Ok(response) if response.code == result::TOPIC_NOT_EXIST => LookupResult::Unknown,
         Ok(_) => LookupResult::Failed,
-        Err(_) if start.elapsed() >= shared.timeout => LookupResult::Failed,
-        Err(_) => LookupResult::Gone,
+        Err(_) if start.elapsed() >= simulation.timeout => LookupResult::Failed,
+        Err(_) => LookupResult::Disconnected,
     }
 }
 
@@ -88,7 +88,8 @@ mod tests {
     use tokio::sync::watch;
 
     async fn receive(stream: &mut TcpStream) -> RemotingCommand {
-        let (mut decoder, mut buffer) = (Decoder::new(wire::FRAME_MAX_BYTES), BytesMut::new());
+        let mut decoder = Decoder::new(wire::FRAME_MAX_BYTES);
+        let mut buffer = BytesMut::new();
         loop {
             assert!(stream.read_buf(&mut buffer).await.unwrap() > 0);
             if let Some(request) = decoder.next(&mut buffer).unwrap() {
@@ -109,7 +110,7 @@ mod tests {
     async fn unknown_topic_is_a_failure_only_before_the_stop() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (stop_sender, stop) = watch::channel(false);
-        let shared = Arc::new(Shared {
+        let simulation = Arc::new(Simulation {
             topics: 1,
             period: Duration::ZERO,
             broker_timeout_ms: None,
@@ -119,7 +120,7 @@ mod tests {
             brokers_die: false,
         });
         let address = listener.local_addr().unwrap().to_string();
-        let client = tokio::spawn(keep_looking(address, Arc::clone(&shared)));
+        let client = tokio::spawn(run_client(address, Arc::clone(&simulation)));
         let (mut stream, _) = listener.accept().await.unwrap();
         for code in [result::SUCCESS, result::TOPIC_NOT_EXIST] {
             let request = receive(&mut stream).await;
@@ -129,6 +130,6 @@ mod tests {
         stop_sender.send_replace(true);
         respond(&mut stream, &in_flight, result::TOPIC_NOT_EXIST).await;
         client.await.unwrap();
-        assert_eq!(shared.counters.failed_lookups.load(Relaxed), 1);
+        assert_eq!(simulation.counters.failed_lookups.load(Relaxed), 1);
     }
 }

@@ -1,8 +1,8 @@
-//! `play`: simulated brokers and clients, so that demonstrations and chaos scripts need no Java.
+//! `play`: simulates brokers and clients, so that demos and chaos scripts do not need Java.
 //!
-//! Each broker keeps a connection to every nameserver, as a real one does. All carry the topics
-//! `play-topic-0` … ; the read queues of `play-topic-0` count a broker's changes, so that at the end each nameserver
-//! can be asked whether it has every change that was acknowledged.
+//! Like a real broker, each simulated broker keeps a connection to every nameserver. All brokers serve the
+//! same topics, `play-topic-0` and up. The read queue count of `play-topic-0` doubles as a broker's change
+//! counter, so the final check can verify that each nameserver has every acknowledged change.
 
 mod broker;
 mod lookups;
@@ -21,47 +21,48 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// How long a broker stays away after it dropped its connections.
-const AWAY: Duration = Duration::from_secs(3);
+/// How long a killed broker stays down.
+const DOWNTIME: Duration = Duration::from_secs(3);
 
 /// Flags of `play`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// How many brokers, 1 to 10000
+    /// Number of brokers, 1 to 10000
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     brokers: u16,
-    /// Number of the first broker, up to 20000: several runs share no broker when their numbers differ
+    /// Index of the first broker, up to 20000; use disjoint ranges for concurrent runs
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=20_000))]
     first: u16,
-    /// How many topics each broker has, 1 to 100000
+    /// Topics per broker, 1 to 100000
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     topics: u32,
-    /// Time between two registrations of a broker, seconds
+    /// Registration interval, in seconds
     #[arg(long, value_name = "S", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     period: u64,
-    /// Idle time after which a nameserver removes a broker, milliseconds [default: that of the nameserver, 120000]
+    /// Idle time after which a nameserver removes a broker, in milliseconds [default: the nameserver's,
+    /// 120000]
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u32).range(1..))]
     broker_timeout_ms: Option<u32>,
-    /// Every so many milliseconds one broker changes a topic and registers at once [default: never]
+    /// Make one broker change a topic and register at this interval, in milliseconds [default: never]
     #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..))]
     change_every_ms: Option<u64>,
-    /// Every so many seconds one broker drops its connections, and comes back 3 s later [default: never]
+    /// Make one broker disconnect for 3 s at this interval, in seconds [default: never]
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..))]
     die_every: Option<u64>,
-    /// How many clients look topics up at each nameserver
+    /// Number of lookup clients per nameserver
     #[arg(long, value_name = "N", default_value_t = 0)]
     lookups: u16,
-    /// Stop after so many seconds [default: at Ctrl-C]
+    /// Stop after this many seconds [default: run until Ctrl-C]
     #[arg(long, value_name = "S")]
     seconds: Option<u64>,
-    /// At the end ask each nameserver, by linearizable reads, for every acknowledged change; a missing one is a failure
+    /// Before exiting, use linearizable reads to verify that each nameserver has every acknowledged change
     #[arg(long)]
     check: bool,
     #[command(flatten)]
     target: Target,
 }
 
-/// What happened, counted by all tasks.
+/// Totals across all tasks.
 #[derive(Debug, Default)]
 struct Counters {
     registrations: AtomicU64,
@@ -83,25 +84,26 @@ struct Summary {
     missing: Vec<String>,
 }
 
-/// Everything that the tasks share.
-struct Shared {
+/// The options, counters and stop signal that all tasks share.
+struct Simulation {
     topics: u32,
     period: Duration,
     broker_timeout_ms: Option<u32>,
     counters: Counters,
     stop: watch::Receiver<bool>,
     timeout: Duration,
-    /// Whether a topic may be unknown for a while.
+    /// Whether a topic may temporarily have no route.
     brokers_die: bool,
 }
 
-/// Plays until the time is over or a signal comes; then checks (if asked), leaves and sums up.
+/// Runs until the time is up or a signal arrives, then runs the optional check, unregisters the brokers and
+/// prints a summary.
 ///
 /// # Errors
-/// A look-up failed at a nameserver that was up, or an acknowledged change is missing.
+/// Fails if a lookup failed on a nameserver that was up, or an acknowledged change is missing.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let (stop_sender, stop) = watch::channel(false);
-    let shared = Arc::new(Shared {
+    let simulation = Arc::new(Simulation {
         topics: args.topics,
         period: Duration::from_secs(args.period),
         broker_timeout_ms: args.broker_timeout_ms,
@@ -116,27 +118,28 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     for address in args.target.addresses() {
         Client::check(address)?;
         for broker in &brokers {
-            tasks.spawn(broker::keep_registered(broker.clone(), address.clone(), shared.clone()));
+            tasks.spawn(broker::keep_registered(broker.clone(), address.clone(), simulation.clone()));
         }
         for _ in 0..args.lookups {
-            tasks.spawn(lookups::keep_looking(address.clone(), shared.clone()));
+            tasks.spawn(lookups::run_client(address.clone(), simulation.clone()));
         }
     }
-    direct(&args, &shared, &brokers).await;
+    run_schedule(&args, &simulation, &brokers).await;
     let missing = if args.check { missing_changes(&args.target, &brokers).await } else { Vec::new() };
     stop_sender.send_replace(true);
     while tasks.join_next().await.is_some() {}
-    sum_up(&args.target, &shared.counters, missing)
+    print_summary(&args.target, &simulation.counters, missing)
 }
 
-/// Lets brokers change and die, until it is time to stop.
-async fn direct(args: &Args, shared: &Shared, brokers: &[Arc<Broker>]) {
+/// Changes and kills brokers on schedule until it is time to stop.
+async fn run_schedule(args: &Args, simulation: &Simulation, brokers: &[Arc<Broker>]) {
     let far = Duration::from_secs(86_400 * 365);
     let change = args.change_every_ms.map_or(far, Duration::from_millis);
     let die = args.die_every.map_or(far, Duration::from_secs);
     let start = Instant::now();
     let end = start + args.seconds.map_or(far, Duration::from_secs);
-    let (mut next_change, mut next_death) = (start + change, start + die);
+    let mut next_change = start + change;
+    let mut next_death = start + die;
     let spinner = ProgressBar::new_spinner();
     spinner.enable_steady_tick(Duration::from_millis(250));
     let stop = super::stop_signal();
@@ -147,21 +150,21 @@ async fn direct(args: &Args, shared: &Shared, brokers: &[Arc<Broker>]) {
             () = sleep_until(end) => break,
             () = sleep_until(next_change) => {
                 next_change += change;
-                any(brokers).change();
+                random_broker(brokers).change();
             }
             () = sleep_until(next_death) => {
                 next_death += die;
-                let broker = any(brokers).clone();
+                let broker = random_broker(brokers).clone();
                 broker.set_alive(false);
                 tokio::spawn(async move {
-                    sleep(AWAY).await;
+                    sleep(DOWNTIME).await;
                     broker.set_alive(true);
                 });
             }
         }
-        let counters = &shared.counters;
+        let counters = &simulation.counters;
         spinner.set_message(format!(
-            "{} registrations ({} failed), {} look-ups ({} failed)",
+            "{} registrations ({} failed), {} lookups ({} failed)",
             counters.registrations.load(Relaxed),
             counters.failed_registrations.load(Relaxed),
             counters.lookups.load(Relaxed),
@@ -171,18 +174,18 @@ async fn direct(args: &Args, shared: &Shared, brokers: &[Arc<Broker>]) {
     spinner.finish_and_clear();
 }
 
-fn any(brokers: &[Arc<Broker>]) -> &Arc<Broker> {
-    // The range of the argument allows no empty list.
+fn random_broker(brokers: &[Arc<Broker>]) -> &Arc<Broker> {
+    // `--brokers` is at least 1, so the list is never empty.
     let count = u64::try_from(brokers.len()).unwrap_or(1).max(1);
     let number = usize::try_from(SystemRuntime.random_u64() % count).unwrap_or(0);
     &brokers[number]
 }
 
-/// Asks every nameserver for `play-topic-0` and compares its queues with what was acknowledged.
+/// Fetches `play-topic-0` from every nameserver and compares its queue counts with the acknowledged changes.
 async fn missing_changes(target: &Target, brokers: &[Arc<Broker>]) -> Vec<String> {
     let mut missing = Vec::new();
     for address in target.addresses() {
-        // Noted before the read: the read must show what is acknowledged by now.
+        // Capture these first: the read must reflect everything acknowledged before it started.
         let acknowledged: Vec<_> = brokers.iter().filter_map(|b| Some((b, b.acknowledged()?))).collect();
         let route = match counted_route(address, target.timeout()).await {
             Ok(route) => route,
@@ -193,10 +196,10 @@ async fn missing_changes(target: &Target, brokers: &[Arc<Broker>]) -> Vec<String
         };
         for (broker, wanted) in acknowledged {
             let found = route.iter().find(|(name, _)| *name == broker.name).map(|(_, queues)| *queues);
-            // A broker that died meanwhile may be gone.
+            // A broker that has died since then may have been removed.
             if found.is_none_or(|queues| queues < wanted) && broker.acknowledged().is_some() {
                 missing.push(format!(
-                    "{address}: {} has change {}, {wanted} was acknowledged",
+                    "{address}: {} has change {}, but {wanted} was acknowledged",
                     broker.name,
                     found.map_or("none".to_owned(), |found| found.to_string())
                 ));
@@ -213,16 +216,16 @@ async fn counted_route(address: &str, timeout: Duration) -> Result<Vec<(String, 
         .with("topic", "play-topic-0")
         .with("acceptStandardJsonOnly", "true")
         .with("__READ_MODE", "linearizable");
-    let answer = client.call(&command).await?;
-    if answer.code == result::TOPIC_NOT_EXIST {
+    let response = client.call(&command).await?;
+    if response.code == result::TOPIC_NOT_EXIST {
         return Ok(Vec::new());
     }
-    if answer.code != result::SUCCESS {
-        let remark = answer.remark.unwrap_or_default();
-        return Err(Failure::refused(format!("code {}: {remark}", answer.code)));
+    if response.code != result::SUCCESS {
+        let remark = response.remark.unwrap_or_default();
+        return Err(Failure::refused(format!("code {}: {remark}", response.code)));
     }
-    let route: serde_json::Value = serde_json::from_slice(&answer.body)
-        .map_err(|e| Failure::refused(format!("the route is no JSON: {e}")))?;
+    let route: serde_json::Value = serde_json::from_slice(&response.body)
+        .map_err(|e| Failure::refused(format!("invalid JSON in the route: {e}")))?;
     let queues = route["queueDatas"].as_array().into_iter().flatten();
     let one = |queue: &serde_json::Value| {
         Some((queue["brokerName"].as_str()?.to_owned(), queue["readQueueNums"].as_u64()?))
@@ -230,7 +233,7 @@ async fn counted_route(address: &str, timeout: Duration) -> Result<Vec<(String, 
     Ok(queues.filter_map(one).collect())
 }
 
-fn sum_up(target: &Target, counters: &Counters, missing: Vec<String>) -> Result<(), Failure> {
+fn print_summary(target: &Target, counters: &Counters, missing: Vec<String>) -> Result<(), Failure> {
     let summary = Summary {
         registrations: counters.registrations.load(Relaxed),
         failed_registrations: counters.failed_registrations.load(Relaxed),
@@ -242,7 +245,7 @@ fn sum_up(target: &Target, counters: &Counters, missing: Vec<String>) -> Result<
     match target.format() {
         Format::Json => output::json(&summary)?,
         Format::Text => output::line(&format!(
-            "{} registrations in cluster {CLUSTER}, {} failed; {} look-ups, {} failed, slowest {} ms",
+            "{} registrations in cluster {CLUSTER}, {} failed; {} lookups, {} failed, slowest {} ms",
             summary.registrations,
             summary.failed_registrations,
             summary.lookups,
@@ -252,12 +255,12 @@ fn sum_up(target: &Target, counters: &Counters, missing: Vec<String>) -> Result<
     }
     if !summary.missing.is_empty() {
         return Err(Failure::refused(format!(
-            "acknowledged, but not there:\n{}",
+            "acknowledged changes are missing:\n{}",
             summary.missing.join("\n")
         )));
     }
     if summary.failed_lookups > 0 {
-        let text = format!("{} look-ups failed at nameservers that were up", summary.failed_lookups);
+        let text = format!("{} lookups failed at nameservers that were up", summary.failed_lookups);
         return Err(Failure::refused(text));
     }
     Ok(())

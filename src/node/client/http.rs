@@ -1,4 +1,4 @@
-//! A client of the nodes' HTTP port: one request, one connection.
+//! An HTTP client for the nodes' API, with one connection per request.
 
 use super::{Error, Identity};
 use crate::limits::HTTP_RESPONSE_BYTES_MAX;
@@ -12,21 +12,19 @@ use hyper_util::rt::TokioIo;
 use raft::BoxedStream;
 use tokio_util::task::AbortOnDropHandle;
 
-/// Status code and body of an answer.
-pub(crate) struct Answer {
-    /// HTTP status.
+/// An HTTP response whose body has been read in full.
+pub(crate) struct HttpResponse {
     pub(crate) status: StatusCode,
     pub(crate) error_code: Option<ErrorCode>,
-    /// Body as text.
     pub(crate) body: String,
 }
 
-impl Answer {
-    /// Describes a status other than 200.
+impl HttpResponse {
+    /// Describes a non-200 response.
     pub(crate) fn describe(&self, address: &str) -> String {
         let why = Some(self.body.trim()).filter(|body| !body.is_empty());
         let why = why.or(self.status.canonical_reason()).unwrap_or_default();
-        format!("{address} answered {}: {why}", self.status.as_u16())
+        format!("{address} returned {}: {why}", self.status.as_u16())
     }
 }
 
@@ -35,7 +33,7 @@ pub(crate) async fn connect(address: &str, identity: &Identity) -> Result<BoxedS
     Ok(tls::connect(address, identity.http_tls.clone()).await?)
 }
 
-/// The head of the answer. Its body can be read while the handle of the connection lives.
+/// Sends a request. The response body is readable for as long as the returned connection handle is alive.
 pub(crate) async fn request(
     stream: BoxedStream,
     identity: &Identity,
@@ -46,7 +44,7 @@ pub(crate) async fn request(
 ) -> Result<(Response<Incoming>, AbortOnDropHandle<hyper::Result<()>>), Error> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let mut request = Request::builder();
-    // Not with every request: some go to addresses that are only guessed.
+    // Send the token only when it is needed, because some requests go to guessed addresses.
     if let Some(token) = identity.token.as_ref().filter(|_| needs_token(&method, path)) {
         request = request.header("authorization", [b"Bearer ", token.expose()].concat());
     }
@@ -64,11 +62,11 @@ pub(crate) async fn request(
     Ok((response, connection))
 }
 
-/// Reads the whole answer.
-pub(crate) async fn collect(response: Response<Incoming>) -> Result<Answer, Error> {
+/// Reads the entire response.
+pub(crate) async fn collect(response: Response<Incoming>) -> Result<HttpResponse, Error> {
     let status = response.status();
     let error_code =
         response.headers().get(HTTP_HEADER).and_then(|code| ErrorCode::decode(code.to_str().ok()?));
     let bytes = Limited::new(response.into_body(), HTTP_RESPONSE_BYTES_MAX).collect().await?.to_bytes();
-    Ok(Answer { status, error_code, body: String::from_utf8_lossy(&bytes).into_owned() })
+    Ok(HttpResponse { status, error_code, body: String::from_utf8_lossy(&bytes).into_owned() })
 }

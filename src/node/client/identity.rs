@@ -1,4 +1,4 @@
-//! What a client proves itself with, and whom it trusts.
+//! Client credentials and TLS trust.
 
 use crate::remoting::wire::RemotingCommand;
 use crate::security::access::signature;
@@ -11,8 +11,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use storage::user::Secret;
 
-/// Credentials for the requests that a node sends as a client: to old nameservers during an adoption, and to the HTTP
-/// ports of other pods. The fields are the command line's options of the same names.
+/// Credentials for the requests that a node sends as a client: to the old nameservers during adoption, and to
+/// the HTTP ports of other pods. The fields match the command-line options of the same names.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct ClientCredentials {
@@ -26,13 +26,13 @@ pub struct ClientCredentials {
     pub tls: bool,
     /// Whether to use TLS with HTTP ports.
     pub https: bool,
-    /// A PEM file with the authorities to trust.
+    /// A PEM file with the certificate authorities to trust.
     pub cacert: Option<String>,
-    /// Whether to accept any certificate instead.
+    /// Whether to accept any server certificate.
     pub insecure_skip_tls_verify: bool,
     /// A PEM file with a client certificate.
     pub cert: Option<String>,
-    /// A PEM file with its key, if that is not in `cert`.
+    /// A PEM file with the client certificate's key, if it is not in `cert`.
     pub cert_key: Option<String>,
 }
 
@@ -50,7 +50,7 @@ impl Identity {
         self.user.is_some()
     }
 
-    /// The request with the user's signature, if there is a user.
+    /// Signs the request if a user is configured.
     pub(crate) fn sign<'c>(&self, command: &'c RemotingCommand) -> Cow<'c, RemotingCommand> {
         match &self.user {
             Some((access_key, secret)) => Cow::Owned(signature::sign(command.clone(), access_key, secret)),
@@ -60,18 +60,19 @@ impl Identity {
 }
 
 impl ClientCredentials {
-    /// Reads the files, and passes what is ambiguous in them to `warn`.
+    /// Loads the files, and reports ambiguous content through `warn`.
     pub(crate) fn load(&self, warn: fn(&str)) -> Result<Identity, String> {
         let first_secret =
             |path: &Option<String>| path.as_deref().map(|path| first_secret(path, warn)).transpose();
         let user = match (self.access_key.clone(), first_secret(&self.secret_key_file)?) {
             (Some(user), Some((secret, _))) | (None, Some((secret, Some(user)))) => Some((user, secret)),
             (None, None) => None,
-            _ => return Err("give --access-key and --secret-key-file together".to_owned()),
+            _ => return Err("--access-key and --secret-key-file must be used together".to_owned()),
         };
         let token = first_secret(&self.token_file)?.map(|(token, _)| token);
         let config = self.tls_config(warn)?.map(Arc::new);
-        let (rocketmq_tls, http_tls) = (config.clone().filter(|_| self.tls), config.filter(|_| self.https));
+        let rocketmq_tls = config.clone().filter(|_| self.tls);
+        let http_tls = config.filter(|_| self.https);
         Ok(Identity { token, user, rocketmq_tls, http_tls })
     }
 
@@ -87,19 +88,23 @@ impl ClientCredentials {
         let certificate = self.cert.clone().unwrap_or_default();
         let key = self.cert_key.clone().unwrap_or_else(|| certificate.clone());
         let identity = files.optional_identity(&TlsFiles { certificate, key, ..TlsFiles::default() });
-        files.warnings.iter().for_each(|warning| warn(warning));
+        for warning in &files.warnings {
+            warn(warning);
+        }
         tls::client(identity?, check).map(Some)
     }
 }
 
-/// Reads a file of secrets, and passes what is ambiguous in it to `warn`.
+/// Reads a secrets file, and reports ambiguous content through `warn`.
 pub(crate) fn read_secrets(path: &str, warn: fn(&str)) -> Result<SecretFile, String> {
     let file = SecretFile::parse(path, files::read(path)?.0.expose())?;
-    file.warnings.iter().for_each(|warning| warn(warning));
+    for warning in &file.warnings {
+        warn(warning);
+    }
     Ok(file)
 }
 
-/// The first secret of a file, and the user that the file names.
+/// Returns the first secret in a file, and the user that the file names, if any.
 fn first_secret(path: &str, warn: fn(&str)) -> Result<(Secret, Option<String>), String> {
     let SecretFile { secrets, access_key, .. } = read_secrets(path, warn)?;
     Ok((secrets.into_iter().next().ok_or_else(|| format!("{path} is empty"))?, access_key))

@@ -1,4 +1,4 @@
-//! Connections to other nameservers. The commands use them, and so does a node that adopts brokers or replaces a pod.
+//! Clients for other nameservers, used by commands and by nodes that adopt brokers or replace a pod.
 
 pub(crate) mod http;
 mod identity;
@@ -10,14 +10,15 @@ pub(crate) use rocketmq::Connection;
 
 use std::time::Duration;
 
-/// Why a request got no answer.
+/// A request that failed without a response.
 pub(crate) type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// Runs a step of a request with a timeout. Returns why it failed.
+/// Runs one step of a request with a timeout, and converts any error to a message.
 pub(crate) async fn within<T>(
     timeout: Duration,
     step: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, String> {
     let done = tokio::time::timeout(timeout, step).await;
-    done.map_err(|_| format!("no answer in {} ms", timeout.as_millis()))?.map_err(|error| error.to_string())
+    done.map_err(|_| format!("timed out after {} ms", timeout.as_millis()))?
+        .map_err(|error| error.to_string())
 }

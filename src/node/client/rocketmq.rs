@@ -1,4 +1,4 @@
-//! A connection to the RocketMQ port of any nameserver, ours or Java's.
+//! A connection to the RocketMQ port of raft-namesrv or a Java nameserver.
 
 use super::{Error, Identity};
 use crate::remoting::wire::{Decoder, RemotingCommand, Serialization, encode};
@@ -8,17 +8,17 @@ use raft::BoxedStream;
 use std::io;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// Capacity for one read.
+/// Buffer space reserved for each read.
 const READ_BYTES: usize = 64 << 10;
 
-/// One connection. Its methods have no timeouts.
+/// A RocketMQ connection. Its methods have no timeouts.
 pub(crate) struct Connection {
     stream: BoxedStream,
     identity: Identity,
     decoder: Decoder,
     received: BytesMut,
     opaque: i32,
-    /// What the port is, if its first bytes were of another protocol.
+    /// A description of the port, if its first bytes belong to another protocol.
     pub(crate) other_port: Option<&'static str>,
 }
 
@@ -35,7 +35,7 @@ impl Connection {
         })
     }
 
-    /// A request with the next number.
+    /// Creates a request with the next request ID.
     pub(crate) fn request(&mut self, code: i32) -> RemotingCommand {
         self.opaque = self.opaque.wrapping_add(1);
         RemotingCommand::request(code, self.opaque)
@@ -43,32 +43,34 @@ impl Connection {
 
     /// Signs and sends a request.
     pub(crate) async fn send(&mut self, command: &RemotingCommand) -> io::Result<()> {
-        let (command, mut out) = (self.identity.sign(command), BytesMut::new());
+        let command = self.identity.sign(command);
+        let mut out = BytesMut::new();
         encode(&command.head(), &command.body, Serialization::Json, &mut out);
         self.send_encoded(out).await
     }
 
-    /// Sends requests that are encoded already.
+    /// Sends pre-encoded requests.
     pub(crate) async fn send_encoded(&mut self, mut frames: impl Buf) -> io::Result<()> {
         self.stream.write_all_buf(&mut frames).await?;
         self.stream.flush().await
     }
 
-    /// Sends a request and waits for its answer, of any code.
+    /// Sends a request and returns the response, whatever its code.
     pub(crate) async fn call(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, Error> {
         self.send(command).await?;
         loop {
-            while let Some(answer) = self.decoder.next(&mut self.received)? {
-                // Every other answer is late: its request has timed out.
-                if answer.is_response() && answer.opaque == command.opaque {
-                    return Ok(answer);
+            while let Some(response) = self.decoder.next(&mut self.received)? {
+                // Skip late responses to requests that have timed out.
+                if response.is_response() && response.opaque == command.opaque {
+                    return Ok(response);
                 }
             }
             self.read().await?;
         }
     }
 
-    /// Waits for the next answer. `None`: it is a success, and was not parsed, as a benchmark must cost less than the server.
+    /// Waits for the next response. Returns `None` for a success without parsing it, because a benchmark must
+    /// use less CPU than the server.
     pub(crate) async fn receive_unless_success(&mut self) -> Result<Option<RemotingCommand>, Error> {
         loop {
             if let Some(bytes) = self.decoder.front_bytes(&self.received)
@@ -77,8 +79,8 @@ impl Connection {
                 self.received.advance(bytes);
                 return Ok(None);
             }
-            if let Some(answer) = self.decoder.next(&mut self.received)? {
-                return Ok(Some(answer));
+            if let Some(response) = self.decoder.next(&mut self.received)? {
+                return Ok(Some(response));
             }
             self.read().await?;
         }

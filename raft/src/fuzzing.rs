@@ -1,18 +1,18 @@
-//! Any bytes on a connection between nodes: refused, or read as they were written; no memory for a length without its
-//! bytes, and the same meaning wherever the bytes are cut. The fuzz targets and the property tests run the same functions; no
-//! other build has them.
+//! Peer protocol invariants for arbitrary input: it is rejected or round-trips, a bogus length allocates no
+//! memory, and the result does not depend on how the stream is split. The fuzz targets and the property tests
+//! share these functions, which no other build includes.
 
 use crate::consensus::{conversions, membership_codec};
 use crate::peer::frame::{self, Frame};
 use crate::peer::handshake;
+use crate::peer::incarnation;
 use crate::peer::message::{self, Reply, Request};
-use crate::peer::start_exchange;
 use futures_util::FutureExt;
 use std::io;
 use storage::limits::PEER_FRAME_BYTES_MAX;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-/// The bytes as what a peer sends after the handshake.
+/// Treats `bytes` as the stream that a peer sends after the handshake.
 pub fn peer_frames(bytes: &[u8]) {
     let whole = read_frames(bytes);
     for at in [bytes.len() / 2, usize::from(bytes.first().copied().unwrap_or(0)).min(bytes.len())] {
@@ -27,7 +27,7 @@ pub fn peer_frames(bytes: &[u8]) {
     }
 }
 
-/// The bytes as the body of a frame.
+/// Treats `bytes` as the body of a frame.
 pub fn peer_message(bytes: &[u8]) {
     if let Ok(request) = message::decode_request(bytes) {
         let again = message::encode_request(&request).and_then(|bytes| message::decode_request(&bytes));
@@ -51,21 +51,21 @@ pub fn peer_message(bytes: &[u8]) {
     }
 }
 
-/// The bytes as an unauthenticated peer's part of a handshake, at either end, and as the parts of a handshake with the
-/// right proofs, and as the messages after it.
+/// Treats `bytes` as an unauthenticated peer's handshake at either end, as correctly authenticated handshake
+/// messages, and as the messages of the incarnation exchange.
 pub fn peer_handshake(bytes: &[u8]) {
     handshake::fuzzing::unauthenticated(bytes);
     handshake::fuzzing::parts(bytes);
-    start_exchange::check(bytes);
+    incarnation::check_round_trip(bytes);
 }
 
-/// The frames of a stream, and why it ended.
+/// Returns the frames in a stream, and the error that ended it.
 fn read_frames(mut stream: impl AsyncRead + Unpin) -> (Vec<Frame>, io::ErrorKind) {
     let mut frames = Vec::new();
     loop {
-        // A stream in memory never waits.
+        // An in-memory stream is always ready.
         let Some(read) = frame::read(&mut stream, PEER_FRAME_BYTES_MAX, || ()).now_or_never() else {
-            unreachable!("reading waits for more bytes than there are");
+            unreachable!("an in-memory read blocked");
         };
         match read.and_then(|bytes| Frame::parse(&bytes)) {
             Ok(frame) => frames.push(frame),
@@ -81,9 +81,9 @@ mod tests {
     use storage::testing::edits::{edited, edits};
     use storage::testing::seeds;
 
-    /// The fuzz targets begin with messages that have others inside: these must be valid too.
+    /// The fuzz seeds contain nested encodings, which must be valid too.
     #[test]
-    fn messages_inside_messages_are_valid() {
+    fn nested_encodings_in_samples_are_valid() {
         let requests = message::samples();
         let requests = requests.iter().filter_map(|bytes| message::decode_request(bytes).ok());
         let (mut appends, mut snapshots) = (0, 0);
@@ -135,7 +135,7 @@ mod tests {
         }
 
         #[test]
-        fn messages_with_changes(message in prop::sample::select(message::samples()), edits in edits()) {
+        fn mutated_messages(message in prop::sample::select(message::samples()), edits in edits()) {
             let body = edited(&message, &edits);
             peer_message(&body);
             let mut bytes = Vec::new();
@@ -146,7 +146,7 @@ mod tests {
         }
 
         #[test]
-        fn handshakes_with_changes(part in prop::sample::select(handshake::samples()), edits in edits()) {
+        fn mutated_handshakes(part in prop::sample::select(handshake::samples()), edits in edits()) {
             peer_handshake(&edited(&part, &edits));
         }
     }

@@ -1,5 +1,5 @@
-//! What the files of a stopped node hold, and the first state of a new cluster that goes on from given tables. Nothing
-//! here runs Raft; all of it blocks.
+//! Reads the state of a stopped node, and writes the initial state of a restored cluster. Nothing here runs
+//! Raft, and all calls block.
 
 use crate::api::{Member, NodeId};
 use crate::consensus::applied_state::AppliedState;
@@ -13,19 +13,19 @@ use storage::log::{Done, Entry, Log, Payload};
 use storage::snapshots::{SnapshotMeta, SnapshotReader, Snapshots};
 use storage::{ClusterVersion, LogId, RouteInfo, Vote};
 
-/// Tables and members, from a snapshot and the entries behind it.
+/// The tables and members, rebuilt from a snapshot and the entries after it.
 #[derive(Default)]
 pub struct StoredState {
-    /// The tables.
+    /// The tables as of the last applied entry.
     pub table: RouteInfo,
     membership: Membership,
 }
 
 impl StoredState {
-    /// The state in a snapshot.
+    /// Loads the state from a snapshot.
     ///
     /// # Errors
-    /// It is damaged, or of a later cluster version.
+    /// The snapshot is corrupt, or requires a newer cluster version.
     pub fn load(meta: &SnapshotMeta, chunks: &dyn SnapshotReader) -> io::Result<Self> {
         let membership = membership_codec::decode_stored(&meta.membership)?.membership().clone();
         Ok(Self { table: snapshot::load(meta, chunks, ClusterVersion::KNOWN)?, membership })
@@ -34,7 +34,7 @@ impl StoredState {
     /// Applies the next entry.
     ///
     /// # Errors
-    /// It is damaged, or of a later cluster version.
+    /// The entry is corrupt, or requires a newer cluster version.
     pub fn apply(&mut self, entry: &Entry) -> io::Result<()> {
         let mut commands = Vec::new();
         match &entry.payload {
@@ -48,28 +48,29 @@ impl StoredState {
         Ok(())
     }
 
-    /// The peer address of each member, learners too.
+    /// Returns the peer address of each member, including learners.
     #[must_use]
     pub fn members(&self) -> BTreeMap<NodeId, String> {
         self.membership.nodes().map(|(id, contact)| (*id, contact.address.clone())).collect()
     }
 }
 
-/// A cluster of one voter that begins with the tables of another cluster.
+/// A new single-voter cluster that starts with the tables of another cluster.
 pub struct NewCluster {
     /// The tables of the other cluster.
     pub table: RouteInfo,
-    /// Its first revision: term and index are above those of the tables.
+    /// The first revision. Its term and index must be above those of the tables.
     pub revision: LogId,
-    /// The voter.
+    /// The only voter.
     pub member: Member,
 }
 
 impl NewCluster {
-    /// Leaves empty stores as if the node had installed a snapshot. So members that join later get that snapshot too.
+    /// Initializes empty stores as if the node had installed a snapshot, so members that join later receive
+    /// that snapshot too.
     ///
     /// # Errors
-    /// The disk fails.
+    /// A write failed.
     pub fn write(
         self,
         directory_id: u128,

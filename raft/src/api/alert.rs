@@ -41,8 +41,8 @@ impl Alert {
 
 /// The cause of an alert.
 ///
-/// `Display` and [`AlertKey::decode`] are its encoding in a node's status. Nodes of different releases exchange that, and
-/// operators acknowledge alerts by it, so the encoding never changes.
+/// `Display` and [`AlertKey::decode`] are its encoding in a node's status. Nodes of different releases
+/// exchange that, and operators acknowledge alerts by it, so the encoding never changes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum AlertKey {
@@ -76,7 +76,7 @@ pub enum AlertKey {
     TruncatedTail,
     /// This node's data directory is not the one in the membership.
     OwnDirectory,
-    /// This node's data directory may no longer take part in Raft.
+    /// This node's data directory is fenced: it may no longer take part in Raft.
     Fenced,
     /// The mass eviction guard is holding brokers.
     EvictionGuard,
@@ -214,15 +214,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_encoding_is_stable_and_round_trips() {
+    fn encoding_is_stable_and_round_trips() {
         let keys = AlertKey::all(7, "peer secret");
         let encoded = keys.each_ref().map(AlertKey::to_string);
         assert_eq!(
             encoded.join(","),
-            "no leader,unreached,slow disks,state limit,joint configuration,bootstrap,cluster id,cluster version,\
-             initial commands,own address,disk,disk space,snapshot,truncated tail,directory,outdated directory,\
-             eviction guard,adoption,no users,credentials peer secret,node 7,version of node 7,refused by node 7,\
-             directory of node 7,start of node 7,state of 7"
+            "no leader,unreached,slow disks,state limit,joint configuration,bootstrap,cluster id,cluster \
+             version,initial commands,own address,disk,disk space,snapshot,truncated \
+             tail,directory,outdated directory,eviction guard,adoption,no users,credentials peer \
+             secret,node 7,version of node 7,refused by node 7,directory of node 7,start of node 7,state of \
+             7"
         );
         assert_eq!(encoded.map(|key| AlertKey::decode(&key)), keys);
         assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));

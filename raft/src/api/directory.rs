@@ -1,83 +1,84 @@
-//! What consensus asks of the data directory.
+//! The interface to the data directory.
 
 use std::io;
 use storage::disk::SpaceLevel;
 use storage::log_place::TruncatedTail;
 use storage::marker::{MarkerFile, OutdatedStart, SeenStart};
 
-/// What consensus asks of the data directory beside the log and the snapshots.
+/// The state in the data directory that consensus needs besides the log and the snapshots.
 pub trait Directory: Send + Sync + 'static {
-    /// Random id of the cluster that this directory belongs to; `None` before the bootstrap.
+    /// The random ID of the cluster that this directory belongs to, or `None` before bootstrap.
     fn cluster_id(&self) -> Option<u128>;
 
-    /// Keeps the cluster id for good. Durable when it returns; called once in the life of a directory. May block.
+    /// Persists the cluster ID. Called once in a directory's lifetime. May block.
     ///
     /// # Errors
-    /// It could not be made durable; then the node does not join.
+    /// The write failed. The node then does not join.
     fn save_cluster_id(&self, cluster_id: u128) -> io::Result<()>;
 
-    /// The tail of the log that was truncated when the directory was opened, until
-    /// [`Directory::forget_truncated_tail`]. Handshakes carry whether there is one. Called often: answer from memory.
+    /// The log tail that was truncated when the directory was opened, until
+    /// [`Directory::forget_truncated_tail`] clears it. Handshakes report whether there is one. Called often,
+    /// so it must not do I/O.
     fn truncated_tail(&self) -> Option<TruncatedTail> {
         None
     }
 
-    /// The node has caught up since. May block.
+    /// Clears the truncated tail once the node has caught up. May block.
     ///
     /// # Errors
-    /// It could not be made durable; then the next start reports the truncated tail again.
+    /// The write failed. The truncated tail is then reported again after a restart.
     fn forget_truncated_tail(&self) -> io::Result<()> {
         Ok(())
     }
 
-    /// How often the directory was opened, this time included, durable before the node is made. `None`: the directory
-    /// does not count, and others compare nothing.
+    /// The incarnation number: how many times the directory has been opened, including this time. It must be
+    /// durable before the node is created. `None` disables incarnation checks.
     fn starts(&self) -> Option<u64> {
         None
     }
 
-    /// The newest starts of other members that were saved.
+    /// The latest persisted incarnation of each other member.
     fn seen_starts(&self) -> Vec<SeenStart> {
         Vec::new()
     }
 
-    /// Keeps the newest start of another member. May block.
+    /// Persists the latest incarnation of another member. May block.
     ///
     /// # Errors
-    /// It could not be made durable; then the next start of this node knows less.
+    /// The write failed. The incarnation is then forgotten on restart.
     fn save_seen_start(&self, _seen: SeenStart) -> io::Result<()> {
         Ok(())
     }
 
-    /// Forgets the start of another member that was saved. May block.
+    /// Deletes the persisted incarnation of another member. May block.
     ///
     /// # Errors
-    /// It could not be made durable; then the next start of this node knows it again.
+    /// The write failed. The incarnation then reappears on restart.
     fn forget_seen_start(&self, _node_id: u64) -> io::Result<()> {
         Ok(())
     }
 
-    /// Why this directory may not take part in Raft any more.
+    /// The fenced marker, if this directory may no longer take part in Raft.
     fn outdated(&self) -> Option<OutdatedStart> {
         None
     }
 
-    /// Keeps that this directory may not take part in Raft any more. May block.
+    /// Persists the fenced marker. May block.
     ///
     /// # Errors
-    /// It could not be made durable; then the next start learns of it from other nodes.
+    /// The write failed. After a restart, the node then has to learn from its peers that it is fenced.
     fn save_outdated(&self, _at: OutdatedStart) -> io::Result<()> {
         Ok(())
     }
 
-    /// How much space the disk has left. At `Low` a leader refuses commands and transfers leadership, at `Min` the node
-    /// takes no entries. Called often: answer from memory.
+    /// The free space on the disk. At `Low` a leader rejects commands and transfers leadership. At `Min` the
+    /// node rejects entries. Called often, so it must not do I/O.
     fn space(&self) -> SpaceLevel {
         SpaceLevel::Ok
     }
 }
 
-/// The marker file knows everything but the space.
+/// The marker file provides everything except the free space.
 impl Directory for MarkerFile {
     fn cluster_id(&self) -> Option<u128> {
         self.get().cluster_id

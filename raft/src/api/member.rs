@@ -1,38 +1,85 @@
-//! Members, and changes of the membership.
+//! Members, their addresses, and membership changes.
 
-/// Id of a node: chosen by the operator, kept in its data directory, never used again for another directory.
+// From `core`, so that this module cannot use sockets.
+use core::net::IpAddr;
+use storage::limits::NAME_BYTES_MAX;
+
+/// A node ID. The operator chooses it, and the data directory stores it. It is never reused for another
+/// directory.
 pub type NodeId = u64;
 
-/// A member's id and the address of its peer port.
+/// A member's ID and peer address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
-    /// Its id.
+    /// The node ID.
     pub id: NodeId,
-    /// `host:port` of its peer port. The name is resolved at each connect.
+    /// The `host:port` of the peer port. The host is resolved on every connection attempt.
     pub address: String,
 }
 
-/// A change of the membership.
+/// A membership change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MemberChange {
-    /// Adds a node without a cluster as a learner: it follows and serves look-ups, but does not vote.
+    /// Adds a node that has no cluster yet as a learner, which replicates and serves lookups but does not
+    /// vote.
     AddLearner(Member),
-    /// Makes a learner that has caught up a voter.
+    /// Promotes a caught-up learner to voter.
     Promote(NodeId),
-    /// Removes a member (not the leader: transfer leadership first). Its id is never used again.
+    /// Removes a member. Its ID is never reused. To remove the leader, transfer leadership first.
     Remove(NodeId),
-    /// Records another address of a member, once the node has proven that it is there.
+    /// Changes a member's address, after verifying that the node is reachable there.
     UpdateAddress(Member),
-    /// Adds `new`, waits until it has caught up, makes it a voter and removes `old`.
+    /// Adds `new`, waits for it to catch up, promotes it and removes `old`.
     Replace {
         /// The dead node.
         old: NodeId,
-        /// Its successor, with an id of its own.
+        /// The replacement, which must have a new ID.
         new: Member,
     },
 }
 
 impl MemberChange {
-    /// Part of the message with which the leader refuses to promote a lagging learner. Commands of release 0.1.0 retry on it.
+    /// Part of the message with which the leader refuses to promote a lagging learner. Commands of release
+    /// 0.1.0 retry on it.
     pub const NOT_CAUGHT_UP: &str = "has not caught up yet";
+}
+
+/// Checks `host:port`, with an IPv6 host in brackets.
+///
+/// # Errors
+/// Returns a message that explains why the address is invalid.
+pub fn check_address(text: &str) -> Result<(), String> {
+    let wrong = |why: &str| format!("'{text}' is not host:port ({why})");
+    if text.len() > NAME_BYTES_MAX {
+        return Err(format!("an address of {} bytes is not host:port", text.len()));
+    }
+    let (host, port) = text.rsplit_once(':').ok_or_else(|| wrong("no port"))?;
+    port.parse::<u16>().map_err(|_| wrong("the port must be a number up to 65535"))?;
+    if host.is_empty() {
+        return Err(wrong("no host"));
+    }
+    if host.contains(|c: char| c.is_whitespace() || c.is_control()) {
+        return Err(wrong("no spaces are allowed in the host"));
+    }
+    if host.contains(':') && !(host.starts_with('[') && host.ends_with(']')) {
+        return Err(wrong("write an IPv6 address in brackets: [::1]:9876"));
+    }
+    Ok(())
+}
+
+/// Checks that other nodes can connect to an address: `host:port` without a wildcard host or port 0.
+///
+/// # Errors
+/// Returns a message that explains why the address is invalid.
+pub fn check_peer_address(text: &str) -> Result<(), String> {
+    check_address(text)?;
+    let Some((host, port)) = text.rsplit_once(':') else { return Ok(()) };
+    if port.parse() == Ok(0u16) {
+        return Err(format!("'{text}' has port 0: other nodes need the port at which this member listens"));
+    }
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    if ip.is_ok_and(|ip| ip.to_canonical().is_unspecified()) {
+        return Err(format!("'{text}' is a wildcard address: other nodes cannot connect to it"));
+    }
+    Ok(())
 }

@@ -1,26 +1,26 @@
-//! Messages between nodes beside the log.
+//! Application messages between nodes, which bypass the log.
 
 use crate::api::NodeId;
 use bytes::Bytes;
 use std::future::Future;
 use std::pin::Pin;
 
-/// The one channel whose messages are handled side by side, so that an answer may wait for an event.
+/// The only channel whose messages are handled concurrently, so a handler may wait for an event.
 pub const CONCURRENT_CHANNEL: u8 = 2;
 
-/// Handles messages that other nodes send beside the log (reports of liveness).
+/// Handles application messages from other nodes, such as liveness reports.
 pub trait PeerMessages: Send + Sync + 'static {
-    /// Answers one message. Messages of one sender and channel arrive in order, one at a time, but for those of
-    /// [`CONCURRENT_CHANNEL`].
+    /// Handles a message and returns the reply. Messages from one sender on one channel are handled in order,
+    /// one at a time, except on [`CONCURRENT_CHANNEL`].
     fn handle(&self, from: NodeId, message: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>>;
 }
 
-/// Why a message got no answer.
+/// A message got no reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("no answer from node {to}: {reason}")]
 pub struct MessageError {
-    /// The node that was asked.
+    /// The recipient.
     pub to: NodeId,
-    /// Why.
+    /// The cause of the failure.
     pub reason: String,
 }

@@ -1,65 +1,64 @@
-//! What consensus has measured since the node started.
+//! Consensus metrics.
 
 use super::proposal::{ProposeError, Proposed};
 use crate::util::Histogram;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tokio::time::Instant;
 
-/// What consensus has measured since the node started.
+/// Consensus metrics since the node started.
 #[derive(Debug, Default)]
 pub struct Metrics {
-    /// From an append to the log until it is on the disk.
+    /// Time from a log append until it is durable.
     pub log_sync: Histogram,
-    /// At the leader: from proposing an entry until a majority has it and the leader has applied it.
+    /// Time from proposing an entry until the leader has committed and applied it. Recorded on the leader.
     pub commit: Histogram,
-    /// Decoding and applying the entries that came together.
+    /// Time to decode and apply one batch of entries.
     pub apply: Histogram,
-    /// Writing a snapshot.
+    /// Time to write a snapshot.
     pub snapshot_build: Histogram,
-    /// Sending a snapshot, until the peer has installed it.
+    /// Time to send a snapshot, including its installation on the peer.
     pub snapshot_send: Histogram,
-    /// How late the ticks of the runtime of consensus were. Ticks that are later than an election timeout cause elections.
+    /// How late timers fire on the consensus runtime. A delay above the election timeout causes elections.
     pub tick_lateness: Histogram,
-    /// Proposals of this node that were carried out.
+    /// Latency of this node's successful proposals.
     pub proposals_done: Histogram,
-    /// Those that were refused.
+    /// Latency of refused proposals.
     pub proposals_refused: Histogram,
-    /// Those whose outcome is unknown.
+    /// Latency of proposals with an unknown outcome.
     pub proposals_unknown: Histogram,
     proposals_pending: AtomicU64,
     leader_changes: AtomicU64,
-    /// The last term of which this node has known the leader.
+    /// The latest term in which this node knew the leader.
     led_term: AtomicU64,
 }
 
 impl Metrics {
-    /// Proposals of this node that wait for their outcome.
+    /// The number of this node's proposals that are in flight.
     #[must_use]
     pub fn proposals_pending(&self) -> u64 {
         self.proposals_pending.load(Relaxed)
     }
 
-    /// Terms of which this node has known the leader, the first one included.
+    /// The number of terms in which this node knew the leader, including the first.
     #[must_use]
     pub fn leader_changes(&self) -> u64 {
         self.leader_changes.load(Relaxed)
     }
 
-    /// This node knows the leader of a term.
+    /// Records that this node knows the leader of `term`.
     pub(crate) fn note_leader(&self, term: u64) {
         if self.led_term.fetch_max(term, Relaxed) < term {
             self.leader_changes.fetch_add(1, Relaxed);
         }
     }
 
-    /// A proposal begins.
     pub(crate) fn begin_proposal(&self) -> PendingProposal<'_> {
         self.proposals_pending.fetch_add(1, Relaxed);
         PendingProposal { metrics: self, begun: Instant::now(), outcome: &self.proposals_unknown }
     }
 }
 
-/// A proposal that counts as pending. When its caller stops waiting, its outcome is unknown.
+/// A proposal in flight. Dropping it without [`PendingProposal::end`] records an unknown outcome.
 pub(crate) struct PendingProposal<'a> {
     metrics: &'a Metrics,
     begun: Instant,
@@ -67,7 +66,7 @@ pub(crate) struct PendingProposal<'a> {
 }
 
 impl PendingProposal<'_> {
-    /// Counts the result, and passes it on.
+    /// Records the result and returns it.
     pub(crate) fn end(mut self, result: Result<Proposed, ProposeError>) -> Result<Proposed, ProposeError> {
         match result {
             Ok(_) => self.outcome = &self.metrics.proposals_done,
@@ -90,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proposal_is_pending_until_it_ends_or_its_caller_gives_up() {
+    fn proposal_is_pending_until_it_ends_or_is_dropped() {
         let metrics = Metrics::default();
         let (refused, given_up) = (metrics.begin_proposal(), metrics.begin_proposal());
         assert_eq!(metrics.proposals_pending(), 2);
@@ -101,9 +100,11 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_is_found_again_is_no_change() {
+    fn rediscovering_the_leader_is_not_a_leader_change() {
         let metrics = Metrics::default();
-        [1, 1, 4, 4].into_iter().for_each(|term| metrics.note_leader(term));
+        for term in [1, 1, 4, 4] {
+            metrics.note_leader(term);
+        }
         assert_eq!(metrics.leader_changes(), 2);
     }
 }

@@ -1,52 +1,56 @@
-//! How a node takes part.
+//! The configuration and credentials that a node starts with, and the errors of starting it.
 
-use crate::api::{Member, NodeId, PeerCredentials};
+use crate::api::{Member, NodeId};
 use arc_swap::ArcSwap;
+use rustls::{ClientConfig, ServerConfig};
 use std::sync::Arc;
 use std::time::Duration;
+use storage::user::Secret;
 use storage::{ClusterVersion, Command};
 
-/// How a node takes part.
+/// The configuration of a node.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// This node.
+    /// This node's ID.
     pub node_id: NodeId,
-    /// The members named at the start. Used for the bootstrap; afterwards contacts only.
+    /// The members from `--members`. They define the cluster at bootstrap, and are only address hints
+    /// afterwards.
     pub members: Vec<Member>,
-    /// Where this node listens for the others, if that is an address that they can use. Counts where `members` does not
-    /// name this node.
+    /// The peer listen address, if other nodes can connect to it. Used when `members` does not list this
+    /// node.
     pub listen_address: Option<String>,
-    /// Heartbeats and elections.
+    /// Heartbeat and election timing.
     pub timing: Timing,
-    /// What this node proves itself with; its owner may replace them at any time.
+    /// The peer credentials. The caller may replace them at any time.
     pub credentials: Arc<ArcSwap<PeerCredentials>>,
-    /// The first commands of a new cluster; must be the same on all nodes at the bootstrap.
+    /// The first commands of a new cluster. They must be identical on all founding members.
     pub initial_commands: Vec<Command>,
-    /// When snapshots are made and the log is purged.
+    /// When to take snapshots and purge the log.
     pub snapshots: SnapshotPolicy,
-    /// Most commands in a log entry.
+    /// The maximum number of commands in a log entry.
     pub batch_commands_max: usize,
-    /// From there on the tables do not grow ([`storage::RouteInfo::state_bytes`]).
+    /// The size limit of the tables, as measured by [`storage::RouteInfo::state_bytes`].
     pub state_bytes_max: usize,
-    /// The newest cluster version that the node knows and announces: [`ClusterVersion::KNOWN`], but for tests.
+    /// The highest cluster version that the node supports and advertises. [`ClusterVersion::KNOWN`] except in
+    /// tests.
     pub known_version: ClusterVersion,
 }
 
 impl Options {
-    /// See `batch_commands_max`.
+    /// The default for `batch_commands_max`.
     pub const BATCH_COMMANDS_MAX: usize = 512;
-    /// See `state_bytes_max`.
+    /// The default for `state_bytes_max`.
     pub const STATE_BYTES_MAX: usize = 2 << 30;
 }
 
-/// Raft's timing, milliseconds.
+/// Raft timing, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
-    /// Between two heartbeats of a leader.
+    /// The leader's heartbeat interval.
     pub heartbeat_ms: u64,
-    /// Shortest election timeout.
+    /// The minimum election timeout.
     pub election_min_ms: u64,
-    /// Longest election timeout: the leader's lease.
+    /// The maximum election timeout, which is also the length of the leader's lease.
     pub election_max_ms: u64,
 }
 
@@ -56,27 +60,93 @@ impl Default for Timing {
     }
 }
 
-/// When a snapshot is made: at the first of these limits. The log is purged behind the older of the two kept snapshots.
+/// A snapshot is taken as soon as one of these thresholds is reached. The log is purged up to the older of
+/// the two retained snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotPolicy {
     /// Log bytes since the last snapshot.
     pub log_bytes: u64,
     /// Entries since the last snapshot.
     pub entries: u64,
-    /// Age of the last snapshot, when entries came since.
+    /// The age of the last snapshot, if there are newer entries.
     pub age: Duration,
-    /// Log bytes that may be kept for a voter that lags behind.
+    /// The maximum log size to retain for a lagging voter.
     pub log_bytes_max: u64,
 }
 
 impl Default for SnapshotPolicy {
     fn default() -> Self {
         Self {
-            // A start applies the log behind the last snapshot again. This much takes about a second if it makes topics.
+            // Startup replays the log after the last snapshot. This much takes about a second if it creates
+            // topics.
             log_bytes: 16 << 20,
             entries: 50_000,
             age: Duration::from_secs(3600),
             log_bytes_max: 512 << 20,
         }
     }
+}
+
+/// A node's credentials for the peer port. Each connection uses the ones that are current when it opens.
+#[derive(Debug, Clone, Default)]
+pub struct PeerCredentials {
+    /// A node dials with the first secret and accepts any of them. An empty list acts as one empty secret.
+    pub secrets: Vec<Secret>,
+    /// `None` disables encryption.
+    pub tls: Option<PeerTls>,
+}
+
+/// TLS configuration for connections between nodes.
+#[derive(Debug, Clone)]
+pub struct PeerTls {
+    /// For outbound connections.
+    pub client: Arc<ClientConfig>,
+    /// For inbound connections.
+    pub server: Arc<ServerConfig>,
+    /// If `true`, certificates authenticate both ends and TLS starts with the first byte. If `false`, the
+    /// secret authenticates them and TLS starts after the handshake.
+    pub mutual: bool,
+}
+
+impl PeerCredentials {
+    /// Returns a fixed secret without TLS. For simulations, which cannot reproduce the randomness in TLS.
+    #[must_use]
+    pub fn unencrypted(secret: &[u8]) -> Arc<ArcSwap<Self>> {
+        Arc::new(ArcSwap::from_pointee(Self { secrets: vec![Secret::new(secret)], tls: None }))
+    }
+
+    pub(crate) fn own_secret(&self) -> &[u8] {
+        self.secrets.first().map_or(&[], Secret::expose)
+    }
+
+    pub(crate) fn accepted_secrets(&self) -> Vec<&[u8]> {
+        std::iter::once(self.own_secret()).chain(self.secrets.iter().skip(1).map(Secret::expose)).collect()
+    }
+
+    pub(crate) fn mutual_tls(&self) -> Option<&PeerTls> {
+        self.tls.as_ref().filter(|tls| tls.mutual)
+    }
+
+    pub(crate) fn tls_after_proof(&self) -> Option<&PeerTls> {
+        self.tls.as_ref().filter(|tls| !tls.mutual)
+    }
+}
+
+/// An error from starting a node.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The data directory or the settings are invalid. Exit code 1.
+    #[error("{0}")]
+    Refused(String),
+    /// Binding the peer port failed. Exit code 3.
+    #[error("cannot listen for peers on {address}: {source}")]
+    Listen {
+        /// The listen address.
+        address: String,
+        /// The underlying error.
+        source: std::io::Error,
+    },
+    /// Raft or the disk failed. Exit code 4.
+    #[error("{0}")]
+    Failed(String),
 }

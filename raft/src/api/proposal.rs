@@ -1,28 +1,30 @@
-//! What proposals and read barriers give.
+//! The results of proposals and read barriers, and the entries that a node publishes as it applies them.
 
-use storage::{Outcome, Position};
+use storage::command::Origin;
+use storage::outcome::Event;
+use storage::{LogId, Outcome, Position};
 
-/// A command that was committed, and applied on this node.
+/// A command that is committed and applied on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposed {
-    /// Position of the command in the log. For a command that the leader found to change nothing: its applied revision.
+    /// The command's position in the log. If the leader skipped it as a no-op, the leader's applied revision.
     pub position: Position,
-    /// What apply made of it.
+    /// The result of applying the command.
     pub outcome: Outcome,
 }
 
-/// Why a command was not carried out, or may not have been.
+/// A command failed, or its outcome is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// It was certainly not carried out and will not be.
+    /// The command was not applied and never will be.
     #[error("refused: {0}")]
     Refused(String),
-    /// It may have been, or may yet be, carried out: it was sent or appended, and no answer came in time.
+    /// The command was sent or appended, but timed out. It may have been applied, or may still be.
     #[error("outcome unknown: {0}")]
     Unknown(String),
 }
 
-/// Why a read cannot be answered as asked.
+/// A read could not be served with the requested consistency.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// No leader confirmed the read in time.
@@ -31,12 +33,30 @@ pub enum ReadError {
     /// This node did not reach the revision in time.
     #[error("revision {wanted} not reached in time, this node is at {applied}")]
     Behind {
-        /// The revision that was asked for.
+        /// The requested revision.
         wanted: u64,
-        /// The revision that this node has reached.
+        /// This node's applied revision.
         applied: u64,
     },
     /// The node is stopping.
     #[error("the node is stopping")]
     Stopping,
+}
+
+/// An entry that this node applied, or a snapshot that it installed. These drive liveness, logs, broker
+/// notifications and metrics.
+#[derive(Debug, Clone)]
+pub struct AppliedEntry {
+    /// The entry's log ID. For a snapshot, the ID of its last entry.
+    pub id: LogId,
+    /// What the entry changed, in order. Empty for a snapshot.
+    pub events: Vec<Event>,
+    /// The origin of each KV and settings event, in the order of those events.
+    pub origins: Vec<Origin>,
+    /// The entry was committed before this process started, or arrived in a snapshot. Send no notifications
+    /// for it.
+    pub replay: bool,
+    /// A snapshot replaced the tables. There are no events for the changes, so subscribers must rescan the
+    /// tables.
+    pub replaced: bool,
 }

@@ -1,50 +1,51 @@
-//! What a node reports of itself.
+//! A node's status report.
 
 use crate::api::{Member, NodeId};
 use std::time::Duration;
 use storage::{ClusterVersion, LogId};
 
-/// The leader, as this node knows it.
+/// This node's view of the leader.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LeaderState {
-    /// Current term.
+    /// The current term.
     pub term: u64,
-    /// Its leader, when known.
+    /// The leader of that term, if known.
     pub leader: Option<NodeId>,
-    /// This node leads *and* has applied the first entry of its own term. Whether its quorum lease is still
-    /// valid must be asked at the moment of a decision: [`crate::Node::is_leader_with_lease`].
+    /// This node is the leader *and* has applied the first entry of its term. Its lease may have expired, so
+    /// check [`crate::Node::is_leader_with_lease`] before acting on this.
     pub leading: bool,
 }
 
-/// Where a node is between its start and its end, and so whether it may answer look-ups.
+/// A node's lifecycle phase, which determines whether it may serve lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// No cluster yet: waits for the bootstrap, or for a member to add this node.
+    /// The node has no cluster yet. It is waiting for bootstrap, or to be added by a member.
     Waiting,
-    /// Started; has not yet applied what the leader had committed at its first contact.
+    /// The node has not yet applied everything that the leader had committed at first contact.
     Recovering,
-    /// Has applied that: may answer.
+    /// The node has caught up and may serve.
     Recovered,
-    /// No longer a member.
+    /// The node is no longer a member.
     Removed,
-    /// Stopping.
+    /// The node is shutting down.
     Stopping,
 }
 
-/// What a node reports of itself.
+/// A node's status report.
 #[derive(Debug, Clone)]
 pub struct Status {
-    /// This node.
+    /// This node's ID.
     pub node_id: NodeId,
-    /// Random id of the cluster, drawn at the bootstrap.
+    /// The random cluster ID, generated at bootstrap.
     pub cluster_id: Option<u128>,
-    /// Random id of the data directory.
+    /// The random ID of the data directory.
     pub directory_id: u128,
-    /// Whether it may answer look-ups.
+    /// The lifecycle phase.
     pub phase: Phase,
-    /// The leader; `None` as well without recent contact, or when it has no majority.
+    /// The leader. It is also `None` if there was no recent contact, or if the leader has no majority.
     pub leadership: LeaderState,
-    /// Time since the last contact with a leader (zero on the leader with a valid lease); `None` before the first.
+    /// The time since the last contact with a leader, or `None` before the first. Zero on a leader with a
+    /// valid lease.
     pub since_leader_contact: Option<Duration>,
     /// Members, voters first.
     pub members: Vec<MemberStatus>,
@@ -54,37 +55,37 @@ pub struct Status {
     pub committed: Option<LogId>,
     /// Last applied entry.
     pub applied: Option<LogId>,
-    /// Version of the cluster, as of the last applied entry.
+    /// The cluster version as of the last applied entry.
     pub cluster_version: ClusterVersion,
-    /// The newest cluster version that this node knows.
+    /// The highest cluster version that this node supports.
     pub known_version: ClusterVersion,
-    /// How far it is behind the leader.
+    /// How far this node is behind the leader.
     pub lag: Lag,
     /// Last purged entry.
     pub purged: Option<LogId>,
     /// Last entry of the newest snapshot.
     pub snapshot: Option<LogId>,
-    /// Bytes of the log.
+    /// The size of the log in bytes.
     pub log_bytes: u64,
-    /// Hash of the state in the newest snapshot, with the last entry in it.
+    /// The last entry of the latest snapshot, and the state hash at that entry.
     pub state_hash: Option<(LogId, u128)>,
-    /// Nodes whose state hash differed from this node's at the same entry: an alarm. It includes this node once it is
-    /// known to be the one that diverged; it must not serve then.
+    /// Nodes whose state hash differed from this node's at the same entry. Includes this node once it is
+    /// known to be the one that diverged, in which case it must not serve.
     pub diverged: Vec<NodeId>,
-    /// Operator alerts: why the node waits or refuses, in sentences with the command to run; empty when all is well.
+    /// The text of all alerts, with the commands that resolve them. Empty if there are none.
     pub alerts: String,
 }
 
 /// How far a node is behind the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lag {
-    /// Entries that a leader has committed, as far as this node has heard, and this node has not applied.
+    /// The number of entries that this node knows are committed but has not applied.
     pub entries: u64,
-    /// For how long this node has known the oldest of them to be committed, in running time.
+    /// How long this node has known the oldest of them to be committed, in running time.
     pub age: Duration,
-    /// That is too long: it does not keep up with the leader.
+    /// `age` is over the limit: the node is not keeping up with the leader.
     pub is_behind: bool,
-    /// The disk is full, so this node takes no entries from the leader.
+    /// The disk is full, so this node rejects entries from the leader.
     pub disk_full: bool,
 }
 
@@ -95,19 +96,19 @@ impl Lag {
     }
 }
 
-/// A member as this node knows it.
+/// This node's view of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberStatus {
-    /// Id and peer address.
+    /// The member's ID and peer address.
     pub member: Member,
-    /// Random id of its data directory.
+    /// The random ID of its data directory.
     pub directory_id: u128,
-    /// Votes (a learner only follows).
+    /// `false` for a learner.
     pub voter: bool,
-    /// A connection to it works (for this node itself: true).
+    /// Whether a connection to it is open. Always `true` for this node.
     pub reachable: bool,
-    /// On the leader: the newest cluster version that it knows, while it is reached.
+    /// The highest cluster version that it supports. Only set on the leader, while the member is reachable.
     pub known_version: Option<ClusterVersion>,
-    /// On the leader: last entry known to be in its log.
+    /// The last entry known to be in its log. Only set on the leader.
     pub matched: Option<LogId>,
 }

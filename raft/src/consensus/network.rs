@@ -1,11 +1,11 @@
-//! openraft's network over the channels to peers.
+//! Implements openraft's network traits on top of the peer channels.
 
 use super::conversions;
 use super::pipeline::{Acknowledgement, pipelined};
 use super::snapshot::SnapshotData;
 use super::types::{RaftVote, Types, log_id, raft_log_id, raft_vote, vote};
 use crate::local::{Contact, LocalNode, VOTE_TIMEOUT};
-use crate::peer::channel::Answered;
+use crate::peer::channel::ProcessReply;
 use crate::peer::connection::{CallError, Limit};
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Appended, Reply, Request};
@@ -29,23 +29,18 @@ use storage::snapshots::{SnapshotMeta, SnapshotReader, Snapshots};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// Entries and snapshots may take as long as they make progress; without any for so long, the attempt is over.
+/// The idle timeout for appends and snapshots, which may take as long as they make progress.
 const PROGRESS_MAX: Duration = Duration::from_secs(5);
 
-/// openraft's snapshot.
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Types, SnapshotData>;
-/// What openraft's network calls fail with.
 type RpcError = RPCError<Types>;
 
-/// Gives openraft its connections.
+/// Creates openraft's clients for each peer.
 pub(crate) struct Network {
-    /// This node.
     pub(crate) local: Arc<LocalNode>,
-    /// The peers.
     pub(crate) peers: Arc<Peers>,
-    /// The snapshots that it sends.
     pub(crate) snapshots: Arc<dyn Snapshots>,
-    /// Notified when a stored snapshot cannot be read: a new one is due.
+    /// Notified when a stored snapshot is unreadable, so that a new one is taken.
     pub(crate) snapshot_due: Arc<Notify>,
 }
 
@@ -77,11 +72,11 @@ impl RaftNetworkFactory<Types> for Network {
     }
 }
 
-/// openraft's requests to one peer.
+/// Sends openraft's requests to one peer.
 pub(crate) struct PeerClient {
     local: Arc<LocalNode>,
     peer: Arc<Peer>,
-    /// Heartbeats are appends too, but never wait behind entries.
+    /// Heartbeats are appends too, but use the control channel so that they never queue behind entries.
     append_channel: ChannelKind,
     snapshots: Arc<dyn Snapshots>,
     snapshot_due: Arc<Notify>,
@@ -93,7 +88,7 @@ impl PeerClient {
         request: Request,
         timeout: Duration,
         action: RPCTypes,
-    ) -> Result<Answered, RpcError> {
+    ) -> Result<ProcessReply, RpcError> {
         let limit = Limit::Deadline(Instant::now() + timeout);
         let result = self.peer.call_process(ChannelKind::Control, &request, limit).await;
         result.map_err(|e| match e {
@@ -104,7 +99,7 @@ impl PeerClient {
         })
     }
 
-    async fn long(&self, channel: ChannelKind, request: Request) -> Result<Answered, RpcError> {
+    async fn long(&self, channel: ChannelKind, request: Request) -> Result<ProcessReply, RpcError> {
         self.peer.call_process(channel, &request, Limit::Progress(PROGRESS_MAX)).await.map_err(|e| match e {
             CallError::NotSent(reason) => unreachable(reason),
             CallError::NoReply(reason) => RPCError::Network(NetworkError::from_string(reason)),
@@ -116,10 +111,12 @@ impl PeerClient {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RpcError> {
-        let (leader, last) = (vote(&request.vote), request.entries.last().map(|entry| log_id(&entry.log_id)));
+        let leader = vote(&request.vote);
+        let last = request.entries.last().map(|entry| log_id(&entry.log_id));
         let append = conversions::append(request).map_err(|e| unreachable(e.to_string()))?;
-        let (request, sent) = (Request::Append(append), Instant::now());
-        let Answered { reply, process } = match self.append_channel {
+        let request = Request::Append(append);
+        let sent = Instant::now();
+        let ProcessReply { reply, process } = match self.append_channel {
             ChannelKind::Control => {
                 let answered = self.control(request, option.hard_ttl(), RPCTypes::AppendEntries).await?;
                 let round_trip = sent.elapsed();
@@ -131,9 +128,9 @@ impl PeerClient {
         };
         match reply {
             Reply::Append(appended) => {
-                // A reply to entries waits until they are durable; one to a heartbeat may not.
+                // Entries are durable once acknowledged. A heartbeat reply makes no such promise.
                 if let (Appended::Success, Some(last)) = (&appended, last) {
-                    self.local.starts.note_acknowledged(self.peer.id, process, leader, last);
+                    self.local.incarnations.note_acknowledged(self.peer.id, process, leader, last);
                     let timeout = Duration::from_millis(self.local.options.timing.election_max_ms);
                     self.peer.pace.note_append(sent, timeout);
                 }
@@ -143,13 +140,13 @@ impl PeerClient {
         }
     }
 
-    /// Gives also which process of the peer answers.
+    /// Also returns the ID of the process that replied.
     async fn ask_vote(
         &self,
         request: Request,
         timeout: Duration,
     ) -> Result<(VoteResponse<Types>, Option<u64>), RpcError> {
-        let Answered { reply, process } = self.control(request, timeout, RPCTypes::Vote).await?;
+        let ProcessReply { reply, process } = self.control(request, timeout, RPCTypes::Vote).await?;
         match reply {
             Reply::Vote { vote, granted, last } => {
                 Ok((VoteResponse::new(raft_vote(vote), last.map(raft_log_id), granted), process))
@@ -158,9 +155,11 @@ impl PeerClient {
         }
     }
 
-    /// Sends the parts of a snapshot. The peer replies to each with its vote; a higher vote ends the transfer.
+    /// Sends a snapshot in parts. The peer replies to each with its vote, and a higher vote aborts the
+    /// transfer.
     async fn send_snapshot(&self, leader: RaftVote, meta: SnapshotMeta) -> Result<RaftVote, RpcError> {
-        let (last, begun) = (meta.last, Instant::now());
+        let last = meta.last;
+        let begun = Instant::now();
         let stored = self.snapshots.open(last).map_err(|e| self.unreadable(last, &e))?;
         let begin = Request::SnapshotBegin { vote: vote(&leader), meta };
         let mut theirs = self.snapshot_part(begin).await?;
@@ -185,15 +184,15 @@ impl PeerClient {
         }
     }
 
-    /// A stored snapshot cannot be read: a new one is due.
+    /// Reports an unreadable snapshot, and requests a new one.
     fn unreadable(&self, last: storage::LogId, error: &io::Error) -> RpcError {
-        tracing::warn!("snapshot {last} cannot be read for node {}: {error}", self.peer.id);
+        tracing::warn!("failed to read snapshot {last} for node {}: {error}", self.peer.id);
         self.snapshot_due.notify_one();
         unreachable(error.to_string())
     }
 }
 
-/// As many chunks as fit a message, from number `first`; none after the last.
+/// Reads one message's worth of chunks, starting at `first`. Returns none at the end of the snapshot.
 async fn read_chunks(stored: &Arc<dyn SnapshotReader>, first: u32) -> io::Result<Vec<Bytes>> {
     let stored = Arc::clone(stored);
     let read = move || {
@@ -243,11 +242,12 @@ impl RaftNetworkV2<Types> for PeerClient {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RpcError> {
-        let (_voting, started) = (self.peer.voting.read().await, Instant::now());
+        let _voting = self.peer.voting.read().await;
+        let started = Instant::now();
         let timeout = option.hard_ttl().max(VOTE_TIMEOUT);
         let (response, process) = self.ask_vote(Request::Vote(request.into()), timeout).await?;
         self.peer.vote_latency.record(started);
-        self.local.starts.note_vote(self.peer.id, process, vote(&response.vote));
+        self.local.incarnations.note_vote(self.peer.id, process, vote(&response.vote));
         Ok(response)
     }
 
@@ -256,15 +256,16 @@ impl RaftNetworkV2<Types> for PeerClient {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RpcError> {
-        // Each campaign starts with a pre-vote, so this is where one is held back. With slow disks the election timer
-        // expires during every sync, and a new term would discard the votes that are being written.
+        // Each campaign starts with a pre-vote, so this is where one is held back. With slow disks the
+        // election timer expires during every sync, and a new term would discard the votes that are being
+        // written.
         if self.local.vote_sync.is_election_running() || self.peer.voting.try_write().is_err() {
             return Err(unreachable("an election is still running".into()));
         }
         if self.local.is_diverged() {
             return Err(unreachable("this node has diverged".into()));
         }
-        // An error when the peer is not reached: openraft's default would count it as a grant.
+        // An unreachable peer must be an error: openraft's default would count it as a grant.
         Ok(self.ask_vote(Request::PreVote(request.into()), option.hard_ttl()).await?.0)
     }
 
@@ -276,7 +277,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let SnapshotData::Stored(meta, _) = snapshot.snapshot else {
-            return Err(unreachable("a snapshot that is not stored".into()).into());
+            return Err(unreachable("the snapshot is not stored".into()).into());
         };
         tokio::select! {
             biased;
@@ -292,7 +293,7 @@ impl RaftNetworkV2<Types> for PeerClient {
     ) -> Result<TransferLeaderResponse<Types>, RpcError> {
         let request = conversions::timeout_now(&request);
         match self.control(request, option.hard_ttl(), RPCTypes::TransferLeader).await?.reply {
-            // openraft does not act on a refusal: the leader sees whether its successor stands for election.
+            // openraft ignores a refusal. The leader observes whether its successor campaigns.
             Reply::TimeoutNow(_) => Ok(Ok(())),
             other => Err(unexpected(other)),
         }
@@ -306,6 +307,6 @@ fn unreachable(reason: String) -> RpcError {
 fn unexpected(reply: Reply) -> RpcError {
     match reply {
         Reply::Unavailable(reason) => unreachable(reason),
-        _ => unreachable("a reply to something else".to_owned()),
+        _ => unreachable("unexpected reply".to_owned()),
     }
 }

@@ -1,6 +1,7 @@
 //! The alerts that components raise and clear.
 //!
-//! Some causes show only in a message, such as a failed handshake. Their alert expires unless it is raised again.
+//! Some causes show only in a message, such as a failed handshake. Their alert expires unless it is raised
+//! again.
 
 use crate::api::{self, AlertKey};
 use parking_lot::{Mutex, MutexGuard};
@@ -39,7 +40,8 @@ impl Entry {
 }
 
 impl Alerts {
-    /// Raises an alert until it is cleared, or updates its text. Long text is truncated, since it may quote a peer.
+    /// Raises an alert until it is cleared, or updates its text. Long text is truncated, since it may quote a
+    /// peer.
     pub(crate) fn raise(&self, key: AlertKey, text: String) {
         self.insert(key, text, None);
     }
@@ -102,7 +104,7 @@ mod tests {
     use tokio::time::advance;
 
     #[tokio::test(start_paused = true)]
-    async fn an_alert_lasts_until_it_is_cleared() {
+    async fn alert_lasts_until_cleared() {
         let alerts = Alerts::default();
         alerts.raise(AlertKey::Disk, "first".into());
         advance(2 * TTL).await;
@@ -128,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_expiring_alert_lasts_while_it_is_raised_again() {
+    async fn expiring_alert_lasts_while_it_is_raised_again() {
         let alerts = Alerts::default();
         for _ in 0..3 {
             alerts.raise_expiring(AlertKey::Peer(2), "rejected".into());

@@ -1,4 +1,4 @@
-//! The members as this node knows them.
+//! This node's view of the membership.
 
 use crate::api::NodeId;
 use arc_swap::{ArcSwap, Guard};
@@ -7,91 +7,91 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use storage::LogId;
 
-/// What the membership holds of a node: its address, and its data directory.
+/// A member's address and data directory, as recorded in the membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Contact {
-    /// `host:port` of its peer port.
+    /// The `host:port` of the peer port.
     pub(crate) address: String,
-    /// Random id of its data directory. A node with the same id and another directory is not this member.
+    /// The random ID of the data directory. A node with the same node ID but another directory is not this
+    /// member.
     pub(crate) directory_id: u128,
 }
 
-/// One membership of the log.
+/// One membership configuration from the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct MemberSet {
-    /// Log id of its entry; `None` before the first membership.
+    /// The log ID of its entry, or `None` before the first membership.
     pub(crate) at: Option<LogId>,
-    /// Voters; in a joint configuration those of both sets.
+    /// In a joint configuration, the union of both voter sets.
     pub(crate) voters: BTreeSet<NodeId>,
-    /// All members, learners too.
+    /// All members, including learners.
     pub(crate) nodes: BTreeMap<NodeId, Contact>,
 }
 
 impl MemberSet {
-    /// Whether more than half of the voters are of this kind.
+    /// Whether `counts` holds for a majority of the voters.
     pub(crate) fn is_majority(&self, mut counts: impl FnMut(NodeId) -> bool) -> bool {
         2 * self.voters.iter().filter(|id| counts(**id)).count() > self.voters.len()
     }
 }
 
-/// The two memberships that count.
+/// The effective and the committed membership.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Members {
-    /// The newest membership of the log, committed or not.
+    /// The latest membership in the log, committed or not.
     pub(crate) effective: MemberSet,
-    /// The newest that is known to be committed.
+    /// The latest membership that is known to be committed.
     pub(crate) committed: MemberSet,
 }
 
 impl Members {
-    /// A member's address and data directory.
+    /// Looks up a member in either membership.
     pub(crate) fn contact(&self, id: NodeId) -> Option<&Contact> {
         self.effective.nodes.get(&id).or_else(|| self.committed.nodes.get(&id))
     }
 
-    /// Whether a node votes.
     pub(crate) fn is_voter(&self, id: NodeId) -> bool {
         self.effective.voters.contains(&id)
     }
 
-    /// Ids in either membership.
+    /// The node IDs in either membership.
     pub(crate) fn ids(&self) -> BTreeSet<NodeId> {
         self.effective.nodes.keys().chain(self.committed.nodes.keys()).copied().collect()
     }
 }
 
-/// The members as this node knows them now.
+/// This node's current view of the membership.
 #[derive(Default)]
 pub(crate) struct MemberView {
     current: ArcSwap<Members>,
-    /// Ids that have left the membership, or are about to.
+    /// IDs that have left the membership or are about to.
     retired: ArcSwap<BTreeSet<NodeId>>,
     /// This node was removed from the cluster.
     removed: AtomicBool,
 }
 
 impl MemberView {
-    /// The members now. Do not hold it across an await: use [`MemberView::snapshot`].
+    /// Returns the current members. Do not hold the guard across an await; use [`MemberView::snapshot`]
+    /// instead.
     pub(crate) fn load(&self) -> Guard<Arc<Members>> {
         self.current.load()
     }
 
-    /// The members now, to keep.
+    /// Returns an owned handle to the current members.
     pub(crate) fn snapshot(&self) -> Arc<Members> {
         self.current.load_full()
     }
 
-    /// Replaces the members.
     pub(crate) fn store(&self, members: Members) {
         self.current.store(Arc::new(members));
     }
 
-    /// Notes ids that have left the membership, or are about to.
+    /// Records IDs that have left the membership or are about to.
     pub(crate) fn add_retired(&self, ids: impl Iterator<Item = NodeId>) {
         self.retired.store(Arc::new(self.retired.load().iter().copied().chain(ids).collect()));
     }
 
-    /// Whether a node was a member and is none now. `--members` may still name it.
+    /// Whether a node is a former member. `--members` may still list it.
     pub(crate) fn is_former(&self, id: NodeId) -> bool {
         self.retired.load().contains(&id) && self.load().contact(id).is_none()
     }
@@ -101,7 +101,6 @@ impl MemberView {
         self.removed.load(Ordering::Acquire)
     }
 
-    /// Notes whether this node was removed from the cluster.
     pub(crate) fn set_removed(&self, removed: bool) {
         self.removed.store(removed, Ordering::Release);
     }

@@ -1,17 +1,21 @@
-//! This node's identity, and what it stands on.
+//! This node's identity, storage, lifecycle and disk state.
 
-use super::{Alerts, DiskState, Lifecycle, MemberView, Start, Starts, VoteLatency};
+use super::{Alerts, Incarnation, Incarnations, MemberView, VoteLatency};
 use crate::api::{AlertKey, Directory, Member, Metrics, NodeId, Options, check_peer_address};
 use crate::util::WarnLimits;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use storage::disk::SpaceLevel;
 use storage::limits::ALERT_BYTES_MAX;
 use storage::log::Log;
 use storage::runtime::Runtime;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
-/// This node's identity, and what it stands on. Every room has a handle.
+/// This node's identity, storage and shared state. Every component holds a handle to it.
 pub(crate) struct LocalNode {
     pub(crate) options: Options,
     pub(crate) directory_id: u128,
@@ -23,7 +27,7 @@ pub(crate) struct LocalNode {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) disk: DiskState,
     pub(crate) lifecycle: Lifecycle,
-    pub(crate) starts: Starts,
+    pub(crate) incarnations: Incarnations,
     /// How long this node took to sync its last vote.
     pub(crate) vote_sync: Arc<VoteLatency>,
     warnings: WarnLimits,
@@ -32,7 +36,7 @@ pub(crate) struct LocalNode {
 }
 
 impl LocalNode {
-    /// This node as its directory leaves it.
+    /// Restores the node's state from its data directory.
     pub(crate) fn new(
         options: Options,
         directory_id: u128,
@@ -41,8 +45,9 @@ impl LocalNode {
         runtime: Arc<dyn Runtime>,
     ) -> Self {
         let lifecycle = Lifecycle::default();
-        let own = directory.starts().map(|number| Start { number, process: runtime.random_u64() });
-        let starts = Starts::new(own, directory.outdated(), directory.seen_starts(), lifecycle.stop.clone());
+        let own = directory.starts().map(|number| Incarnation { number, process: runtime.random_u64() });
+        let incarnations =
+            Incarnations::new(own, directory.outdated(), directory.seen_starts(), lifecycle.stop.clone());
         Self {
             disk: DiskState::new(directory.clone()),
             options,
@@ -54,7 +59,7 @@ impl LocalNode {
             alerts: Alerts::default(),
             metrics: Arc::default(),
             lifecycle,
-            starts,
+            incarnations,
             vote_sync: Arc::default(),
             warnings: WarnLimits::default(),
             diverged: AtomicBool::new(false),
@@ -70,13 +75,15 @@ impl LocalNode {
         }
     }
 
-    /// Fences this node until it restarts: its tables are not the cluster's. It stops serving and never campaigns.
+    /// Fences this node until it restarts: its tables are not the cluster's. It stops serving and never
+    /// campaigns.
     pub(crate) fn mark_diverged(&self, evidence: &str) {
         self.diverged.store(true, Ordering::Relaxed);
         let id = self.id();
         let text = format!(
-            "node {id} has diverged from the cluster and stopped serving: {evidence}. Keep a copy of its data directory, \
-             which may hold writes that the others lack, and replace the node (`raft-namesrv docs replace-a-node`)"
+            "node {id} has diverged from the cluster and stopped serving: {evidence}. Keep a copy of its \
+             data directory, which may hold writes that the others lack, and replace the node \
+             (`raft-namesrv docs replace-a-node`)"
         );
         self.alerts.raise(AlertKey::StateOf(id), text);
     }
@@ -96,13 +103,12 @@ impl LocalNode {
         self.log.state().vote.map_or(0, |vote| vote.term)
     }
 
-    /// This node's id.
     pub(crate) fn id(&self) -> NodeId {
         self.options.node_id
     }
 
-    /// The address at which others reach this node, by its options, and whether it is listed there. `None`: they have none
-    /// that others can use.
+    /// Returns this node's configured peer address and whether it comes from `--members`, or `None` if there
+    /// is no address that other nodes can connect to.
     pub(crate) fn own_address(&self) -> Option<(String, bool)> {
         let listed =
             self.options.members.iter().find(|m| m.id == self.id()).map(|m| (m.address.clone(), true));
@@ -110,12 +116,12 @@ impl LocalNode {
         own.filter(|(address, _)| check_peer_address(address).is_ok())
     }
 
-    /// This node's address in a command that an alert suggests.
+    /// This node's address, or a placeholder, for the commands that alerts suggest.
     pub(crate) fn address_to_show(&self) -> String {
         self.own_address().map_or_else(|| "HOST:PEERPORT".to_owned(), |(address, _)| address)
     }
 
-    /// Addresses of a node: the one from this node's own options first, then the one in the membership.
+    /// Returns a node's addresses: the one in this node's options first, then the one in the membership.
     pub(crate) fn addresses(&self, id: NodeId) -> Vec<String> {
         let configured = self.options.members.iter().find(|m| m.id == id).map(|m| m.address.clone());
         let replicated = self.members.load().contact(id).map(|contact| contact.address.clone());
@@ -124,12 +130,12 @@ impl LocalNode {
         addresses
     }
 
-    /// Every other node that this one knows, from its options or from the membership.
+    /// Returns all other nodes in the options or the membership.
     pub(crate) fn other_nodes(&self) -> Vec<Member> {
         let members = self.members.load();
         let replicated = members.effective.nodes.iter();
         let replicated = replicated.map(|(id, contact)| Member { id: *id, address: contact.address.clone() });
-        // The options may still name a node whose successor has its address now.
+        // The options may still list a node whose replacement has taken over its address.
         let is_replaced = |listed: &Member| {
             members.contact(listed.id).is_none()
                 && members.effective.nodes.values().any(|contact| contact.address == listed.address)
@@ -146,5 +152,86 @@ impl LocalNode {
         all.sort_by_key(|m| m.id);
         all.dedup_by_key(|m| m.id);
         all
+    }
+}
+
+/// The node's tasks and shutdown state.
+#[derive(Default)]
+pub(crate) struct Lifecycle {
+    pub(crate) tasks: TaskTracker,
+    /// Cancels all tasks. This is the last step of shutdown before the log is closed.
+    pub(crate) stop: CancellationToken,
+    /// Shutdown has begun, so new commands are rejected.
+    stopping: AtomicBool,
+    /// The error that requires the process to exit.
+    fatal: watch::Sender<Option<String>>,
+}
+
+impl Lifecycle {
+    /// Begins shutdown. Returns `false` if it had already begun.
+    pub(crate) fn begin_stop(&self) -> bool {
+        !self.stopping.swap(true, Ordering::AcqRel)
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
+
+    /// Reports a fatal error. Only the first one is kept.
+    pub(crate) fn fail(&self, why: String) {
+        tracing::error!("stopping: {why}");
+        self.fatal.send_if_modified(|fatal| {
+            let first = fatal.is_none();
+            if first {
+                *fatal = Some(why);
+            }
+            first
+        });
+    }
+
+    /// Waits for a fatal error and returns it.
+    pub(crate) async fn failed(&self) -> String {
+        let mut fatal = self.fatal.subscribe();
+        match fatal.wait_for(Option::is_some).await {
+            Ok(why) => why.clone().unwrap_or_default(),
+            Err(_) => "the node is gone".into(),
+        }
+    }
+}
+
+/// Whether this node's disk accepts writes. Set by the disk watch, read by the batcher and the RPC handlers.
+pub(crate) struct DiskState {
+    directory: Arc<dyn Directory>,
+    hung: AtomicBool,
+}
+
+impl DiskState {
+    pub(crate) fn new(directory: Arc<dyn Directory>) -> Self {
+        Self { directory, hung: AtomicBool::new(false) }
+    }
+
+    /// Sets whether the disk is hung, and returns the previous value. A disk is hung when a write has taken
+    /// longer than a few elections while a majority keeps writing.
+    pub(crate) fn set_hung(&self, hung: bool) -> bool {
+        self.hung.swap(hung, Ordering::AcqRel)
+    }
+
+    pub(crate) fn is_hung(&self) -> bool {
+        self.hung.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn space(&self) -> SpaceLevel {
+        self.directory.space()
+    }
+
+    /// Returns the reason if this node, as the leader, must not append.
+    pub(crate) fn refuses_appends(&self) -> Option<String> {
+        if self.is_hung() {
+            return Some("the leader's disk is not responding".into());
+        }
+        match self.space() {
+            SpaceLevel::Ok => None,
+            SpaceLevel::Low | SpaceLevel::Min => Some("the leader's disk is nearly full".into()),
+        }
     }
 }

@@ -1,5 +1,5 @@
-//! How long a node's last vote took. A vote is synced before it counts, so an election is as slow as the voters' disks,
-//! whatever the election timeout is.
+//! How long a node's last vote took. A vote is synced before it counts, so an election is as slow as the
+//! voters' disks, whatever the election timeout is.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -20,8 +20,8 @@ impl VoteLatency {
         *self.lock() = Some((Instant::now(), started.elapsed()));
     }
 
-    /// Whether the election of that vote may still be running. Two more syncs follow a vote: the winner's of its victory,
-    /// and the voter's of its new leader.
+    /// Whether the election of that vote may still be running. Two more syncs follow a vote: the winner's of
+    /// its victory, and the voter's of its new leader.
     pub(crate) fn is_election_running(&self) -> bool {
         self.lock().is_some_and(|(at, latency)| at.elapsed() < (2 * latency).min(VOTE_TIMEOUT))
     }

@@ -28,9 +28,9 @@ use crate::membership::version_raise::VersionRaise;
 use crate::monitor::Monitor;
 use crate::peer::connector::Connector;
 use crate::peer::dialer::Dialer;
+use crate::peer::incarnation;
 use crate::peer::peers::Peers;
 use crate::peer::server::{self, RpcHandler};
-use crate::peer::start_rules;
 use crate::proposals::batcher::Batcher;
 use crate::proposals::leader_client::LeaderClient;
 use crate::proposals::proposer::Proposer;
@@ -55,14 +55,15 @@ pub(super) struct Assembled {
     pub(super) rpc: Arc<PeerRpc>,
 }
 
-/// Opens openraft over the log and the snapshots, builds each component from the ones before it, and starts the tasks.
+/// Opens openraft over the log and the snapshots, builds each component from the ones before it, and starts
+/// the tasks.
 pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, OpenError> {
     let Parts { log, snapshots, runtime, network, directory_id, directory, messages } = parts;
     let fingerprint = fingerprint(&options)?;
     let config = config::check(&options)?;
     let local = Arc::new(LocalNode::new(options, directory_id, directory, log.clone(), runtime.clone()));
     truncated_tail::report(&local);
-    start_rules::report(&local);
+    incarnation::report_if_fenced(&local);
 
     // openraft installs the newest snapshot, and applies the entries that are known to be committed.
     let applied = Arc::new(AppliedStatePublisher::default());

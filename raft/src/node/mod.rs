@@ -1,4 +1,4 @@
-//! The façade: [`Node`]. `assemble` makes the owners of all rooms and starts their tasks.
+//! [`Node`], the public handle. `assemble` builds the components and starts their tasks.
 
 mod assemble;
 mod observer;
@@ -35,20 +35,20 @@ use storage::{Command, LogId, RouteInfo};
 use tokio::sync::{broadcast, watch};
 use tokio::time::{Instant, sleep, timeout};
 
-/// To transfer leadership when stopping.
+/// Shutdown timeout for the leadership transfer.
 const STOP_TRANSFER_MAX: Duration = Duration::from_millis(1500);
-/// To finish what is under way when stopping.
+/// Shutdown timeout for draining queued commands.
 const STOP_DRAIN_MAX: Duration = Duration::from_millis(1000);
-/// To end Raft, the tasks, the log; each.
+/// Shutdown timeout for each of: stopping Raft, joining the tasks and closing the log.
 const STOP_STEP_MAX: Duration = Duration::from_millis(700);
 
-/// A node of the cluster. A cheap handle: clones are the same node.
+/// A handle to a running node. Clones are cheap and refer to the same node.
 #[derive(Clone)]
 pub struct Node {
     inner: Arc<Components>,
 }
 
-/// The owners that the façade calls.
+/// The components that [`Node`] delegates to.
 struct Components {
     local: Arc<LocalNode>,
     raft: Raft,
@@ -63,53 +63,55 @@ struct Components {
     messages: Arc<MessageHandlers>,
 }
 
-/// What a node stands on.
+/// A node's injected dependencies: storage, network, clock and message handler.
 pub struct Parts {
-    /// Log and vote.
+    /// Stores the log and the vote.
     pub log: Arc<dyn Log>,
-    /// Snapshots.
+    /// Stores the snapshots.
     pub snapshots: Arc<dyn Snapshots>,
     /// Wall clock and randomness.
     pub runtime: Arc<dyn Runtime>,
-    /// Connections to and from peers; in production [`crate::TcpPeers`] around the listening peer port.
+    /// Connections to and from peers. In production, a [`crate::TcpPeers`].
     pub network: Arc<dyn PeerNetwork>,
-    /// Random id of the data directory.
+    /// The random ID of the data directory.
     pub directory_id: u128,
-    /// The rest of what the data directory keeps.
+    /// The remaining state in the data directory.
     pub directory: Arc<dyn Directory>,
-    /// Handles messages of other nodes.
+    /// Handles application messages from other nodes.
     pub messages: Arc<dyn PeerMessages>,
 }
 
 impl Node {
-    /// Starts the node: loads the newest snapshot, applies what is known to be committed, opens the peer port,
-    /// and takes part.
+    /// Starts the node: loads the latest snapshot, applies the entries known to be committed, and begins
+    /// serving peers.
     ///
     /// # Errors
     /// See [`OpenError`].
-    // Not an `async fn`: its body, and with it openraft's core, would be compiled again in every crate that awaits it.
+    // Not an `async fn`: its body, and with it openraft's core, would be compiled again in every crate that
+    // awaits it.
     #[inline(never)]
     pub fn open(options: Options, parts: Parts) -> BoxFuture<'static, Result<Self, OpenError>> {
         Box::pin(async move { Ok(assemble::start(options, parts).await?.node) })
     }
 
-    /// The tables as of the last applied entry. A reader keeps what it got; it never waits.
+    /// Returns the tables as of the last applied entry, as an immutable snapshot. Never blocks.
     #[must_use]
     pub fn table(&self) -> Arc<RouteInfo> {
         self.inner.applied.table()
     }
 
-    /// Carries a command out, through the leader wherever it is, and waits until this node has applied it.
+    /// Proposes a command, forwarding it to the leader if necessary, and waits until this node has applied
+    /// it.
     ///
     /// # Errors
-    /// [`ProposeError`]: refused or unknown, by the deadline at the latest.
+    /// The command was refused, or its outcome is still unknown at the deadline.
     pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Proposed, ProposeError> {
         let pending = self.metrics().begin_proposal();
         pending.end(self.inner.proposer.propose(command, deadline).await)
     }
 
-    /// Carries out what the leader of a term decided by itself (expiry, disconnect). Never forwarded; refused
-    /// unless this node leads in exactly that term.
+    /// Proposes a command that the leader of `term` decided on itself, such as an expiry or a disconnect. It
+    /// is never forwarded, and is refused unless this node is the leader in exactly that term.
     ///
     /// # Errors
     /// As [`Node::propose`].
@@ -123,29 +125,31 @@ impl Node {
         pending.end(self.inner.proposer.propose_in_term(term, command, deadline).await)
     }
 
-    /// Resolves once no leader has been known for a second: until there is one, proposals and read barriers are refused.
+    /// Resolves once there has been no known leader for a second. Proposals and read barriers then fail fast
+    /// until there is one.
     pub async fn leaderless(&self) {
         self.inner.monitor.leaderless().await;
     }
 
-    /// Read barrier: after it, [`Node::table`] holds everything that was acknowledged anywhere before the call.
-    /// Gives the revision that was waited for.
+    /// Waits until [`Node::table`] reflects every write that was acknowledged anywhere before the call.
+    /// Returns the revision that it waited for.
     ///
     /// # Errors
-    /// No leader confirmed, or this node did not catch up in time.
+    /// No leader confirmed the read, or this node did not catch up in time.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<u64, ReadError> {
         self.inner.read_barrier.wait(deadline).await
     }
 
-    /// At the leader: asks a quorum to confirm that it still leads, and returns the commit index. Everything that was
-    /// acknowledged before the call is at or below it. `None`: not confirmed by the deadline.
+    /// On the leader, confirms its leadership with a quorum and returns the commit index. Every write
+    /// acknowledged before the call is at or below it. Returns `None` if there is no confirmation by the
+    /// deadline.
     pub async fn confirm_leadership(&self, deadline: Instant) -> Option<u64> {
         self.inner.read_barrier.confirm_leadership(deadline).await
     }
 
-    /// At the leader, if it and `voter` are a quorum: its term and its commit index, without any message. The index is a
-    /// read index for a request that `voter` received earlier, provided that the voter's [`Node::stored_term`] is no
-    /// higher than this term when it learns of it.
+    /// If this node is the leader and forms a quorum with `voter`, returns its term and commit index without
+    /// sending a message. The index is a valid read index for a request that `voter` received earlier,
+    /// provided that the voter's [`Node::stored_term`] is no higher than this term when the result arrives.
     #[must_use]
     pub fn read_index_with(&self, voter: NodeId) -> Option<(u64, u64)> {
         self.inner.read_barrier.read_index_with(voter)
@@ -166,72 +170,70 @@ impl Node {
     /// Waits until this node has applied an index.
     ///
     /// # Errors
-    /// Not reached by the deadline, or this node cannot get there now: it does not keep up with the leader, or has known
-    /// none for a second.
+    /// The deadline passed, or this node cannot catch up: it is lagging, or has had no leader for a second.
     pub async fn wait_applied(&self, index: u64, deadline: Instant) -> Result<(), ReadError> {
         self.inner.monitor.wait_applied(index, deadline).await
     }
 
-    /// Last applied entry, as it moves.
+    /// Watches the last applied entry.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<Option<LogId>> {
         self.inner.applied.watch_applied()
     }
 
-    /// Entries as they are applied, after their tables are visible. A receiver that lags behind gets an error and
-    /// must look at the tables instead.
+    /// Subscribes to applied entries. Each is delivered after its tables are visible. A receiver that lags
+    /// gets an error and must rescan the tables.
     #[must_use]
     pub fn entries(&self) -> broadcast::Receiver<Arc<AppliedEntry>> {
         self.inner.applied.subscribe_events()
     }
 
-    /// What consensus has measured since the start.
+    /// Consensus metrics since the node started.
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.inner.local.metrics
     }
 
-    /// How long each peer took to answer heartbeats, while this node led.
+    /// Heartbeat round-trip times per peer, measured while this node was the leader.
     #[must_use]
     pub fn round_trips(&self) -> Vec<(NodeId, Arc<Histogram>)> {
         self.inner.peers.round_trips()
     }
 
-    /// At the leader: commands that wait for a place in an entry.
+    /// The number of commands on the leader that are waiting to be batched into an entry.
     #[must_use]
     pub fn proposals_queued(&self) -> usize {
         self.inner.proposer.queued()
     }
 
-    /// The leader, as it changes.
+    /// Watches the leader.
     #[must_use]
     pub fn leadership(&self) -> watch::Receiver<LeaderState> {
         self.inner.monitor.subscribe_leadership()
     }
 
-    /// Whether this node leads right now: it has applied an entry of its own term and a quorum has acknowledged
-    /// it within the last lease. Returns the term. This is a hint: only [`Node::confirm_leadership`] proves that no other
-    /// node was elected.
+    /// Returns the term if this node is the leader, has applied an entry of its term, and holds a valid
+    /// quorum lease. This is only a hint: [`Node::confirm_leadership`] proves that no other node was elected.
     #[must_use]
     pub fn is_leader_with_lease(&self) -> Option<u64> {
         self.inner.monitor.lease()
     }
 
-    /// Whether [`Node::table`] has what was acknowledged until a few seconds ago, so that what it lacks does not exist. A
-    /// node that has heard no leader for a second, and has not caught up since, cannot say so; nor can one that is behind
-    /// the leader, or takes no entries. Takes no lock.
+    /// Whether [`Node::table`] is at most a few seconds stale, so that a missing item really does not exist.
+    /// Returns `false` if the node lost the leader for a second and has not caught up since, is lagging, or
+    /// rejects entries. Lock-free.
     #[must_use]
     pub fn is_current(&self) -> bool {
         self.inner.monitor.is_current()
     }
 
-    /// What this node knows about itself, as it changes. It is refreshed at least every 100 ms.
+    /// Watches the node's state, which is refreshed at least every 100 ms.
     #[must_use]
     pub fn state(&self) -> watch::Receiver<NodeState> {
         self.inner.monitor.subscribe()
     }
 
-    /// The report of this node.
+    /// Returns this node's status report.
     #[must_use]
     pub fn status(&self) -> Status {
         self.inner.status.status()
@@ -243,41 +245,41 @@ impl Node {
         self.inner.status.alerts()
     }
 
-    /// Transfers leadership to a voter (`None`: to the one with the longest log), and waits until it leads. Works from
-    /// any node. Gives the new leader.
+    /// Transfers leadership to a voter, by default the one with the longest log, and waits until it leads.
+    /// Works on any node. Returns the new leader.
     ///
     /// # Errors
-    /// No leader, not a voter, or it was not elected in time.
+    /// There is no leader, or the target is not a voter or was not elected in time.
     pub async fn transfer(&self, to: Option<NodeId>, deadline: Instant) -> Result<NodeId, ProposeError> {
         self.inner.transfer.transfer(to, deadline).await
     }
 
-    /// Changes the membership, one change at a time. Works from any node; waits until the change is committed
-    /// (for a replacement: until the new node has caught up and votes).
+    /// Changes the membership, one change at a time. Works on any node. Waits until the change is committed,
+    /// or for a replacement, until the new node has caught up and is a voter.
     ///
     /// # Errors
-    /// Refused with the reason (not reached, not caught up, a quorum would be lost, the leader itself), or
-    /// unknown when the deadline came first.
+    /// Refused if the node is unreachable, lagging or the leader itself, or if the quorum would be lost. The
+    /// outcome is unknown if the deadline passes first.
     pub async fn change_members(&self, change: MemberChange, deadline: Instant) -> Result<(), ProposeError> {
         self.inner.changes.change(change, deadline).await
     }
 
-    /// The leader, if it is another node that was heard of late.
+    /// Returns the leader if it is another node and was heard from recently.
     #[must_use]
     pub fn other_leader(&self) -> Option<NodeId> {
         self.inner.monitor.leader().filter(|leader| *leader != self.inner.local.id())
     }
 
-    /// From now on `handler` answers the messages of one channel, instead of [`Parts::messages`].
+    /// Routes the messages of `channel` to `handler` instead of [`Parts::messages`].
     pub fn answer_channel(&self, channel: u8, handler: Arc<dyn PeerMessages>) {
         self.inner.messages.set(channel, handler);
     }
 
-    /// Sends a message to another node beside the log and waits for its answer. Messages of one channel (0 to 3) to
-    /// one node arrive in the order of the calls; see [`PeerMessages::handle`].
+    /// Sends an application message to another node and waits for the reply. Messages to one node on one
+    /// channel (0 to 3) arrive in call order; see [`PeerMessages::handle`].
     ///
     /// # Errors
-    /// Not reached, or no answer by the deadline.
+    /// The node is unreachable, or did not reply by the deadline.
     pub async fn message(
         &self,
         to: NodeId,
@@ -290,18 +292,19 @@ impl Node {
         match peer.call(ChannelKind::Message(channel), &Request::Message(message), limit).await {
             Ok(Reply::Message(answer)) => Ok(answer),
             Ok(Reply::Unavailable(reason)) => Err(MessageError { to, reason }),
-            Ok(_) => Err(MessageError { to, reason: "a reply to something else".into() }),
+            Ok(_) => Err(MessageError { to, reason: "unexpected reply".into() }),
             Err(e) => Err(MessageError { to, reason: e.to_string() }),
         }
     }
 
-    /// Resolves when openraft's core, the log or the disk has failed; the process must then exit. Gives the reason.
+    /// Resolves with the reason when openraft's core, the log or the disk has failed. The process must then
+    /// exit.
     pub async fn died(&self) -> String {
         self.inner.local.lifecycle.failed().await
     }
 
-    /// Graceful stop: refuses new commands, transfers leadership, finishes what is under way, ends all tasks and
-    /// closes the log. Takes a few seconds at most.
+    /// Shuts down gracefully: rejects new commands, transfers leadership, drains queued commands, stops all
+    /// tasks and closes the log. Takes a few seconds at most.
     pub async fn shutdown(&self) {
         let Components { local, raft, monitor, proposer, transfer, .. } = self.inner.as_ref();
         let tasks = &local.lifecycle.tasks;
@@ -312,15 +315,15 @@ impl Node {
         let leads = monitor.leadership().leader == Some(local.id());
         if leads && local.members.load().effective.voters.len() > 1 {
             match transfer.transfer_own(None, Instant::now() + STOP_TRANSFER_MAX).await.into_result() {
-                Ok(leader) => tracing::info!("leadership went to node {leader} before the stop"),
-                Err(error) => tracing::info!("this node stops without a known successor: {error}"),
+                Ok(leader) => tracing::info!("transferred leadership to node {leader} before stopping"),
+                Err(error) => tracing::info!("stopping without a known successor: {error}"),
             }
         }
         let drained_by = Instant::now() + STOP_DRAIN_MAX;
         while proposer.queued() > 0 && Instant::now() < drained_by {
             sleep(Duration::from_millis(5)).await;
         }
-        // A step that does not end in time ends with the process.
+        // A step that times out is abandoned, since the process is about to exit.
         let _ = timeout(STOP_STEP_MAX, raft.shutdown()).await;
         local.lifecycle.stop.cancel();
         tasks.close();

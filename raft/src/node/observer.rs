@@ -1,4 +1,5 @@
-//! The task behind the [`Monitor`]: it follows openraft and the clock, steps the [`Tracker`], and publishes the result.
+//! The task behind the [`Monitor`]: it follows openraft and the clock, steps the [`Tracker`], and publishes
+//! the result.
 
 use crate::api::{AlertKey, LeaderState, NodeId};
 use crate::consensus::applied_state::AppliedStatePublisher;
@@ -37,7 +38,8 @@ pub(super) struct Observer {
 }
 
 impl Observer {
-    /// Takes the first step at once, so that callers never see a blank state. The future runs until the node stops.
+    /// Takes the first step at once, so that callers never see a blank state. The future runs until the node
+    /// stops.
     pub(super) fn start(self: Arc<Self>) -> impl Future<Output = ()> {
         let mut tracker = Tracker::new(self.monitor.election_timeout_max(), Instant::now());
         self.step(&mut tracker, None);
@@ -51,7 +53,7 @@ impl Observer {
         }
     }
 
-    /// Steps at each tick and each relevant change. Returns when openraft's core has ended.
+    /// Steps on each tick and each relevant change. Returns when openraft's core has exited.
     async fn follow(&self, tracker: &mut Tracker) {
         // These metrics change rarely, unlike the others. Their sender is dropped with the core.
         let mut server = self.raft.server_metrics();
@@ -113,7 +115,8 @@ impl Observer {
             Event::LeaderBack(id) => tracing::info!(target: LOG_TARGET, "leader back: node {id}"),
             Event::QuorumLost(time) => tracing::warn!(
                 target: LOG_TARGET,
-                "majority lost: no leader for {} s, so this node refuses writes. See `raft-namesrv docs lost-quorum`",
+                "majority lost: no leader for {} s, so this node refuses writes. See `raft-namesrv docs \
+                 lost-quorum`",
                 time.as_secs()
             ),
             Event::QuorumBack(id, time) => {
@@ -127,13 +130,13 @@ impl Observer {
             return;
         }
         let fatal = self.raft.metrics().borrow_watched().running_state.clone().err();
-        // A panic leaves no reason there.
+        // A panic does not record a reason.
         let reason = fatal.map(|fatal| format!(": {fatal}")).unwrap_or_default();
         self.local.lifecycle.fail(format!("the Raft core has died{reason}"));
     }
 
-    /// Publishes openraft's members and leader. Returns whether this node is elected, but has yet to apply an entry of its
-    /// term.
+    /// Publishes openraft's members and leader. Returns whether this node is elected, but has yet to apply an
+    /// entry of its term.
     fn observe_raft(&self) -> bool {
         let server = self.raft.server_metrics().borrow_watched().clone();
         self.observe_members(Members {
@@ -143,7 +146,8 @@ impl Observer {
         let term = server.vote.leader_id.term;
         let is_elected = server.state == ServerState::Leader;
         let leading = is_elected && self.applied.applied().is_some_and(|id| id.term == term);
-        // After a restart the vote still names the previous leader, which counts only once it has sent a message.
+        // After a restart the vote still names the previous leader, which counts only once it has sent a
+        // message.
         let leader = server.current_leader.filter(|_| is_elected || self.monitor.has_heard(term));
         self.monitor.publish_leadership(LeaderState { term, leader, leading });
         is_elected && !leading

@@ -1,7 +1,7 @@
-//! Owners of a follower, without the other nodes.
+//! Tests of a follower's components, without any other nodes.
 //!
-//! A received snapshot against a log that does not rest: openraft has an open fault there, a purge can overtake the apply,
-//! and its core panics. The installer waits until the log rests.
+//! If a snapshot is installed while log writes are in flight, a purge can overtake the apply and openraft's
+//! core panics. The installer avoids this openraft bug by waiting until the log is idle.
 
 use super::assemble::{self, Assembled};
 use super::observer::Observer;
@@ -34,7 +34,7 @@ use storage::testing::memory_log::MemoryLog;
 use storage::{Change, ClusterVersion, Command, LogId, RouteInfo, Vote};
 use tokio::time::{Instant, sleep, timeout};
 
-/// Between two looks.
+/// The polling interval.
 const PAUSE: Duration = Duration::from_millis(5);
 
 struct NoNetwork;
@@ -49,9 +49,9 @@ impl PeerNetwork for NoNetwork {
     }
 }
 
-struct Nowhere;
+struct Stub;
 
-impl Directory for Nowhere {
+impl Directory for Stub {
     fn cluster_id(&self) -> Option<u128> {
         Some(1)
     }
@@ -61,7 +61,7 @@ impl Directory for Nowhere {
     }
 }
 
-impl PeerMessages for Nowhere {
+impl PeerMessages for Stub {
     fn handle(&self, _: NodeId, message: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>> {
         Box::pin(async { message })
     }
@@ -69,7 +69,7 @@ impl PeerMessages for Nowhere {
 
 const LEADER: Vote = Vote { term: 5, node: 1, committed: true };
 
-/// Node 2 of three, without the others, and the owners that a test calls.
+/// Node 2 of three, running alone, with the components that the tests call.
 struct Follower {
     node: Node,
     log: Arc<MemoryLog>,
@@ -98,8 +98,8 @@ async fn follower() -> Follower {
         runtime: Arc::new(SystemRuntime),
         network: Arc::new(NoNetwork),
         directory_id: 2,
-        directory: Arc::new(Nowhere),
-        messages: Arc::new(Nowhere),
+        directory: Arc::new(Stub),
+        messages: Arc::new(Stub),
     };
     let Assembled { node, observer, rpc } = assemble::start(options, parts).await.unwrap();
     let rpc = Arc::clone(&rpc.raft);
@@ -112,7 +112,7 @@ fn members() -> Membership {
     Membership::new(vec![BTreeSet::from([1, 2, 3])], BTreeMap::from([1, 2, 3].map(contact))).unwrap()
 }
 
-/// Entries of the leader, the first of all being the membership.
+/// An append from the leader. Entry 0 is the membership.
 fn append(indexes: std::ops::Range<u64>, committed: Option<u64>) -> Request {
     let id = |index| raft_log_id(LogId { term: 5, index });
     let entries = indexes.clone().map(|index| RaftEntry {
@@ -131,7 +131,7 @@ fn append(indexes: std::ops::Range<u64>, committed: Option<u64>) -> Request {
     Request::Append(conversions::append(request).unwrap())
 }
 
-/// A snapshot of the leader at index 30.
+/// The leader's snapshot at index 30.
 fn received(snapshots: &Arc<dyn Snapshots>) -> (SnapshotMeta, snapshot::Staged) {
     let mut table = RouteInfo::default();
     table.apply_entry(LogId { term: 5, index: 30 }, &[]);
@@ -149,16 +149,17 @@ fn received(snapshots: &Arc<dyn Snapshots>) -> (SnapshotMeta, snapshot::Staged) 
     receiving.finish(chunks).unwrap()
 }
 
-/// The same with five entries of the leader, the members among them, and all of them committed.
-async fn led() -> Follower {
+/// A follower with five committed entries, including the membership.
+async fn follower_with_log() -> Follower {
     let follower = follower().await;
     assert!(matches!(follower.rpc.handle(append(0..5, Some(4))).await, Reply::Append(_)));
     follower
 }
 
-/// Entries that are written, but neither flushed nor committed, with heartbeats behind them.
-async fn log_in_motion() -> Follower {
-    let follower = led().await;
+/// A follower with entries that are written but neither flushed nor committed, and heartbeats queued behind
+/// them.
+async fn follower_with_busy_log() -> Follower {
+    let follower = follower_with_log().await;
     let log = &follower.log;
     log.hang(true);
     for request in [append(5..20, Some(4)), append(20..20, Some(4)), append(10..20, Some(4))] {
@@ -173,16 +174,16 @@ async fn log_in_motion() -> Follower {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_waits_until_the_log_rests() {
-    let Follower { node, log, rpc, .. } = log_in_motion().await;
+async fn snapshot_install_waits_for_an_idle_log() {
+    let Follower { node, log, rpc, .. } = follower_with_busy_log().await;
     let (meta, staged) = received(&node.inner.status.snapshots);
     let installer = Arc::clone(&rpc.installer);
     let install = tokio::spawn(async move { installer.install(LEADER, meta, staged).await });
     sleep(50 * PAUSE).await;
     assert!(!install.is_finished());
-    // The leader is heard meanwhile, and nothing that it has committed is applied.
+    // Heartbeats still succeed, but their commit index is not applied.
     let heartbeat = rpc.handle(append(20..20, Some(19)));
-    let reply = timeout(Duration::from_secs(2), heartbeat).await.expect("a heartbeat waits");
+    let reply = timeout(Duration::from_secs(2), heartbeat).await.expect("the heartbeat must not block");
     assert!(matches!(reply, Reply::Append(_)), "{reply:?}");
     assert!(node.status().since_leader_contact.unwrap() < Duration::from_secs(1));
     sleep(20 * PAUSE).await;
@@ -199,8 +200,8 @@ async fn a_snapshot_waits_until_the_log_rests() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_state_is_hashed_at_exactly_the_wanted_index() {
-    let Follower { node, rpc, state_check, .. } = led().await;
+async fn state_is_hashed_at_exactly_the_requested_index() {
+    let Follower { node, rpc, state_check, .. } = follower_with_log().await;
     node.wait_applied(4, Instant::now() + Duration::from_secs(5)).await.unwrap();
     let empty = node.table().state_hash().total;
     assert_eq!(state_check.hash_at(4).await, Some(empty));
@@ -221,14 +222,18 @@ async fn the_state_is_hashed_at_exactly_the_wanted_index() {
     sleep(10 * PAUSE).await;
     assert!(matches!(rpc.handle(append(9..13, Some(12))).await, Reply::Append(_)));
     assert_eq!(next.await.unwrap(), Some(empty));
-    assert_eq!((node.status().diverged, node.status().alerts), (vec![], String::new()), "compared anew");
+    assert_eq!(
+        (node.status().diverged, node.status().alerts),
+        (vec![], String::new()),
+        "a new comparison clears the alert"
+    );
     node.shutdown().await;
 }
 
-/// Nothing of the append is taken, and the node lives on; entries that it knows are taken as before.
+/// The whole append is rejected, but the node keeps running and still accepts supported entries.
 #[tokio::test(start_paused = true)]
-async fn entries_of_a_later_cluster_version_are_refused_in_words() {
-    let Follower { node, log, rpc, .. } = led().await;
+async fn append_of_a_newer_cluster_version_is_rejected() {
+    let Follower { node, log, rpc, .. } = follower_with_log().await;
     let later = [
         EntryPayload::Normal(Batch(Bytes::from_static(&[1, 0]))),
         EntryPayload::Normal(Batch(Bytes::from_static(&[9, 0]))),
@@ -242,7 +247,7 @@ async fn entries_of_a_later_cluster_version_are_refused_in_words() {
         leader_commit: Some(id(6)),
     };
     let request = Request::Append(conversions::append(request).unwrap());
-    let Reply::Unavailable(why) = rpc.handle(request).await else { panic!("it was taken") };
+    let Reply::Unavailable(why) = rpc.handle(request).await else { panic!("the append was accepted") };
     let expected = "entry 5-6 needs cluster version 9, and this build knows 1: run a build of raft-namesrv that knows \
                     version 9, or a later one";
     assert_eq!(why, expected);
@@ -253,10 +258,10 @@ async fn entries_of_a_later_cluster_version_are_refused_in_words() {
     node.shutdown().await;
 }
 
-/// It must not be skipped: the tables would differ. The process ends, and says what is needed.
+/// Skipping the entry would make the tables diverge, so the process exits and names the version it needs.
 #[tokio::test(start_paused = true)]
-async fn an_entry_of_a_later_cluster_version_in_the_log_ends_the_node_in_words() {
-    let Follower { node, rpc, .. } = led().await;
+async fn committed_entry_of_a_newer_cluster_version_is_fatal() {
+    let Follower { node, rpc, .. } = follower_with_log().await;
     let id = LogId { term: 5, index: 5 };
     let payload = EntryPayload::Normal(Batch(Bytes::from_static(&[9, 0])));
     let entry = RaftEntry { log_id: raft_log_id(id), payload };
@@ -266,14 +271,14 @@ async fn an_entry_of_a_later_cluster_version_in_the_log_ends_the_node_in_words()
         entries: vec![entry],
         leader_commit: Some(raft_log_id(id)),
     };
-    // Past the check of what comes from a leader.
+    // Bypass the version check in the RPC handler.
     let _ = rpc.raft.append_entries(append).await;
     let why = timeout(Duration::from_secs(5), node.died()).await.unwrap();
     assert!(why.contains("entry 5-5 needs cluster version 9, and this build knows 1: run a build"), "{why}");
 }
 
 #[test]
-fn a_snapshot_of_a_later_cluster_version_is_refused_at_its_first_chunk() {
+fn snapshot_of_a_newer_cluster_version_is_rejected_at_its_first_chunk() {
     let mut table = RouteInfo::default();
     let raise = Change::RaiseClusterVersion(ClusterVersion(9));
     table.apply_entry(LogId { term: 5, index: 30 }, &[Command { origin: Default::default(), change: raise }]);
@@ -294,10 +299,10 @@ fn a_snapshot_of_a_later_cluster_version_is_refused_at_its_first_chunk() {
     assert_eq!(receiving.finish(1).unwrap().1.table.cluster_version(), ClusterVersion(9));
 }
 
-/// openraft's core begins beside the observer, and until then reports no members at all.
+/// openraft's core starts concurrently with the observer, and reports no members until it has.
 #[tokio::test(start_paused = true)]
-async fn no_node_is_removed_before_raft_has_begun() {
-    let Follower { node, observer, .. } = led().await;
+async fn no_node_is_removed_before_raft_has_started() {
+    let Follower { node, observer, .. } = follower_with_log().await;
     while node.status().members.len() < 3 {
         sleep(PAUSE).await;
     }
@@ -307,10 +312,10 @@ async fn no_node_is_removed_before_raft_has_begun() {
     node.shutdown().await;
 }
 
-/// The advice of the alarm is to replace the node that disagrees: once it is gone, so is the alarm.
+/// The alert advises replacing the diverged node, so removing that node must clear it.
 #[tokio::test(start_paused = true)]
-async fn the_alarm_about_a_node_ends_with_its_removal() {
-    let Follower { node, observer, state_check, .. } = led().await;
+async fn divergence_alert_clears_when_the_node_is_removed() {
+    let Follower { node, observer, state_check, .. } = follower_with_log().await;
     while node.status().members.len() < 3 {
         sleep(PAUSE).await;
     }

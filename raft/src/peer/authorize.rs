@@ -1,12 +1,11 @@
-//! The handshake's rules: whether this node talks to a peer that knows the secret, and what it tells its operator of a
-//! refusal.
+//! Decides whether to talk to an authenticated peer, and reports refusals to the operator.
 
 use super::handshake::{ChannelKind, Hello, PROTOCOL, Refusal};
 use super::node_info::NodeInfo;
 use crate::api::{AlertKey, NodeId};
 use crate::local::LocalNode;
 
-/// Whether this node, which states `me`, talks to the caller. `None`: yes.
+/// Returns the reason to refuse the caller, or `None` to accept it. `me` is this node's handshake info.
 pub(crate) fn authorize(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Option<Refusal> {
     let caller = &hello.info;
     if hello.protocol != PROTOCOL {
@@ -18,7 +17,7 @@ pub(crate) fn authorize(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Opti
     if let (Some(mine), Some(theirs)) = (me.cluster_id, caller.cluster_id)
         && mine != theirs
     {
-        let text = format!("node {} of another cluster, {theirs:032x}, is refused", caller.node_id);
+        let text = format!("refused node {} of another cluster ({theirs:032x})", caller.node_id);
         local.warn("other cluster", text);
         return Some(Refusal::OtherCluster(mine));
     }
@@ -49,11 +48,11 @@ fn authorize_member(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Option<R
         }
         Some(_) => None,
         None if me.cluster_id.is_none() => None,
-        // A node without a cluster may ask about it, and nothing else.
+        // A node without a cluster may only ask about the cluster.
         None if caller.cluster_id.is_none() => {
             (hello.channel != ChannelKind::Call).then_some(Refusal::CallerUnknown)
         }
-        // This node may be the one that is behind: only a newer membership proves a removal.
+        // This node may be the stale one, so only a newer membership proves a removal.
         None if members.committed.at > caller.members_at && caller.members_at.is_some() => {
             Some(Refusal::CallerRemoved)
         }
@@ -61,13 +60,13 @@ fn authorize_member(local: &LocalNode, hello: &Hello, me: &NodeInfo) -> Option<R
     }
 }
 
-/// Whether a caller is a member, with the data directory that the membership names.
+/// Whether a caller is a member and has the data directory that the membership records.
 pub(crate) fn is_member(local: &LocalNode, caller: &NodeInfo) -> bool {
     let members = local.members.load();
     members.contact(caller.node_id).is_some_and(|known| known.directory_id == caller.directory_id)
 }
 
-/// Tells the operator that a peer refused this node.
+/// Reports that a peer refused this node.
 pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, refusal: &Refusal) {
     let me = local.id();
     let text = match refusal {
@@ -85,9 +84,9 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
         Refusal::CallerRemoved => {
             local.members.set_removed(true);
             format!(
-                "node {me} was removed from the cluster. To come back it needs an empty data directory and an \
-                 id never used before: `raft-namesrv members add NEW_ID=HOST:PEERPORT`, then \
-                 `raft-namesrv members promote NEW_ID`"
+                "node {me} was removed from the cluster. To rejoin, it needs an empty data directory and an \
+                 unused ID: `raft-namesrv members add NEW_ID=HOST:PEERPORT`, then `raft-namesrv members \
+                 promote NEW_ID`"
             )
         }
         Refusal::OtherVersion(theirs) => {
@@ -95,15 +94,15 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
             return local.alerts.raise_expiring(AlertKey::VersionOf(target), text);
         }
         Refusal::CallerName => format!(
-            "node {target} at {address} refuses the certificate of node {me}: it must name the host that node {target} has \
-             for it, in the membership or in --members"
+            "node {target} at {address} refuses the certificate of node {me}: it must name the host that \
+             node {target} has on record for it, in the membership or in --members"
         ),
         Refusal::NoCluster | Refusal::CallerUnknown => return,
     };
     local.alerts.raise_expiring(AlertKey::Peer(target), text);
 }
 
-/// Logs that this node refused a caller of another version of the peer protocol.
+/// Logs that this node refused a caller with another peer protocol version.
 pub(crate) fn log_other_version(local: &LocalNode, hello: &Hello, from: &str) {
     let text = other_version(local.id(), hello.info.node_id, from, hello.protocol);
     local.warn("callers of other versions", text);
@@ -112,68 +111,73 @@ pub(crate) fn log_other_version(local: &LocalNode, hello: &Hello, from: &str) {
 fn other_version(me: NodeId, peer: NodeId, address: &str, theirs: u16) -> String {
     let old = if theirs < PROTOCOL { peer } else { me };
     format!(
-        "node {peer} at {address} speaks version {theirs} of the peer protocol, and node {me}, this one, version \
-         {PROTOCOL}: they cannot talk to each other. Run a newer release of raft-namesrv on node {old}"
+        "node {peer} at {address} speaks version {theirs} of the peer protocol, but this node ({me}) speaks \
+         version {PROTOCOL}. Run a newer release of raft-namesrv on node {old}"
     )
 }
 
-/// Logs that a peer truncated the tail of its log at its start, if it says so.
+/// Logs a warning if a peer reports that it truncated its log tail at startup.
 pub(crate) fn log_truncated_tail(local: &LocalNode, peer: &NodeInfo) {
     if !peer.tail_truncated {
         return;
     }
     let id = peer.node_id;
     let text = format!(
-        "node {id} truncated the unfinished tail of its log at its start and is catching up; if it was killed or lost \
-         power, nothing acknowledged is lost unless its disk lies about syncs"
+        "node {id} truncated the unfinished tail of its log at startup and is catching up; if it was killed \
+         or lost power, nothing acknowledged is lost unless its disk lies about syncs"
     );
     local.warn(&format!("truncated tail of node {id}"), text);
 }
 
-/// A peer knows this node with another data directory. If this node's own membership names the directory that it has,
-/// the peer is the one that is wrong, or far behind: no operator shall remove this node for it.
+/// Reports that a peer expects this node to have another data directory. If this node's own membership
+/// records the directory that it has, then the peer is wrong or far behind, and no alert should advise
+/// replacing this node.
 fn own_directory(local: &LocalNode, peer: &str) {
     let me = local.id();
     if local.members.load().contact(me).is_some_and(|known| known.directory_id == local.directory_id) {
-        let text =
-            format!("{peer} knows this node, {me}, with another data directory than the membership says");
+        let text = format!(
+            "{peer} expects this node ({me}) to have a different data directory than the membership records"
+        );
         local.alerts.clear(&AlertKey::OwnDirectory);
         return local.warn("own directory", text);
     }
     local.alerts.raise_expiring(
         AlertKey::OwnDirectory,
         format!(
-            "this node, {me}, started with an empty or wrong data directory: {peer} knows it with another one. Check \
-             --data. If the disk is lost, {}",
+            "this node ({me}) started with an empty or wrong data directory: {peer} expects a different \
+             one. Check --data. If the disk is lost, {}",
             replacement(me, &local.address_to_show())
         ),
     );
 }
 
-/// The member itself may be well: another process may have its id.
+/// The member itself may be healthy, since another process may be using its ID.
 fn other_caller(id: NodeId, address: &str) -> String {
     format!(
-        "a process started as node {id} with an empty or wrong data directory. Check its --data and --node-id. If the \
-         disk of node {id} is lost, {}",
+        "a process started as node {id} with an empty or wrong data directory. Check its --data and \
+         --node-id. If the disk of node {id} is lost, {}",
         replacement(id, address)
     )
 }
 
 fn wiped(id: NodeId, address: &str) -> String {
     format!(
-        "node {id} at {address} started with an empty or wrong data directory. Check its --data. If the disk is lost, {}",
+        "node {id} at {address} started with an empty or wrong data directory. Check its --data. If the \
+         disk is lost, {}",
         replacement(id, address)
     )
 }
 
-/// How a node that lost its data becomes a voter again.
+/// Advice for making a node that lost its data a voter again.
 pub(super) fn replacement(id: NodeId, address: &str) -> String {
     format!(
-        "restart it with an unused `--node-id NEW_ID` and run `raft-namesrv members replace {id} NEW_ID={address}`"
+        "restart it with an unused `--node-id NEW_ID` and run `raft-namesrv members replace {id} \
+         NEW_ID={address}`"
     )
 }
 
-/// Whether `found` answers at the address of `target` since it replaces that node, which `--members` may still name.
+/// Whether `found` responds at the address of `target` because it replaced that node, which `--members` may
+/// still list.
 fn is_replaced(local: &LocalNode, target: NodeId, found: NodeId) -> bool {
     let members = local.members.load();
     let joins = found == local.id() && local.options.members.iter().all(|member| member.id != found);

@@ -1,4 +1,4 @@
-//! A channel to a peer: connects when needed, keeps the connection, connects again when it broke.
+//! A channel to a peer, which connects lazily and reconnects after a failure.
 
 use super::connection::{CallError, Connection, Limit};
 use super::dialer::Dialer;
@@ -12,18 +12,18 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-/// A connection that delivers nothing for so long has failed.
+/// A connection that receives nothing for this long is considered dead.
 const STALL: Duration = Duration::from_secs(5);
-/// A caller with no deadline of its own waits so long for a connection.
+/// The connect timeout for calls without a deadline.
 const CONNECTED_MAX: Duration = Duration::from_secs(4);
-/// Between two attempts to connect.
+/// The minimum interval between connection attempts.
 const CONNECT_PAUSE: Duration = Duration::from_millis(30);
 
-/// The result of an attempt to connect; `None` while it runs.
+/// The result of a connection attempt, or `None` while it is in progress.
 type Attempt = Option<Result<Arc<Connection>, String>>;
 
-/// A reply, and the process that gave it, if both nodes count their starts.
-pub(crate) struct Answered {
+/// A reply, and the ID of the process that sent it if both nodes count incarnations.
+pub(crate) struct ProcessReply {
     pub(crate) reply: Reply,
     pub(crate) process: Option<u64>,
 }
@@ -33,14 +33,14 @@ pub(crate) struct PeerChannel {
     target: NodeId,
     kind: ChannelKind,
     dialer: Arc<Dialer>,
-    /// The target's data directory, when the membership names it.
+    /// The target's data directory, if the membership records it.
     directory: Arc<Mutex<Option<u128>>>,
     current: Mutex<Option<(watch::Receiver<Attempt>, Instant)>>,
     turn: tokio::sync::Mutex<()>,
 }
 
 impl PeerChannel {
-    /// A channel that is not connected yet.
+    /// Creates a channel without connecting.
     pub(crate) fn new(
         target: NodeId,
         kind: ChannelKind,
@@ -50,17 +50,16 @@ impl PeerChannel {
         Self { target, kind, dialer, directory, current: Mutex::new(None), turn: tokio::sync::Mutex::new(()) }
     }
 
-    /// Whether a connection is open.
     pub(crate) fn is_open(&self) -> bool {
         self.open().is_some()
     }
 
-    /// What the peer stated on the open connection.
+    /// The peer's handshake info, if a connection is open.
     pub(crate) fn info(&self) -> Option<NodeInfo> {
         self.open().map(|connection| connection.info.clone())
     }
 
-    /// The peer's process on the open connection.
+    /// The peer's process ID, if a connection is open.
     pub(crate) fn process(&self) -> Option<u64> {
         self.open()?.process
     }
@@ -73,7 +72,7 @@ impl PeerChannel {
     }
 
     /// Makes the next call open a new connection. Calls in flight finish on the old one, which closes after
-    /// the last of them, or at once if it leads to another data directory than `directory_id`.
+    /// the last of them, or immediately if the peer's data directory is not `directory_id`.
     pub(crate) fn reconnect(&self, directory_id: u128) {
         if let Some(connection) = self.open().filter(|open| open.info.directory_id != directory_id) {
             connection.close();
@@ -81,13 +80,13 @@ impl PeerChannel {
         *self.current.lock() = None;
     }
 
-    /// Sends a request, and waits for the reply.
-    pub(crate) async fn call(&self, request: &Request, limit: Limit) -> Result<Answered, CallError> {
+    /// Sends a request and waits for the reply.
+    pub(crate) async fn call(&self, request: &Request, limit: Limit) -> Result<ProcessReply, CallError> {
         let connect_by = match limit {
             Limit::Deadline(deadline) => deadline,
             Limit::Progress(_) => Instant::now() + CONNECTED_MAX,
         };
-        // One call after the other until its request is sent, so that messages keep the order of the calls.
+        // Hold the lock until the request is sent, so that messages go out in call order.
         let turn = self.turn.lock();
         let connected = async {
             let turn = turn.await;
@@ -102,10 +101,10 @@ impl PeerChannel {
         let pending = connection.send(request, limit).await?;
         drop(turn);
         let reply = pending.reply(self.stall()).await?;
-        Ok(Answered { reply, process: connection.process })
+        Ok(ProcessReply { reply, process: connection.process })
     }
 
-    /// A call without a reply in time closes the connection when nothing came in for so long.
+    /// A call that times out closes the connection if nothing was received for this long.
     fn stall(&self) -> Duration {
         match self.kind {
             ChannelKind::Control => {
@@ -124,17 +123,17 @@ impl PeerChannel {
         }
     }
 
-    /// The attempt that is under way or holds an open connection, or a new one. It runs in a task, so that the deadline
-    /// of one caller does not end it.
+    /// Returns the attempt that is in progress or holds an open connection, or starts a new one. It runs in
+    /// its own task, so that one caller's deadline does not cancel it.
     fn attempt(&self) -> watch::Receiver<Attempt> {
         let mut current = self.current.lock();
         let mut not_before = Instant::now();
         if let Some((attempt, since)) = current.as_ref() {
             let usable = match &*attempt.borrow() {
                 None => attempt.has_changed().is_ok(),
-                // Over a new connection the peer learns that this node may not take part any more.
+                // Once this node is fenced, reconnect so that the peer learns of it.
                 Some(Ok(connection)) => {
-                    connection.is_open() && self.dialer.local().starts.outdated().is_none()
+                    connection.is_open() && self.dialer.local().incarnations.fenced().is_none()
                 }
                 Some(Err(_)) => false,
             };
@@ -145,7 +144,9 @@ impl PeerChannel {
         }
         let (tx, rx) = watch::channel(None);
         *current = Some((rx.clone(), not_before.max(Instant::now())));
-        let (target, kind, dialer) = (self.target, self.kind, Arc::clone(&self.dialer));
+        let target = self.target;
+        let kind = self.kind;
+        let dialer = Arc::clone(&self.dialer);
         let directory = *self.directory.lock();
         let tasks = dialer.local().lifecycle.tasks.clone();
         tasks.spawn(async move {

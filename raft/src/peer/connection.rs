@@ -1,9 +1,9 @@
-//! An open connection to a peer: requests go out, replies come in by number.
+//! An outbound connection to a peer. Replies are matched to requests by number.
 
 use super::frame::{self, Frame, HEADER_BYTES, Kind};
+use super::incarnation::PeerProcess;
 use super::message::{self, Reply, Request};
 use super::node_info::NodeInfo;
-use super::start_check::PeerProcess;
 use super::stream::BoxedStream;
 use crate::limits::OUTBOUND_FRAMES_MAX;
 use parking_lot::Mutex;
@@ -19,18 +19,18 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// A write that makes no progress for so long ends the connection.
+/// The connection is closed if a write makes no progress for this long.
 const WRITE_STALL: Duration = Duration::from_secs(5);
-/// Small frames are written together up to this many bytes.
+/// Small frames are coalesced into one write up to this size.
 const COALESCE_BYTES: usize = 64 << 10;
 
-/// Why a call has no reply.
+/// A call got no reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CallError {
-    /// Nothing was sent: certainly not done.
+    /// The request was not sent, so it had no effect.
     #[error("{0}")]
     NotSent(String),
-    /// Sent, but no reply came: perhaps done.
+    /// The request was sent, so it may have taken effect.
     #[error("{0}")]
     NoReply(String),
 }
@@ -38,35 +38,35 @@ pub(crate) enum CallError {
 /// How long a call may take.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Limit {
-    /// Until then.
+    /// A fixed deadline.
     Deadline(Instant),
-    /// As long as bytes move, or the peer reports that it works on the reply.
+    /// An idle timeout. Any traffic resets it, including the peer's [`Kind::Working`] frames.
     Progress(Duration),
 }
 
 /// An open connection. Dropping the last handle closes it.
 pub(crate) struct Connection {
     out: mpsc::Sender<Frame>,
-    shared: Arc<Shared>,
+    state: Arc<ConnectionState>,
     next: AtomicU64,
-    /// What the peer stated in the handshake.
+    /// The peer's handshake info.
     pub(crate) info: NodeInfo,
-    /// The peer's process, if both count their starts.
+    /// The peer's process ID, if both nodes count incarnations.
     pub(crate) process: Option<u64>,
 }
 
-struct Shared {
-    /// Sorted: when the connection breaks, the calls learn of it in the order in which they were sent.
+struct ConnectionState {
+    /// Ordered, so that calls fail in send order when the connection breaks.
     pending: Mutex<BTreeMap<u64, oneshot::Sender<Vec<u8>>>>,
     opened: Instant,
-    /// Milliseconds after `opened` when bytes last moved, either way.
+    /// When bytes were last sent or received, in milliseconds since `opened`.
     moved_ms: AtomicU64,
-    /// Milliseconds after `opened` when bytes last came in.
+    /// When bytes were last received, in milliseconds since `opened`.
     received_ms: AtomicU64,
     closed: CancellationToken,
 }
 
-impl Shared {
+impl ConnectionState {
     fn moved(&self) {
         self.moved_ms.store(self.now_ms(), Ordering::Relaxed);
     }
@@ -89,7 +89,7 @@ impl Shared {
     }
 }
 
-/// A request that was sent. Dropping it gives the reply up.
+/// A request in flight. Dropping it discards the reply.
 pub(crate) struct PendingCall<'a> {
     connection: &'a Connection,
     number: u64,
@@ -99,19 +99,19 @@ pub(crate) struct PendingCall<'a> {
 }
 
 impl PendingCall<'_> {
-    /// Waits for the reply. When it does not come in time and nothing else came for `stall`, the connection is closed.
+    /// Waits for the reply. On timeout, closes the connection if nothing was received for `stall`.
     pub(crate) async fn reply(mut self, stall: Duration) -> Result<Reply, CallError> {
         let connection = self.connection;
-        let shared = &connection.shared;
+        let state = &connection.state;
         tokio::select! {
             biased;
             bytes = &mut self.reply => {
-                let bytes = bytes.map_err(|_| CallError::NoReply("the connection broke".into()))?;
+                let bytes = bytes.map_err(|_| CallError::NoReply("connection lost".into()))?;
                 message::decode_reply(&bytes).map_err(|e| CallError::NoReply(e.to_string()))
             }
-            () = shared.closed.cancelled() => Err(CallError::NoReply("the connection broke".into())),
+            () = state.closed.cancelled() => Err(CallError::NoReply("connection lost".into())),
             () = connection.expired(self.limit, self.sent) => {
-                if shared.at(&shared.received_ms).elapsed() >= stall {
+                if state.at(&state.received_ms).elapsed() >= stall {
                     connection.close();
                 }
                 Err(CallError::NoReply("timed out".into()))
@@ -122,12 +122,12 @@ impl PendingCall<'_> {
 
 impl Drop for PendingCall<'_> {
     fn drop(&mut self) {
-        self.connection.shared.pending().remove(&self.number);
+        self.connection.state.pending().remove(&self.number);
     }
 }
 
 impl Connection {
-    /// A connection over a stream, after its handshake.
+    /// Spawns the reader and the writer for a stream that has completed the handshake.
     pub(crate) fn new(
         stream: BoxedStream,
         info: NodeInfo,
@@ -136,14 +136,14 @@ impl Connection {
     ) -> Self {
         let (reader, writer) = tokio::io::split(stream);
         let (out, frames) = mpsc::channel(OUTBOUND_FRAMES_MAX);
-        let shared = Arc::new(Shared {
+        let state = Arc::new(ConnectionState {
             pending: Mutex::default(),
             opened: Instant::now(),
             moved_ms: AtomicU64::new(0),
             received_ms: AtomicU64::new(0),
             closed: process.ended.child_token(),
         });
-        let for_writer = Arc::clone(&shared);
+        let for_writer = Arc::clone(&state);
         tasks.spawn(async move {
             let moved = || for_writer.moved();
             tokio::select! {
@@ -153,7 +153,7 @@ impl Connection {
             }
             for_writer.closed.cancel();
         });
-        let for_reader = Arc::clone(&shared);
+        let for_reader = Arc::clone(&state);
         tasks.spawn(async move {
             tokio::select! {
                 biased;
@@ -163,36 +163,34 @@ impl Connection {
             for_reader.closed.cancel();
             for_reader.pending().clear();
         });
-        Self { out, shared, next: AtomicU64::new(0), info, process: process.id }
+        Self { out, state, next: AtomicU64::new(0), info, process: process.id }
     }
 
-    /// Whether it can still be used.
     pub(crate) fn is_open(&self) -> bool {
-        !self.shared.closed.is_cancelled()
+        !self.state.closed.is_cancelled()
     }
 
-    /// Ends it; calls under way get no reply.
+    /// Closes the connection, failing the calls in flight.
     pub(crate) fn close(&self) {
-        self.shared.closed.cancel();
+        self.state.closed.cancel();
     }
 
-    /// Sends a request. Calls one after the other are sent in that order.
+    /// Sends a request. Sequential calls are sent in order.
     pub(crate) async fn send(&self, request: &Request, limit: Limit) -> Result<PendingCall<'_>, CallError> {
         let body = message::encode_request(request).map_err(|e| CallError::NotSent(e.to_string()))?;
         if HEADER_BYTES + body.len() > PEER_FRAME_BYTES_MAX {
-            let reason =
-                format!("the message has {} bytes, at most {PEER_FRAME_BYTES_MAX} fit a frame", body.len());
+            let reason = format!("the message has {} bytes; the limit is {PEER_FRAME_BYTES_MAX}", body.len());
             return Err(CallError::NotSent(reason));
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (tx, reply) = oneshot::channel();
-        self.shared.pending().insert(number, tx);
+        self.state.pending().insert(number, tx);
         let call = PendingCall { connection: self, number, reply, limit, sent: Instant::now() };
         let frame = Frame { kind: Kind::Request, number, body };
         tokio::select! {
             biased;
             sent = self.out.send(frame) => {
-                sent.map_err(|_| CallError::NotSent("the connection broke".into()))?;
+                sent.map_err(|_| CallError::NotSent("connection lost".into()))?;
             }
             () = self.expired(limit, call.sent) => {
                 return Err(CallError::NotSent("the connection is busy".into()));
@@ -205,7 +203,7 @@ impl Connection {
         match limit {
             Limit::Deadline(deadline) => sleep_until(deadline).await,
             Limit::Progress(pause) => loop {
-                let last = self.shared.at(&self.shared.moved_ms).max(call_sent);
+                let last = self.state.at(&self.state.moved_ms).max(call_sent);
                 if last.elapsed() >= pause {
                     return;
                 }
@@ -221,7 +219,7 @@ impl Drop for Connection {
     }
 }
 
-/// Writes frames as they come, small ones together.
+/// Writes queued frames, coalescing small ones.
 pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
     mut writer: W,
     mut frames: mpsc::Receiver<Frame>,
@@ -244,15 +242,15 @@ pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
     Ok(())
 }
 
-async fn read_replies<R: AsyncRead + Unpin>(reader: R, shared: &Shared) -> io::Result<()> {
+async fn read_replies<R: AsyncRead + Unpin>(reader: R, state: &ConnectionState) -> io::Result<()> {
     let mut reader = tokio::io::BufReader::new(reader);
     loop {
-        let bytes = frame::read(&mut reader, PEER_FRAME_BYTES_MAX, || shared.received()).await?;
+        let bytes = frame::read(&mut reader, PEER_FRAME_BYTES_MAX, || state.received()).await?;
         let frame = Frame::parse(&bytes)?;
         if frame.kind == Kind::Reply
-            && let Some(call) = shared.pending().remove(&frame.number)
+            && let Some(call) = state.pending().remove(&frame.number)
         {
-            // The caller may just have given up.
+            // The caller may have just timed out.
             let _ = call.send(frame.body);
         }
     }

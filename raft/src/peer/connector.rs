@@ -1,4 +1,4 @@
-//! Connects to one address, and shakes hands with what listens there.
+//! Connects to a single address and runs the client side of the handshake.
 
 use super::handshake::{self, ChannelKind, Client, HandshakeError, PROTOCOL, Refusal, Session};
 use super::node_info::NodeInfo;
@@ -10,67 +10,64 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// To look a name up.
+/// The timeout for a DNS lookup.
 const RESOLVE_MAX: Duration = Duration::from_secs(2);
-/// To connect to one address: short, since others may follow.
+/// The connect timeout per address. It is short because there may be more addresses to try.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
-/// To shake hands with what listens there.
+/// The timeout for a handshake.
 pub(super) const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
 
-/// Connects this node to single addresses.
 #[derive(Clone)]
 pub(crate) struct Connector {
     local: Arc<LocalNode>,
     network: Arc<dyn PeerNetwork>,
 }
 
-/// Which node must answer.
+/// The node that is expected at an address.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Target {
     pub(super) id: NodeId,
     pub(super) channel: ChannelKind,
-    /// The data directory that it must have.
+    /// The data directory that it must have, if known.
     pub(super) directory: Option<u128>,
 }
 
-/// A connection after its handshake.
-pub(super) struct Shaken {
+/// A stream that has completed the handshake.
+pub(super) struct Authenticated {
     pub(super) stream: BoxedStream,
-    /// What the other end states.
+    /// The peer's handshake info.
     pub(super) info: NodeInfo,
     pub(super) session: Session,
 }
 
 impl Connector {
-    /// For this node.
     pub(crate) fn new(local: Arc<LocalNode>, network: Arc<dyn PeerNetwork>) -> Self {
         Self { local, network }
     }
 
-    /// This node.
     pub(crate) fn local(&self) -> &Arc<LocalNode> {
         &self.local
     }
 
-    /// All addresses that a name stands for.
+    /// Resolves `host:port` to all of its addresses.
     pub(super) async fn resolve(&self, name: &str) -> Result<Vec<String>, HandshakeError> {
         let resolved = timeout(RESOLVE_MAX, self.network.resolve(name)).await;
-        Ok(resolved.map_err(|_| broken("the name is not resolved in time"))??)
+        Ok(resolved.map_err(|_| broken("DNS lookup timed out"))??)
     }
 
-    /// Connects to one of the addresses that `name` stands for. It must lead to the target.
+    /// Connects to `address`, which `name` resolved to, and verifies that the peer is `target`.
     pub(super) async fn shake_hands(
         &self,
         target: Target,
         name: &str,
         address: &str,
-    ) -> Result<Shaken, HandshakeError> {
+    ) -> Result<Authenticated, HandshakeError> {
         let stream = timeout(CONNECT_MAX, self.network.connect(address))
             .await
-            .map_err(|_| broken("not connected in time"))??;
+            .map_err(|_| broken("connect timed out"))??;
         timeout(HANDSHAKE_MAX, self.authenticate(target, name, stream))
             .await
-            .map_err(|_| broken("what listens there has not finished the handshake in time"))?
+            .map_err(|_| broken("handshake timed out"))?
     }
 
     async fn authenticate(
@@ -78,8 +75,9 @@ impl Connector {
         target: Target,
         name: &str,
         stream: BoxedStream,
-    ) -> Result<Shaken, HandshakeError> {
-        let (local, credentials) = (&self.local, self.local.options.credentials.load_full());
+    ) -> Result<Authenticated, HandshakeError> {
+        let local = &self.local;
+        let credentials = self.local.options.credentials.load_full();
         let mut stream = tls::connect_mutual(&credentials, stream, name).await?;
         let client = Client {
             protocol: PROTOCOL,
@@ -97,11 +95,11 @@ impl Connector {
         if let Some(tls) = tls::after_proof(local, &credentials, &info) {
             stream = tls::connect_bound(tls, stream, &session).await?;
         }
-        Ok(Shaken { stream, info, session })
+        Ok(Authenticated { stream, info, session })
     }
 }
 
-/// A handshake that broke for a reason of its own.
+/// Creates a [`HandshakeError::Broken`] from a message.
 pub(super) fn broken(why: &str) -> HandshakeError {
     std::io::Error::other(why).into()
 }

@@ -1,11 +1,11 @@
-//! Connects to a node: tries the addresses that lead to it, each with a handshake of its own.
+//! Connects to a node by trying each of its addresses in turn.
 
 use super::authorize::{log_truncated_tail, refused_by_peer};
 use super::connection::Connection;
-use super::connector::{Connector, Shaken, Target, broken};
+use super::connector::{Authenticated, Connector, Target, broken};
 use super::handshake::{ChannelKind, HandshakeError, Refusal};
+use super::incarnation::exchange_with_server;
 use super::node_info::NodeInfo;
-use super::start_check::exchange_with_server;
 use crate::api::{AlertKey, NodeId};
 use crate::limits::ADDRESSES_PER_NAME_MAX;
 use crate::local::LocalNode;
@@ -14,21 +14,20 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-/// Connects to other nodes.
 pub(crate) struct Dialer {
     connector: Connector,
-    /// For each node what led to it last: it is tried first.
-    worked: Mutex<BTreeMap<NodeId, Place>>,
+    /// The last endpoint that worked for each node. It is tried first.
+    last_good: Mutex<BTreeMap<NodeId, Endpoint>>,
 }
 
-/// An address as it was written, and one of those that it stands for.
+/// A configured `host:port`, and one of the addresses that it resolves to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Place {
+struct Endpoint {
     name: String,
     address: String,
 }
 
-impl Place {
+impl Endpoint {
     fn text(&self) -> String {
         if self.name == self.address {
             self.name.clone()
@@ -38,25 +37,23 @@ impl Place {
     }
 }
 
-/// What was tried, and what answered.
-struct Failed {
+/// A failed attempt to connect to one endpoint.
+struct DialFailure {
     at: String,
     error: HandshakeError,
 }
 
 impl Dialer {
-    /// A dialer of this node.
     pub(crate) fn new(connector: Connector) -> Self {
-        Self { connector, worked: Mutex::default() }
+        Self { connector, last_good: Mutex::default() }
     }
 
-    /// This node.
     pub(crate) fn local(&self) -> &Arc<LocalNode> {
         self.connector.local()
     }
 
-    /// Tries all addresses of a node that this one knows. `directory`: the data directory that the node must have. Tells
-    /// the operator what is wrong when none leads to it.
+    /// Tries all known addresses of a node, and raises an alert if the failure needs an operator. `directory`
+    /// is the data directory that the node must have.
     pub(crate) async fn connect(
         &self,
         target: NodeId,
@@ -65,8 +62,8 @@ impl Dialer {
     ) -> Result<Connection, String> {
         let local = self.local();
         let mut names = local.addresses(target);
-        let worked = self.worked(target);
-        names.sort_by_key(|name| worked.as_ref().is_none_or(|worked| worked.name != *name));
+        let last_good = self.last_good(target);
+        names.sort_by_key(|name| last_good.as_ref().is_none_or(|last_good| last_good.name != *name));
         let mut failed = Vec::new();
         for name in names {
             match self.try_name(Target { id: target, channel, directory }, &name).await {
@@ -86,19 +83,20 @@ impl Dialer {
         Err(text(&failed))
     }
 
-    /// Connects to a node at an address that may not be recorded yet, for calls. Raises no alert: the caller has asked.
+    /// Opens a call channel to a node at an address that may not be in the membership yet. Raises no alert,
+    /// because the caller reports the error.
     pub(crate) async fn connect_at(&self, target: NodeId, address: &str) -> Result<Connection, String> {
-        let tried = self.try_name(to_call(target), address).await;
+        let tried = self.try_name(call_target(target), address).await;
         tried.map_err(|failed| text(&failed))
     }
 
-    /// Connects as [`Dialer::connect_at`], also to this node itself. Gives what the node states.
+    /// Like [`Dialer::connect_at`], but returns only the handshake info, and the target may be this node.
     pub(crate) async fn probe(&self, target: NodeId, address: &str) -> Result<NodeInfo, String> {
-        let failed = match self.try_name(to_call(target), address).await {
+        let failed = match self.try_name(call_target(target), address).await {
             Ok(connection) => return Ok(connection.info.clone()),
             Err(failed) => failed,
         };
-        // A node refuses its own calls, and states by that that it is the one.
+        // A node refuses connections from itself, but the refusal identifies it.
         let own = failed.iter().find_map(|failed| match &failed.error {
             HandshakeError::Refused(Refusal::OtherNode(id), info) if *id == target => Some(info),
             _ => None,
@@ -106,60 +104,61 @@ impl Dialer {
         own.map(|info| (**info).clone()).ok_or_else(|| text(&failed))
     }
 
-    /// Tries all addresses that a name stands for.
-    async fn try_name(&self, target: Target, name: &str) -> Result<Connection, Vec<Failed>> {
-        let failure = |at: &str, error| vec![Failed { at: at.to_owned(), error }];
+    /// Tries all addresses that `name` resolves to.
+    async fn try_name(&self, target: Target, name: &str) -> Result<Connection, Vec<DialFailure>> {
+        let failure = |at: &str, error| vec![DialFailure { at: at.to_owned(), error }];
         let resolved = self.connector.resolve(name).await.map_err(|e| failure(name, e))?;
-        let worked = self.worked(target.id);
-        let place = |address| Place { name: name.to_owned(), address };
-        let mut places: Vec<Place> = resolved.into_iter().map(place).collect();
-        places.sort_by_key(|place| worked.as_ref() != Some(place));
-        places.truncate(ADDRESSES_PER_NAME_MAX);
+        let last_good = self.last_good(target.id);
+        let endpoint = |address| Endpoint { name: name.to_owned(), address };
+        let mut endpoints: Vec<Endpoint> = resolved.into_iter().map(endpoint).collect();
+        endpoints.sort_by_key(|endpoint| last_good.as_ref() != Some(endpoint));
+        endpoints.truncate(ADDRESSES_PER_NAME_MAX);
         let mut failed = Vec::new();
-        for place in places {
-            match self.try_address(target, &place).await {
+        for endpoint in endpoints {
+            match self.try_address(target, &endpoint).await {
                 Ok(connection) => {
-                    self.lock_worked().insert(target.id, place);
+                    self.lock_last_good().insert(target.id, endpoint);
                     return Ok(connection);
                 }
-                // Another process may answer at the next address: what one of them may not do says nothing of that.
+                // Keep going even after a refusal: another process may respond at the next address.
                 Err(error) => {
-                    let at = place.text();
+                    let at = endpoint.text();
                     tracing::debug!("no connection to node {} at {at}: {error}", target.id);
-                    failed.push(Failed { at, error });
+                    failed.push(DialFailure { at, error });
                 }
             }
         }
         if failed.is_empty() {
-            return Err(failure(name, broken("the name has no address of a host")));
+            return Err(failure(name, broken("the name resolves to no usable address")));
         }
         Err(failed)
     }
 
-    /// Connects to one address, which must lead to the target, and to a process that this node talks to.
+    /// Connects to one endpoint, which must be an accepted incarnation of the target.
     async fn try_address(
         &self,
         target: Target,
-        Place { name, address }: &Place,
+        Endpoint { name, address }: &Endpoint,
     ) -> Result<Connection, HandshakeError> {
-        let mut shaken = self.connector.shake_hands(target, name, address).await?;
-        let process = exchange_with_server(&self.connector, &mut shaken, address).await?;
-        let Shaken { stream, info, .. } = shaken;
+        let mut conn = self.connector.shake_hands(target, name, address).await?;
+        let process = exchange_with_server(&self.connector, &mut conn, address).await?;
+        let Authenticated { stream, info, .. } = conn;
         Ok(Connection::new(stream, info, process, &self.local().lifecycle.tasks))
     }
 
-    /// Tells the operator why no address led to a node.
-    fn report(&self, target: NodeId, failed: &[Failed]) {
+    /// Raises or clears alerts after all addresses of a node have failed.
+    fn report(&self, target: NodeId, failed: &[DialFailure]) {
         let local = self.local();
         let mut other_version = false;
-        // A node that is killed during a handshake hangs up just like one with another secret. Then it refuses connections.
-        let is_down = |failed: &Failed| matches!(&failed.error, HandshakeError::Broken(e) if e.kind() == ErrorKind::ConnectionRefused);
+        // A node that is killed during a handshake hangs up just like one with another secret. Clear that
+        // false alert once it refuses connections.
+        let is_down = |failed: &DialFailure| matches!(&failed.error, HandshakeError::Broken(e) if e.kind() == ErrorKind::ConnectionRefused);
         if failed.iter().all(is_down) {
             local.alerts.clear(&AlertKey::Peer(target));
         }
-        for Failed { at, error } in failed {
+        for DialFailure { at, error } in failed {
             match error {
-                // Of the addresses of one name each may be another node: only if all are, the address is wrong.
+                // A name may resolve to several nodes. It is only wrong if none of them is the target.
                 HandshakeError::Refused(Refusal::OtherNode(_), _) if !all_are_others(failed) => {}
                 HandshakeError::Refused(refusal, _) => {
                     other_version |= matches!(refusal, Refusal::OtherVersion(_));
@@ -168,7 +167,8 @@ impl Dialer {
                 HandshakeError::Secret => local.alerts.raise_expiring(
                     AlertKey::Peer(target),
                     format!(
-                        "node {target} at {at} rejects this node's peer secret; it must be the same on all nodes"
+                        "node {target} at {at} rejects this node's peer secret; it must be the same on all \
+                         nodes"
                     ),
                 ),
                 HandshakeError::Tls(_) => local.alerts.raise_expiring(
@@ -182,9 +182,9 @@ impl Dialer {
                     AlertKey::Peer(target),
                     format!("check the network to node {target} at {at}: {error}"),
                 ),
-                // The rules of starts have reported refusals of a process.
-                HandshakeError::StartRefused(_)
-                | HandshakeError::OwnStartRefused(_)
+                // The incarnation exchange reports its own refusals.
+                HandshakeError::PeerIncarnationRefused(_)
+                | HandshakeError::OwnIncarnationRefused(_)
                 | HandshakeError::Broken(_) => {}
             }
         }
@@ -193,27 +193,27 @@ impl Dialer {
         }
     }
 
-    fn worked(&self, target: NodeId) -> Option<Place> {
-        self.lock_worked().get(&target).cloned()
+    fn last_good(&self, target: NodeId) -> Option<Endpoint> {
+        self.lock_last_good().get(&target).cloned()
     }
 
-    fn lock_worked(&self) -> MutexGuard<'_, BTreeMap<NodeId, Place>> {
-        self.worked.lock()
+    fn lock_last_good(&self) -> MutexGuard<'_, BTreeMap<NodeId, Endpoint>> {
+        self.last_good.lock()
     }
 }
 
-fn all_are_others(failed: &[Failed]) -> bool {
+fn all_are_others(failed: &[DialFailure]) -> bool {
     let is_other =
-        |failed: &Failed| matches!(failed.error, HandshakeError::Refused(Refusal::OtherNode(_), _));
+        |failed: &DialFailure| matches!(failed.error, HandshakeError::Refused(Refusal::OtherNode(_), _));
     failed.iter().all(is_other)
 }
 
-fn to_call(id: NodeId) -> Target {
+fn call_target(id: NodeId) -> Target {
     Target { id, channel: ChannelKind::Call, directory: None }
 }
 
-/// Which addresses were tried, and what answered at each.
-fn text(failed: &[Failed]) -> String {
+/// Lists each address that was tried, with its error.
+fn text(failed: &[DialFailure]) -> String {
     let texts: Vec<String> = failed.iter().map(|failed| format!("{}: {}", failed.at, failed.error)).collect();
     texts.join("; ")
 }

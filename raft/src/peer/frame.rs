@@ -1,4 +1,4 @@
-//! Frames: a length, then that many bytes. Pure but for reading and writing.
+//! Length-prefixed frames.
 
 use std::io;
 use std::time::Duration;
@@ -6,35 +6,31 @@ use storage::limits::PEER_FRAME_BYTES_MAX;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-/// Bytes written or read at a time; between two pieces a connection shows that it moves.
+/// The maximum size of one read or write. Progress is reported after each.
 pub(crate) const PIECE_BYTES: usize = 64 << 10;
-/// Kind and request number, in front of a frame's body.
+/// The size of the kind and the request number, which precede the body.
 pub(crate) const HEADER_BYTES: usize = 9;
 
-/// What a frame is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// A request.
     Request,
-    /// The reply to the request of the same number.
+    /// The reply to the request with the same number.
     Reply,
-    /// The reply takes its time; the peer still works on it.
+    /// A keepalive: the peer is still working on the request.
     Working,
 }
 
-/// A frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Frame {
-    /// What it is.
     pub(crate) kind: Kind,
-    /// Number of the request, chosen by its sender.
+    /// The request number, chosen by the client.
     pub(crate) number: u64,
     /// The encoded message.
     pub(crate) body: Vec<u8>,
 }
 
 impl Frame {
-    /// Reads the bytes after the length.
+    /// Parses the bytes after the length prefix.
     pub(crate) fn parse(bytes: &[u8]) -> io::Result<Self> {
         let invalid = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
         let Some((header, body)) = bytes.split_at_checked(HEADER_BYTES) else {
@@ -47,16 +43,20 @@ impl Frame {
             [2] => Kind::Working,
             _ => return Err(invalid("frame of unknown kind".to_owned())),
         };
-        let number =
-            number.try_into().map(u64::from_be_bytes).map_err(|_| invalid("no number".to_owned()))?;
+        let number = number
+            .try_into()
+            .map(u64::from_be_bytes)
+            .map_err(|_| invalid("frame has no request number".to_owned()))?;
         Ok(Self { kind, number, body: body.to_vec() })
     }
 
-    /// Appends the frame, length first, to a buffer.
+    /// Appends the frame and its length prefix to `buffer`.
     pub(crate) fn write_to(&self, buffer: &mut Vec<u8>) -> io::Result<()> {
         let length = HEADER_BYTES + self.body.len();
         if length > PEER_FRAME_BYTES_MAX {
-            return Err(io::Error::other(format!("frame of {length} bytes, at most {PEER_FRAME_BYTES_MAX}")));
+            return Err(io::Error::other(format!(
+                "frame of {length} bytes exceeds the limit of {PEER_FRAME_BYTES_MAX}"
+            )));
         }
         let length = u32::try_from(length).map_err(io::Error::other)?;
         buffer.extend_from_slice(&length.to_be_bytes());
@@ -71,7 +71,8 @@ impl Frame {
     }
 }
 
-/// Reads a length and that many bytes. The buffer grows with the bytes that come, not with the length.
+/// Reads a length-prefixed message. The buffer grows as bytes arrive, so a bogus length cannot force a large
+/// allocation.
 pub(crate) async fn read<R: AsyncRead + Unpin>(
     reader: &mut R,
     bytes_max: usize,
@@ -80,7 +81,7 @@ pub(crate) async fn read<R: AsyncRead + Unpin>(
     let length = usize::try_from(reader.read_u32().await?).map_err(io::Error::other)?;
     moved();
     if length > bytes_max {
-        let reason = format!("frame claims {length} bytes, at most {bytes_max} are taken");
+        let reason = format!("frame of {length} bytes exceeds the limit of {bytes_max}");
         return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
     }
     let mut bytes = Vec::with_capacity(length.min(PIECE_BYTES));
@@ -96,7 +97,7 @@ pub(crate) async fn read<R: AsyncRead + Unpin>(
     Ok(bytes)
 }
 
-/// Writes bytes piece by piece; fails when a piece makes no progress for `stall`.
+/// Writes `bytes` in pieces. Fails if there is no progress for `stall`.
 pub(crate) async fn write<W: AsyncWrite + Unpin>(
     writer: &mut W,
     bytes: &[u8],
@@ -108,7 +109,7 @@ pub(crate) async fn write<W: AsyncWrite + Unpin>(
         let piece = left.get(..PIECE_BYTES).unwrap_or(left);
         let written = timeout(stall, writer.write(piece))
             .await
-            .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the peer takes no more bytes"))??;
+            .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "write to the peer timed out"))??;
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
@@ -117,10 +118,10 @@ pub(crate) async fn write<W: AsyncWrite + Unpin>(
     }
     timeout(stall, writer.flush())
         .await
-        .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the peer takes no more bytes"))?
+        .map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "write to the peer timed out"))?
 }
 
-/// Writes a length and the bytes.
+/// Writes a length-prefixed message.
 pub(crate) async fn write_sized<W: AsyncWrite + Unpin>(writer: &mut W, bytes: &[u8]) -> io::Result<()> {
     let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
     let mut whole = length.to_be_bytes().to_vec();
@@ -136,7 +137,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_frame_comes_back(kind in 0u8..3, number: u64, body in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn frame_round_trips(kind in 0u8..3, number: u64, body in proptest::collection::vec(any::<u8>(), 0..300)) {
             let kind = [Kind::Request, Kind::Reply, Kind::Working][usize::from(kind)];
             let frame = Frame { kind, number, body };
             let mut bytes = Vec::new();
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_length_without_its_bytes_takes_no_memory() {
+    async fn truncated_and_oversized_frames_are_rejected() {
         let mut claimed: &[u8] = &[0x01, 0xff, 0xff, 0xff, 1, 2, 3];
         let error = read(&mut claimed, PEER_FRAME_BYTES_MAX, || ()).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);

@@ -1,19 +1,21 @@
-//! The handshake: both ends learn and check which node the other is, with a proof of the shared secret that does not show it.
+//! The handshake: both ends identify themselves and prove that they know the shared secret without revealing
+//! it.
 //!
 //! ```text
-//! server → client   Challenge   the protocol's version, a random number
-//! client → server   Hello       the client's info, the node it looks for, a random number, proof over all of it
-//! server → client   Welcome     the server's info, its refusal if any, proof over all of it
+//! server → client   Challenge   protocol version, nonce
+//! client → server   Hello       client info, expected node, nonce, proof over the transcript
+//! server → client   Welcome     server info, optional refusal, proof over the transcript
 //! ```
 //! A client without the secret learns nothing but the challenge. A server without it learns which node called.
 //!
-//! The layout of the three messages never changes, so that nodes of different versions can refuse each other in words.
-//! What came later is said after them, when both ends state that they can: [`super::start_exchange`].
+//! The layout of these three messages never changes, so that nodes of different versions can refuse each
+//! other with a clear error. Extensions such as [`super::incarnation`] follow the handshake if both ends
+//! advertise them.
 
 use super::frame;
 use super::node_info::NodeInfo;
 use crate::limits::HANDSHAKE_BYTES_MAX;
-use crate::local::StartRefusal;
+use crate::local::IncarnationRefusal;
 use hmac::{Hmac, KeyInit, Mac};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
@@ -22,13 +24,13 @@ use storage::format;
 use storage::runtime::Runtime;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// First bytes of a peer connection.
+/// Identifies the peer protocol in the challenge.
 pub(crate) const MAGIC: [u8; 4] = *b"RNSP";
-/// Version of everything that is sent on a peer connection after the handshake. The client names the version that it
-/// speaks, and the server refuses one that it does not: so a server of a later version may also speak this one.
+/// The version of everything that is sent after the handshake. The client sends its version and the server
+/// refuses one that it does not support, so a newer server can still accept this one.
 pub(crate) const PROTOCOL: u16 = 1;
 
-/// What a channel to a peer carries. Channels do not share connections, so that none waits behind another.
+/// The kind of traffic on a channel. Each channel has its own connection, to avoid head-of-line blocking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum ChannelKind {
     /// Heartbeats, votes, leadership transfer.
@@ -39,12 +41,11 @@ pub(crate) enum ChannelKind {
     Snapshot,
     /// Forwarded commands, read barriers, membership, bootstrap.
     Call,
-    /// Messages of the application, in order; four of them.
+    /// Application messages, in order. There are four such channels.
     Message(u8),
 }
 
 impl ChannelKind {
-    /// Every channel.
     pub(crate) const ALL: [Self; 8] = [
         Self::Control,
         Self::Append,
@@ -57,15 +58,13 @@ impl ChannelKind {
     ];
 }
 
-/// A random number, used once.
 pub(crate) type Nonce = [u64; 4];
 
-/// A new random number.
 pub(crate) fn nonce(runtime: &dyn Runtime) -> Nonce {
     std::array::from_fn(|_| runtime.random_u64())
 }
 
-/// A keyed hash.
+/// An HMAC-SHA256 tag.
 type Proof = [u8; 32];
 
 /// The server's first message.
@@ -79,82 +78,79 @@ struct Challenge {
 /// The client's message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
-    /// Version it speaks.
+    /// The client's protocol version.
     pub(crate) protocol: u16,
-    /// What the connection carries.
     pub(crate) channel: ChannelKind,
-    /// The node that the client looks for.
+    /// The node that the client expects.
     pub(crate) target: u64,
-    /// That node's data directory, as the client's membership names it.
+    /// That node's data directory, according to the client's membership.
     pub(crate) target_directory: Option<u128>,
-    /// The client.
     pub(crate) info: NodeInfo,
     nonce: Nonce,
 }
 
-/// The server's answer.
+/// The server's reply to the hello.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Welcome {
     info: NodeInfo,
     refused: Option<Refusal>,
 }
 
-/// Why a server refuses a client that knows the secret.
+/// The reason why a server refuses an authenticated client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(crate) enum Refusal {
-    /// The address leads to another node.
+    /// The address belongs to another node.
     #[error("this address is node {0}")]
     OtherNode(u64),
-    /// The target has another data directory than the caller's membership says: it was wiped or restored.
-    #[error("the node has another data directory than the membership says")]
+    /// The target's data directory is not the one in the caller's membership. It was wiped or restored.
+    #[error("the node's data directory does not match the membership")]
     OtherDirectory,
     /// The target belongs to another cluster.
     #[error("the node belongs to cluster {0:032x}")]
     OtherCluster(u128),
-    /// The caller's id is known with another data directory: the caller was wiped or copied.
-    #[error("this node's id is known with another data directory")]
+    /// The caller's data directory is not the one in the membership. It was wiped or copied.
+    #[error("this node's ID is registered with another data directory")]
     CallerDirectory,
-    /// The caller is no member any more.
+    /// The caller is no longer a member.
     #[error("this node was removed from the cluster")]
     CallerRemoved,
-    /// Before the bootstrap this channel carries nothing.
-    #[error("the node belongs to no cluster yet")]
+    /// This channel is unavailable before bootstrap.
+    #[error("the node has not joined a cluster yet")]
     NoCluster,
     /// The caller is not a member.
     #[error("this node is not a member")]
     CallerUnknown,
-    /// The server does not speak the client's version of the protocol, but this one.
+    /// The server speaks this protocol version, and not the client's.
     #[error("the node speaks version {0} of the peer protocol")]
     OtherVersion(u16),
-    /// The caller's certificate does not name the host of its node.
+    /// The caller's certificate is not valid for that node's host name.
     #[error("this node's certificate does not name the host that the member list has for it")]
     CallerName,
 }
 
-/// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
-    /// The connection broke, or its bytes are no handshake.
+    /// The connection failed, or the peer sent a malformed message.
     #[error("{0}")]
     Broken(io::Error),
-    /// One end refused the TLS of the other.
+    /// The TLS handshake failed at either end.
     #[error("TLS failed: {0}")]
     Tls(#[from] rustls::Error),
-    /// The two nodes are ends of different TLS sessions.
+    /// The two nodes are in different TLS sessions.
     #[error("something between the nodes intercepts TLS")]
     Intercepted,
     /// The peer does not know the secret.
     #[error("the handshake failed; is the peer secret the same on all nodes?")]
     Secret,
-    /// The server refused the client. With the info of the other end.
+    /// The server refused the client. Includes the other end's info.
     #[error("{0}")]
     Refused(Refusal, Box<NodeInfo>),
     /// This node refused the peer's process.
     #[error("{0}")]
-    StartRefused(StartRefusal),
+    PeerIncarnationRefused(IncarnationRefusal),
     /// The peer refused this node's process.
     #[error("this node is refused: {0}")]
-    OwnStartRefused(StartRefusal),
+    OwnIncarnationRefused(IncarnationRefusal),
 }
 
 impl From<io::Error> for HandshakeError {
@@ -163,7 +159,7 @@ impl From<io::Error> for HandshakeError {
     }
 }
 
-/// What both ends know after a handshake: proves the messages that follow it.
+/// The key that both ends derive from the handshake. It authenticates the messages that follow.
 #[derive(Debug)]
 pub(crate) struct Session {
     key: Proof,
@@ -179,12 +175,12 @@ impl Session {
         Self { key }
     }
 
-    /// The proof of a message.
+    /// Computes the proof of a message.
     pub(crate) fn prove(&self, name: &str, message: &[u8]) -> Proof {
         prove(&self.key, name, message, &[]).finalize().into_bytes().into()
     }
 
-    /// The message without its proof.
+    /// Verifies the trailing proof, and returns the message without it.
     pub(crate) fn verify<'a>(&self, name: &str, received: &'a [u8]) -> Result<&'a [u8], HandshakeError> {
         let (message, proof) = split_proof(received)?;
         let expected = prove(&self.key, name, message, &[]);
@@ -194,7 +190,7 @@ impl Session {
 }
 
 fn prove(secret: &[u8], role: &str, challenge: &[u8], rest: &[&[u8]]) -> Hmac<Sha256> {
-    // Keys of any length are fine for HMAC: this cannot fail.
+    // HMAC accepts keys of any length, so this cannot fail.
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).unwrap_or_else(|_| Hmac::new(&Default::default()));
     for part in std::iter::once(role.as_bytes()).chain([challenge]).chain(rest.iter().copied()) {
         mac.update(&(part.len() as u64).to_be_bytes());
@@ -211,32 +207,25 @@ fn decode<T: serde::de::DeserializeOwned>(what: &'static str, bytes: &[u8]) -> i
     format::decode(what, bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
 }
 
-/// Splits a message from the proof after it.
+/// Splits off a message's trailing proof.
 fn split_proof(bytes: &[u8]) -> io::Result<(&[u8], &Proof)> {
     bytes
         .split_last_chunk::<32>()
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a handshake without a proof"))
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "handshake message has no proof"))
 }
 
-/// What a client states.
+/// The client's handshake parameters. See [`Hello`].
 pub(crate) struct Client<'a> {
-    /// Version it speaks.
     pub(crate) protocol: u16,
-    /// The shared secret.
     pub(crate) secret: &'a [u8],
-    /// What the connection carries.
     pub(crate) channel: ChannelKind,
-    /// The node that the client looks for.
     pub(crate) target: u64,
-    /// That node's data directory, as the client's membership names it.
     pub(crate) target_directory: Option<u128>,
-    /// The client.
     pub(crate) info: NodeInfo,
-    /// A new random number.
     pub(crate) nonce: Nonce,
 }
 
-/// The client's part. Gives the server's info.
+/// Runs the client side of the handshake. Returns the server's info and the session.
 pub(crate) async fn connect<S>(
     stream: &mut S,
     client: Client<'_>,
@@ -247,9 +236,9 @@ where
     let challenge_bytes = frame::read(stream, HANDSHAKE_BYTES_MAX, || ()).await?;
     let challenge: Challenge = decode("challenge", &challenge_bytes)?;
     if challenge.magic != MAGIC {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "this is no peer port").into());
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "not a peer port").into());
     }
-    // The server gets the hello in any case, so that it can say what is wrong.
+    // Send the hello even if the versions differ, so that the server can report the mismatch.
     let hello = Hello {
         protocol: client.protocol,
         channel: client.channel,
@@ -269,7 +258,7 @@ where
         .map_err(|_| HandshakeError::Secret)?;
     let welcome: Welcome = decode("welcome", welcome_bytes)?;
     match welcome.refused {
-        // An older server cannot know the client's version.
+        // An older server cannot support the client's version.
         None if challenge.protocol < client.protocol => {
             Err(HandshakeError::Refused(Refusal::OtherVersion(challenge.protocol), Box::new(welcome.info)))
         }
@@ -281,22 +270,21 @@ where
     }
 }
 
-/// A server closes the connection of an unauthenticated peer without an answer: the client only sees the end.
+/// A server hangs up on an unauthenticated client without replying, so EOF here suggests a wrong secret.
 fn closed_early(e: io::Error) -> HandshakeError {
     if e.kind() == io::ErrorKind::UnexpectedEof { HandshakeError::Secret } else { e.into() }
 }
 
-/// What a server states before it knows the client.
+/// The server's handshake parameters.
 pub(crate) struct Server<'a> {
-    /// Newest version it speaks.
+    /// The highest protocol version that it supports.
     pub(crate) protocol: u16,
-    /// The secrets that it accepts. It answers with the one that the client proves.
+    /// The accepted secrets. The server replies with the one that the client used.
     pub(crate) secrets: Vec<&'a [u8]>,
-    /// A new random number.
     pub(crate) nonce: Nonce,
 }
 
-/// The server's part. `authorize` gives this node's info, and the refusal if there is one.
+/// Runs the server side of the handshake. `authorize` returns this node's info and an optional refusal.
 pub(crate) async fn accept<S>(
     stream: &mut S,
     server: Server<'_>,

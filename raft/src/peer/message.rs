@@ -1,5 +1,5 @@
-//! Requests and replies between nodes, after the handshake. These are structs of this project, so that the peer protocol
-//! does not depend on openraft's. New variants go at the end; fields are never reordered.
+//! The requests and replies that follow the handshake. They are defined here so that the peer protocol does
+//! not depend on openraft's types. New variants go at the end, and fields are never reordered.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,6 @@ use storage::log::{Entry, Payload};
 use storage::snapshots::SnapshotMeta;
 use storage::{ClusterVersion, Command, LogId, Outcome, Position, Vote, format};
 
-/// A request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Log entries, or a heartbeat.
@@ -19,13 +18,13 @@ pub(crate) enum Request {
     Vote(VoteRequest),
     /// Asks whether the node would grant a vote.
     PreVote(VoteRequest),
-    /// Leadership transfer: the leader asks its successor to stand for election at once.
+    /// Leadership transfer: the leader asks its successor to campaign immediately.
     TimeoutNow { from: Vote, to: u64, last: Option<LogId> },
-    /// A snapshot begins.
+    /// Starts a snapshot transfer.
     SnapshotBegin { vote: Vote, meta: SnapshotMeta },
-    /// Chunks of the snapshot, the first with the number `first`.
+    /// Consecutive snapshot chunks, starting at number `first`.
     SnapshotChunks { first: u32, chunks: Vec<Bytes> },
-    /// The snapshot ends, after so many chunks.
+    /// Ends a snapshot transfer. `chunks` is the total count.
     SnapshotEnd { chunks: u32 },
     /// Asks the leader to propose a command.
     Propose { command: Box<Command>, time_left_ms: u64 },
@@ -35,47 +34,46 @@ pub(crate) enum Request {
     TransferLeadership { to: Option<u64>, time_left_ms: u64 },
     /// Asks the leader to change the membership.
     ChangeMembers { change: WireMemberChange, time_left_ms: u64 },
-    /// Asks for what the node knows before the bootstrap.
+    /// Asks for the node's bootstrap configuration and state.
     BootstrapInfo,
     /// Asks for the hash of the state at exactly this index.
     StateHash { index: u64 },
     /// The leader's state hash at an index differs from the receiver's.
     Diverged { index: u64 },
-    /// A message of the application.
+    /// An application message.
     Message(Bytes),
-    /// Asks whether the node reaches another one at an address.
+    /// Asks whether the node can reach another node at an address.
     Dial(Dial),
-    /// As [`Request::Propose`], with the change as it goes into the entry. From the fourth cluster version on.
+    /// Like [`Request::Propose`], with the change already encoded for the log. Requires cluster version 4.
     ProposeEncoded { origin: Origin, change: Bytes, time_left_ms: u64 },
-    /// A majority of the voters has another state hash at an index than the receiver. An older build answers
-    /// [`Reply::Unavailable`], and keeps serving.
+    /// The receiver's state hash at an index differs from that of a majority of the voters. An older build
+    /// replies [`Reply::Unavailable`] and keeps serving.
     Outvoted { index: u64 },
     /// Asks for the term of the node's last vote. An older build answers [`Reply::Unavailable`].
     Term,
 }
 
-/// A reply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Reply {
     /// To [`Request::Append`].
     Append(Appended),
     /// To [`Request::Vote`] and [`Request::PreVote`].
     Vote { vote: Vote, granted: bool, last: Option<LogId> },
-    /// To [`Request::TimeoutNow`]: whether the node stands for election.
+    /// To [`Request::TimeoutNow`]: whether the node is campaigning.
     TimeoutNow(bool),
-    /// To the parts of a snapshot: go on, or done. With the vote of the node.
+    /// To each part of a snapshot transfer, with the receiver's vote.
     Snapshot { vote: Vote },
     /// To [`Request::Propose`].
     Proposed { position: Position, outcome: Outcome },
-    /// Certainly not done, and will not be.
+    /// The request was not executed and never will be.
     Refused(String),
-    /// May have been done.
+    /// The request may have been executed.
     Unknown(String),
-    /// Not done: the node does not lead.
+    /// The request was not executed, because the node is not the leader.
     NotLeader,
-    /// To [`Request::ReadIndex`]: read after this index.
+    /// To [`Request::ReadIndex`]: the index to apply before reading.
     ReadIndex { index: u64 },
-    /// To [`Request::TransferLeadership`]: the leader now.
+    /// To [`Request::TransferLeadership`]: the new leader.
     Transferred { leader: u64 },
     /// To [`Request::ChangeMembers`].
     MembersChanged,
@@ -87,9 +85,9 @@ pub(crate) enum Reply {
     Noted,
     /// To [`Request::Message`].
     Message(Bytes),
-    /// The node cannot answer this now; nothing was done.
+    /// The node cannot handle the request at the moment. It had no effect.
     Unavailable(String),
-    /// To [`Request::Dial`]: which addresses were tried and what answered, if none is the node.
+    /// To [`Request::Dial`]: on failure, each address that was tried, with its error.
     Dialed { failure: Option<String> },
     /// To [`Request::Term`].
     Term(u64),
@@ -105,15 +103,15 @@ pub(crate) struct Append {
 }
 
 impl Append {
-    /// Whether the leader's log lacks an entry that this node has applied: it has an entry of a later term at or before
-    /// that index. Only a voter that has lost acknowledged entries can cause this. The log of a deposed leader, whose term
-    /// is below this node's, proves nothing.
+    /// Whether the leader's log lacks an entry that this node has applied: it has an entry of a later term at
+    /// or before that index. Only a voter that has lost acknowledged entries can cause this. The log of a
+    /// deposed leader, whose term is below this node's, proves nothing.
     pub(crate) fn contradicts(&self, applied: LogId, term: u64) -> bool {
         let mut ids = self.entries.iter().map(|entry| entry.id).chain(self.previous).chain(self.committed);
         self.vote.term >= term && ids.any(|id| id.term > applied.term && id.index <= applied.index)
     }
 
-    /// The first entry that needs a later cluster version than `known`, and that version.
+    /// Returns the first entry that requires a cluster version above `known`, and that version.
     pub(crate) fn first_beyond(&self, known: ClusterVersion) -> Option<(LogId, ClusterVersion)> {
         self.entries.iter().find_map(|entry| match &entry.payload {
             WirePayload::Commands(bytes) => {
@@ -131,7 +129,6 @@ pub(crate) struct WireEntry {
     payload: WirePayload,
 }
 
-/// What a log entry carries, on the wire.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum WirePayload {
     Blank,
@@ -161,7 +158,7 @@ impl From<WireEntry> for Entry {
     }
 }
 
-/// How an append went.
+/// The result of an append.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Appended {
     Success,
@@ -170,16 +167,15 @@ pub(crate) enum Appended {
     HigherVote(Vote),
 }
 
-/// Asks for a vote.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VoteRequest {
     pub(crate) vote: Vote,
     pub(crate) last: Option<LogId>,
-    /// The election follows a leadership transfer: the lease of the old leader does not hold it up.
+    /// The election is part of a leadership transfer, so voters ignore the old leader's lease.
     pub(crate) transfer: bool,
 }
 
-/// A change of the membership, on the wire.
+/// A membership change on the wire.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum WireMemberChange {
     AddLearner { id: u64, address: String },
@@ -189,46 +185,39 @@ pub(crate) enum WireMemberChange {
     UpdateAddress { id: u64, address: String },
 }
 
-/// A node, where it must be found.
+/// The node that is expected at an address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Dial {
-    /// Its id.
     pub(crate) id: u64,
-    /// `host:port` of its peer port.
+    /// The `host:port` of its peer port.
     pub(crate) address: String,
-    /// Its data directory.
     pub(crate) directory_id: u128,
 }
 
-/// What a node knows before the bootstrap.
+/// A node's bootstrap configuration and state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BootstrapInfo {
-    /// Its cluster.
     pub(crate) cluster_id: Option<u128>,
-    /// Whether it has a log, or a state.
+    /// Whether the node has a log or any state.
     pub(crate) initialized: bool,
-    /// Ids and addresses of its option `--members`, in id order.
+    /// The IDs and addresses in its `--members`, sorted by ID.
     pub(crate) members: Vec<(u64, String)>,
-    /// Hash of its first commands of a new cluster.
+    /// The hash of its initial commands.
     pub(crate) fingerprint: u128,
 }
 
-/// Encodes a request.
 pub(crate) fn encode_request(request: &Request) -> io::Result<Vec<u8>> {
     format::encode("peer request", request).map_err(io::Error::other)
 }
 
-/// Decodes a request.
 pub(crate) fn decode_request(bytes: &[u8]) -> io::Result<Request> {
     format::decode("peer request", bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
 }
 
-/// Encodes a reply.
 pub(crate) fn encode_reply(reply: &Reply) -> io::Result<Vec<u8>> {
     format::encode("peer reply", reply).map_err(io::Error::other)
 }
 
-/// Decodes a reply.
 pub(crate) fn decode_reply(bytes: &[u8]) -> io::Result<Reply> {
     format::decode("peer reply", bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
 }
@@ -240,9 +229,10 @@ pub(crate) use tests::samples;
 mod tests {
     use super::*;
 
-    /// Figure 8 of the Raft paper: the leader of term 4 has committed entries of term 2 that the one of term 3 lacks.
+    /// Figure 8 of the Raft paper: the leader of term 4 has committed entries of term 2 that the one of term
+    /// 3 lacks.
     #[test]
-    fn only_a_current_leader_contradicts_what_is_applied() {
+    fn only_a_current_leader_contradicts_applied_entries() {
         let append = |term| Append {
             vote: Vote { term, node: 1, committed: true },
             previous: Some(LogId { term, index: 5 }),
@@ -255,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_of_an_append_stay_what_they_are() {
+    fn append_encoding_is_stable() {
         let append = Append {
             vote: Vote { term: 3, node: 1, committed: true },
             previous: Some(LogId { term: 2, index: 4 }),
@@ -270,7 +260,7 @@ mod tests {
         assert_eq!(decode_request(&bytes).unwrap(), Request::Append(append));
     }
 
-    /// Encoded messages, among them those that have others inside.
+    /// Sample encoded messages, including those with nested encodings.
     pub(crate) fn samples() -> Vec<Vec<u8>> {
         let vote = Vote { term: 3, node: 1, committed: true };
         let last = LogId { term: 2, index: 300 };

@@ -1,31 +1,28 @@
-//! How nodes talk to each other.
+//! The peer protocol. It has its own message types and does not depend on openraft.
 //!
 //! ```text
-//! peers ─▶ channel ─▶ dialer ─▶ start_check ─▶ start_rules ─▶ authorize, start_exchange ─▶ handshake ─▶ node_info
-//! server ───────────▶ callers ─▶ start_check ─▶ connector ─────────────────────────────────▶ handshake
-//!     both ─▶ connection ─▶ message, frame
+//! outbound   peers ─▶ channel ─▶ dialer ─▶ incarnation ─▶ connector ─▶ handshake ─▶ node_info
+//! inbound    server ─▶ callers ─▶ incarnation, authorize, handshake
+//! both       connection ─▶ message, frame
 //! ```
 //!
-//! - [`stream`]: where connections come from: TCP, or a simulation.
-//! - [`frame`]: a length, then that many bytes.
-//! - [`node_info`]: what a node states of itself.
-//! - [`handshake`]: which node is at the other end, proved by the shared secret.
-//! - [`tls`]: encryption, and the names in certificates.
-//! - [`start_exchange`]: the starts of both, after the handshake.
-//! - [`start_rules`]: what follows when a process is not the node that it says it is, but runs on a copy.
-//! - [`connector`]: connects to one address and shakes hands.
-//! - [`start_check`]: the exchange at both ends; a new process is checked against those at the addresses of its node.
-//! - [`authorize`]: whether to talk to a node that knows the secret.
-//! - [`message`]: requests and replies, and their bytes.
-//! - [`connection`]: an open connection: requests out, replies in.
-//! - [`dialer`]: connects to a node, at one of its addresses.
-//! - [`channel`]: one channel to one peer, connected again when it broke.
-//! - [`peers`]: all peers, by id.
-//! - [`callers`]: the handshake with a node that calls.
-//! - [`places`]: connections to the peer port at one time.
+//! - [`stream`]: the transport, TCP or simulated.
+//! - [`frame`]: length-prefixed frames.
+//! - [`node_info`]: a node's description of itself.
+//! - [`handshake`]: mutual authentication with the shared secret.
+//! - [`tls`]: encryption and certificate name checks.
+//! - [`authorize`]: whether to talk to an authenticated node.
+//! - [`connector`]: connects to a single address.
+//! - [`incarnation`]: detects and fences processes that run on a copy of a data directory.
+//! - [`message`]: requests, replies and their encoding.
+//! - [`connection`]: an open outbound connection.
+//! - [`dialer`]: tries each address of a node.
+//! - [`channel`]: a reconnecting channel to one peer.
+//! - [`pace`]: a peer's network and disk latency.
+//! - [`peers`]: all peers, by ID.
+//! - [`callers`]: the handshake on inbound connections.
+//! - [`slots`]: limits on inbound connections.
 //! - [`server`]: the peer port.
-//!
-//! This room knows no openraft: what nodes send are structs of this project.
 
 pub(crate) mod authorize;
 pub(crate) mod callers;
@@ -35,15 +32,13 @@ pub(crate) mod connector;
 pub(crate) mod dialer;
 pub(crate) mod frame;
 pub(crate) mod handshake;
+pub(crate) mod incarnation;
 pub(crate) mod message;
 pub(crate) mod node_info;
 pub(crate) mod pace;
 pub(crate) mod peers;
-pub(crate) mod places;
 pub(crate) mod server;
-pub(crate) mod start_check;
-pub(crate) mod start_exchange;
-pub(crate) mod start_rules;
+pub(crate) mod slots;
 mod stream;
 #[cfg(test)]
 mod tests;

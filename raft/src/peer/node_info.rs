@@ -1,48 +1,47 @@
-//! What a node states of itself in a handshake.
+//! The description of itself that a node sends in a handshake.
 
 use crate::local::LocalNode;
 use serde::{Deserialize, Serialize};
 use storage::{ClusterVersion, LogId, Vote};
 
-/// The node counts the starts of its data directory, and says more after the handshake
-/// ([`super::start_exchange`]) to a node that does so too.
-pub(crate) const COUNTS_STARTS: u64 = 1;
-/// The node goes on with TLS after the handshake, with a node that does so too.
+/// Capability: the node counts incarnations, and runs the [`super::incarnation`] exchange with peers that do
+/// too.
+pub(crate) const COUNTS_INCARNATIONS: u64 = 1;
+/// Capability: the node switches to TLS after the handshake with peers that do too.
 pub(crate) const ENCRYPTS: u64 = 2;
-/// Bits 8 to 15 of [`NodeInfo::capabilities`] hold the newest cluster version that the node knows, 0 for the first: so a
-/// node of a build that announces none knows that one. The other bits are what it can do beyond the protocol's base.
+/// Bits 8 to 15 of [`NodeInfo::capabilities`] hold the highest supported cluster version. Zero means the
+/// first version, which covers builds that advertise none. The other bits are capability flags.
 const KNOWN_VERSION_SHIFT: u32 = 8;
 
-/// What a node states of itself in a handshake.
+/// A node's identity, capabilities and Raft state at the time of a handshake.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeInfo {
-    /// Its cluster; `None` before the bootstrap.
+    /// `None` before bootstrap.
     pub(crate) cluster_id: Option<u128>,
-    /// Its id.
     pub(crate) node_id: u64,
-    /// Its data directory.
     pub(crate) directory_id: u128,
-    /// What it can do beyond the base; and what [`NodeInfo::known_version`] gives.
+    /// The capability flags, and the [`NodeInfo::known_version`].
     pub(crate) capabilities: u64,
-    /// Its vote.
     pub(crate) vote: Option<Vote>,
-    /// Last entry of its log.
+    /// The last entry in its log.
     pub(crate) last: Option<LogId>,
-    /// Log id of its newest committed membership.
+    /// The log ID of its latest committed membership.
     pub(crate) members_at: Option<LogId>,
-    /// Its log had an unsynced tail that was truncated at its start, and it has not caught up since.
+    /// The node truncated an unsynced log tail at startup, and has not caught up since.
     pub(crate) tail_truncated: bool,
 }
 
 impl NodeInfo {
-    /// This node's, as of now.
+    /// Returns this node's current info.
     pub(crate) fn of(local: &LocalNode) -> Self {
         let log = local.log.state();
         Self {
             cluster_id: local.directory.cluster_id(),
             node_id: local.id(),
             directory_id: local.directory_id,
-            capabilities: capabilities(local.options.known_version) | counts_starts(local) | encrypts(local),
+            capabilities: capabilities(local.options.known_version)
+                | counts_incarnations(local)
+                | encrypts(local),
             vote: log.vote,
             last: log.last,
             members_at: local.members.load().committed.at,
@@ -50,15 +49,15 @@ impl NodeInfo {
         }
     }
 
-    /// The newest cluster version that the node knows.
+    /// The highest cluster version that the node supports.
     pub(crate) fn known_version(&self) -> ClusterVersion {
         let [_, version, ..] = self.capabilities.to_le_bytes();
         ClusterVersion(version).max(ClusterVersion::FIRST)
     }
 }
 
-fn counts_starts(local: &LocalNode) -> u64 {
-    if local.starts.own().is_some() { COUNTS_STARTS } else { 0 }
+fn counts_incarnations(local: &LocalNode) -> u64 {
+    if local.incarnations.own().is_some() { COUNTS_INCARNATIONS } else { 0 }
 }
 
 fn encrypts(local: &LocalNode) -> u64 {
@@ -76,12 +75,12 @@ mod tests {
     use crate::peer::handshake::fuzzing::info;
 
     #[test]
-    fn a_node_that_announces_no_version_knows_the_first() {
+    fn node_without_an_advertised_version_supports_the_first() {
         let of = |capabilities| NodeInfo { capabilities, ..info(1) }.known_version().0;
         assert_eq!([of(0), of(0xff), of(1 << 16), of(0x0301)], [1, 1, 1, 3]);
         for known in 1..=u8::MAX {
             assert_eq!(of(capabilities(ClusterVersion(known)) | 1), known);
         }
-        assert_eq!(capabilities(ClusterVersion::FIRST), 0, "as builds before it announce");
+        assert_eq!(capabilities(ClusterVersion::FIRST), 0, "must match older builds");
     }
 }

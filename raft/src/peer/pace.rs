@@ -1,57 +1,57 @@
-//! How fast a peer answers this node while it leads: its network, and its disk.
+//! A peer's network and disk latency, as seen by the leader.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A peer counts as slow for so long after a slow append. Disks that were slow together recover a sync or two apart, and
-/// that is no reason for an election.
+/// How long a peer counts as slow after a slow append. Disks that were slow together recover a sync or two
+/// apart, which should not trigger an election.
 const SLOW_FOR: Duration = Duration::from_secs(10);
-/// A peer that answers a heartbeat in this time is near. It counts as that for a while: load delays most answers, and
-/// distance all of them.
+/// A peer is near for [`NEAR_FOR`] after one heartbeat round trip this short. One is enough, because load
+/// delays most replies but distance delays all of them.
 const NEAR_ROUND_TRIP: Duration = Duration::from_millis(1);
 const NEAR_FOR: Duration = Duration::from_secs(60);
 
-/// Of one peer.
+/// Tracks whether a peer is near, and whether its disk is slow.
 #[derive(Default)]
-pub(crate) struct Pace(Mutex<Moments>);
+pub(crate) struct Pace(Mutex<LastEvents>);
 
-/// When each of these last happened.
+/// When each event last occurred.
 #[derive(Default)]
-struct Moments {
+struct LastEvents {
     acknowledged: Option<Instant>,
     slow_append: Option<Instant>,
     quick_heartbeat: Option<Instant>,
 }
 
 impl Pace {
-    /// It has just acknowledged entries. The time that they waited behind earlier ones does not count.
+    /// Records an acknowledged append. Time spent queued behind earlier appends does not count.
     pub(crate) fn note_append(&self, sent: Instant, election_timeout: Duration) {
-        let (now, mut last) = (Instant::now(), self.lock());
+        let now = Instant::now();
+        let mut last = self.lock();
         let began = last.acknowledged.replace(now).map_or(sent, |before| before.max(sent));
         if now - began > election_timeout {
             last.slow_append = Some(now);
         }
     }
 
-    /// Whether it took longer than an election timeout for that of late.
+    /// Whether a recent append took longer than an election timeout.
     pub(crate) fn appends_slowly(&self) -> bool {
         self.lock().slow_append.is_some_and(|at| at.elapsed() < SLOW_FOR)
     }
 
-    /// It has just answered a heartbeat.
     pub(crate) fn note_heartbeat(&self, round_trip: Duration) {
         if round_trip <= NEAR_ROUND_TRIP {
             self.lock().quick_heartbeat = Some(Instant::now());
         }
     }
 
-    /// Whether the network adds next to nothing to the time of a commit.
+    /// Whether the network adds negligible latency to a commit.
     pub(crate) fn is_near(&self) -> bool {
         self.lock().quick_heartbeat.is_some_and(|at| at.elapsed() < NEAR_FOR)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Moments> {
+    fn lock(&self) -> MutexGuard<'_, LastEvents> {
         self.0.lock()
     }
 }
@@ -62,7 +62,7 @@ mod tests {
     use tokio::time::advance;
 
     #[tokio::test(start_paused = true)]
-    async fn an_append_is_slow_by_its_own_time_and_not_by_that_of_those_before_it() {
+    async fn append_latency_excludes_time_behind_earlier_appends() {
         let (pace, sent, timeout) = (Pace::default(), Instant::now(), Duration::from_millis(500));
         for _ in 0..4 {
             advance(timeout).await;
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_peer_is_near_until_all_its_answers_have_been_late_for_a_while() {
+    async fn peer_is_near_until_all_replies_are_slow_for_a_while() {
         let pace = Pace::default();
         let mut near = Vec::new();
         for round_trip in [4, 1, 4, 4].map(|times| times * NEAR_ROUND_TRIP) {

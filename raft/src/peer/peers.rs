@@ -1,6 +1,6 @@
-//! All peers of this node, by id.
+//! This node's peers, by ID.
 
-use super::channel::{Answered, PeerChannel};
+use super::channel::{PeerChannel, ProcessReply};
 use super::connection::{CallError, Connection, Limit};
 use super::dialer::Dialer;
 use super::handshake::ChannelKind;
@@ -15,24 +15,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use storage::ClusterVersion;
 
-/// One peer: its channels.
+/// The channels to one peer, and its latency measurements.
 pub(crate) struct Peer {
-    /// Its id.
     pub(crate) id: NodeId,
-    /// How long it took to answer the heartbeats of this node.
+    /// Heartbeat round-trip times.
     pub(crate) round_trips: Arc<Histogram>,
-    /// Whether it is near, and whether its disk is slow.
     pub(crate) pace: Pace,
     /// How long it took to answer this node's last vote request.
     pub(crate) vote_latency: VoteLatency,
-    /// Held shared by each vote request that it has not answered yet.
+    /// Read-locked by each vote request in flight.
     pub(crate) voting: tokio::sync::RwLock<()>,
     directory: Arc<Mutex<Option<u128>>>,
     channels: BTreeMap<u8, PeerChannel>,
 }
 
 impl Peer {
-    /// Sends a request on a channel, and waits for the reply.
+    /// Sends a request on a channel and waits for the reply.
     pub(crate) async fn call(
         &self,
         channel: ChannelKind,
@@ -42,37 +40,37 @@ impl Peer {
         self.call_process(channel, request, limit).await.map(|answered| answered.reply)
     }
 
-    /// The same, and tells which process of the peer replied.
+    /// Like [`Peer::call`], but also returns the ID of the process that replied.
     pub(crate) async fn call_process(
         &self,
         channel: ChannelKind,
         request: &Request,
         limit: Limit,
-    ) -> Result<Answered, CallError> {
+    ) -> Result<ProcessReply, CallError> {
         match self.channels.get(&key(channel)) {
             Some(channel) => channel.call(request, limit).await,
             None => Err(CallError::NotSent(format!("there is no channel {channel:?}"))),
         }
     }
 
-    /// Whether any connection to it is open.
+    /// Whether any connection to the peer is open.
     pub(crate) fn is_reachable(&self) -> bool {
         self.channels.values().any(PeerChannel::is_open)
     }
 
-    /// What it last stated on an open connection.
+    /// The peer's handshake info from any open connection.
     pub(crate) fn info(&self) -> Option<NodeInfo> {
         self.channels.values().find_map(PeerChannel::info)
     }
 
-    /// The newest cluster version that it knows. Of all channels the control channel is used all the time: on another one a
-    /// connection may be open to a process that is gone.
+    /// The highest cluster version that the peer supports. Only the control channel is in constant use; an
+    /// idle channel may still be connected to a dead process.
     fn known_version(&self) -> Option<ClusterVersion> {
         let control = self.channels.get(&key(ChannelKind::Control))?;
         control.info().map(|info| info.known_version())
     }
 
-    /// The random id of the process that answers this node's heartbeats, if it states one.
+    /// The ID of the process that responds to heartbeats, if it reports one.
     pub(crate) fn process(&self) -> Option<u64> {
         self.channels.get(&key(ChannelKind::Control))?.process()
     }
@@ -80,7 +78,7 @@ impl Peer {
     /// Sets the data directory that this peer must have. A change makes every channel reconnect, since only
     /// the handshake with a known member checks its directory and its process.
     fn set_directory(&self, directory_id: u128) {
-        // Unlocked before the channels are: they take the two locks in the opposite order.
+        // Release this lock first: the channels take the two locks in the opposite order.
         let before = self.directory.lock().replace(directory_id);
         if before != Some(directory_id) {
             self.channels.values().for_each(|channel| channel.reconnect(directory_id));
@@ -88,25 +86,23 @@ impl Peer {
     }
 }
 
-/// All peers.
 pub(crate) struct Peers {
     dialer: Arc<Dialer>,
     peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
 }
 
 impl Peers {
-    /// None yet.
     pub(crate) fn new(dialer: Dialer) -> Self {
         Self { dialer: Arc::new(dialer), peers: Mutex::default() }
     }
 
-    /// A peer, with the data directory that the membership names.
+    /// Returns a peer, which must have the data directory that the membership records.
     pub(crate) fn peer(&self, id: NodeId) -> Arc<Peer> {
         let members = self.dialer.local().members.load();
         self.peer_with(id, members.contact(id).map(|contact| contact.directory_id))
     }
 
-    /// A peer that must have this data directory.
+    /// Returns a peer, which must have the given data directory.
     pub(crate) fn peer_with(&self, id: NodeId, directory_id: Option<u128>) -> Arc<Peer> {
         let mut peers = self.peers.lock();
         let peer = peers.entry(id).or_insert_with(|| Arc::new(self.new_peer(id)));
@@ -133,17 +129,17 @@ impl Peers {
         }
     }
 
-    /// Connects to a node at an address that may not be recorded yet, and must lead to it.
+    /// Connects to a node at an address that may not be in the membership yet.
     pub(crate) async fn connect_at(&self, id: NodeId, address: &str) -> Result<Connection, String> {
         self.dialer.connect_at(id, address).await
     }
 
-    /// The same for its info only, also with this node itself.
+    /// Like [`Peers::connect_at`], but returns only the handshake info, and the target may be this node.
     pub(crate) async fn probe(&self, id: NodeId, address: &str) -> Result<NodeInfo, String> {
         self.dialer.probe(id, address).await
     }
 
-    /// Shakes hands with a node over a connection of its own, for what a refusal tells this node.
+    /// Runs a handshake on a new connection, to find out whether the peer refuses this node.
     pub(crate) async fn shake_hands(&self, id: NodeId) {
         let directory = self.dialer.local().members.load().contact(id).map(|contact| contact.directory_id);
         // The dialer reports a refusal.
@@ -156,28 +152,29 @@ impl Peers {
         peers.get(&id).is_some_and(|peer| peer.is_reachable())
     }
 
-    /// Whether this node and the voters that are near it are a majority.
+    /// Whether this node and its nearby voters form a majority.
     pub(crate) fn is_majority_near(&self) -> bool {
         let local = self.dialer.local();
-        let (members, peers) = (local.members.load(), self.peers.lock());
+        let members = local.members.load();
+        let peers = self.peers.lock();
         members
             .effective
             .is_majority(|id| id == local.id() || peers.get(&id).is_some_and(|peer| peer.pace.is_near()))
     }
 
-    /// The newest cluster version that a node knows which answers this one's heartbeats.
+    /// The highest cluster version that a peer supports, if it responds to heartbeats.
     pub(crate) fn known_version(&self, id: NodeId) -> Option<ClusterVersion> {
         let peers = self.peers.lock();
         peers.get(&id).and_then(|peer| peer.known_version())
     }
 
-    /// The round trips of heartbeats, by peer.
+    /// Heartbeat round-trip times per peer.
     pub(crate) fn round_trips(&self) -> Vec<(NodeId, Arc<Histogram>)> {
         let peers = self.peers.lock();
         peers.values().map(|peer| (peer.id, Arc::clone(&peer.round_trips))).collect()
     }
 
-    /// Forgets a node that is no member any more; its connections end.
+    /// Drops a removed member, which closes its connections.
     pub(crate) fn forget(&self, id: NodeId) {
         let mut peers = self.peers.lock();
         peers.remove(&id);

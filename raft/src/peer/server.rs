@@ -1,4 +1,4 @@
-//! The peer port: takes connections of other nodes, and answers their requests.
+//! The peer port: accepts connections from other nodes and serves their requests.
 
 use super::callers::{Caller, CallerConnection, shake_hands};
 use super::connection::write_frames;
@@ -6,7 +6,7 @@ use super::connector::Connector;
 use super::frame::{self, Frame, Kind};
 use super::handshake::ChannelKind;
 use super::message::{self, Reply, Request};
-use super::places::{Place, Places};
+use super::slots::{ConnectionSlots, Slot};
 use super::stream::{BoxedStream, PeerNetwork};
 use crate::api::CONCURRENT_CHANNEL;
 use crate::limits::{
@@ -24,29 +24,29 @@ use tokio::io::{AsyncRead, BufReader};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, interval_at, sleep};
 
-/// While a reply takes its time, the peer gets a sign of it at this interval.
+/// The interval between keepalive frames while a request is being handled.
 const WORKING_INTERVAL: Duration = Duration::from_secs(1);
-/// After a failed accept (no file descriptors left, say).
+/// The backoff after a failed accept, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// A future that gives the reply.
+/// A future that resolves to the reply.
 pub(crate) type Handled<'a> = Pin<Box<dyn Future<Output = Reply> + Send + 'a>>;
 
-/// Handles requests of other nodes.
+/// Handles requests from other nodes.
 pub(crate) trait RpcHandler: Send + Sync + 'static {
-    /// A handler of one connection, with what it keeps between requests (a snapshot that is being received).
+    /// Creates the handler for one connection. It holds per-connection state, such as a partially received
+    /// snapshot.
     fn connection(self: Arc<Self>, from: Caller, channel: ChannelKind) -> Box<dyn ConnectionHandler>;
 }
 
 /// Handles the requests of one connection.
 pub(crate) trait ConnectionHandler: Send + Sync + 'static {
-    /// Handles one request.
     fn handle(&self, request: Request) -> Handled<'_>;
 }
 
-/// Takes connections until the node stops.
+/// Accepts connections until the node stops.
 pub(crate) async fn run(local: Arc<LocalNode>, network: Arc<dyn PeerNetwork>, handler: Arc<dyn RpcHandler>) {
-    let places = Arc::new(Places::default());
+    let slots = Arc::new(ConnectionSlots::default());
     let connector = Connector::new(Arc::clone(&local), Arc::clone(&network));
     loop {
         let accepted = tokio::select! {
@@ -57,49 +57,53 @@ pub(crate) async fn run(local: Arc<LocalNode>, network: Arc<dyn PeerNetwork>, ha
         let (stream, from) = match accepted {
             Ok(accepted) => accepted,
             Err(e) => {
-                local.warn("accept", format!("cannot take a connection on the peer port: {e}"));
+                local.warn("accept", format!("failed to accept a connection on the peer port: {e}"));
                 sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
-        let (place, took_another) = places.take(&from);
-        if took_another {
+        let (slot, evicted_another) = slots.acquire(&from);
+        if evicted_another {
             let text = format!(
-                "{UNAUTHENTICATED_MAX} connections to the peer port, or {UNAUTHENTICATED_PER_HOST_MAX} of one address, have not \
-                 finished their handshake: the oldest is closed for one from {from}. Let only nodes reach this port"
+                "{UNAUTHENTICATED_MAX} connections to the peer port, or {UNAUTHENTICATED_PER_HOST_MAX} from \
+                 one address, have not finished their handshake: closed the oldest to accept one from \
+                 {from}. Restrict this port to cluster nodes"
             );
             local.warn("unproven connections", text);
         }
-        let (local, handler, connector) = (Arc::clone(&local), Arc::clone(&handler), connector.clone());
+        let local = Arc::clone(&local);
+        let handler = Arc::clone(&handler);
+        let connector = connector.clone();
         let tasks = local.lifecycle.tasks.clone();
         tasks.spawn(async move {
-            let connection = serve(&connector, stream, &from, &place, handler);
+            let connection = serve(&connector, stream, &from, &slot, handler);
             tokio::select! {
                 biased;
                 () = local.lifecycle.stop.cancelled() => {}
-                () = place.lost() => {}
+                () = slot.evicted() => {}
                 () = connection => {}
             }
         });
     }
 }
 
-/// Serves a connection from its handshake on.
+/// Runs the handshake, then serves requests until the connection closes.
 async fn serve(
     connector: &Connector,
     stream: BoxedStream,
     from: &str,
-    place: &Place,
+    slot: &Slot,
     handler: Arc<dyn RpcHandler>,
 ) {
-    let Some(shaken) = shake_hands(connector, stream, from).await else { return };
-    let (local, CallerConnection { stream, caller, channel, ended }) = (connector.local(), shaken);
-    place.proven(caller.info.node_id, channel, caller.is_member(local));
+    let Some(conn) = shake_hands(connector, stream, from).await else { return };
+    let CallerConnection { stream, caller, channel, ended } = conn;
+    let local = connector.local();
+    slot.authenticated(caller.info.node_id, channel, caller.is_member(local));
     let handler = handler.connection(caller, channel);
     tokio::select! {
         biased;
         () = ended.cancelled() => {}
-        // The peer connects again when it needs to: an end is no error here.
+        // A closed connection is not an error: the peer reconnects when it needs to.
         _ = answer_requests(local, stream, channel, handler) => {}
     }
 }
@@ -141,15 +145,15 @@ async fn next_frame<R: AsyncRead + Unpin>(reader: &mut R) -> io::Result<Frame> {
     Ok(frame)
 }
 
-/// The request in a frame. A large one, a registration of thousands of topics, is decoded beside this thread, which
-/// heartbeats and votes need.
+/// Decodes a request. A large one, such as a registration with thousands of topics, is decoded off-thread so
+/// that it does not delay heartbeats and votes.
 async fn decode(body: Vec<u8>) -> io::Result<Request> {
     offload(Cost::parse(body.len()), Priority::Low, move || message::decode_request(&body)).await?
 }
 
 fn unreadable(e: &io::Error) -> Reply {
     Reply::Unavailable(format!(
-        "its build does not know the request, perhaps an older one than that which asks: {e}"
+        "the node does not support this request and may be running an older build: {e}"
     ))
 }
 
@@ -157,7 +161,7 @@ fn reply_frame(number: u64, reply: &Reply) -> io::Result<Frame> {
     Ok(Frame { kind: Kind::Reply, number, body: message::encode_reply(reply)? })
 }
 
-/// Handles requests as they come; a slow one does not hold up the others.
+/// Handles requests concurrently, so that a slow one does not block the others.
 async fn concurrently<R: AsyncRead + Unpin>(
     local: &LocalNode,
     mut reader: R,
@@ -168,14 +172,15 @@ async fn concurrently<R: AsyncRead + Unpin>(
     loop {
         let Frame { number, body, .. } = next_frame(&mut reader).await?;
         let permit = Arc::clone(&running).acquire_owned().await.map_err(io::Error::other)?;
-        let (handler, out) = (Arc::clone(&handler), out.clone());
+        let handler = Arc::clone(&handler);
+        let out = out.clone();
         local.lifecycle.tasks.spawn(async move {
             let reply = match decode(body).await {
                 Ok(request) => handler.handle(request).await,
                 Err(e) => unreadable(&e),
             };
             if let Ok(frame) = reply_frame(number, &reply) {
-                // The connection may have gone meanwhile.
+                // The connection may have closed in the meantime.
                 let _ = out.send(frame).await;
             }
             drop(permit);
@@ -183,7 +188,7 @@ async fn concurrently<R: AsyncRead + Unpin>(
     }
 }
 
-/// Handles one request after the other; while one takes long, sends signs of it.
+/// Handles requests one at a time, and sends keepalives during slow ones.
 async fn in_order<R: AsyncRead + Unpin>(
     mut reader: R,
     handler: Arc<dyn ConnectionHandler>,
@@ -191,12 +196,13 @@ async fn in_order<R: AsyncRead + Unpin>(
 ) -> io::Result<()> {
     loop {
         let Frame { number, body, .. } = next_frame(&mut reader).await?;
-        // A kind of request of a later version, say: the next one may be known.
+        // Keep the connection open: the request may be from a newer build, and the next one may be supported.
         let mut handled = match message::decode_request(&body) {
             Ok(request) => handler.handle(request),
             Err(e) => Box::pin(ready(unreadable(&e))),
         };
-        // Not `interval`: its first tick comes with the timer's next millisecond, and each reply would wait for it.
+        // Not `interval`: its first tick fires at the timer's next millisecond, which would delay every
+        // reply.
         let mut working = interval_at(Instant::now() + WORKING_INTERVAL, WORKING_INTERVAL);
         let reply = loop {
             tokio::select! {
@@ -217,7 +223,7 @@ mod tests {
     use super::*;
     use std::future::pending;
 
-    /// Replies at once to everything but [`Request::BootstrapInfo`].
+    /// Replies immediately, except that [`Request::BootstrapInfo`] hangs.
     struct Replies;
 
     impl ConnectionHandler for Replies {
@@ -229,7 +235,7 @@ mod tests {
         }
     }
 
-    /// What goes out for these requests, until so many frames came, and how long that took.
+    /// Sends `requests`, and returns the first `count` response frames and the elapsed time.
     async fn frames(requests: &[Request], count: usize) -> (Vec<(Kind, u64)>, Duration) {
         let mut bytes = Vec::new();
         for (number, request) in (0..).zip(requests) {
@@ -237,7 +243,7 @@ mod tests {
             Frame { kind: Kind::Request, number, body }.write_to(&mut bytes).unwrap();
         }
         let (out, mut frames) = mpsc::channel(OUTBOUND_FRAMES_MAX);
-        // Timers fire at whole milliseconds only: one that is due now waits until the next.
+        // Timers have millisecond resolution, so one that is due now fires at the next millisecond.
         tokio::time::advance(Duration::from_micros(300)).await;
         let (begun, mut came) = (Instant::now(), Vec::new());
         let serving = tokio::spawn(async move { in_order(&*bytes, Arc::new(Replies), out).await });
@@ -250,14 +256,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_reply_waits_for_no_timer() {
+    async fn reply_does_not_wait_for_a_timer() {
         let requests = [Request::Diverged { index: 1 }, Request::Diverged { index: 2 }];
         let came = frames(&requests, 2).await;
         assert_eq!(came, (vec![(Kind::Reply, 0), (Kind::Reply, 1)], Duration::ZERO));
     }
 
     #[tokio::test]
-    async fn a_request_of_an_unknown_kind_is_refused_and_the_next_one_is_answered() {
+    async fn unknown_request_is_rejected_without_closing_the_connection() {
         let mut bytes = Vec::new();
         let known = message::encode_request(&Request::Diverged { index: 1 }).unwrap();
         for (number, body) in [vec![storage::format::FORMAT, 200], known].into_iter().enumerate() {
@@ -270,11 +276,11 @@ mod tests {
             replies.push((frame.number, message::decode_reply(&frame.body).unwrap()));
         }
         let [(0, Reply::Unavailable(why)), (1, Reply::Noted)] = &replies[..] else { panic!("{replies:?}") };
-        assert!(why.contains("its build does not know the request"), "{why}");
+        assert!(why.contains("does not support this request"), "{why}");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn while_a_reply_takes_long_the_peer_gets_signs_of_it() {
+    async fn slow_request_sends_keepalives() {
         let (came, took) = frames(&[Request::BootstrapInfo], 2).await;
         let in_time = took.abs_diff(2 * WORKING_INTERVAL) < Duration::from_millis(2);
         assert_eq!((came, in_time), (vec![(Kind::Working, 0); 2], true));

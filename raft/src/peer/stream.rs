@@ -1,4 +1,4 @@
-//! Where connections come from: TCP in production, anything else in a simulation.
+//! The transport between nodes: TCP in production, replaceable in simulations.
 
 use parking_lot::Mutex;
 use std::future::Future;
@@ -15,53 +15,52 @@ pub trait PeerStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> PeerStream for T {}
 
-/// A byte stream of any kind.
+/// A type-erased [`PeerStream`].
 pub type BoxedStream = Box<dyn PeerStream>;
 
-/// A future that a [`PeerNetwork`] gives.
+/// The future that [`PeerNetwork`] methods return.
 pub type NetworkFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
-/// Makes and accepts connections between nodes.
+/// Opens and accepts connections between nodes.
 pub trait PeerNetwork: Send + Sync + 'static {
-    /// All addresses that `host:port` stands for, in the order in which they are tried. A name is looked up anew at each
-    /// call; without names an address stands for itself.
+    /// Resolves `host:port` to its addresses, in the order to try them. Results are not cached. The default
+    /// returns the address unchanged.
     fn resolve<'a>(&'a self, address: &'a str) -> NetworkFuture<'a, Vec<String>> {
         Box::pin(async move { Ok(vec![address.to_owned()]) })
     }
 
-    /// Connects to one of the addresses that [`PeerNetwork::resolve`] gave.
+    /// Connects to an address that [`PeerNetwork::resolve`] returned.
     fn connect<'a>(&'a self, address: &'a str) -> NetworkFuture<'a, BoxedStream>;
 
-    /// Waits for the next connection; gives it with the address it came from (for log lines).
+    /// Waits for the next connection, and returns it with its remote address.
     fn accept(&self) -> NetworkFuture<'_, (BoxedStream, String)>;
 }
 
-/// A silent peer is probed after this.
+/// The idle time before the first TCP keepalive probe.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(1);
-/// Between two probes.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// Probes without an answer before the connection is dead.
+/// The number of unanswered probes after which the connection is dead.
 const KEEPALIVE_RETRIES: u32 = 3;
-/// Sent bytes that are not acknowledged for so long mean that the connection is dead.
+/// The connection is dead if sent data stays unacknowledged for this long.
 #[cfg(target_os = "linux")]
 const USER_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Connections over TCP.
+/// A [`PeerNetwork`] over TCP.
 #[derive(Debug)]
 pub struct TcpPeers {
-    /// `None` once it is closed.
+    /// `None` once closed.
     listener: Mutex<Option<Arc<TcpListener>>>,
     closed: CancellationToken,
 }
 
 impl TcpPeers {
-    /// Takes connections from a port that already listens.
+    /// Wraps a bound listener.
     #[must_use]
     pub fn new(listener: TcpListener) -> Self {
         Self { listener: Mutex::new(Some(Arc::new(listener))), closed: CancellationToken::new() }
     }
 
-    /// Closes the port, even while handles of the node are left.
+    /// Closes the port, even if handles to the node still exist.
     pub fn close(&self) {
         self.closed.cancel();
         self.listener.lock().take();
@@ -72,7 +71,7 @@ impl PeerNetwork for TcpPeers {
     fn resolve<'a>(&'a self, address: &'a str) -> NetworkFuture<'a, Vec<String>> {
         Box::pin(async move {
             let found = tokio::net::lookup_host(address).await?;
-            // A wildcard is no host: it would lead to this node itself.
+            // A wildcard address would connect to this node itself.
             let mut found: Vec<_> = found.filter(|at| !at.ip().to_canonical().is_unspecified()).collect();
             found.dedup();
             Ok(found.iter().map(ToString::to_string).collect())
@@ -82,7 +81,7 @@ impl PeerNetwork for TcpPeers {
     fn connect<'a>(&'a self, address: &'a str) -> NetworkFuture<'a, BoxedStream> {
         Box::pin(async move {
             let stream = TcpStream::connect(address).await.map_err(|error| match error.kind() {
-                // Without the "(os error 111)".
+                // Drop the "(os error 111)" from the message.
                 io::ErrorKind::ConnectionRefused => error.kind().into(),
                 _ => error,
             })?;
@@ -110,7 +109,7 @@ impl PeerNetwork for TcpPeers {
     }
 }
 
-/// No delay for small frames, and an end for connections to hosts that vanished.
+/// Disables Nagle's algorithm, and enables detection of dead hosts.
 fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = socket2::SockRef::from(stream);

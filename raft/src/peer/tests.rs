@@ -1,4 +1,4 @@
-//! Nodes that speak different versions of the peer protocol: both ends say so.
+//! Tests that both ends report a peer protocol version mismatch.
 
 use super::callers::shake_hands;
 use super::connector::Connector;
@@ -21,9 +21,9 @@ const SECRET: &[u8] = b"s";
 const LATER: u16 = PROTOCOL + 1;
 
 /// The directory of a member of the cluster in [`info`].
-struct OfAMember;
+struct MemberDirectory;
 
-impl Directory for OfAMember {
+impl Directory for MemberDirectory {
     fn cluster_id(&self) -> Option<u128> {
         info(1).cluster_id
     }
@@ -49,13 +49,13 @@ fn node(id: u64) -> Arc<LocalNode> {
     Arc::new(LocalNode::new(
         options,
         info(id).directory_id,
-        Arc::new(OfAMember),
+        Arc::new(MemberDirectory),
         Arc::new(MemoryLog::default()),
         Arc::new(SystemRuntime),
     ))
 }
 
-/// The messages of what is logged.
+/// Captures logged warnings.
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<String>>>);
 
@@ -88,9 +88,9 @@ impl Subscriber for Lines {
 }
 
 #[tokio::test]
-async fn a_caller_of_a_later_version_is_refused_in_words_at_both_ends_once_in_a_while() {
+async fn newer_caller_is_refused_with_a_rate_limited_warning() {
     let (local, lines) = (node(2), Lines::default());
-    let connector = Connector::new(Arc::clone(&local), Arc::new(Later { gone: Mutex::new(true) }));
+    let connector = Connector::new(Arc::clone(&local), Arc::new(NewerPeer { gone: Mutex::new(true) }));
     let _logging = tracing::subscriber::set_default(lines.clone());
     for _ in 0..3 {
         let (mut near, far) = tokio::io::duplex(4096);
@@ -105,19 +105,19 @@ async fn a_caller_of_a_later_version_is_refused_in_words_at_both_ends_once_in_a_
     }
     let lines = lines.0.lock().unwrap();
     let expected = format!(
-        "node 1 at 10.0.0.1:40000 speaks version {LATER} of the peer protocol, and node 2, this one, version {PROTOCOL}: \
-         they cannot talk to each other. Run a newer release of raft-namesrv on node 2"
+        "node 1 at 10.0.0.1:40000 speaks version {LATER} of the peer protocol, but this node (2) speaks \
+         version {PROTOCOL}. Run a newer release of raft-namesrv on node 2"
     );
     assert_eq!(*lines, [expected]);
-    assert!(local.alerts.texts().is_empty(), "it tells of a caller only while it calls");
+    assert!(local.alerts.texts().is_empty(), "a refused caller raises no alert");
 }
 
-/// Node 2 of a later version; or nothing, once it is gone.
-struct Later {
+/// A network in which node 2 speaks a newer version, or is down if `gone` is set.
+struct NewerPeer {
     gone: Mutex<bool>,
 }
 
-impl PeerNetwork for Later {
+impl PeerNetwork for NewerPeer {
     fn connect<'a>(&'a self, _address: &'a str) -> NetworkFuture<'a, BoxedStream> {
         if *self.gone.lock().unwrap() {
             return Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) });
@@ -140,8 +140,8 @@ impl PeerNetwork for Later {
 }
 
 #[tokio::test]
-async fn the_alert_about_a_peer_of_a_later_version_ends_when_the_peer_is_gone() {
-    let (local, network) = (node(1), Arc::new(Later { gone: Mutex::new(false) }));
+async fn version_alert_clears_when_the_peer_goes_down() {
+    let (local, network) = (node(1), Arc::new(NewerPeer { gone: Mutex::new(false) }));
     let connector = Connector::new(Arc::clone(&local), Arc::clone(&network) as Arc<dyn PeerNetwork>);
     let dialer = Dialer::new(connector);
     let call = || async { dialer.connect(2, ChannelKind::Control, None).await.err() };
@@ -150,7 +150,7 @@ async fn the_alert_about_a_peer_of_a_later_version_ends_when_the_peer_is_gone() 
         format!("b:9976: the node speaks version {LATER} of the peer protocol")
     );
     let alert = local.alerts.texts().concat();
-    let parts = [format!("node 2 at b:9976 speaks version {LATER}"), format!("version {PROTOCOL}:")];
+    let parts = [format!("node 2 at b:9976 speaks version {LATER}"), format!("version {PROTOCOL}.")];
     assert!(parts.iter().all(|part| alert.contains(part)), "{alert}");
     assert!(alert.contains("Run a newer release of raft-namesrv on node 1"), "{alert}");
     *network.gone.lock().unwrap() = true;

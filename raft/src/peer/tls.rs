@@ -1,7 +1,8 @@
-//! TLS between nodes: mutual from the first byte, or after the proof of the secret.
+//! TLS between nodes: either mutual TLS from the first byte, or TLS after the shared-secret handshake.
 //!
-//! After a proof the certificate says nothing. Instead each end proves, with the key of the handshake, a value that only the
-//! two ends of this TLS session know (RFC 9266). An attacker in the middle has two sessions, and can prove neither value.
+//! In the second mode the certificate is not trusted. Instead, each end authenticates a channel binding (RFC
+//! 9266) with the handshake's session key. A man in the middle has two TLS sessions with different bindings,
+//! and can authenticate neither.
 
 use super::frame;
 use super::handshake::{HandshakeError, Session};
@@ -21,12 +22,12 @@ const BINDING_LABEL: &[u8] = b"EXPORTER-Channel-Binding";
 const CLIENT_BINDING: &str = "binding of the client";
 const SERVER_BINDING: &str = "binding of the server";
 
-/// The certificate of a caller, signed by the cluster's authority.
+/// A caller's certificate, signed by the cluster's CA.
 pub(crate) struct CallerCertificate(CertificateDer<'static>);
 
 impl CallerCertificate {
-    /// Whether it names the host of that node. This node may not know the id yet, since it is behind: then the host of any
-    /// node that it knows counts, unless that was removed.
+    /// Whether the certificate is valid for the host of node `id`. If this node is behind and does not know
+    /// that ID yet, the host of any known node that has not been removed is accepted.
     pub(crate) fn names(&self, local: &LocalNode, id: NodeId) -> bool {
         let mut addresses = local.addresses(id);
         if addresses.is_empty() {
@@ -38,17 +39,17 @@ impl CallerCertificate {
     }
 }
 
-/// The host of `host:port`, as a certificate names it.
+/// Returns the host of `host:port` as a TLS server name.
 ///
 /// # Errors
 /// The host is neither a DNS name nor an IP address.
 pub fn server_name(address: &str) -> io::Result<ServerName<'static>> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     ServerName::try_from(host.to_owned())
-        .map_err(|_| io::Error::other(format!("no certificate can name {host}")))
+        .map_err(|_| io::Error::other(format!("{host} is not a valid TLS server name")))
 }
 
-/// With mutual TLS: connects to a node whose certificate names the host of `name`.
+/// If mutual TLS is enabled, starts it and verifies the server's certificate against the host of `name`.
 pub(super) async fn connect_mutual(
     credentials: &PeerCredentials,
     stream: BoxedStream,
@@ -58,7 +59,7 @@ pub(super) async fn connect_mutual(
     Ok(connect(tls, stream, name).await?)
 }
 
-/// With mutual TLS: accepts a caller that has a certificate.
+/// If mutual TLS is enabled, accepts it and returns the caller's certificate.
 pub(super) async fn accept_mutual(
     credentials: &PeerCredentials,
     stream: BoxedStream,
@@ -70,8 +71,8 @@ pub(super) async fn accept_mutual(
     Ok((stream, Some(CallerCertificate(certificate))))
 }
 
-/// The configuration for TLS after the proof, if both nodes encrypt. The proof covers what the peer states, so only an
-/// older build can turn encryption off, and no attacker.
+/// Returns the configuration for TLS after the handshake, if both nodes support it. The proof covers the
+/// peer's capabilities, so an older build can disable encryption but an attacker cannot.
 pub(super) fn after_proof<'a>(
     local: &LocalNode,
     credentials: &'a PeerCredentials,
@@ -87,7 +88,7 @@ pub(super) fn after_proof<'a>(
     Some(tls)
 }
 
-/// The client's part of TLS after the proof.
+/// Runs the client side of TLS after the handshake.
 pub(super) async fn connect_bound(
     tls: &PeerTls,
     stream: BoxedStream,
@@ -98,7 +99,7 @@ pub(super) async fn connect_bound(
     bind(stream, session, &binding, [CLIENT_BINDING, SERVER_BINDING]).await
 }
 
-/// The server's part.
+/// Runs the server side of TLS after the handshake.
 pub(super) async fn accept_bound(
     tls: &PeerTls,
     stream: BoxedStream,
@@ -120,7 +121,7 @@ async fn bind(
     if session.verify(other, &received)? == binding { Ok(stream) } else { Err(HandshakeError::Intercepted) }
 }
 
-// The state of TLS takes kilobytes: boxed, it does not enlarge the future of each call to a peer.
+// TLS state is several kilobytes. Boxing it keeps the future of every peer call small.
 async fn connect(
     tls: &PeerTls,
     stream: BoxedStream,
@@ -140,7 +141,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn ends_of_two_tls_sessions_and_a_mirror_are_refused() {
+    async fn mismatched_and_reflected_bindings_are_rejected() {
         let session = Session::of([7; 32]);
         let accepts = async |binding: &[u8], names| {
             let (near, far) = tokio::io::duplex(4096);

@@ -1,4 +1,4 @@
-//! Handlers of the calls that nodes make beside Raft's own requests.
+//! Handlers for the call channel.
 
 use super::wrong_channel;
 use crate::health::state_check::StateCheck;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Handles the calls that nodes make beside Raft's own requests.
+/// Handles forwarded commands, read barriers, membership changes, bootstrap and state checks.
 pub(crate) struct CallRpc {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) proposer: Arc<Proposer>,
@@ -30,13 +30,14 @@ pub(crate) struct CallRpc {
 }
 
 impl CallRpc {
-    /// Handles one call. Nothing is forwarded a second time: a node that does not lead replies so.
+    /// Handles one call. Requests are never forwarded twice: a follower replies that it is not the leader.
     pub(crate) async fn handle(&self, caller: &Caller, request: Request) -> Reply {
         if matches!(request, Request::BootstrapInfo) {
             return Reply::BootstrapInfo(self.bootstrap.info());
         }
-        let (from, is_member) = (&caller.info, caller.is_member(&self.local));
-        // A node without a cluster knows no members: those that bootstrap one with it, or add it, ask.
+        let from = &caller.info;
+        let is_member = caller.is_member(&self.local);
+        // A node without a cluster knows no members, but the nodes that bootstrap or add it need to ask.
         if let Request::Dial(dial) = &request
             && (is_member || self.local.directory.cluster_id().is_none())
         {
@@ -79,7 +80,7 @@ impl CallRpc {
 
     async fn propose(&self, deadline: Instant, encoded: Result<EncodedCommand, String>) -> Reply {
         if self.local.lifecycle.is_stopping() {
-            // Another node may lead in a moment: the sender asks again.
+            // Another node may soon be the leader, so let the sender retry.
             return Reply::Unavailable("the node is stopping".into());
         }
         let outcome = match encoded {

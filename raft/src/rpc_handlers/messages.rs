@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// One handler for all channels, but for those that have their own.
+/// A default handler for application messages, with per-channel overrides.
 pub(crate) struct MessageHandlers {
     default: Arc<dyn PeerMessages>,
     by_channel: Mutex<BTreeMap<u8, Arc<dyn PeerMessages>>>,

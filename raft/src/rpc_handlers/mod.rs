@@ -1,12 +1,13 @@
-//! The handlers of requests from other nodes: [`raft`] (votes, appends, leadership transfer), [`snapshot`] (a snapshot in
-//! parts) and [`calls`] (forwarded commands, read barriers, membership, bootstrap, state check).
+//! Handlers for requests from other nodes: [`raft`] (votes, appends, leadership transfer), [`snapshot`]
+//! (snapshot transfer), [`calls`] (forwarded commands, read barriers, membership, bootstrap, state check) and
+//! application messages.
 
 pub(crate) mod calls;
 pub(crate) mod messages;
 pub(crate) mod raft;
 pub(crate) mod snapshot;
 
-use crate::local::StartRefusal;
+use crate::local::IncarnationRefusal;
 use crate::peer::callers::Caller;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
@@ -17,7 +18,7 @@ use raft::RaftRpc;
 use snapshot::{SnapshotReceiver, SnapshotRpc};
 use std::sync::Arc;
 
-/// Handles requests of other nodes.
+/// Dispatches requests from other nodes by channel.
 pub(crate) struct PeerRpc {
     pub(crate) raft: Arc<RaftRpc>,
     pub(crate) snapshots: SnapshotRpc,
@@ -25,7 +26,7 @@ pub(crate) struct PeerRpc {
     pub(crate) messages: Arc<MessageHandlers>,
 }
 
-/// One connection of a peer.
+/// The state of one inbound connection.
 struct PeerConnection {
     rpc: Arc<PeerRpc>,
     from: Caller,
@@ -45,15 +46,15 @@ impl ConnectionHandler for PeerConnection {
             let rpc = &self.rpc;
             let is_raft =
                 matches!(self.channel, ChannelKind::Control | ChannelKind::Append | ChannelKind::Snapshot);
-            if let Some(outdated) = rpc.raft.local.starts.outdated().filter(|_| is_raft) {
-                return unavailable(StartRefusal::Outdated(outdated.why));
+            if let Some(outdated) = rpc.raft.local.incarnations.fenced().filter(|_| is_raft) {
+                return unavailable(IncarnationRefusal::Outdated(outdated.why));
             }
             if let Request::Vote(candidate) = &request
                 && candidate.vote.node == self.from.info.node_id
             {
-                // A candidate has its own vote on disk before it asks for others.
+                // A candidate persists its own vote before it requests others.
                 let Caller { info, process, .. } = &self.from;
-                rpc.raft.local.starts.note_vote(info.node_id, *process, candidate.vote);
+                rpc.raft.local.incarnations.note_vote(info.node_id, *process, candidate.vote);
             }
             match self.channel {
                 ChannelKind::Control | ChannelKind::Append => rpc.raft.handle(request).await,
@@ -71,7 +72,7 @@ impl ConnectionHandler for PeerConnection {
 }
 
 fn wrong_channel() -> Reply {
-    Reply::Unavailable("asked on the wrong channel".into())
+    Reply::Unavailable("request sent on the wrong channel".into())
 }
 
 fn unavailable(e: impl ToString) -> Reply {

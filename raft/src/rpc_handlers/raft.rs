@@ -1,4 +1,4 @@
-//! Handlers of Raft's own requests: votes, appends and heartbeats, leadership transfer.
+//! Handlers for Raft RPCs: votes, appends, heartbeats and leadership transfer.
 
 use super::{unavailable, wrong_channel};
 use crate::api::AlertKey;
@@ -17,7 +17,6 @@ use storage::disk::SpaceLevel;
 use storage::entry::not_known;
 use storage::{ClusterVersion, LogId, Vote};
 
-/// Handles Raft's own requests.
 pub(crate) struct RaftRpc {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) raft: Raft,
@@ -27,7 +26,6 @@ pub(crate) struct RaftRpc {
 }
 
 impl RaftRpc {
-    /// Handles one request.
     pub(crate) async fn handle(&self, request: Request) -> Reply {
         match request {
             Request::Append(append) => self.append(append).await,
@@ -59,7 +57,8 @@ impl RaftRpc {
     }
 
     async fn append(&self, append: Append) -> Reply {
-        // openraft assumes that committed entries match. The refusal also preserves the writes that only this log has.
+        // openraft assumes that committed entries match. The refusal also preserves the writes that only this
+        // log has.
         let contradicted = |applied: &LogId| append.contradicts(*applied, self.local.stored_term());
         if let Some(applied) = self.applied.applied().filter(contradicted) {
             let evidence = format!("it has applied revision {}, which the leader's log lacks", applied.index);
@@ -72,7 +71,7 @@ impl RaftRpc {
         if append.entries.is_empty() {
             return self.heartbeat(append).await;
         }
-        // Heartbeats and votes go on; entries that could not be written must not reach openraft.
+        // Entries that cannot be written must not reach openraft. Heartbeats and votes still work.
         if self.local.disk.space() == SpaceLevel::Min {
             return Reply::Unavailable("the disk is full".into());
         }
@@ -88,22 +87,23 @@ impl RaftRpc {
         self.appended(term, self.raft.append_entries(request).await)
     }
 
-    /// This node keeps what it has, and goes on once a build runs here that knows the entry.
+    /// Rejects an entry of an unsupported cluster version. The node keeps its state, and resumes after an
+    /// upgrade.
     fn not_known(&self, id: LogId, needed: ClusterVersion) -> Reply {
         let reason = not_known(id, needed, self.local.options.known_version);
         let me = self.local.id();
-        let text = format!("node {me}, this one, follows the leader no further: {reason}");
+        let text = format!("this node ({me}) has stopped following the leader: {reason}");
         self.local.alerts.raise_expiring(AlertKey::ClusterVersion, text);
         Reply::Unavailable(reason)
     }
 
-    /// Replies once openraft has accepted the heartbeat. openraft itself replies only when all entries that came before
-    /// are on disk: with a slow disk the leader would take this node for lost, and be replaced.
+    /// Replies as soon as openraft has accepted the heartbeat. openraft itself replies only once all earlier
+    /// entries are durable, so with a slow disk the leader would consider this node lost, and be replaced.
     async fn heartbeat(&self, mut append: Append) -> Reply {
         let leader = append.vote;
         let appending = self.installer.try_appending();
         if appending.is_none() {
-            // While a snapshot is installed nothing may be applied, but the leader is heard.
+            // Nothing may be applied during a snapshot install, but the heartbeat still counts as contact.
             (append.previous, append.committed) = (None, None);
         }
         let previous = append.previous;
@@ -122,10 +122,11 @@ impl RaftRpc {
         Reply::Append(AppendEntriesResponse::Success.into())
     }
 
-    /// Whether openraft, which has taken a heartbeat just before, follows its leader with the log that the leader knows.
+    /// Whether openraft, having just received the heartbeat, follows `leader` and has the log up to
+    /// `previous`.
     async fn has_accepted(&self, leader: Vote, previous: Option<LogId>) -> bool {
         let follows = self.raft.with_raft_state(move |state| *state.vote_ref() == raft_vote(leader)).await;
-        // openraft waits for its vote to be on disk before it takes up anything else.
+        // openraft persists its vote before it processes anything else.
         let log = self.local.log.state();
         matches!(follows, Ok(true)) && log.vote == Some(leader) && previous <= log.last
     }
@@ -142,10 +143,10 @@ impl RaftRpc {
         }
     }
 
-    /// Notes that openraft accepted a message of the leader of a term.
+    /// Records that openraft accepted a message from the leader of `term`.
     fn record_contact(&self, term: u64) {
         self.monitor.record_contact(term);
-        // A message that was on its way must not undo a removal that this node has seen committed.
+        // A delayed message must not undo a removal that this node has seen committed.
         self.local.members.set_removed(self.local.members.is_former(self.local.id()));
         self.local.alerts.clear(&AlertKey::OwnDirectory);
     }

@@ -1,4 +1,4 @@
-//! Handlers of a snapshot that comes in parts.
+//! Receives snapshots from the leader.
 
 use super::{unavailable, wrong_channel};
 use crate::api::AlertKey;
@@ -17,14 +17,14 @@ use storage::route_info::LoadError;
 use storage::snapshots::Snapshots;
 use tokio::sync::Mutex;
 
-/// Handles the parts of snapshots.
+/// Handles the requests of a snapshot transfer.
 pub(crate) struct SnapshotRpc {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) snapshots: Arc<dyn Snapshots>,
     pub(crate) installer: Arc<SnapshotInstaller>,
 }
 
-/// The snapshot that comes on one connection.
+/// The snapshot being received on one connection.
 #[derive(Default)]
 pub(crate) struct SnapshotReceiver {
     incoming: Mutex<Option<Incoming>>,
@@ -36,7 +36,6 @@ struct Incoming {
 }
 
 impl SnapshotRpc {
-    /// Handles one part.
     pub(crate) async fn handle(
         &self,
         from: &NodeInfo,
@@ -46,10 +45,10 @@ impl SnapshotRpc {
         match self.part(from, receiver, request).await {
             Ok(reply) => reply,
             Err(e) => {
-                tracing::warn!("cannot take the snapshot of node {}: {e}", from.node_id);
-                if is_not_known(&e) {
+                tracing::warn!("failed to receive a snapshot from node {}: {e}", from.node_id);
+                if is_unsupported_version(&e) {
                     let me = self.local.id();
-                    let text = format!("node {me}, this one, follows the leader no further: {e}");
+                    let text = format!("this node ({me}) has stopped following the leader: {e}");
                     self.local.alerts.raise_expiring(AlertKey::ClusterVersion, text);
                 }
                 unavailable(e)
@@ -93,7 +92,7 @@ impl SnapshotRpc {
             Request::SnapshotEnd { chunks } => {
                 let Incoming { leader, receiving } = incoming.take().ok_or_else(not_begun)?;
                 let (meta, staged) = blocking(move || receiving.finish(chunks)).await?;
-                tracing::info!("received snapshot {} of node {}", meta.last, from.node_id);
+                tracing::info!("received snapshot {} from node {}", meta.last, from.node_id);
                 let own_vote = self.installer.install(leader, meta, staged).await?;
                 Ok(Reply::Snapshot { vote: vote(&own_vote) })
             }
@@ -102,12 +101,12 @@ impl SnapshotRpc {
     }
 }
 
-/// Whether the snapshot is of a cluster version that this node does not know.
-fn is_not_known(error: &io::Error) -> bool {
+/// Whether the snapshot requires a cluster version that this node does not support.
+fn is_unsupported_version(error: &io::Error) -> bool {
     let error = error.get_ref().and_then(|error| error.downcast_ref::<LoadError>());
     matches!(error, Some(LoadError::Version { .. }))
 }
 
 fn not_begun() -> io::Error {
-    io::Error::other("a part of a snapshot that has not begun")
+    io::Error::other("no snapshot transfer is in progress")
 }

@@ -1,4 +1,4 @@
-//! What must hold for any bytes in a handshake. See [`crate::fuzzing`].
+//! Handshake invariants for arbitrary input. See [`crate::fuzzing`].
 
 use super::*;
 use futures_util::FutureExt;
@@ -36,13 +36,13 @@ pub(crate) fn server(secret: &[u8]) -> Server<'_> {
     Server { protocol: PROTOCOL, secrets: vec![secret], nonce: NONCE }
 }
 
-/// The message of [`client`], on a channel.
+/// The hello that [`client`] sends, for `channel`.
 pub(super) fn hello(channel: ChannelKind) -> Hello {
     let Client { target, target_directory, info, nonce, .. } = client(SECRET);
     Hello { protocol: PROTOCOL, channel, target, target_directory, info, nonce }
 }
 
-/// A peer without the secret is refused, whatever bytes it sends, and gets nothing but the challenge.
+/// A peer without the secret is refused whatever it sends, and receives only the challenge.
 pub(crate) fn unauthenticated(bytes: &[u8]) {
     let mut sent = Vec::new();
     let mut stream = tokio::io::join(bytes, &mut sent);
@@ -57,7 +57,7 @@ pub(crate) fn unauthenticated(bytes: &[u8]) {
     assert!(matches!(connected, Some(Err(HandshakeError::Broken(_) | HandshakeError::Secret))));
 }
 
-/// The bytes as a hello and as a welcome of a peer that knows the secret.
+/// Feeds `bytes` to both ends as a correctly authenticated hello or welcome.
 pub(crate) fn parts(bytes: &[u8]) {
     let challenge = Challenge { magic: MAGIC, protocol: PROTOCOL, nonce: NONCE };
     let Ok(challenge) = encode("challenge", &challenge) else { return };

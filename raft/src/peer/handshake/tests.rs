@@ -2,7 +2,7 @@ use super::fuzzing::{client, hello, info, server};
 use super::*;
 
 #[tokio::test]
-async fn both_ends_learn_who_the_other_is() {
+async fn both_ends_identify_each_other() {
     let (mut a, mut b) = tokio::io::duplex(4096);
     let client = connect(&mut a, client(b"s"));
     let server = accept(&mut b, server(b"s"), |hello| {
@@ -19,7 +19,7 @@ async fn both_ends_learn_who_the_other_is() {
 }
 
 #[tokio::test]
-async fn an_unauthenticated_peer_learns_nothing() {
+async fn unauthenticated_peer_learns_nothing() {
     let (mut a, mut b) = tokio::io::duplex(4096);
     let client = connect(&mut a, client(b"guess"));
     let server = async move {
@@ -34,7 +34,7 @@ async fn an_unauthenticated_peer_learns_nothing() {
 }
 
 #[tokio::test]
-async fn a_refusal_arrives() {
+async fn refusal_reaches_the_client() {
     let (mut a, mut b) = tokio::io::duplex(4096);
     let client = connect(&mut a, client(b"s"));
     let server = accept(&mut b, server(b"s"), |_| (info(2), Some(Refusal::CallerRemoved)));
@@ -43,7 +43,8 @@ async fn a_refusal_arrives() {
     assert!(matches!(server, Err(HandshakeError::Refused(Refusal::CallerRemoved, _))));
 }
 
-/// Of a client that speaks `speaks` and a server that speaks `offers` and also the version of this build.
+/// Returns the refusals at both ends when the client speaks `speaks`, and the server supports `offers` as
+/// well as this build's version.
 async fn versions(speaks: u16, offers: u16) -> [Option<Refusal>; 2] {
     let (mut a, mut b) = tokio::io::duplex(4096);
     let client = connect(&mut a, Client { protocol: speaks, ..client(b"s") });
@@ -59,16 +60,20 @@ async fn versions(speaks: u16, offers: u16) -> [Option<Refusal>; 2] {
 }
 
 #[tokio::test]
-async fn nodes_without_a_common_version_refuse_each_other_and_later_ones_may_speak_ours() {
+async fn handshake_requires_a_common_protocol_version() {
     let refused = |version| Some(Refusal::OtherVersion(version));
     assert_eq!(versions(PROTOCOL, PROTOCOL).await, [None, None]);
     assert_eq!(versions(PROTOCOL, PROTOCOL + 1).await, [None, None], "the server speaks this version too");
     assert_eq!(versions(PROTOCOL + 1, PROTOCOL).await, [refused(PROTOCOL), refused(PROTOCOL)]);
-    assert_eq!(versions(PROTOCOL, PROTOCOL - 1).await, [refused(PROTOCOL - 1), None], "it did not look");
+    assert_eq!(
+        versions(PROTOCOL, PROTOCOL - 1).await,
+        [refused(PROTOCOL - 1), None],
+        "the server does not check"
+    );
 }
 
 #[test]
-fn bytes_of_the_handshake_stay_what_they_are() {
+fn handshake_encoding_is_stable() {
     let challenge = Challenge { magic: MAGIC, protocol: PROTOCOL, nonce: [1, 2, 3, 4] };
     assert_eq!(encode("challenge", &challenge).unwrap(), [1, 82, 78, 83, 80, 1, 1, 2, 3, 4]);
     assert_eq!(
@@ -84,7 +89,7 @@ fn bytes_of_the_handshake_stay_what_they_are() {
     assert_eq!(proof[..4], [32, 139, 96, 217]);
 }
 
-/// One of each part.
+/// A sample of each handshake message.
 pub(crate) fn samples() -> Vec<Vec<u8>> {
     let refused = Welcome { info: info(2), refused: Some(Refusal::OtherCluster(5)) };
     let welcome = Welcome { info: info(2), refused: None };

@@ -1,4 +1,4 @@
-//! Processes of one node at several addresses, as another node meets them.
+//! Tests of the exchange, mostly with several processes that claim the same node ID.
 
 use super::*;
 use crate::api::{Directory, Member, Options, SnapshotPolicy, Timing};
@@ -10,20 +10,20 @@ use crate::peer::stream::{NetworkFuture, PeerNetwork};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
-use storage::marker::{Outdated, OutdatedStart, SeenStart};
+use storage::LogId;
 use storage::runtime::SystemRuntime;
 use storage::testing::memory_log::MemoryLog;
 
 const SECRET: &[u8] = b"secret";
 
-/// A data directory.
-struct Kept {
+/// An in-memory data directory.
+struct MemoryDirectory {
     starts: u64,
     seen: Mutex<Vec<SeenStart>>,
     outdated: Mutex<Option<OutdatedStart>>,
 }
 
-impl Directory for Kept {
+impl Directory for MemoryDirectory {
     fn cluster_id(&self) -> Option<u128> {
         Some(7)
     }
@@ -60,11 +60,11 @@ impl Directory for Kept {
     }
 }
 
-fn directory(starts: u64) -> Arc<Kept> {
-    Arc::new(Kept { starts, seen: Mutex::default(), outdated: Mutex::default() })
+fn directory(starts: u64) -> Arc<MemoryDirectory> {
+    Arc::new(MemoryDirectory { starts, seen: Mutex::default(), outdated: Mutex::default() })
 }
 
-/// Names and hosts. Nothing answers where no process is.
+/// An in-memory network with DNS. Addresses without a process refuse connections.
 #[derive(Default)]
 struct Hosts {
     names: BTreeMap<&'static str, Vec<&'static str>>,
@@ -98,8 +98,8 @@ impl PeerNetwork for Hosts {
     }
 }
 
-/// A process of a node: nodes 1 and 2 are members, at these names.
-fn process(id: u64, directory: &Arc<Kept>, hosts: &Arc<Hosts>) -> Connector {
+/// Creates a process of node `id`, in a cluster of nodes 1 and 2.
+fn process(id: u64, directory: &Arc<MemoryDirectory>, hosts: &Arc<Hosts>) -> Connector {
     let options = Options {
         known_version: storage::ClusterVersion::KNOWN,
         node_id: id,
@@ -132,18 +132,18 @@ fn hosts(addresses: &[&'static str]) -> Arc<Hosts> {
     Arc::new(Hosts { names, ..Hosts::default() })
 }
 
-/// Calls another node. Gives the id of the process that took the call.
+/// Dials another node, and returns the ID of the process that accepted.
 async fn call(from: &Connector, to: u64) -> Result<Option<u64>, String> {
     let dialer = Dialer::new(from.clone());
     dialer.connect(to, ChannelKind::Control, None).await.map(|connection| connection.process)
 }
 
 fn own(process: &Connector) -> Option<u64> {
-    process.local().starts.own().map(|start| start.process)
+    process.local().incarnations.own().map(|start| start.process)
 }
 
-fn why_outdated(process: &Connector) -> Option<Outdated> {
-    process.local().starts.outdated().map(|outdated| outdated.why)
+fn fence_reason(process: &Connector) -> Option<Outdated> {
+    process.local().incarnations.fenced().map(|outdated| outdated.why)
 }
 
 async fn until(what: &str, holds: impl Fn() -> bool) {
@@ -153,24 +153,24 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    panic!("never: {what}");
+    panic!("timed out waiting until {what}");
 }
 
 fn alerts(process: &Connector) -> String {
     process.local().alerts.texts().concat()
 }
 
-/// Node 1 and node 2, whose name stands also for the address of a copy of node 2, which comes first.
+/// Nodes 1 and 2, and a copy of node 2. Node 2's host name resolves to the copy first, then to the original.
 struct WithCopy {
     first: Connector,
     node: Connector,
-    copied: Arc<Kept>,
+    copied: Arc<MemoryDirectory>,
     copy: Connector,
 }
 
-fn with_copy(copied_starts: u64) -> WithCopy {
+fn with_copy(copy_incarnation: u64) -> WithCopy {
     let hosts = hosts(&["copy:2", "node:2"]);
-    let copied = directory(copied_starts);
+    let copied = directory(copy_incarnation);
     let (first, node) = (process(1, &directory(3), &hosts), process(2, &directory(5), &hosts));
     let copy = process(2, &copied, &hosts);
     let processes = [("node:1", &first), ("node:2", &node), ("copy:2", &copy)];
@@ -179,31 +179,30 @@ fn with_copy(copied_starts: u64) -> WithCopy {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_is_not_taken_for_a_copy_because_a_copy_answers_at_another_address_of_its_name() {
+async fn original_is_accepted_when_a_copy_shares_its_host_name() {
     let WithCopy { first, node, copied, copy } = with_copy(5);
-    // Neither is known.
+    // Neither process is known yet.
     assert_eq!(call(&node, 1).await, Ok(own(&first)));
-    assert_eq!(node.local().starts.outdated(), None);
-    // Now the node is, and the copy is found out, also by a call to the name.
+    assert_eq!(node.local().incarnations.fenced(), None);
+    // Now that the original is known, dialing the host name exposes the copy.
     assert_eq!(call(&first, 2).await, Ok(own(&node)));
-    until("the copy learns of it", || why_outdated(&copy) == Some(Outdated::RunsTwice)).await;
-    until("it is kept", || copied.outdated.lock().unwrap().is_some()).await;
+    until("the copy is fenced", || fence_reason(&copy) == Some(Outdated::RunsTwice)).await;
+    until("it is persisted", || copied.outdated.lock().unwrap().is_some()).await;
     assert!(alerts(&first).contains("answers at copy:2"), "{}", alerts(&first));
     assert_eq!(call(&node, 1).await, Ok(own(&first)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_copy_at_another_address_of_the_name_is_not_taken_for_the_node_after_a_restart() {
-    // It has counted more starts.
+async fn restarted_copy_under_the_same_host_name_is_fenced() {
+    // The copy has a higher incarnation number.
     let WithCopy { first, node, copy, .. } = with_copy(9);
     assert_eq!(call(&node, 1).await, Ok(own(&first)));
     assert_eq!(call(&first, 2).await, Ok(own(&node)));
-    until("the copy learns of it", || why_outdated(&copy) == Some(Outdated::RunsTwice)).await;
+    until("the copy is fenced", || fence_reason(&copy) == Some(Outdated::RunsTwice)).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_two_new_processes_the_one_away_from_the_address_waits_and_is_outdated_only_when_the_other_is_known()
- {
+async fn unknown_duplicate_at_wrong_address_is_refused_but_not_fenced() {
     let hosts = hosts(&["node:2"]);
     let (first, node) = (process(1, &directory(3), &hosts), process(2, &directory(5), &hosts));
     let moved = process(2, &directory(5), &hosts);
@@ -211,25 +210,25 @@ async fn of_two_new_processes_the_one_away_from_the_address_waits_and_is_outdate
     *hosts.processes.lock().unwrap() = processes.map(|(at, process)| (at, process.clone())).into();
     let refused = call(&moved, 1).await.unwrap_err();
     assert!(refused.contains("another process answers"), "{refused}");
-    assert_eq!(moved.local().starts.outdated(), None);
+    assert_eq!(moved.local().incarnations.fenced(), None);
     let alert = alerts(&moved);
     assert!(alert.contains("stop both") && alert.contains("members replace 2"), "{alert}");
-    // It was the only one: the next call is taken.
+    // Once it is the only process, it is accepted.
     hosts.processes.lock().unwrap().remove("node:2");
     assert_eq!(call(&moved, 1).await, Ok(own(&first)));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_copy_that_was_taken_for_the_node_is_forgotten_for_good_when_it_says_that_it_is_one() {
+async fn accepted_copy_is_forgotten_once_it_reports_being_fenced() {
     let hosts = hosts(&["node:2"]);
     let (kept, copied) = (directory(3), directory(6));
     let (first, copy) = (process(1, &kept, &hosts), process(2, &copied, &hosts));
     hosts.processes.lock().unwrap().insert("node:1", first.clone());
-    // The node was down.
+    // The original is down.
     assert_eq!(call(&copy, 1).await, Ok(own(&first)));
-    until("it is kept", || kept.seen_starts().iter().any(|seen| Some(seen.process) == own(&copy))).await;
-    // Another node finds it out; before it has notified this one it is killed and started again.
-    *copied.outdated.lock().unwrap() = copy.local().starts.set_outdated(Outdated::RunsTwice);
+    until("it is persisted", || kept.seen_starts().iter().any(|seen| Some(seen.process) == own(&copy))).await;
+    // Another node fences the copy, which restarts before this node learns of it.
+    *copied.outdated.lock().unwrap() = copy.local().incarnations.fence(Outdated::RunsTwice);
     let copy = process(2, &copied, &hosts);
     call(&copy, 1).await.unwrap_err();
     until("it is forgotten on disk", || kept.seen_starts().is_empty()).await;
@@ -240,14 +239,14 @@ async fn a_copy_that_was_taken_for_the_node_is_forgotten_for_good_when_it_says_t
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_left_of_a_process_that_was_killed_is_not_taken_for_a_second_one() {
+async fn killed_process_is_not_mistaken_for_a_duplicate() {
     let hosts = hosts(&["node:2"]);
     let first = process(1, &directory(3), &hosts);
     let (killed, node) = (process(2, &directory(5), &hosts), process(2, &directory(6), &hosts));
     let processes = [("node:1", &first), ("node:2", &node)];
     *hosts.processes.lock().unwrap() = processes.map(|(at, process)| (at, process.clone())).into();
     assert_eq!(call(&node, 1).await, Ok(own(&first)));
-    // Its last message is read after its successor was accepted.
+    // The killed process's last message is read after its successor was accepted.
     let (mut near, far) = tokio::io::duplex(4096);
     let client = Client {
         protocol: PROTOCOL,
@@ -260,12 +259,50 @@ async fn what_is_left_of_a_process_that_was_killed_is_not_taken_for_a_second_one
     };
     let last_words = async {
         let (_, session) = handshake::connect(&mut near, client).await.unwrap();
-        let _: Stated = receive(&mut near, &session).await.unwrap();
-        let answer = Answer { stated: state(killed.local()).unwrap(), refused: None };
+        let _: IncarnationState = receive(&mut near, &session).await.unwrap();
+        let answer = ClientVerdict { stated: own_state(killed.local()).unwrap(), refused: None };
         send(&mut near, &session, &answer).await.unwrap();
         drop(near);
     };
     let (taken, ()) = tokio::join!(callers::shake_hands(&first, Box::new(far), "10.0.0.2:40000"), last_words);
     assert!(taken.is_none());
     assert_eq!(alerts(&first), "");
+}
+
+const SESSION: Session = Session::of([7; 32]);
+
+#[test]
+fn message_encoding_is_stable() {
+    let outdated = Some(OutdatedStart { why: Outdated::RunsTwice, process: 8 });
+    let stated = IncarnationState { start: Incarnation { number: 3, process: 9 }, outdated };
+    assert_eq!(format::encode(IncarnationState::NAME, &stated).unwrap(), [1, 3, 9, 1, 1, 8]);
+    let refused = Some(IncarnationRefusal::OlderStart { stated: 4, seen: 5 });
+    let answer = ClientVerdict { stated: IncarnationState { outdated: None, ..stated }, refused };
+    assert_eq!(format::encode(ClientVerdict::NAME, &answer).unwrap(), [1, 3, 9, 0, 1, 0, 4, 5]);
+    let refusals = [
+        (IncarnationRefusal::OlderVote { seen: 5 }, vec![1, 5]),
+        (IncarnationRefusal::OlderLog { acknowledged: LogId { term: 2, index: 8 } }, vec![2, 2, 8]),
+        (IncarnationRefusal::RunsTwice, vec![3]),
+        (IncarnationRefusal::Replaced, vec![4]),
+        (IncarnationRefusal::Outdated(Outdated::OlderCopy), vec![5, 0]),
+    ];
+    for (refusal, expected) in refusals {
+        let decision = ServerVerdict { refused: Some(refusal) };
+        assert_eq!(
+            format::encode(ServerVerdict::NAME, &decision).unwrap(),
+            [&[1, 1], expected.as_slice()].concat()
+        );
+    }
+}
+
+#[tokio::test]
+async fn message_with_the_wrong_proof_is_rejected() {
+    let decision = ServerVerdict { refused: None };
+    let mut sent = Vec::new();
+    send(&mut sent, &SESSION, &decision).await.unwrap();
+    assert_eq!(receive::<_, ServerVerdict>(&mut &*sent, &SESSION).await.unwrap(), decision);
+    let other = receive::<_, ServerVerdict>(&mut &*sent, &Session::of([8; 32])).await;
+    assert!(matches!(other, Err(HandshakeError::Secret)), "{other:?}");
+    let as_another = receive::<_, IncarnationState>(&mut &*sent, &SESSION).await;
+    assert!(matches!(as_another, Err(HandshakeError::Secret)), "{as_another:?}");
 }

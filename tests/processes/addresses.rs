@@ -1,12 +1,12 @@
-//! Several addresses of nodes, some of which do not answer, and where the commands find them without a flag.
+//! Commands with several addresses, some of them unreachable, and with addresses from the environment.
 
 use crate::process::{Node, cluster, failure_of, free_address, program, run, stdout_of, until};
 
 const ADVICE: &str = "is it running? --addr or NAMESRV_ADDR";
 
-/// In an emergency an operator wants the answers of the other nodes.
+/// During an outage, the operator still needs the responses of the remaining nodes.
 #[test]
-fn a_closed_address_is_named_and_the_others_are_shown() {
+fn unreachable_address_is_reported_and_skipped() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let closed = free_address();
@@ -29,11 +29,11 @@ fn a_closed_address_is_named_and_the_others_are_shown() {
             let stdout = String::from_utf8(output.stdout).unwrap();
             let stderr = String::from_utf8(output.stderr).unwrap();
             assert_eq!(output.status.code(), Some(0), "{command:?}: {stderr}");
-            // A command that needs one answer does not get to the second address.
-            let is_asked = command[0] != "brokers" || addresses[0] == closed;
+            // A command that needs only one response never tries the second address.
+            let is_contacted = command[0] != "brokers" || addresses[0] == closed;
             assert_eq!(
                 stderr.contains("skipped") && stderr.contains(&closed),
-                is_asked,
+                is_contacted,
                 "{command:?}: {stderr}"
             );
             if command[0] == "status" {
@@ -54,9 +54,10 @@ fn a_closed_address_is_named_and_the_others_are_shown() {
 }
 
 #[test]
-fn the_environment_names_the_addresses_and_a_flag_beats_it() {
+fn addr_flag_overrides_the_environment() {
     let dir = tempfile::tempdir().unwrap();
-    let (node, closed) = (Node::start(dir.path(), &[]), free_address());
+    let node = Node::start(dir.path(), &[]);
+    let closed = free_address();
     let put = ["kv", "put", "NS", "key", "value"];
     let named = program().env("NAMESRV_ADDR", node.at()).args(put).output().unwrap();
     assert!(named.status.success(), "{named:?}");
@@ -68,20 +69,20 @@ fn the_environment_names_the_addresses_and_a_flag_beats_it() {
 }
 
 #[test]
-fn without_a_leader_the_runbook_is_named() {
+fn no_leader_error_points_to_the_runbook() {
     const RUNBOOK: &str = "`raft-namesrv docs lost-quorum`";
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
-    let left = nodes.pop().unwrap();
+    let survivor = nodes.pop().unwrap();
     drop(nodes);
     let mut text = String::new();
-    until("it knows that there is no leader", || {
-        let output = run(&["status", "-n", &left.at()]);
+    until("the node reports the lost quorum", || {
+        let output = run(&["status", "-n", &survivor.at()]);
         text = String::from_utf8(output.stderr).unwrap();
         text.contains("no-quorum")
     });
     assert!(text.contains(RUNBOOK), "{text}");
-    let put = ["kv", "put", "NS", "key", "value", "--timeout-ms", "20000", "-n", &left.at()];
+    let put = ["kv", "put", "NS", "key", "value", "--timeout-ms", "20000", "-n", &survivor.at()];
     let (_, text) = failure_of(&put);
     assert!(text.contains("no leader is known") && text.contains(RUNBOOK), "{text}");
 }

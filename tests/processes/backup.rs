@@ -1,28 +1,28 @@
-//! `backup`, `restore`, and the export and import of settings, by docs/runbooks/backup.md.
+//! `backup`, `restore`, and settings export and import, following docs/runbooks/backup.md.
 
 use crate::client::{Client, registration};
 use crate::process::{
-    Node, Play, all_ready, failure_of, get, json_of, run, status, stdout_of, until, until_there_are,
+    Node, Play, all_ready, failure_of, get, json_of, run, status, stdout_of, until, until_broker_count,
 };
 use crate::runbook_commands::Hosts;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 
-/// Made by the first release that had backups, of a cluster after [`fill`].
+/// A backup in the first format, taken from a cluster after [`fill`].
 pub(crate) const FORMAT_1: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/data/format-1.backup");
 
-/// Runs a write until it is acknowledged: a busy machine causes elections.
+/// Retries a write until it is acknowledged, because a busy machine causes elections.
 pub(crate) fn write(node: &Node, command: &[&str]) {
-    until("it is written", || run(&[command, &["-n", &node.at()]].concat()).status.success());
+    until("the write succeeds", || run(&[command, &["-n", &node.at()]].concat()).status.success());
 }
 
-/// Gives a cluster a route, a setting and a KV entry. The broker stays while its connection does.
+/// Adds a route, a setting and a KV entry. The broker stays registered while the connection is open.
 pub(crate) fn fill(node: &Node) -> Client {
     let mut broker = Client::connect(node.address).unwrap();
     let register = registration("kept-broker", "0", "10.0.0.1:1", &["kept", "other"]);
     let register = register.with("heartbeatTimeoutMillis", "3600000");
-    until("it is registered", || broker.ask(&register).unwrap().code == 0);
+    until("the broker is registered", || broker.call(&register).unwrap().code == 0);
     write(node, &["settings", "set", "orderMessageEnable", "true"]);
     write(node, &["kv", "put", "NS", "key", "value"]);
     broker
@@ -40,7 +40,7 @@ pub(crate) fn assert_filled(node: &Node) {
     }
 }
 
-/// Grows a new cluster to three by the runbook; the two that joined then do without the first.
+/// Grows a new cluster to three nodes by the runbook, then checks that it works without the first.
 pub(crate) fn add_the_others(hosts: &Hosts, first: Node) {
     let mut section = hosts.section("backup.md", "Add the other nodes");
     let others = [1, 2].map(|host| {
@@ -59,7 +59,7 @@ pub(crate) fn add_the_others(hosts: &Hosts, first: Node) {
 }
 
 #[test]
-fn a_backup_of_any_node_under_load_is_restored_as_a_new_cluster_of_three() {
+fn backup_under_load_restores_as_a_new_three_node_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = Hosts::new(dir.path());
     let nodes = [0, 1, 2].map(|host| hosts.member(host));
@@ -67,7 +67,7 @@ fn a_backup_of_any_node_under_load_is_restored_as_a_new_cluster_of_three() {
     let _broker = fill(&nodes[0]);
     let play =
         Play::start(&nodes[1].at(), &["--brokers", "2", "--topics", "100", "--change-every-ms", "100"]);
-    until_there_are(&nodes, 3);
+    until_broker_count(&nodes, 3);
     let file = hosts.file("namesrv.backup");
     for (at, node) in nodes.iter().enumerate() {
         write(&nodes[(at + 1) % 3], &["kv", "put", "NS", &at.to_string(), "acknowledged by another node"]);
@@ -111,7 +111,7 @@ fn a_backup_of_any_node_under_load_is_restored_as_a_new_cluster_of_three() {
 
 #[test]
 #[ignore = "needs root, to create files for another user"]
-fn root_restores_for_the_owner_of_the_directory() {
+fn restore_as_root_keeps_the_directory_owner() {
     const OWNER: u32 = 4_711;
     let dir = tempfile::tempdir().unwrap();
     chown(dir.path(), Some(OWNER), None).expect("run this test as root");
@@ -122,7 +122,7 @@ fn root_restores_for_the_owner_of_the_directory() {
 }
 
 #[test]
-fn a_backup_of_the_first_format_is_restored() {
+fn format_1_backup_is_restored() {
     let dir = tempfile::tempdir().unwrap();
     let made = json_of(&[
         "restore",
@@ -142,10 +142,12 @@ fn a_backup_of_the_first_format_is_restored() {
 }
 
 #[test]
-fn what_is_refused_changes_nothing() {
+fn rejected_commands_change_no_files() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = Hosts::new(dir.path());
-    let (file, data, here) = (hosts.file("cut"), hosts.data(0), hosts.file(""));
+    let file = hosts.file("cut");
+    let data = hosts.data(0);
+    let here = hosts.file("");
     let cut = fs::read(FORMAT_1).unwrap()[..200].to_vec();
     fs::write(&file, &cut).unwrap();
     for (command, exit_code, text) in [
@@ -170,7 +172,7 @@ fn what_is_refused_changes_nothing() {
 }
 
 #[test]
-fn settings_and_kv_entries_move_to_another_cluster_as_text() {
+fn settings_and_kv_entries_are_exported_and_imported() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = Hosts::new(dir.path());
     fs::write(hosts.file("node.properties"), "configBlackList=clusterTest\n").unwrap();
@@ -180,7 +182,8 @@ fn settings_and_kv_entries_move_to_another_cluster_as_text() {
     write(&nodes[0], &["settings", "set", "productEnvName", "a\\b ü=🚀"]);
     let exported = |kind, host: usize| stdout_of(&[kind, "export", "-", "-n", &nodes[host].at()]);
 
-    let (before, file) = (exported("settings", 1), hosts.file("bad"));
+    let before = exported("settings", 1);
+    let file = hosts.file("bad");
     for bad in ["listenPort=1", "waitSecondsForService=soon", "enableTopicList=ture", "clusterTest=true"] {
         fs::write(&file, format!("supportActingMaster=true\n{bad}\n")).unwrap();
         assert_eq!(failure_of(&["settings", "import", &file, "-n", &nodes[1].at()]).0, 1);

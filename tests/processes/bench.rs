@@ -1,16 +1,17 @@
-//! `bench`: each workload runs briefly. No figure is judged, only that it counts what the node has seen.
+//! `bench`: runs each workload briefly and checks its counts against the node's, but not its performance.
 
 use crate::process::{Node, brokers, failure_of, free_address, json_of, metric, run};
 use serde_json::Value;
 
 fn bench(node: &Node, flags: &[&str]) -> Value {
-    let (at, pid) = (node.at(), node.process().to_string());
+    let at = node.at();
+    let pid = node.pid().to_string();
     let shape = ["--seconds", "1", "--topics", "20", "--connections", "2", "--timeout-ms", "30000"];
     json_of(&[&["bench", "--json", "-n", &at, "--pid", &pid], flags, &shape].concat())
 }
 
 #[test]
-fn each_workload_counts_its_requests_and_leaves_nothing_behind() {
+fn each_workload_counts_its_requests_and_cleans_up() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let succeeded = |report: &Value, load: usize| report["loads"][load]["succeeded"].as_u64().unwrap();
@@ -32,12 +33,12 @@ fn each_workload_counts_its_requests_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn requests_that_fail_are_no_success() {
+fn failed_requests_fail_the_benchmark() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
-    let (code, said) =
+    let (code, message) =
         failure_of(&["bench", "lookups", "--brokers", "0", "--seconds", "1", "-n", &node.at()]);
-    assert!(code == 1 && said.contains("look-ups failed; the first:"), "{said}");
-    let (code, said) = failure_of(&["bench", "lookups", "-n", &free_address()]);
-    assert!(code == 1 && said.contains("cannot connect"), "{said}");
+    assert!(code == 1 && message.contains("look-ups failed; the first:"), "{message}");
+    let (code, message) = failure_of(&["bench", "lookups", "-n", &free_address()]);
+    assert!(code == 1 && message.contains("cannot connect"), "{message}");
 }

@@ -1,11 +1,11 @@
-//! Runs the binary that `$BIN` names, or else the one that cargo built. Black-box suites use this module, so that
-//! they can also check a release build or an installed binary.
+//! Runs the binary named by `$BIN`, or else the one that cargo built. Black-box suites use this module so
+//! that they can also check a release build or an installed binary.
 
-use crate::process::{Node, free_address, get, program_by, until};
+use crate::process::{Node, command_for, free_address, get, until};
 use std::path::Path;
 use std::process::Command;
 
-/// Long enough that a busy machine causes no election, which would fail the write under way.
+/// Long enough that a busy machine causes no election, which would fail an in-flight write.
 const STABLE_LEADER: [&str; 2] = ["-DelectionTimeoutMinMillis=3000", "-DelectionTimeoutMaxMillis=4000"];
 
 pub(crate) fn path() -> String {
@@ -17,22 +17,22 @@ pub(crate) fn path() -> String {
 }
 
 pub(crate) fn command() -> Command {
-    program_by(&path())
+    command_for(&path())
 }
 
-/// `serve` on any free ports.
+/// Builds a `serve` command that listens on ephemeral ports.
 pub(crate) fn serve(data: &Path) -> Command {
     let mut serve = command();
     serve.args(["serve", "--listen", "127.0.0.1:0", "--data"]).arg(data);
     serve
 }
 
-/// Starts a node of a cluster, and does not wait until it serves.
+/// Starts a cluster member without waiting for it to serve.
 pub(crate) fn member(dir: &Path, id: usize, peer: &str, members: &str, flags: &[&str]) -> Node {
     let mut serve = serve(&dir.join(id.to_string()));
     serve.args(["--node-id", &id.to_string(), "--peer-listen", peer, "--members", members]);
     serve.args(STABLE_LEADER).args(flags);
-    Node::start_as(serve)
+    Node::spawn(serve)
 }
 
 /// Starts a new cluster with the node ids 1 to `size`, and waits until it has finished bootstrapping.

@@ -1,5 +1,5 @@
-//! What clients can make a node hold in memory: answers that they do not read, bodies that inflate, frames that they do not
-//! finish. Look-ups go on meanwhile, and the memory comes back.
+//! Memory limits against unread responses, compression bombs and incomplete frames. Lookups must keep
+//! working, and the memory must be released afterward.
 
 use crate::client::{Client, compressed_registration, registration, request};
 use crate::process::{Node, PATIENCE, metric, until};
@@ -10,63 +10,65 @@ use std::path::Path;
 
 const MIB: usize = 1 << 20;
 
-/// A node with these lines in its properties file.
+/// Starts a node with this properties file.
 fn node_with(dir: &Path, properties: &str) -> Node {
     let file = dir.join("namesrv.properties");
     std::fs::write(&file, properties).unwrap();
     let node = Node::start(&dir.join("data"), &["-c", file.to_str().unwrap()]);
-    until("it is ready", || metric::<u64>(&node, "rocketmq_namesrv_ready") == 1);
+    until("the node is ready", || metric::<u64>(&node, "rocketmq_namesrv_ready") == 1);
     node
 }
 
-/// A connection that has a route.
+/// Connects and registers a broker with the topics `t0` and `t1`.
 fn client_with_a_route(node: &Node) -> Client {
     let mut client = Client::connect(node.address).unwrap();
-    client.done(&registration("small", "0", "10.0.0.1:10911", &["t0", "t1"]));
+    client.call_ok(&registration("small", "0", "10.0.0.1:10911", &["t0", "t1"]));
     client
 }
 
-fn look_up(client: &mut Client) {
-    client.done(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t0")]));
+fn lookup(client: &mut Client) {
+    client.call_ok(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t0")]));
 }
 
 fn budget(node: &Node, kind: &str) -> usize {
     metric(node, &format!("rocketmq_namesrv_budget_bytes{{kind=\"{kind}\"}}"))
 }
 
-/// Names of topics that differ, of so many bytes each.
+/// Generates `count` distinct names of `bytes` bytes each.
 fn names(count: usize, bytes: usize) -> impl ExactSizeIterator<Item = String> {
     (0..count).map(move |number| format!("{number:0>bytes$}"))
 }
 
 #[test]
-fn topic_lists_that_a_client_does_not_read_take_the_memory_of_one() {
+fn unread_topic_lists_hold_the_memory_of_only_one() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with(dir.path(), "writeStallMillis=600000\n");
     let mut other = client_with_a_route(&node);
     let big = compressed_registration("big", names(5_000, 2_000));
-    until("it is registered", || other.ask(&big).unwrap().code == 0);
+    until("the broker is registered", || other.call(&big).unwrap().code == 0);
     let before = node.peak_resident_kib();
     let mut client = Client::connect(node.address).unwrap();
     for _ in 0..300 {
         client.send(&request(code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, &[])).unwrap();
     }
-    until("the next ones are refused while the first reply is not read", || {
-        look_up(&mut other);
+    until("further requests are rejected while the first response is unread", || {
+        lookup(&mut other);
         metric::<usize>(&node, "rocketmq_namesrv_budget_refusals_total{kind=\"replies\"}") > 0
     });
     let grown = (node.peak_resident_kib() - before) / 1024;
-    assert!(grown < 150, "{grown} MiB for 36 KB of requests; one answer has 10 MB");
-    until("one answer is held", || (10_000_000..20_000_000).contains(&budget(&node, "replies")));
-    // Refusals overtake an answer that takes long to make.
-    assert!((0..300).any(|_| client.next().unwrap().body.len() > 10_000_000), "one is answered");
+    assert!(grown < 150, "{grown} MiB for 36 KB of requests; one response is 10 MB");
+    until("exactly one response is buffered", || {
+        (10_000_000..20_000_000).contains(&budget(&node, "replies"))
+    });
+    // Rejections can overtake a response that is slow to build.
+    assert!((0..300).any(|_| client.next().unwrap().body.len() > 10_000_000), "no request succeeded");
     drop(client);
-    until("all is given back", || budget(&node, "replies") == 0);
-    until("the memory too", || node.resident_kib() < before + 50 * 1024);
+    until("the budget is released", || budget(&node, "replies") == 0);
+    until("the memory is released", || node.resident_kib() < before + 50 * 1024);
 }
 
 #[test]
-fn large_routes_that_a_client_does_not_read_are_made_one_at_a_time() {
+fn unread_large_routes_are_built_one_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with(dir.path(), "writeStallMillis=600000\n");
     let mut other = client_with_a_route(&node);
@@ -77,24 +79,26 @@ fn large_routes_that_a_client_does_not_read_are_made_one_at_a_time() {
         let mut body: serde_json::Value = serde_json::from_slice(&plain.body).unwrap();
         body["filterServerList"] = serde_json::from_str(&servers).unwrap();
         let large = plain.with("bodyCrc32", "0").with_body(body.to_string().into_bytes());
-        until("it is registered", || other.ask(&large).unwrap().code == 0);
+        until("the broker is registered", || other.call(&large).unwrap().code == 0);
     }
     let wide = request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "wide")]);
-    let size = other.done(&wide).body.len();
+    let size = other.call_ok(&wide).body.len();
     assert!(size > 8_000_000, "{size}");
 
     let mut client = Client::connect(node.address).unwrap();
-    (0..5).for_each(|_| client.send(&wide).unwrap());
-    // They wait beside the connection's thread, which answers other clients meanwhile.
-    until("the others wait for the first", || {
-        look_up(&mut other);
+    for _ in 0..5 {
+        client.send(&wide).unwrap();
+    }
+    // The requests wait off the connection's thread, which keeps serving other clients.
+    until("the other requests queue behind the first", || {
+        lookup(&mut other);
         metric::<usize>(&node, "rocketmq_namesrv_requests_in_flight") >= 3
     });
     assert!((0..5).any(|_| client.next().unwrap().body.len() == size));
 }
 
 #[test]
-fn a_burst_of_http_requests_is_answered_in_full() {
+fn burst_of_http_requests_is_fully_served() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with(dir.path(), "");
     // All requests are complete and waiting before the node accepts the first connection.
@@ -112,16 +116,17 @@ fn a_burst_of_http_requests_is_answered_in_full() {
     assert_eq!(streams.iter().filter(is_answered).count(), 100);
 }
 
-/// Reads that may have to wait are carried out beside the connection's task, which must not take what its peer does not read.
+/// Reads that may block run outside the connection's task, which must not buffer responses that its peer does
+/// not read.
 #[test]
-fn small_replies_that_clients_do_not_read_have_one_budget() {
+fn unread_small_replies_share_one_budget() {
     const CLIENTS: usize = 4;
     let dir = tempfile::tempdir().unwrap();
     let node = node_with(dir.path(), "unsentRepliesBytesMax=8388608\n");
     let mut other = client_with_a_route(&node);
     let value = "v".repeat(60_000);
     let key = [("namespace", "n"), ("key", "k")];
-    other.done(&request(code::PUT_KV_CONFIG, &[key[0], key[1], ("value", &value)]));
+    other.call_ok(&request(code::PUT_KV_CONFIG, &[key[0], key[1], ("value", &value)]));
     let read = [key[0], key[1], ("__MIN_REVISION", "0")];
     let before = node.peak_resident_kib();
     let mut clients: Vec<_> = (0..CLIENTS).map(|_| Client::connect(node.address).unwrap()).collect();
@@ -131,22 +136,22 @@ fn small_replies_that_clients_do_not_read_have_one_budget() {
             client.send(&request(by, &read)).unwrap();
         }
     }
-    until("the budget is full", || {
-        look_up(&mut other);
+    until("the budget is exhausted", || {
+        lookup(&mut other);
         metric::<usize>(&node, "rocketmq_namesrv_budget_refusals_total{kind=\"small_replies\"}") > 0
     });
     let grown = (node.peak_resident_kib() - before) / 1024;
-    assert!(grown < 45, "{grown} MiB for {CLIENTS} clients that read none of 18 MB each");
+    assert!(grown < 45, "{grown} MiB for {CLIENTS} clients with 18 MB unread each");
     // These reads run concurrently, so replies and refusals come in any order.
     let gets_the_value =
         |client: &mut Client| (0..300).any(|_| client.next().unwrap().field("value") == Some(value.as_str()));
-    assert!(clients.iter_mut().any(gets_the_value), "a read within the budget is answered");
+    assert!(clients.iter_mut().any(gets_the_value), "no read within the budget succeeded");
     drop(clients);
-    until("all is given back", || budget(&node, "small_replies") == 0);
+    until("the budget is released", || budget(&node, "small_replies") == 0);
 }
 
 #[test]
-fn registrations_that_inflate_wait_for_each_other() {
+fn compression_bombs_are_inflated_one_at_a_time() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with(dir.path(), "parsedRegistrationsBytesMax=33554432\n");
     let mut other = client_with_a_route(&node);
@@ -157,54 +162,54 @@ fn registrations_that_inflate_wait_for_each_other() {
     for client in &mut clients {
         client.send(&bomb).unwrap();
     }
-    until("they were refused", || {
-        look_up(&mut other);
+    until("all registrations are rejected", || {
+        lookup(&mut other);
         metric::<usize>(&node, "rocketmq_namesrv_requests_in_flight") == 0
     });
     for client in &mut clients {
-        let answer = client.next().unwrap();
-        assert!(answer.code == 1 || answer.code == 2, "{:?}", answer.remark);
+        let response = client.next().unwrap();
+        assert!(response.code == 1 || response.code == 2, "{:?}", response.remark);
     }
     let grown = (node.peak_resident_kib() - before) / 1024;
     assert!(grown < 350, "{grown} MiB for twelve bodies of 60 MB");
     assert_eq!(budget(&node, "registrations"), 0);
-    other.done(&registration("small", "0", "10.0.0.1:10911", &["t0", "t1", "t2"]));
+    other.call_ok(&registration("small", "0", "10.0.0.1:10911", &["t0", "t1", "t2"]));
 }
 
 #[test]
-fn frames_that_are_not_finished_take_their_budget_and_are_closed() {
+fn incomplete_frames_stay_within_budget_and_time_out() {
     let dir = tempfile::tempdir().unwrap();
     let node = node_with(dir.path(), "incompleteFramesBytesMax=67108864\nframeTimeoutSeconds=3\n");
     let mut other = client_with_a_route(&node);
     let before = node.peak_resident_kib();
-    let senders: Vec<_> = (0..30).map(|_| Unfinished::connect(&node)).collect();
+    let senders: Vec<_> = (0..30).map(|_| IncompleteFrame::connect(&node)).collect();
     let sending: Vec<_> = senders.into_iter().map(|sender| std::thread::spawn(|| sender.send())).collect();
     let topics: Vec<String> = names(300, 20).collect();
     let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
-    // A larger frame than the first read of a connection takes.
+    // This frame is larger than a connection's first read.
     for round in 0..20 {
-        look_up(&mut other);
-        other.done(&registration("middle", "0", &format!("10.0.1.{round}:10911"), &topics));
+        lookup(&mut other);
+        other.call_ok(&registration("middle", "0", &format!("10.0.1.{round}:10911"), &topics));
     }
     let closed = "rocketmq_namesrv_connections_closed_total{reason=\"slow_frame\"}";
-    until("they are closed", || {
-        look_up(&mut other);
+    until("the slow connections are closed", || {
+        lookup(&mut other);
         metric::<usize>(&node, closed) == sending.len()
     });
     let grown = (node.peak_resident_kib() - before) / 1024;
-    assert!(grown < 64 + 16 + 70, "{grown} MiB for a budget of 64 MiB, and one frame");
-    until("the budgets are empty", || (budget(&node, "frames"), budget(&node, "small_frames")) == (0, 0));
-    until("the memory is given back", || node.resident_kib() < before + 50 * 1024);
+    assert!(grown < 64 + 16 + 70, "{grown} MiB for a budget of 64 MiB plus one frame");
+    until("the budgets are released", || (budget(&node, "frames"), budget(&node, "small_frames")) == (0, 0));
+    until("the memory is released", || node.resident_kib() < before + 50 * 1024);
     for sender in sending {
         sender.join().unwrap();
     }
     until("one connection is left", || metric::<usize>(&node, "rocketmq_namesrv_connections_open") == 1);
 }
 
-/// A connection that sends a frame of 12 MiB but for its end.
-struct Unfinished(TcpStream);
+/// A connection that sends all but the end of a 12 MiB frame.
+struct IncompleteFrame(TcpStream);
 
-impl Unfinished {
+impl IncompleteFrame {
     const FRAME_BYTES: usize = 12 * MIB;
 
     fn connect(node: &Node) -> Self {
@@ -213,7 +218,7 @@ impl Unfinished {
         Self(stream)
     }
 
-    /// Sends until it is closed.
+    /// Sends the partial frame and waits for the node to close the connection.
     fn send(mut self) {
         let mut head = u32::try_from(Self::FRAME_BYTES - 4).unwrap().to_be_bytes().to_vec();
         head.extend([0, 0, 0, 100]);

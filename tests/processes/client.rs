@@ -1,4 +1,4 @@
-//! A client, or a broker, as it is on the wire: one connection to one node.
+//! A minimal wire-level client or broker, with one connection to one node.
 
 use crate::process::PATIENCE;
 use bytes::BytesMut;
@@ -13,18 +13,18 @@ use std::sync::atomic::{AtomicI32, Ordering};
 
 static OPAQUE: AtomicI32 = AtomicI32::new(1);
 
-/// A request with a number of its own.
+/// Builds a request with a unique `opaque`.
 pub(crate) fn request(code: i32, fields: &[(&str, &str)]) -> RemotingCommand {
     let command = RemotingCommand::request(code, OPAQUE.fetch_add(1, Ordering::Relaxed));
     fields.iter().fold(command, |command, (key, value)| command.with(key, value))
 }
 
-/// REGISTER_BROKER of a broker in cluster `C` with these topics.
+/// Builds a REGISTER_BROKER request for a broker in cluster `C`.
 pub(crate) fn registration(name: &str, id: &str, address: &str, topics: &[&str]) -> RemotingCommand {
     registration_in("C", name, id, address, topics)
 }
 
-/// The same in another cluster.
+/// Like [`registration`], for any cluster.
 pub(crate) fn registration_in(
     cluster: &str,
     name: &str,
@@ -53,7 +53,7 @@ pub(crate) fn registration_in(
     request(code::REGISTER_BROKER, &fields).with_body(body.to_string().into_bytes())
 }
 
-/// REGISTER_BROKER of a master with these topics, in a compressed body.
+/// Builds a REGISTER_BROKER request for a master, with a compressed body.
 pub(crate) fn compressed_registration(
     name: &str,
     topics: impl ExactSizeIterator<Item = String>,
@@ -85,7 +85,6 @@ pub(crate) fn compressed_registration(
     request(code::REGISTER_BROKER, &fields).with_body(body.finish().unwrap())
 }
 
-/// A connection to a node.
 pub(crate) struct Client {
     stream: TcpStream,
     tls: Option<ClientConnection>,
@@ -101,7 +100,7 @@ impl Client {
         Ok(Self { stream, tls: None, decoder: Decoder::for_client(), received: BytesMut::new() })
     }
 
-    /// Goes on with TLS.
+    /// Switches the connection to TLS.
     pub(crate) fn with_tls(self, config: rustls::ClientConfig) -> Self {
         let connection = ClientConnection::new(config.into(), "127.0.0.1".try_into().unwrap());
         Self { tls: Some(connection.unwrap()), ..self }
@@ -120,11 +119,11 @@ impl Client {
         }
     }
 
-    /// The next answer.
+    /// Reads the next response.
     pub(crate) fn next(&mut self) -> io::Result<RemotingCommand> {
         loop {
-            if let Some(answer) = self.decoder.next(&mut self.received).unwrap() {
-                return Ok(answer);
+            if let Some(response) = self.decoder.next(&mut self.received).unwrap() {
+                return Ok(response);
             }
             let mut buffer = [0; 8192];
             let read = match &mut self.tls {
@@ -138,18 +137,18 @@ impl Client {
         }
     }
 
-    /// Sends a request and takes its answer.
-    pub(crate) fn ask(&mut self, command: &RemotingCommand) -> io::Result<RemotingCommand> {
+    /// Sends a request and reads its response.
+    pub(crate) fn call(&mut self, command: &RemotingCommand) -> io::Result<RemotingCommand> {
         self.send(command)?;
-        let answer = self.next()?;
-        assert_eq!(answer.opaque, command.opaque, "an answer to another request");
-        Ok(answer)
+        let response = self.next()?;
+        assert_eq!(response.opaque, command.opaque, "response to a different request");
+        Ok(response)
     }
 
-    /// As `ask`, and the answer must be a success.
-    pub(crate) fn done(&mut self, command: &RemotingCommand) -> RemotingCommand {
-        let answer = self.ask(command).unwrap();
-        assert_eq!((answer.code, answer.remark.as_deref()), (0, None), "code {}", command.code);
-        answer
+    /// Like [`Self::call`], but asserts success.
+    pub(crate) fn call_ok(&mut self, command: &RemotingCommand) -> RemotingCommand {
+        let response = self.call(command).unwrap();
+        assert_eq!((response.code, response.remark.as_deref()), (0, None), "code {}", command.code);
+        response
     }
 }

@@ -1,7 +1,7 @@
-//! The RocketMQ port of a node that cannot serve: closed, so that clients go on to the next node.
+//! A node that cannot serve closes its RocketMQ port, so that clients fail over to the next node.
 
 use crate::client::{Client, registration, request};
-use crate::leases::{TIMEOUT, assert_live_broker_stayed, live_broker_at_all, outlast};
+use crate::leases::{TIMEOUT, assert_live_broker_stayed, live_broker_on_all_nodes, outlast};
 use crate::partitions::{behind_proxies, partition};
 use crate::process::{Node, all_ready, failure_of, free_address, get, leader, status, stdout_of, until};
 use raft_namesrv::wire::codes::request as code;
@@ -13,14 +13,15 @@ fn refuses(at: SocketAddr) -> bool {
     TcpStream::connect(at).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
-/// As Java's client does: it takes the first node that accepts a connection, and stays with it.
+/// Connects to the first node that accepts, as the Java client does.
 fn connect_to_first(nodes: [SocketAddr; 2]) -> Client {
     nodes.into_iter().find_map(|at| Client::connect(at).ok()).expect("no node accepts a connection")
 }
 
-/// A node whose cluster never bootstraps: the other member does not run.
-fn unborn(dir: &Path, listen: &str) -> Node {
-    let (peers, other) = (free_address(), free_address());
+/// Starts a node whose cluster never bootstraps, because the other member is not running.
+fn unbootstrapped(dir: &Path, listen: &str) -> Node {
+    let peers = free_address();
+    let other = free_address();
     let members = format!("1={peers},2={other}");
     let flags = ["--node-id", "1", "--members", &members, "--listen", listen, "--peer-listen", &peers];
     let http = ["--http-listen", "127.0.0.1:0"];
@@ -28,31 +29,31 @@ fn unborn(dir: &Path, listen: &str) -> Node {
 }
 
 #[test]
-fn a_node_that_waits_for_its_cluster_refuses_clients_and_they_go_on_to_the_next() {
+fn clients_fail_over_from_a_node_that_has_not_bootstrapped() {
     let dir = tempfile::tempdir().unwrap();
-    let (unborn, ready) =
-        (unborn(&dir.path().join("1"), "127.0.0.1:0"), Node::start(&dir.path().join("2"), &[]));
+    let unbootstrapped = unbootstrapped(&dir.path().join("1"), "127.0.0.1:0");
+    let ready = Node::start(&dir.path().join("2"), &[]);
     let mut broker = Client::connect(ready.address).unwrap();
-    broker.done(&registration("b", "0", "10.0.0.1:10911", &["t0", "t1"]));
-    until("it alerts, after two seconds of waiting", || {
-        assert!(refuses(unborn.address));
-        status(&unborn)["alerts"].to_string().contains("not bootstrapped")
+    broker.call_ok(&registration("b", "0", "10.0.0.1:10911", &["t0", "t1"]));
+    until("the alert is raised, which takes two seconds", || {
+        assert!(refuses(unbootstrapped.address));
+        status(&unbootstrapped)["alerts"].to_string().contains("not bootstrapped")
     });
-    assert!(get(&unborn.http(), "/livez").starts_with("HTTP/1.1 200"));
-    assert!(get(&unborn.http(), "/readyz").starts_with("HTTP/1.1 503"));
-    assert!(!unborn.has_booted());
-    let mut client = connect_to_first([unborn.address, ready.address]);
-    client.done(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t0")]));
-    let (_, text) = failure_of(&["topics", "-n", &unborn.at()]);
+    assert!(get(&unbootstrapped.http(), "/livez").starts_with("HTTP/1.1 200"));
+    assert!(get(&unbootstrapped.http(), "/readyz").starts_with("HTTP/1.1 503"));
+    assert!(!unbootstrapped.has_booted());
+    let mut client = connect_to_first([unbootstrapped.address, ready.address]);
+    client.call_ok(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t0")]));
+    let (_, text) = failure_of(&["topics", "-n", &unbootstrapped.at()]);
     assert!(text.contains("not ready") && text.contains("raft-namesrv probe"), "{text}");
-    assert_eq!(unborn.terminate(), 0);
+    assert_eq!(unbootstrapped.terminate(), 0);
 }
 
-/// The first one listens for nobody, and has the port nevertheless.
+/// The first node is not listening, but still holds its port.
 #[test]
-fn the_port_of_a_node_that_refuses_clients_is_taken() {
+fn node_that_refuses_clients_keeps_its_port_reserved() {
     let dir = tempfile::tempdir().unwrap();
-    let node = unborn(&dir.path().join("1"), &free_address());
+    let node = unbootstrapped(&dir.path().join("1"), &free_address());
     let data = dir.path().join("2");
     let ports = ["--peer-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0"];
     let serve = ["serve", "--data", data.to_str().unwrap(), "--listen", &node.at()];
@@ -60,23 +61,23 @@ fn the_port_of_a_node_that_refuses_clients_is_taken() {
     assert!(code == 3 && text.contains(&node.at()), "{code}: {text}");
 }
 
-/// Beyond `stalenessMaxMillis` its answers would be too old.
+/// After `stalenessMaxMillis`, its responses would be too stale.
 #[test]
-fn a_node_cut_off_from_the_others_sends_its_clients_on_and_takes_no_broker_with_it() {
+fn partitioned_node_drops_its_clients_and_removes_no_broker() {
     let dir = tempfile::tempdir().unwrap();
     let (nodes, proxies) = behind_proxies(dir.path(), &["-DstalenessMaxMillis=2000"]);
-    let _live = live_broker_at_all(&nodes);
-    let leads = leader(&nodes);
-    let at = (leads + 1) % nodes.len();
+    let _live = live_broker_on_all_nodes(&nodes);
+    let leader_index = leader(&nodes);
+    let at = (leader_index + 1) % nodes.len();
     let mut client = Client::connect(nodes[at].address).unwrap();
-    client.done(&request(code::GET_BROKER_CLUSTER_INFO, &[]));
+    client.call_ok(&request(code::GET_BROKER_CLUSTER_INFO, &[]));
     partition(at, true, &nodes, &proxies);
     let closed = client.next().unwrap_err().kind();
     assert!([ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset].contains(&closed), "{closed}");
-    until("it refuses clients", || refuses(nodes[at].address));
+    until("the node refuses connections", || refuses(nodes[at].address));
     assert!(get(&nodes[at].http(), "/readyz").starts_with("HTTP/1.1 503"));
     assert!(get(&nodes[at].http(), "/livez").starts_with("HTTP/1.1 200"));
-    outlast(&nodes[leads], TIMEOUT);
+    outlast(&nodes[leader_index], TIMEOUT);
     assert!(refuses(nodes[at].address));
 
     partition(at, false, &nodes, &proxies);

@@ -1,11 +1,11 @@
-//! `status` and `alerts` from one address, the addresses that members publish, and failures as JSON.
+//! `status` and `alerts` through a single address, published member addresses, and errors as JSON.
 
 use crate::operator::{address_list, alerted, commands_of, healthy, until_exits, until_listed, until_prints};
 use crate::process::{Node, cluster, cluster_with, failure_of, free_address, get, status, until};
 use serde_json::Value;
 
 #[test]
-fn one_address_shows_a_dead_voter_and_its_alert_can_be_acknowledged() {
+fn dead_voter_is_shown_and_its_alert_can_be_acknowledged() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     let [list, ack, unack] = commands_of("alerts.md", &[("a.example:9876", &nodes[0].at())]);
@@ -21,12 +21,15 @@ fn one_address_shows_a_dead_voter_and_its_alert_can_be_acknowledged() {
     until_exits(1, &ack);
     assert_eq!(until_exits(0, &format!("status --hash -n {}", nodes[0].at())).matches(": state ").count(), 3);
 
-    let (all, third) = (address_list(&nodes), nodes[2].at());
+    let all = address_list(&nodes);
+    let third = nodes[2].at();
     nodes.pop();
     let shown = alerted(&nodes[0], &["unreachable-3"]);
     assert!(shown["failureTolerance"] == 0 && shown["nodes"][2]["clientAddress"] == third, "{shown}");
     for path in ["/rocketmq/nsaddr", "/rocketmq/", "/rocketmq/nsaddr-unit?nofix=1"] {
-        until("brokers keep a member that is down", || get(&nodes[0].http(), path).ends_with(&all));
+        until("the address list still includes the dead member", || {
+            get(&nodes[0].http(), path).ends_with(&all)
+        });
     }
     until_prints(5, &list, "unreachable-3: node 3 is unreachable (");
     until_exits(0, &ack);
@@ -43,10 +46,10 @@ fn one_address_shows_a_dead_voter_and_its_alert_can_be_acknowledged() {
     until_prints(1, &ack.replace("unreachable-3", "no-quorum --json"), "cannot be acknowledged");
 }
 
-/// As with `--http-listen 127.0.0.1:10076` on three hosts: at one of them, the HTTP address of each member leads to one
-/// node. Here that is even node 1 of another cluster.
+/// With `--http-listen 127.0.0.1:10076` on three hosts, every member's HTTP address leads to the local node.
+/// Here they all lead to node 1 of a different cluster.
 #[test]
-fn no_answer_of_another_node_is_taken_for_that_of_a_member() {
+fn foreign_node_is_not_mistaken_for_a_member() {
     let dir = tempfile::tempdir().unwrap();
     let other = Node::start(&dir.path().join("other"), &[]);
     let mut nodes = cluster_with(dir.path(), &["--advertise-http-address", &other.http()]);
@@ -68,11 +71,13 @@ fn no_answer_of_another_node_is_taken_for_that_of_a_member() {
 fn clients_get_the_advertised_address_and_never_a_wildcard() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &["--listen", "0.0.0.0:0", "--http-listen", "0.0.0.0:0"]);
-    until("it has published", || status(&node)["revision"].as_u64() >= Some(4));
+    until("the node has published its addresses", || status(&node)["revision"].as_u64() >= Some(4));
     assert!(get(&node.http(), "/rocketmq/nsaddr").starts_with("HTTP/1.1 503"));
     node.kill();
     let node = Node::start(dir.path(), &["--advertise-address", "ns.example:1"]);
-    until("it is listed", || get(&node.http(), "/rocketmq/nsaddr").ends_with("\r\nns.example:1"));
+    until("the advertised address is listed", || {
+        get(&node.http(), "/rocketmq/nsaddr").ends_with("\r\nns.example:1")
+    });
     for wrong in ["0.0.0.0:1", "a:0", "a", "a;b:1"] {
         assert_eq!(failure_of(&["serve", "-p", "--advertise-address", wrong]).0, 2, "{wrong}");
     }
@@ -107,13 +112,17 @@ fn each_failure_is_one_json_document() {
 }
 
 #[test]
-fn full_tables_and_a_shared_address_are_one_alert_each() {
+fn full_tables_and_a_shared_address_raise_one_alert_each() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = cluster_with(dir.path(), &["-DstateBytesMax=1048576", "--advertise-address", "ns.example:1"]);
     alerted(&nodes[0], &["same-address"]);
     let kv = |command: String| until_exits(0, &format!("kv {command} -n {}", nodes[0].at()));
-    (0..15).for_each(|key| drop(kv(format!("put n {key} {}", "v".repeat(60_000)))));
+    for key in 0..15 {
+        kv(format!("put n {key} {}", "v".repeat(60_000)));
+    }
     alerted(&nodes[1], &["state-limit", "same-address"]);
-    (0..5).for_each(|key| drop(kv(format!("delete n {key}"))));
+    for key in 0..5 {
+        kv(format!("delete n {key}"));
+    }
     alerted(&nodes[2], &["same-address"]);
 }

@@ -1,4 +1,4 @@
-//! The commands that show and change things, against one node.
+//! Query and admin commands against a single node.
 
 use crate::client::{Client, registration, request};
 use crate::process::{
@@ -12,7 +12,7 @@ fn brokers_topics_and_routes_are_shown() {
     let node = Node::start(dir.path(), &[]);
     let at = node.at();
     let _play = Play::start(&at, &["--brokers", "2", "--topics", "3"]);
-    until("the brokers are there", || crate::process::brokers(&at).len() == 2);
+    until("the brokers are registered", || crate::process::brokers(&at).len() == 2);
 
     let brokers = stdout_of(&["brokers", "-n", &at]);
     assert!(brokers.contains("play-broker-0") && brokers.contains("127.0.0.1:30001"), "{brokers}");
@@ -32,7 +32,7 @@ fn brokers_topics_and_routes_are_shown() {
     assert!(route[0]["revision"].as_str().unwrap().parse::<u64>().unwrap() > 0);
 }
 
-/// Tenths of a second in the column of a table's only row.
+/// Parses a column of a single-row table as tenths of a second.
 fn tenths_in(table: &str, column: &str) -> u64 {
     let (header, row) = table.trim_end().split_once('\n').unwrap();
     let (seconds, _) = row[header.find(column).unwrap()..].split_once(" s").unwrap();
@@ -40,14 +40,14 @@ fn tenths_in(table: &str, column: &str) -> u64 {
 }
 
 #[test]
-fn the_idle_time_of_a_broker_grows_until_its_next_heartbeat() {
+fn broker_idle_time_grows_until_the_next_heartbeat() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let at = node.at();
     let mut broker = Client::connect(node.address).unwrap();
-    broker.done(&registration("g", "0", "10.0.0.1:10911", &["t0", "t1"]));
+    broker.call_ok(&registration("g", "0", "10.0.0.1:10911", &["t0", "t1"]));
     let idle_ms = || json_of(&["brokers", "--json", "-n", &at])[0]["idleMs"].as_u64().unwrap();
-    until("it was idle for a second", || idle_ms() >= 1_000);
+    until("the broker has been idle for a second", || idle_ms() >= 1_000);
     let before = idle_ms();
     let table = stdout_of(&["brokers", "-n", &at]);
     let after = idle_ms();
@@ -55,19 +55,19 @@ fn the_idle_time_of_a_broker_grows_until_its_next_heartbeat() {
 
     let identity =
         [("brokerName", "g"), ("brokerId", "0"), ("brokerAddr", "10.0.0.1:10911"), ("clusterName", "C")];
-    until("its heartbeat has arrived", || {
+    until("the heartbeat resets the idle time", || {
         broker.send(&request(code::BROKER_HEARTBEAT, &identity).oneway()).unwrap();
         idle_ms() < 1_000 && tenths_in(&stdout_of(&["brokers", "-n", &at]), "IDLE") < 10
     });
 }
 
 #[test]
-fn why_shows_when_a_topic_came_and_that_its_broker_left() {
+fn why_shows_topic_creation_and_broker_removal() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let at = node.at();
     let play = Play::start(&at, &["--brokers", "1", "--topics", "2"]);
-    until("the broker is there", || crate::process::brokers(&at).len() == 1);
+    until("the broker is registered", || crate::process::brokers(&at).len() == 1);
     let text = stdout_of(&["why", "play-topic-0", "-n", &at]);
     assert!(text.starts_with("topic play-topic-0 is on play-broker-0 ("), "{text}");
 
@@ -88,7 +88,7 @@ fn why_shows_when_a_topic_came_and_that_its_broker_left() {
 }
 
 #[test]
-fn an_unknown_topic_and_a_closed_address_are_failures_that_name_them() {
+fn errors_name_the_unknown_topic_or_unreachable_address() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let (code, text) = failure_of(&["route", "no-such-topic", "-n", &node.at()]);
@@ -105,7 +105,7 @@ fn an_unknown_topic_and_a_closed_address_are_failures_that_name_them() {
 }
 
 #[test]
-fn kv_entries_come_and_go_and_move_as_javas_file() {
+fn kv_entries_are_edited_and_round_trip_through_javas_file() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let at = node.at();
@@ -137,7 +137,7 @@ fn kv_entries_come_and_go_and_move_as_javas_file() {
 }
 
 #[test]
-fn replicated_settings_change_and_others_say_that_they_do_not() {
+fn only_replicated_settings_can_be_set() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let at = node.at();
@@ -159,7 +159,7 @@ fn replicated_settings_change_and_others_say_that_they_do_not() {
 }
 
 #[test]
-fn probes_and_metrics_answer_on_the_http_port() {
+fn http_port_serves_probes_and_metrics() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &["--http-listen", &free_address()]);
     let http = node.http();
@@ -196,7 +196,7 @@ fn probes_and_metrics_answer_on_the_http_port() {
 }
 
 #[test]
-fn a_node_joins_is_promoted_and_the_first_one_is_removed() {
+fn second_node_joins_is_promoted_and_replaces_the_first() {
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
     let first = Node::start(dirs[0].path(), STABLE);
     stdout_of(&["kv", "put", "-n", &first.at(), "NS", "key", "value"]);
@@ -209,14 +209,14 @@ fn a_node_joins_is_promoted_and_the_first_one_is_removed() {
     let new = format!("2={}", second.peers());
     let added = json_of(&["members", "add", &new, "--json", "-n", &first.at()]);
     assert_eq!((added[1]["id"].as_u64(), added[1]["voter"].as_bool()), (Some(2), Some(false)), "{added}");
-    // Both at the same node here: the request with its peer, and the change.
+    // Here one node logs both the request, with its peer address, and the resulting change.
     let log = first.logged_until("members changed");
     let request = log.iter().find(|line| line.contains("asked to change the members")).unwrap();
     assert!(request.contains("peer=127.0.0.1:") && request.contains(&second.peers()), "{request}");
     let changed = log.last().unwrap();
     let what = format!("asked at node 1: node 2 at {} joins as a learner", second.peers());
     assert!(changed.contains("INFO") && changed.contains(&what), "{changed}");
-    until("the learner serves what was there before it", || {
+    until("the learner serves data written before it joined", || {
         program_succeeds(&["kv", "get", "-n", &second.at(), "NS", "key"])
             && program_succeeds(&["members", "promote", "2", "-n", &first.at()])
     });
@@ -225,10 +225,10 @@ fn a_node_joins_is_promoted_and_the_first_one_is_removed() {
 
     let (code, text) = failure_of(&["members", "remove", "1", "-n", &first.at()]);
     assert_eq!(code, 1);
-    assert!(text.contains("transfer"), "a leader is not removed, and what to do is said: {text}");
+    assert!(text.contains("transfer"), "removing the leader must suggest a transfer: {text}");
     assert_eq!(stdout_of(&["transfer", "--to", "2", "-n", &first.at()]), "node 2 leads\n");
-    // The connection over which it forwards this stays open beyond its removal.
-    until("it forwards a write", || {
+    // The forwarding connection stays open after the node is removed.
+    until("the old leader forwards a write", || {
         program_succeeds(&["kv", "put", "-n", &first.at(), "NS", "other", "value"])
     });
     stdout_of(&["members", "remove", "1", "-n", &second.at()]);
@@ -236,38 +236,38 @@ fn a_node_joins_is_promoted_and_the_first_one_is_removed() {
     assert_eq!(stdout_of(&["kv", "get", "-n", &second.at(), "NS", "key"]), "value\n");
 }
 
-/// An operator asks because something is wrong: the node that hangs must not hold the answer up.
+/// Operators run these commands when something is wrong, so a hung node must not delay the result.
 #[test]
-fn members_are_shown_within_one_deadline_though_a_node_hangs() {
-    /// A command that waited for it would fail the test as hanging.
-    const AN_HOUR_MS: &str = "3600000";
+fn hung_node_does_not_delay_member_commands() {
+    /// A command that waited this long would fail the test as hung.
+    const ONE_HOUR_MS: &str = "3600000";
     let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let [hangs, answers] = dirs.each_ref().map(|dir| Node::start(dir.path(), &[]));
-    hangs.pause(true);
-    let both = format!("{},{}", hangs.at(), answers.at());
-    let listed = stdout_of(&["members", "list", "-n", &both, "--timeout-ms", AN_HOUR_MS]);
-    assert!(listed.contains(&answers.peers()), "{listed}");
+    let [hung, responsive] = dirs.each_ref().map(|dir| Node::start(dir.path(), &[]));
+    hung.pause(true);
+    let both = format!("{},{}", hung.at(), responsive.at());
+    let listed = stdout_of(&["members", "list", "-n", &both, "--timeout-ms", ONE_HOUR_MS]);
+    assert!(listed.contains(&responsive.peers()), "{listed}");
     for action in [&["list"][..], &["remove", "2"], &["add", "2=127.0.0.1:1"]] {
         let (code, text) =
-            failure_of(&[&["members"], action, &["-n", &hangs.at(), "--timeout-ms", "100"]].concat());
+            failure_of(&[&["members"], action, &["-n", &hung.at(), "--timeout-ms", "100"]].concat());
         assert!(code == 1 && text.contains("no answer in 100 ms"), "{action:?}: {code}: {text}");
     }
-    // A change goes to the node that answers.
-    let (_, text) = failure_of(&["members", "remove", "7", "-n", &both, "--timeout-ms", AN_HOUR_MS]);
-    assert!(text.contains(&answers.http()) && text.contains('7'), "{text}");
+    // A change goes to the node that responds.
+    let (_, text) = failure_of(&["members", "remove", "7", "-n", &both, "--timeout-ms", ONE_HOUR_MS]);
+    assert!(text.contains(&responsive.http()) && text.contains('7'), "{text}");
 }
 
-/// Java takes both without a word, and so does a node; but here an operator can see them.
+/// Like Java, a node accepts both without an error, but it makes them visible to the operator.
 #[test]
-fn addresses_that_no_client_reaches_and_heartbeats_of_unknown_brokers_are_counted() {
+fn implausible_addresses_and_unknown_heartbeats_are_counted() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let mut client = Client::connect(node.address).unwrap();
     let count = |name: &str| metric::<u64>(&node, &format!("rocketmq_namesrv_{name}_total"));
     for _ in 0..3 {
-        client.done(&registration("a", "0", "0.0.0.0:10911", &["t", "u"]));
+        client.call_ok(&registration("a", "0", "0.0.0.0:10911", &["t", "u"]));
     }
-    client.done(&registration("b", "0", "10.0.0.1:10911", &["t", "u"]));
+    client.call_ok(&registration("b", "0", "10.0.0.1:10911", &["t", "u"]));
     assert_eq!(count("registrations_implausible_address"), 3);
     let log = node.logged_until("address=10.0.0.1:10911");
     let warned: Vec<_> = log.iter().filter(|line| line.contains("no client can connect")).collect();
@@ -277,12 +277,13 @@ fn addresses_that_no_client_reaches_and_heartbeats_of_unknown_brokers_are_counte
         let fields = [("brokerName", "b"), ("brokerId", "0"), ("clusterName", "C"), ("brokerAddr", address)];
         request(code::BROKER_HEARTBEAT, &fields).oneway()
     };
-    let (known, unknown) = (heartbeat("10.0.0.1:10911"), heartbeat("10.0.0.2:10911"));
-    // The later ones repeat the bytes of the first.
+    let known = heartbeat("10.0.0.1:10911");
+    let unknown = heartbeat("10.0.0.2:10911");
+    // Repeated heartbeats are byte-identical to the first.
     for command in [&known, &known, &unknown, &unknown, &unknown] {
         client.send(command).unwrap();
     }
-    client.done(&request(code::GET_BROKER_CLUSTER_INFO, &[]));
+    client.call_ok(&request(code::GET_BROKER_CLUSTER_INFO, &[]));
     assert_eq!(count("heartbeats_unknown"), 3);
 }
 

@@ -1,9 +1,9 @@
 //! `debug bundle`, unpacked by the system's tar.
 
-use crate::process::{STABLE, cluster_with, failure_of, get, program_by, run, stdout_of, until};
+use crate::process::{STABLE, cluster_with, command_for, failure_of, get, run, stdout_of, until};
 
 #[test]
-fn a_bundle_has_all_nodes_that_run_and_no_secret() {
+fn bundle_covers_all_running_nodes_and_contains_no_secret() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
     crate::security::Files(dir.path()).write("secret", "sesame-of-all-peers");
@@ -13,11 +13,14 @@ fn a_bundle_has_all_nodes_that_run_and_no_secret() {
     );
     std::fs::write(path("settings"), settings).unwrap();
     let mut nodes = cluster_with(dir.path(), &[&["-c", &path("settings")], STABLE].concat());
-    let (at, file) = (nodes[0].at(), path("bundle.tar.gz"));
-    until("node 1 leads, and so logs changes", || {
+    let at = nodes[0].at();
+    let file = path("bundle.tar.gz");
+    until("node 1 is the leader, which logs changes", || {
         run(&["transfer", "--to", "1", "-n", &at]).status.success()
     });
-    until("a key is put", || run(&["kv", "put", "N", "key", "sesame-of-kv", "-n", &at]).status.success());
+    until("the write succeeds", || {
+        run(&["kv", "put", "N", "key", "sesame-of-kv", "-n", &at]).status.success()
+    });
     until("node 2 has published its address", || {
         get(&nodes[0].http(), "/api/v1/cluster").contains(&nodes[1].http())
     });
@@ -27,7 +30,7 @@ fn a_bundle_has_all_nodes_that_run_and_no_secret() {
     assert!(printed.contains("node-3") && !printed.contains("node-2"), "{printed}");
     let text = |name: &str| {
         let unpacked =
-            program_by("tar").args(["-xzOf", &file, &format!("raft-namesrv-debug/{name}")]).output();
+            command_for("tar").args(["-xzOf", &file, &format!("raft-namesrv-debug/{name}")]).output();
         String::from_utf8(unpacked.unwrap().stdout).unwrap()
     };
     for (id, node) in (1..).zip(&nodes) {

@@ -1,25 +1,25 @@
-//! `dev`: the one command that the README begins with.
+//! `dev`, the first command in the README.
 
 use crate::chaos::assert_no_violation;
 use crate::process::{
-    PATIENCE, failure_of, follow, program, program_by, run, send_sigterm, stdout_of, until,
+    PATIENCE, command_for, failure_of, follow, program, run, send_sigterm, stdout_of, until,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
-/// A cluster started by `dev`; ended when dropped.
+/// A cluster started by `dev`, stopped on drop.
 struct Dev {
     child: Child,
     port: u16,
     data: PathBuf,
-    /// What it printed, to its last sentence.
+    /// Its startup output.
     printed: Vec<String>,
 }
 
 impl Dev {
-    /// Gives nothing when it could not start, as when one of its ports is taken.
+    /// Returns `None` if `dev` fails to start, for example because a port is in use.
     fn try_start(data: &Path, attempt: u32) -> Option<Self> {
         let port = port(attempt);
         let mut dev = Self { child: spawn(data, port), port, data: data.to_owned(), printed: Vec::new() };
@@ -30,7 +30,7 @@ impl Dev {
         Some(dev)
     }
 
-    /// The rows of its table: node, pid, address, HTTP address.
+    /// The rows of the printed table: node, pid, address, HTTP address.
     fn nodes(&self) -> Vec<[String; 4]> {
         let words = |line: &String| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
         let rows =
@@ -39,7 +39,7 @@ impl Dev {
         rows.collect()
     }
 
-    /// The command that it says to try, by its name.
+    /// Finds a suggested command in the output by its name.
     fn command(&self, name: &str) -> &str {
         let line =
             self.printed.iter().find(|line| line.starts_with("  ") && line.contains(&format!(" {name} ")));
@@ -54,14 +54,14 @@ impl Dev {
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        // Fails when the test has ended it.
+        // The test may already have stopped it.
         if matches!(self.child.try_wait(), Ok(None)) {
             self.terminate();
         }
     }
 }
 
-/// Another one for each attempt; below those of outgoing connections, and above those that other tests take.
+/// Picks a different port for each attempt, above those of other tests and below the ephemeral range.
 fn port(attempt: u32) -> u16 {
     u16::try_from(31_100 + (std::process::id() * 3 + attempt * 307) % 1_400).unwrap()
 }
@@ -72,7 +72,7 @@ fn spawn(data: &Path, port: u16) -> Child {
     command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap()
 }
 
-/// How many processes have this directory, or one in it, among their arguments.
+/// Counts the processes whose command line contains this path.
 pub(crate) fn processes_with(data: &Path) -> usize {
     let data = data.as_os_str().as_bytes();
     let has = |process: std::io::Result<std::fs::DirEntry>| {
@@ -83,7 +83,7 @@ pub(crate) fn processes_with(data: &Path) -> usize {
 }
 
 #[test]
-fn three_nodes_serve_the_printed_commands_work_and_no_process_is_left() {
+fn suggested_commands_work_and_no_process_is_left_behind() {
     let dir = tempfile::tempdir().unwrap();
     let dev = (0..5).find_map(|attempt| Dev::try_start(&dir.path().join(attempt.to_string()), attempt));
     let mut dev = dev.expect("no free ports");
@@ -96,10 +96,10 @@ fn three_nodes_serve_the_printed_commands_work_and_no_process_is_left() {
         assert!(line.contains("serve") && line.contains(address), "{line}");
     }
 
-    // In a shell that has this program nowhere on its path.
-    let shell = |command: &str| program_by("sh").args(["-c", command]).output().unwrap();
+    // The commands must work in a shell whose PATH does not include the program.
+    let shell = |command: &str| command_for("sh").args(["-c", command]).output().unwrap();
     let mut status = None;
-    until("all are ready and led", || {
+    until("all nodes are ready and have a leader", || {
         let output = shell(dev.command("status"));
         let text = String::from_utf8(output.stdout).unwrap();
         let all = output.status.success() && text.matches("  yes").count() == 3;
@@ -109,7 +109,7 @@ fn three_nodes_serve_the_printed_commands_work_and_no_process_is_left() {
     assert!(status.unwrap().contains("leader"));
     let play = shell(&format!("{} --seconds 1", dev.command("play")));
     assert!(play.status.success(), "{play:?}");
-    // Its brokers have left: the command runs, and says that the topic is gone.
+    // The simulated brokers have unregistered, so the command reports that the topic is gone.
     until("no node has the topic", || {
         String::from_utf8(shell(dev.command("route")).stdout).unwrap().matches("code 17").count() == 3
     });
@@ -117,8 +117,8 @@ fn three_nodes_serve_the_printed_commands_work_and_no_process_is_left() {
     let [[_, _, first, _], _, [_, pid, last, _]] = &nodes[..] else { panic!("{nodes:?}") };
     let status = stdout_of(&["status", "--wait", "60s", "-n", first]);
     assert_eq!(status.matches("  yes").count(), 3, "one address shows all members: {status}");
-    until("it is written", || run(&["kv", "put", "NS", "key", "value", "-n", first]).status.success());
-    until("the entry is at another node", || {
+    until("the write succeeds", || run(&["kv", "put", "NS", "key", "value", "-n", first]).status.success());
+    until("another node serves the entry", || {
         let output = program().args(["kv", "get", "NS", "key", "-n", last]).output().unwrap();
         output.stdout == b"value\n"
     });
@@ -126,7 +126,7 @@ fn three_nodes_serve_the_printed_commands_work_and_no_process_is_left() {
     assert_eq!(processes_with(dir.path()), 4);
     let pid = rustix::process::Pid::from_raw(pid.parse().unwrap()).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::KILL).unwrap();
-    until("the killed member is shown as such, and is a failure", || {
+    until("status fails and shows the killed member", || {
         let output = run(&["status", "--json", "-n", first]);
         let status: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
         let ids: Vec<_> = (0..3).map(|at| status["nodes"][at]["id"].as_u64()).collect();
@@ -148,10 +148,10 @@ fn three_nodes_serve_the_printed_commands_work_and_no_process_is_left() {
 }
 
 #[test]
-fn no_process_is_left_when_it_is_ended_while_its_nodes_start() {
+fn sigterm_during_startup_leaves_no_process_behind() {
     let dir = tempfile::tempdir().unwrap();
     let mut child = spawn(dir.path(), port(7));
-    until("a node begins", || dir.path().join("node-1").exists());
+    until("a node is starting", || dir.path().join("node-1").exists());
     send_sigterm(&child);
     let status = child.wait().unwrap();
     assert_eq!(status.code(), Some(0), "{status}");
@@ -159,7 +159,7 @@ fn no_process_is_left_when_it_is_ended_while_its_nodes_start() {
 }
 
 #[test]
-fn a_node_that_does_not_start_is_named_and_the_others_are_ended() {
+fn node_that_fails_to_start_is_named_and_the_others_stop() {
     let dir = tempfile::tempdir().unwrap();
     let free = (9..14).find_map(|attempt| std::net::TcpListener::bind(("127.0.0.1", port(attempt))).ok());
     let held = free.expect("no free port");
@@ -172,7 +172,7 @@ fn a_node_that_does_not_start_is_named_and_the_others_are_ended() {
 }
 
 #[test]
-fn the_restart_command_works_in_any_directory() {
+fn restart_command_works_in_any_directory() {
     let dir = tempfile::tempdir().unwrap();
     let start = |attempt| {
         let mut dev = program();
@@ -189,7 +189,7 @@ fn the_restart_command_works_in_any_directory() {
     let stderr = String::from_utf8(dev.wait_with_output().unwrap().stderr).unwrap();
     assert!(!stderr.contains("open-file limit"), "{stderr}");
     let command = lines.iter().last().unwrap();
-    let shown = program_by("sh").args(["-c", &format!("{command} -p")]).output().unwrap().stdout;
+    let shown = command_for("sh").args(["-c", &format!("{command} -p")]).output().unwrap().stdout;
     let data = dir.path().canonicalize().unwrap().join("my data/node-1");
     assert!(String::from_utf8(shown).unwrap().contains(&format!("dataDirectory={}\n", data.display())));
 }

@@ -1,7 +1,7 @@
-//! Java's launch environment, and what stands around a node: health checks, IPv6 and shared variables.
+//! Drop-in replacement for Java: launch environment, health checks, IPv6 and shared variables.
 
 use crate::client::{Client, request};
-use crate::process::{Node, free_address, program, program_by, stdout_of, until};
+use crate::process::{Node, command_for, free_address, program, stdout_of, until};
 use std::io::{Read, Write};
 use std::net::{Ipv6Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
@@ -12,7 +12,7 @@ fn mqnamesrv(dir: &Path) -> Command {
     if !link.exists() {
         std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_raft-namesrv"), &link).unwrap();
     }
-    let mut command = program_by(link.to_str().unwrap());
+    let mut command = command_for(link.to_str().unwrap());
     command.current_dir(dir).env("HOME", dir);
     command
 }
@@ -26,7 +26,7 @@ fn printed(command: &mut Command) -> (String, String) {
 }
 
 #[test]
-fn the_symlink_serves_with_javas_options() {
+fn mqnamesrv_symlink_accepts_javas_options() {
     let dir = tempfile::tempdir().unwrap();
     let settings = "bindAddress=127.0.0.1\r\nlistenPort=0\r\norderMessageEnable=true\r\n";
     std::fs::write(dir.path().join("namesrv.conf"), settings).unwrap();
@@ -34,13 +34,13 @@ fn the_symlink_serves_with_javas_options() {
     std::fs::write(dir.path().join("namesrv/kvConfig.json"), "{}").unwrap();
     let mut command = mqnamesrv(dir.path());
     command.args(["-n", "127.0.0.1:9876", "-c", "namesrv.conf"]);
-    let node = Node::start_as(command);
+    let node = Node::spawn(command);
     node.boot_line();
     assert_eq!(
         stdout_of(&["settings", "get", "orderMessageEnable", "-n", &node.at()]),
         "orderMessageEnable=true\n"
     );
-    let log = node.begun.concat();
+    let log = node.startup_log.concat();
     assert!(log.contains("-n has no effect") && log.contains("raft-namesrv kv import"), "{log}");
 
     assert!(printed(mqnamesrv(dir.path()).arg("-h")).0.contains("Usage: mqnamesrv [OPTIONS]"));
@@ -50,7 +50,7 @@ fn the_symlink_serves_with_javas_options() {
 }
 
 #[test]
-fn java_options_count_under_the_symlink_and_are_named_otherwise() {
+fn java_opt_applies_under_the_symlink_and_warns_otherwise() {
     let dir = tempfile::tempdir().unwrap();
     let options = [
         ("JAVA_OPT", "-Xmx4g -Duser.timezone=UTC -Dtls.server.mode=disabled -Dtls.server.keyPassword=sesame"),
@@ -73,7 +73,7 @@ fn java_options_count_under_the_symlink_and_are_named_otherwise() {
 }
 
 #[test]
-fn variables_of_client_commands_stop_only_those() {
+fn invalid_client_variables_fail_only_client_commands() {
     for (variable, value) in [
         ("RAFT_NAMESRV_TOKEN_FILE", "/missing"),
         ("RAFT_NAMESRV_ACCESS_KEY", "ops"),
@@ -96,7 +96,7 @@ fn variables_of_client_commands_stop_only_those() {
 }
 
 #[test]
-fn the_wildcard_address_accepts_both_families() {
+fn wildcard_address_accepts_ipv4_and_ipv6() {
     let dir = tempfile::tempdir().unwrap();
     let any = ["--listen", "--peer-listen", "--http-listen"].map(|flag| [flag, "0.0.0.0:0"]).concat();
     let node = Node::start(dir.path(), &[&any[..], &["--peer-secret", "sesame-of-this-year"]].concat());
@@ -104,10 +104,10 @@ fn the_wildcard_address_accepts_both_families() {
         address.strip_prefix("0.0.0.0:").unwrap_or_else(|| panic!("{address}")).parse::<u16>().unwrap()
     });
     let put = request(100, &[("namespace", "n"), ("key", "k"), ("value", "v")]);
-    Client::connect(SocketAddr::from(([127, 0, 0, 1], clients))).unwrap().done(&put);
+    Client::connect(SocketAddr::from(([127, 0, 0, 1], clients))).unwrap().call_ok(&put);
     let history = stdout_of(&["why", "kv", "n", "k", "--http", &format!("127.0.0.1:{http}")]);
     assert!(history.contains(" 127.0.0.1:"), "{history}");
-    // A host without IPv6 has just shown that the node falls back to IPv4.
+    // On a host without IPv6, the checks above have covered the fallback to IPv4.
     if TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok() {
         assert_eq!(stdout_of(&["kv", "get", "n", "k", "-n", &format!("[::1]:{clients}")]), "v\n");
         stdout_of(&["probe", "--http", &format!("[::1]:{http}")]);
@@ -122,9 +122,9 @@ fn options_checks_follow_readiness_and_are_not_audited() {
     let check = |path: &str| {
         let mut stream = TcpStream::connect(node.http()).unwrap();
         write!(stream, "OPTIONS {path} HTTP/1.0\r\n\r\n").unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer.split(' ').nth(1).unwrap().to_owned()
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        response.split(' ').nth(1).unwrap().to_owned()
     };
     let paths = ["/", "/readyz", "/livez"];
     assert_eq!(paths.map(check), ["200"; 3]);
@@ -137,7 +137,8 @@ fn options_checks_follow_readiness_and_are_not_audited() {
 #[test]
 fn probe_finds_the_configured_http_address() {
     let dir = tempfile::tempdir().unwrap();
-    let (http, file) = (free_address(), dir.path().join("namesrv.conf"));
+    let http = free_address();
+    let file = dir.path().join("namesrv.conf");
     let _node = Node::start(&dir.path().join("data"), &["--http-listen", &http]);
     let wildcard = http.replace("127.0.0.1", "0.0.0.0");
     std::fs::write(&file, format!("httpListen={wildcard}\n")).unwrap();

@@ -1,20 +1,22 @@
-//! A node whose file system fills up, as `docs/runbooks/slow-node.md` has it.
+//! A node whose file system fills up, following `docs/runbooks/slow-node.md`.
 
 use crate::operator::{alerted, commands_of, healthy, until_exits, until_prints};
-use crate::process::{Node, metric, program_by, until};
+use crate::process::{Node, command_for, metric, until};
 use std::path::Path;
 use std::process::Command;
 
-/// Runs its arguments with a small file system of their own at `place`.
-fn with_small_disk(place: &Path) -> Command {
-    let mut command = program_by("unshare");
-    command.args(["-rm", "sh", "-c", "mount -t tmpfs -o size=256m disk \"$0\" && exec \"$@\""]).arg(place);
+/// Builds a command that runs its arguments with a small private tmpfs at `mount_point`.
+fn with_small_disk(mount_point: &Path) -> Command {
+    let mut command = command_for("unshare");
+    command
+        .args(["-rm", "sh", "-c", "mount -t tmpfs -o size=256m disk \"$0\" && exec \"$@\""])
+        .arg(mount_point);
     command
 }
 
 #[test]
-#[ignore = "needs the right to mount in a namespace: root, or unprivileged user namespaces"]
-fn a_node_with_a_full_disk_is_shown_with_its_lag_and_comes_back_by_itself() {
+#[ignore = "needs permission to mount in a namespace: root, or unprivileged user namespaces"]
+fn node_with_a_full_disk_shows_its_lag_and_recovers() {
     let [dir, small] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let mounted = with_small_disk(small.path()).arg("true").output().expect("install `unshare`");
     assert!(mounted.status.success(), "cannot mount a tmpfs; run this test as root: {mounted:?}");
@@ -22,14 +24,14 @@ fn a_node_with_a_full_disk_is_shown_with_its_lag_and_comes_back_by_itself() {
     let mut serve = with_small_disk(small.path());
     serve.args([env!("CARGO_BIN_EXE_raft-namesrv"), "serve", "--node-id", "2", "--listen", "127.0.0.1:0"]);
     serve.args(["--members", &format!("1={}", first.peers()), "--data"]).arg(small.path().join("data"));
-    let second = Node::start_as(serve);
+    let second = Node::spawn(serve);
     until_exits(0, &format!("members add 2={} -n {}", second.peers(), first.at()));
     healthy(&first);
     let [check, drain, undo, wait] =
         commands_of("slow-node.md", &[("a.example:9876", &first.at()), ("b.example:10076", &second.http())]);
 
-    let filler = format!("/proc/{}/root{}/filler", second.process(), small.path().display());
-    // Below the limit at which it takes no entries, and above that at which it gives its reserve back.
+    let filler = format!("/proc/{}/root{}/filler", second.pid(), small.path().display());
+    // Leave too little space to accept entries, but enough that the node does not release its reserve.
     let file = std::fs::File::create(&filler).unwrap();
     let space = rustix::fs::fstatvfs(&file).unwrap();
     let bytes = space.f_bavail * space.f_frsize - (12 << 20);
@@ -39,7 +41,7 @@ fn a_node_with_a_full_disk_is_shown_with_its_lag_and_comes_back_by_itself() {
     let table = until_prints(5, &check, "no: takes no entries from the leader\n");
     let lag = table.lines().nth(2).unwrap().split_whitespace().nth(5).unwrap();
     assert!(lag.parse::<u64>().unwrap() > 0, "{table}");
-    until("the leader measures it", || {
+    until("the leader reports the lag", || {
         metric::<u64>(&first, "rocketmq_namesrv_raft_peer_lag_entries{peer=\"2\"}") > 0
     });
 

@@ -1,45 +1,46 @@
-//! A node that gets SIGTERM while brokers and clients are busy with it.
+//! SIGTERM to a node under load from brokers and clients.
 
 use crate::client::{Client, registration, request};
-use crate::process::{Node, Play, leader, stable_cluster, status, until, until_there_are};
+use crate::process::{Node, Play, leader, stable_cluster, status, until, until_broker_count};
 use raft_namesrv::wire::RemotingCommand;
 use raft_namesrv::wire::codes::request as code;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Between two rounds of requests of a client.
+/// Delay between a client's rounds of requests.
 const PAUSE: Duration = Duration::from_millis(2);
-/// Topic by which old brokers look for the members of their group.
+/// The topic that old brokers look up to find the members of their group.
 const MEMBERS: &str = "rmq_sys_SYNC_BROKER_MEMBER_g";
 const ADDRESS: &str = "10.0.0.1:10911";
-/// Writes that are under way when the stop begins: one after the other, and there are two seconds for them.
+/// Writes in flight when the shutdown begins. They run sequentially and must finish within two seconds.
 const WRITES: usize = 4;
 
-/// Look-ups by which a broker finds its own group.
-fn group_look_ups() -> [RemotingCommand; 2] {
+/// The lookups that a broker uses to find its own group.
+fn group_lookups() -> [RemotingCommand; 2] {
     [
         request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", MEMBERS)]),
         request(code::GET_BROKER_MEMBER_GROUP, &[("clusterName", "C"), ("brokerName", "g")]),
     ]
 }
 
-/// Whether the group was shown. An empty one would make its broker believe that it is alone.
-fn shows_group(answer: &RemotingCommand) -> bool {
-    if answer.code == 1 {
+/// Returns whether the lookup succeeded. Panics on an empty group, which would make the broker believe that
+/// it is alone.
+fn shows_group(response: &RemotingCommand) -> bool {
+    if response.code == 1 {
         return false;
     }
-    let body = String::from_utf8_lossy(&answer.body);
-    assert!(answer.code == 0 && body.contains(ADDRESS), "code {}: {body}", answer.code);
+    let body = String::from_utf8_lossy(&response.body);
+    assert!(response.code == 0 && body.contains(ADDRESS), "code {}: {body}", response.code);
     true
 }
 
-/// Looks the group up until the node is gone.
+/// Looks up the group until the node closes the connection.
 fn look_up_until_closed(mut client: Client) {
     loop {
-        for ask in group_look_ups() {
-            match client.ask(&ask) {
-                Ok(answer) => drop(shows_group(&answer)),
+        for ask in group_lookups() {
+            match client.call(&ask) {
+                Ok(response) => drop(shows_group(&response)),
                 Err(_) => return,
             }
         }
@@ -47,15 +48,15 @@ fn look_up_until_closed(mut client: Client) {
     }
 }
 
-/// At a node that stays each look-up is answered, and writes are again and again.
-fn go_on_until(ended: &AtomicBool, at: SocketAddr, key: &str) {
+/// Checks that a surviving node serves every lookup, until it accepts a write after `stopped` is set.
+fn use_survivor_until(stopped: &AtomicBool, at: SocketAddr, key: &str) {
     let mut client = Client::connect(at).unwrap();
     until("a write succeeds after the node has exited", || {
-        let has_ended = ended.load(Ordering::Acquire);
-        for ask in group_look_ups() {
-            assert!(shows_group(&client.ask(&ask).unwrap()), "not ready at {at}");
+        let has_stopped = stopped.load(Ordering::Acquire);
+        for ask in group_lookups() {
+            assert!(shows_group(&client.call(&ask).unwrap()), "not ready at {at}");
         }
-        client.ask(&put(key, "v")).unwrap().code == 0 && has_ended
+        client.call(&put(key, "v")).unwrap().code == 0 && has_stopped
     });
 }
 
@@ -64,67 +65,69 @@ fn put(key: &str, value: &str) -> RemotingCommand {
 }
 
 #[test]
-fn a_leader_that_stops_under_load_answers_what_it_has_and_the_others_go_on() {
+fn stopping_leader_finishes_in_flight_requests_under_load() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = stable_cluster(dir.path());
     let addresses: Vec<_> = nodes.iter().map(|node| node.at()).collect();
     let flags = ["--brokers", "5", "--topics", "50", "--period", "1", "--change-every-ms", "50"];
     let _play = Play::start(&addresses.join(","), &flags);
-    let stops = nodes.remove(leader(&nodes));
-    let mut of_broker = Client::connect(nodes[0].address).unwrap();
-    of_broker.done(&registration("g", "0", ADDRESS, &[MEMBERS, "t"]));
-    until_there_are(nodes.iter().chain([&stops]), 6);
+    let stopping = nodes.remove(leader(&nodes));
+    let mut broker = Client::connect(nodes[0].address).unwrap();
+    broker.call_ok(&registration("g", "0", ADDRESS, &[MEMBERS, "t"]));
+    until_broker_count(nodes.iter().chain([&stopping]), 6);
 
-    let (ended, at) = (AtomicBool::new(false), stops.address);
-    let (mut writer, mut asker) = (Client::connect(at).unwrap(), Client::connect(at).unwrap());
+    let stopped = AtomicBool::new(false);
+    let at = stopping.address;
+    let mut writer = Client::connect(at).unwrap();
+    let mut reader = Client::connect(at).unwrap();
     let writes: Vec<_> = (0..WRITES).map(|n| put(&format!("w{n}"), "v")).collect();
-    assert!(shows_group(&asker.ask(&group_look_ups()[0]).unwrap()));
+    assert!(shows_group(&reader.call(&group_lookups()[0]).unwrap()));
     std::thread::scope(|scope| {
-        scope.spawn(|| look_up_until_closed(asker));
+        scope.spawn(|| look_up_until_closed(reader));
         for (at, key) in nodes.iter().map(|node| node.address).zip(["a", "b"]) {
-            let ended = &ended;
-            scope.spawn(move || go_on_until(ended, at, key));
+            let stopped = &stopped;
+            scope.spawn(move || use_survivor_until(stopped, at, key));
         }
         for write in &writes {
             writer.send(write).unwrap();
         }
-        let exit_code = stops.terminate();
-        ended.store(true, Ordering::Release);
+        let exit_code = stopping.terminate();
+        stopped.store(true, Ordering::Release);
         assert_eq!(exit_code, 0);
     });
 
-    let answers: Vec<_> = std::iter::from_fn(|| writer.next().ok()).collect();
-    assert_eq!(answers.len(), WRITES, "each that was under way is answered");
-    // What was acknowledged stays.
+    let responses: Vec<_> = std::iter::from_fn(|| writer.next().ok()).collect();
+    assert_eq!(responses.len(), WRITES, "an in-flight write got no response");
+    // Acknowledged writes survive.
     let done = |write: &&RemotingCommand| {
-        answers.iter().any(|answer| answer.opaque == write.opaque && answer.code == 0)
+        responses.iter().any(|response| response.opaque == write.opaque && response.code == 0)
     };
     for write in writes.iter().filter(done) {
         let fields = ["namespace", "key"].map(|field| (field, write.field(field).unwrap()));
         let ask = request(code::GET_KV_CONFIG, &fields);
         for node in &nodes {
             let mut client = Client::connect(node.address).unwrap();
-            until("an acknowledged write is there", || client.ask(&ask).unwrap().code == 0);
+            until("the acknowledged write is readable", || client.call(&ask).unwrap().code == 0);
         }
     }
 }
 
-/// No client waits for an election, which takes longer here than a node takes to stop.
+/// Clients must not wait for an election, which here takes longer than a shutdown.
 #[test]
-fn a_leader_that_stops_transfers_the_leadership_before_it_closes_connections() {
+fn stopping_leader_transfers_before_closing_connections() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = stable_cluster(dir.path());
-    let stops = nodes.remove(leader(&nodes));
-    let mut client = Client::connect(stops.address).unwrap();
-    client.done(&request(code::GET_BROKER_CLUSTER_INFO, &[]));
+    let stopping = nodes.remove(leader(&nodes));
+    let mut client = Client::connect(stopping.address).unwrap();
+    client.call_ok(&request(code::GET_BROKER_CLUSTER_INFO, &[]));
     let term = |node: &Node| status(node)["term"].as_u64().unwrap();
-    let before = term(&stops);
-    stops.send_sigterm();
+    let before = term(&stopping);
+    stopping.send_sigterm();
     assert!(client.next().is_err(), "the node closes the connection");
-    assert!(nodes.iter().any(|node| term(node) > before), "it closed the connection first");
-    let (exit_code, log) = stops.ended();
+    assert!(nodes.iter().any(|node| term(node) > before), "the connection closed before the transfer");
+    let (exit_code, log) = stopping.wait_for_exit();
     assert_eq!(exit_code, 0, "{log:#?}");
     for node in &nodes {
-        Client::connect(node.address).unwrap().done(&put("key", "v"));
+        Client::connect(node.address).unwrap().call_ok(&put("key", "v"));
     }
 }

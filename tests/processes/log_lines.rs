@@ -8,11 +8,11 @@ use crate::process::{
 use serde_json::Value;
 use std::process::Stdio;
 
-/// All that a node has logged.
+/// Everything that a node has logged.
 struct Lines(Vec<String>);
 
 impl Lines {
-    /// The first line with a text, whenever it was or will be logged.
+    /// Returns the first line that contains `text`, waiting for it if necessary.
     fn find(&mut self, node: &Node, text: &str) -> String {
         if !self.0.iter().any(|line| line.contains(text)) {
             self.0.extend(node.logged_until(text));
@@ -22,25 +22,29 @@ impl Lines {
 }
 
 #[test]
-fn a_follower_tells_of_an_outage_in_plain_words_and_with_its_id() {
+fn follower_logs_an_outage_readably_with_its_node_id() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("namesrv.conf");
     std::fs::write(&file, "snapshotEntries=1\n").unwrap();
     let mut others = cluster_with(dir.path(), &[&["-c", file.to_str().unwrap()], SLOW_ELECTIONS].concat());
-    let leads = leader(&others);
-    let at = (leads + 1) % 3;
+    let leader_index = leader(&others);
+    let at = (leader_index + 1) % 3;
     let node = others.remove(at);
-    let mut lines = Lines(node.begun.clone());
+    let mut lines = Lines(node.startup_log.clone());
     let settings = lines.find(&node, "starting");
     assert!(settings.contains(" snapshotEntries=1") && settings.contains(" listenPort="), "{settings}");
-    lines.find(&node, &format!("node {} leads", leads + 1));
+    lines.find(&node, &format!("node {} leads", leader_index + 1));
     assert!(lines.find(&node, "made a snapshot").contains("bytes="));
 
-    others.iter().for_each(|other| other.pause(true));
+    for other in others.iter() {
+        other.pause(true);
+    }
     for text in ["leader lost", "majority lost"] {
         assert!(lines.find(&node, text).contains(" WARN "));
     }
-    others.iter().for_each(|other| other.pause(false));
+    for other in others.iter() {
+        other.pause(false);
+    }
     lines.find(&node, "majority back after");
     node.send_sigterm();
     lines.find(&node, "stopping: SIGTERM");
@@ -52,21 +56,27 @@ fn a_follower_tells_of_an_outage_in_plain_words_and_with_its_id() {
 }
 
 #[test]
-fn a_write_that_waits_for_a_majority_is_warned_of_with_its_parts() {
+fn slow_write_logs_a_warning_with_a_latency_breakdown() {
     let dir = tempfile::tempdir().unwrap();
     let mut others = cluster(dir.path());
     let node = others.remove(0);
     let mut lines = Lines(Vec::new());
-    // A node that has missed its leader for a while refuses at once, so a late attempt is repeated.
+    // A node that has been without a leader for a while rejects writes immediately, so retry if the write
+    // came too late.
     until("a write is slow", || {
         write(&node, &["kv", "delete", "NS", "key"]);
-        others.iter().for_each(|other| other.pause(true));
+        for other in others.iter() {
+            other.pause(true);
+        }
         run(&["kv", "put", "NS", "key", "value", "-n", &node.at()]);
-        others.iter().for_each(|other| other.pause(false));
+        for other in others.iter() {
+            other.pause(false);
+        }
         lines.0.extend(node.logged());
         lines.0.iter().any(|line| line.contains("slow proposal"))
     });
-    let (proposal, request) = (lines.find(&node, "slow proposal"), lines.find(&node, "slow request"));
+    let proposal = lines.find(&node, "slow proposal");
+    let request = lines.find(&node, "slow request");
     assert!(
         [" WARN ", "encode ", "admission ", "commit ", "apply "].iter().all(|part| proposal.contains(part)),
         "{proposal}"
@@ -78,7 +88,7 @@ fn a_write_that_waits_for_a_majority_is_warned_of_with_its_parts() {
 }
 
 #[test]
-fn the_log_and_the_history_say_who_changed_a_setting_or_a_kv_entry() {
+fn log_and_history_record_who_changed_a_setting_or_kv_entry() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &["--node-id", "7"]);
     let mut lines = Lines(Vec::new());
@@ -119,9 +129,11 @@ fn the_log_and_the_history_say_who_changed_a_setting_or_a_kv_entry() {
     }
 }
 
-/// Both outputs of a node that answers a write and a look-up, and stops.
+/// Returns stdout and stderr of a node that serves a write and a lookup, then stops.
 fn json_lines(level: &str) -> Vec<Value> {
-    let (dir, listen, mut serve) = (tempfile::tempdir().unwrap(), free_address(), program());
+    let dir = tempfile::tempdir().unwrap();
+    let listen = free_address();
+    let mut serve = program();
     serve
         .args(["serve", "--log-format", "json", "--node-id", "7", "--listen", &listen, "--data"])
         .arg(dir.path());
@@ -129,7 +141,8 @@ fn json_lines(level: &str) -> Vec<Value> {
         .args(["--peer-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0"])
         .env("RAFT_NAMESRV_LOG", level);
     let mut child = serve.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let (stdout, stderr) = (follow(child.stdout.take().unwrap()), follow(child.stderr.take().unwrap()));
+    let stdout = follow(child.stdout.take().unwrap());
+    let stderr = follow(child.stderr.take().unwrap());
     let boot = stdout.recv_timeout(PATIENCE);
     run(&["kv", "put", "NS", "key", "value", "--timeout-ms", "20000", "-n", &listen]);
     run(&["route", "topic", "--timeout-ms", "20000", "-n", &listen]);
@@ -140,8 +153,9 @@ fn json_lines(level: &str) -> Vec<Value> {
 }
 
 #[test]
-fn every_line_is_json_and_spans_come_at_debug_only() {
-    let (info, debug) = (json_lines(""), json_lines("debug"));
+fn every_line_is_json_and_spans_appear_only_at_debug() {
+    let info = json_lines("");
+    let debug = json_lines("debug");
     for line in info.iter().chain(&debug) {
         assert!(line["node"] == 7 && line["timestamp"].is_string() && line["level"].is_string(), "{line}");
     }
@@ -154,13 +168,13 @@ fn every_line_is_json_and_spans_come_at_debug_only() {
 }
 
 #[test]
-fn a_bad_level_or_settings_file_ends_the_start_with_a_line_of_json() {
+fn bad_level_or_settings_file_fails_startup_with_a_json_line() {
     let dir = tempfile::tempdir().unwrap();
     for (variable, code, text) in
         [("RAFT_NAMESRV_LOG", 2, "RAFT_NAMESRV_LOG"), ("RAFT_NAMESRV_CONFIG", 1, "cannot read")]
     {
         let mut serve = program();
-        // No host has this address: a node that took the variable would end too.
+        // No host has this address, so the node exits even if it wrongly accepts the variable.
         serve.args(["serve", "--log-format", "json", "--listen", "192.0.2.1:1", "--data"]).arg(dir.path());
         let output = serve.env(variable, "verbose").output().unwrap();
         let line: Value = serde_json::from_slice(&output.stderr).unwrap();

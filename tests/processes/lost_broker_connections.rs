@@ -6,7 +6,7 @@ use crate::leases::{
 use crate::process::{Node, Play, leader, removed, stable_cluster, until};
 use crate::tcp_proxy::{State, TcpProxy};
 
-/// A broker that reaches each node through a proxy. The leader's proxy comes first.
+/// Starts a broker that reaches each node through a proxy. The leader's proxy comes first.
 fn broker_behind_proxies(nodes: &[Node]) -> (Play, Vec<TcpProxy>) {
     let mut proxies: Vec<_> = nodes.iter().map(|node| TcpProxy::to(node.address)).collect();
     proxies.swap(0, leader(nodes));
@@ -21,17 +21,21 @@ fn heartbeats_at_one_follower_keep_a_broker() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = stable_cluster(dir.path());
     let (_play, proxies) = broker_behind_proxies(&nodes);
-    proxies[..2].iter().for_each(|proxy| proxy.set(State::Blocked));
+    for proxy in proxies[..2].iter() {
+        proxy.set(State::Blocked);
+    }
     outlast(&nodes[0], TIMEOUT);
     assert_live_broker_stayed(&nodes);
 }
 
 #[test]
-fn a_broker_stays_until_its_last_connection_closes() {
+fn broker_stays_until_its_last_connection_closes() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = stable_cluster(dir.path());
     let (_play, proxies) = broker_behind_proxies(&nodes);
-    proxies[..2].iter().for_each(|proxy| proxy.set(State::Closed));
+    for proxy in proxies[..2].iter() {
+        proxy.set(State::Closed);
+    }
     outlast(&nodes[0], TIMEOUT_MIN);
     assert_live_broker_stayed(&nodes);
     proxies[2].set(State::Closed);

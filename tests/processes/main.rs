@@ -1,8 +1,8 @@
-//! The real program in processes of its own: what it prints, what it answers, how it exits, and how a cluster of it behaves
-//! when processes die, stand still or lose each other.
+//! Black-box tests of the real binary: its output, responses and exit codes, and how a cluster behaves when
+//! processes are killed, paused or partitioned.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
-#![allow(clippy::disallowed_methods, reason = "time limits of processes are real time")]
+#![allow(clippy::disallowed_methods, reason = "process timeouts use real time")]
 #![allow(clippy::print_stdout, reason = "ignored tests print what they measured")]
 
 mod acting_master;

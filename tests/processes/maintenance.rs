@@ -1,10 +1,10 @@
-//! `drain`, the rolling restart and the upgrade, as `docs/runbooks/upgrade.md` has them.
+//! `drain`, rolling restarts and upgrades, following `docs/runbooks/upgrade.md`.
 
 use crate::client::{Client, request};
 use crate::operator::{address_list, alerted, commands_of, healthy, until_exits, until_listed, until_prints};
 use crate::process::{
-    Node, Play, all_ready, cluster_with, failure_of, json_of, leader, metric, program_by, stable_cluster,
-    status, until, until_there_are,
+    Node, Play, all_ready, cluster_with, command_for, failure_of, json_of, leader, metric, stable_cluster,
+    status, until, until_broker_count,
 };
 use crate::security::Files;
 use raft_namesrv::wire::codes::request as code;
@@ -13,33 +13,33 @@ use std::sync::mpsc::{Sender, TryRecvError, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Check, drain, wait, undo.
+/// Returns the runbook's commands: check, drain, wait and undo.
 fn commands(nodes: &[Node], at: usize) -> [String; 4] {
     commands_of("upgrade.md", &[("A,B,C", &address_list(nodes)), ("a.example:10076", &nodes[at].http())])
 }
 
-/// Puts new keys through all nodes in turn.
+/// A thread that writes new keys through each node in turn.
 struct Writer(Sender<()>, JoinHandle<Vec<String>>);
 
 impl Writer {
     fn start(nodes: &[Node]) -> Self {
         let addresses: Vec<_> = nodes.iter().map(|node| node.address).collect();
-        let (goes_on, ended) = channel();
+        let (keep_running, stopped) = channel();
         let writing = std::thread::spawn(move || {
             let turns = addresses
                 .iter()
                 .cycle()
                 .enumerate()
-                .take_while(|_| ended.try_recv() == Err(TryRecvError::Empty));
+                .take_while(|_| stopped.try_recv() == Err(TryRecvError::Empty));
             let acknowledged = turns.filter_map(|(number, at)| {
                 std::thread::park_timeout(Duration::from_millis(5));
                 let key = number.to_string();
                 let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", &key), ("value", "v")]);
-                (Client::connect(*at).ok()?.ask(&put).ok()?.code == 0).then_some(key)
+                (Client::connect(*at).ok()?.call(&put).ok()?.code == 0).then_some(key)
             });
             acknowledged.collect()
         });
-        Self(goes_on, writing)
+        Self(keep_running, writing)
     }
 
     fn assert_nothing_is_lost(self, nodes: &[Node]) {
@@ -47,7 +47,7 @@ impl Writer {
         let keys = self.1.join().unwrap();
         assert!(!keys.is_empty());
         for node in nodes {
-            until("it has each acknowledged write", || {
+            until("the node has every acknowledged write", || {
                 let all = json_of(&["kv", "list", "--json", "--timeout-ms", "20000", "--http", &node.http()]);
                 keys.iter().all(|key| all["n"][key] == "v")
             });
@@ -56,8 +56,8 @@ impl Writer {
 }
 
 #[test]
-fn a_rolling_restart_fails_no_look_up_and_loses_no_write() {
-    const LOOK_UPS: &str = "rocketmq_namesrv_route_cache_lookups_total{result=\"hit\"}";
+fn rolling_restart_fails_no_lookup_and_loses_no_write() {
+    const LOOKUPS: &str = "rocketmq_namesrv_route_cache_lookups_total{result=\"hit\"}";
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = stable_cluster(dir.path());
     let flags = [
@@ -74,11 +74,11 @@ fn a_rolling_restart_fails_no_look_up_and_loses_no_write() {
         "20000",
     ];
     let play = Play::start(&address_list(&nodes), &flags);
-    until_there_are(&nodes, 2);
+    until_broker_count(&nodes, 2);
     let writer = Writer::start(&nodes);
-    // One of them leads when its turn comes.
+    // At least one node is the leader when its turn comes.
     for at in 0..3 {
-        until("clients use it", || metric::<u64>(&nodes[at], LOOK_UPS) > 20);
+        until("clients use the node", || metric::<u64>(&nodes[at], LOOKUPS) > 20);
         let node = nodes.remove(at).stop().start();
         healthy(&node);
         nodes.insert(at, node);
@@ -90,7 +90,7 @@ fn a_rolling_restart_fails_no_look_up_and_loses_no_write() {
 }
 
 #[test]
-fn the_runbook_restarts_a_cluster_that_takes_writes() {
+fn the_runbook_restarts_a_cluster_under_write_load() {
     follow_the_runbook(None);
 }
 
@@ -101,17 +101,17 @@ fn the_runbook_upgrades_a_cluster_that_takes_writes() {
     follow_the_runbook(Some(&former));
 }
 
-/// Replaces each node by this build. Without a `former` binary, this build replaces itself.
+/// Upgrades each node from the `former` binary to this build. Without one, this build replaces itself.
 fn follow_the_runbook(former: Option<&str>) {
     let dir = tempfile::tempdir().unwrap();
-    // A former build may not encrypt, and may not know `-D`.
+    // The former build may support neither encryption nor `-D`.
     let files = Files(dir.path());
     let secret = format!("peerSecretFile={}", files.write("secret", "sesame-of-all-peers"));
     let mut nodes = cluster_with(dir.path(), &["-c", &files.write("settings", &secret)]);
     let known = status(&nodes[0])["knownVersion"].as_u64();
     if let Some(former) = former {
         let empty: Vec<_> = nodes.drain(..).map(|node| node.kill().wiped()).collect();
-        nodes.extend(empty.iter().map(|node| node.start_by(program_by(former))));
+        nodes.extend(empty.iter().map(|node| node.start_with(command_for(former))));
         all_ready(&nodes);
     }
     let raises_version = status(&nodes[0])["knownVersion"].as_u64() < known;
@@ -128,15 +128,17 @@ fn follow_the_runbook(former: Option<&str>) {
         assert_eq!(until_exits(0, &wait).matches("  yes").count(), 3);
     }
     until_listed(&nodes);
-    until("it is raised", || nodes.iter().all(|node| status(node)["clusterVersion"].as_u64() == known));
+    until("the cluster version is raised", || {
+        nodes.iter().all(|node| status(node)["clusterVersion"].as_u64() == known)
+    });
     writer.assert_nothing_is_lost(&nodes);
     if let Some(former) = former.filter(|_| raises_version) {
-        let ended = nodes.remove(0).stop();
-        let refused = program_by(former)
+        let stopped = nodes.remove(0).stop();
+        let refused = command_for(former)
             .arg("serve")
-            .args(ended.arguments())
+            .args(stopped.arguments())
             .arg("--data")
-            .arg(ended.data())
+            .arg(stopped.data())
             .output()
             .unwrap();
         assert!(String::from_utf8_lossy(&refused.stderr).contains("this build knows"), "{refused:?}");
@@ -144,13 +146,13 @@ fn follow_the_runbook(former: Option<&str>) {
 }
 
 #[test]
-fn a_drained_node_answers_what_it_has_begun_then_has_no_clients_and_does_not_lead() {
+fn drain_finishes_requests_closes_clients_and_transfers() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = stable_cluster(dir.path());
     let at = leader(&nodes);
     let (node, [_, drain, _, undo]) = (&nodes[at], commands(&nodes, at));
     let mut client = Client::connect(node.address).unwrap();
-    // The first is answered only when its time is over.
+    // The first request stays in flight until it times out.
     client
         .send(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t"), ("__MIN_REVISION", "1000000")]))
         .unwrap();
@@ -162,7 +164,7 @@ fn a_drained_node_answers_what_it_has_begun_then_has_no_clients_and_does_not_lea
     assert_eq!(alerted(node, &[&format!("drained-{}", at + 1)])["failureTolerance"], 1);
 
     until_exits(0, &format!("transfer --to {} --http {}", at + 1, node.http()));
-    until("it resigns", || leader(&nodes) != at);
+    until("the drained node steps down", || leader(&nodes) != at);
 
     until_exits(0, &format!("drain --http {}", nodes[(at + 1) % 3].http()));
     let last = &nodes[(at + 2) % 3];

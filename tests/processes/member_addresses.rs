@@ -1,4 +1,4 @@
-//! Peer addresses of members: nodes join a node that was started without options, and a whole cluster moves.
+//! Peer addresses of members: joining a node that was started alone, and moving a whole cluster.
 
 use crate::process::{
     Node, SLOW_ELECTIONS, STABLE, cluster_with, failure_of, free_address, json_of, leader, run, status,
@@ -6,14 +6,14 @@ use crate::process::{
 };
 use std::path::Path;
 
-/// The peer addresses in the membership, as a node knows it.
+/// Returns the peer addresses in a node's view of the membership.
 fn recorded(node: &Node) -> Vec<String> {
     let members = json_of(&["members", "list", "--json", "-n", &node.at()]);
     let address = |member: &serde_json::Value| member["address"].as_str().unwrap().to_owned();
     members.as_array().unwrap().iter().map(address).collect()
 }
 
-fn all_write(nodes: &[Node]) {
+fn write_through_all(nodes: &[Node]) {
     for node in nodes {
         until("a write succeeds", || {
             run(&["kv", "put", "NS", "key", &node.at(), "-n", &node.at()]).status.success()
@@ -21,15 +21,16 @@ fn all_write(nodes: &[Node]) {
     }
 }
 
-/// A node may listen at all addresses of its host, and no other node can use `0.0.0.0`.
+/// A node may listen on all interfaces, but other nodes cannot dial `0.0.0.0`.
 #[test]
-fn nodes_join_a_node_that_was_started_alone_at_a_wildcard() {
+fn nodes_join_a_single_node_that_listens_on_a_wildcard() {
     let dir = tempfile::tempdir().unwrap();
     let reached_at = free_address();
     let wildcard = reached_at.replace("127.0.0.1", "0.0.0.0");
     let flags = [&["--peer-listen", &wildcard, "-DinsecurePeers=true"], STABLE].concat();
     let mut nodes = vec![Node::start(&dir.path().join("1"), &flags)];
-    let (at, contact) = (nodes[0].at(), format!("1={reached_at}"));
+    let at = nodes[0].at();
+    let contact = format!("1={reached_at}");
     for id in ["2", "3"] {
         let node = Node::start_unready(
             &dir.path().join(id),
@@ -44,14 +45,14 @@ fn nodes_join_a_node_that_was_started_alone_at_a_wildcard() {
             stdout_of(&["members", "update", &contact, "-n", &at]);
         }
         stdout_of(&["members", "add", &member, "-n", &at]);
-        until("it is a voter", || run(&["members", "promote", id, "-n", &at]).status.success());
+        until("the node is promoted", || run(&["members", "promote", id, "-n", &at]).status.success());
         nodes.push(node);
     }
-    until("node 3 leads", || {
+    until("node 3 is the leader", || {
         run(&["transfer", "--to", "3", "-n", &at]);
         status(&nodes[2])["leading"] == true
     });
-    all_write(&nodes);
+    write_through_all(&nodes);
     for wrong in ["1=0.0.0.0:9976", "1=[::]:9976", "1=a.example:0", "1=a b:9976"] {
         for command in ["add", "update"] {
             let (code, text) = failure_of(&["members", command, wrong, "-n", &at]);
@@ -76,24 +77,24 @@ fn start_all(dir: &Path, peers: &[String]) -> Vec<Node> {
 }
 
 #[test]
-fn a_cluster_whose_nodes_have_all_moved_ends_with_the_new_addresses() {
+fn cluster_records_new_addresses_after_all_nodes_move() {
     let dir = tempfile::tempdir().unwrap();
     let addresses = || (0..3).map(|_| free_address()).collect::<Vec<_>>();
     let before = addresses();
     let nodes = start_all(dir.path(), &before);
-    all_write(&nodes);
+    write_through_all(&nodes);
     drop(nodes);
     let after = addresses();
     let nodes = start_all(dir.path(), &after);
     for node in &nodes {
         until("the new addresses are recorded", || recorded(node) == after);
     }
-    all_write(&nodes);
+    write_through_all(&nodes);
 }
 
-/// Its connections stay open: only an answer shows that a process runs.
+/// A paused node's connections stay open, so only a response proves that it is running.
 #[test]
-fn a_paused_voter_is_no_part_of_a_majority_and_does_not_hold_up_its_replacement() {
+fn paused_voter_is_not_counted_and_can_be_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = cluster_with(dir.path(), SLOW_ELECTIONS);
     let at = leader(&nodes);
@@ -108,12 +109,12 @@ fn a_paused_voter_is_no_part_of_a_majority_and_does_not_hold_up_its_replacement(
     // The leader asks the others to dial it, over connections that stay open.
     stdout_of(&["members", "add", &new.0, "-n", &address]);
     nodes[paused].pause(true);
-    until("the leader misses its answers", || {
+    until("the leader reports the paused node", || {
         status(&nodes[at])["alert"].as_str().unwrap_or_default().contains("not reached")
     });
     let (code, text) = failure_of(&["members", "remove", &(healthy + 1).to_string(), "-n", &address]);
     assert!(code == 1 && text.contains("no majority"), "{text}");
     stdout_of(&["members", "replace", &(paused + 1).to_string(), &new.0, "-n", &address]);
-    all_write(std::slice::from_ref(&nodes[at]));
+    write_through_all(std::slice::from_ref(&nodes[at]));
     nodes[paused].pause(false);
 }

@@ -1,4 +1,4 @@
-//! Metrics say what happened. `scripts/monitoring-test.sh` puts a real Prometheus behind them.
+//! Metrics reflect what happened. `scripts/monitoring-test.sh` tests them with a real Prometheus.
 
 use crate::client::{Client, registration, request};
 use crate::process::{Node, cluster, get, leader, metric, run, until};
@@ -14,20 +14,20 @@ fn has(node: &Node, name: &str) -> bool {
 }
 
 #[test]
-fn responses_are_counted_by_code_and_result_and_no_client_makes_new_labels() {
+fn responses_are_counted_by_code_and_result_with_bounded_labels() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let mut client = Client::connect(node.address).unwrap();
-    client.done(&registration("a", "0", "10.0.0.1:1", &["T", "U"]));
-    client.done(&registration("b", "1", "10.0.0.2:1", &["T", "U"]));
+    client.call_ok(&registration("a", "0", "10.0.0.1:1", &["T", "U"]));
+    client.call_ok(&registration("b", "1", "10.0.0.2:1", &["T", "U"]));
     for _ in 0..3 {
-        client.done(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "T")]));
+        client.call_ok(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "T")]));
     }
-    until("a topic is missed", || {
-        client.ask(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "none")])).unwrap().code == 17
+    until("the lookup of an unknown topic fails", || {
+        client.call(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "none")])).unwrap().code == 17
     });
     for unknown in 5_000..5_050 {
-        client.ask(&request(unknown, &[])).unwrap();
+        client.call(&request(unknown, &[])).unwrap();
     }
     for (code, result, expected) in [("103", 0, 2), ("105", 0, 3), ("105", 17, 1), ("other", 3, 50)] {
         let name = format!("request_duration_seconds_count{{code=\"{code}\",result=\"{result}\"}}");
@@ -43,7 +43,7 @@ fn responses_are_counted_by_code_and_result_and_no_client_makes_new_labels() {
 }
 
 #[test]
-fn a_node_shows_its_process_and_its_disk() {
+fn process_and_disk_metrics_are_exported() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
@@ -63,14 +63,14 @@ fn a_node_shows_its_process_and_its_disk() {
 }
 
 #[test]
-fn a_lost_leader_and_a_lost_majority_show() {
+fn metrics_show_leader_loss_and_quorum_loss() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     let first = nodes.remove(leader(&nodes));
     let lag = format!("raft_peer_lag_entries{{peer=\"{}\"}} ", count(&first, "node_id"));
     first.kill();
     until("a write succeeds", || run(&["kv", "put", "n", "k", "old", "-n", &nodes[0].at()]).status.success());
-    until("the next leader shows that the first one lags", || {
+    until("the new leader reports the old one's lag", || {
         nodes.iter().any(|node| has(node, &lag) && !has(node, &format!("{lag}0")))
     });
     let last = nodes.remove(leader(&nodes));
@@ -79,10 +79,10 @@ fn a_lost_leader_and_a_lost_majority_show() {
     until("heartbeats are timed", || count(&last, &round_trips) > 0);
 
     drop(nodes);
-    until("it has no leader", || count(&last, "raft_has_leader") == 0);
+    until("the node has no leader", || count(&last, "raft_has_leader") == 0);
     let failed = count(&last, "raft_proposals_failed_total");
     let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "k"), ("value", "v")]);
-    assert_eq!(Client::connect(last.address).unwrap().ask(&put).unwrap().code, 1);
+    assert_eq!(Client::connect(last.address).unwrap().call(&put).unwrap().code, 1);
     assert!(count(&last, "raft_proposals_failed_total") > failed);
-    until("none is pending", || count(&last, "raft_proposals_pending") == 0);
+    until("no proposal is pending", || count(&last, "raft_proposals_pending") == 0);
 }

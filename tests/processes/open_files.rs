@@ -1,19 +1,18 @@
-//! A process that may open few files, and the connections that would take them all; and clients of the HTTP port that
-//! do nothing.
+//! Connection floods against a low open-file limit, and idle clients on the HTTP port.
 
 use crate::client::{Client, registration, request};
-use crate::process::{Node, PATIENCE, all_ready, get, metric, program_by, run, until};
+use crate::process::{Node, PATIENCE, all_ready, command_for, get, metric, run, until};
 use raft_namesrv::wire::codes::request as code;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 
-/// Few, but more than the log, the snapshots and the other nodes need.
+/// Low, but enough for the log, the snapshots and the peers.
 const OPEN_FILES: &str = "200";
-/// Twice as many as all files.
+/// Twice the open-file limit.
 const IDLE_CLIENTS: usize = 400;
 const IDLE_HTTP: usize = 100;
-/// Larger than a segment of the log when there are 20.
+/// Twenty values of this size overflow a log segment.
 const VALUE_BYTES: usize = 1_000_000;
 const VALUES: usize = 20;
 
@@ -25,9 +24,9 @@ fn start_with_few_files(data: &Path) -> Node {
     start_with_limit(data, "-n")
 }
 
-/// `which`: the flag of `ulimit`.
+/// `which` is the `ulimit` flag.
 fn start_with_limit(data: &Path, which: &str) -> Node {
-    let mut shell = program_by("sh");
+    let mut shell = command_for("sh");
     let limited = format!("ulimit {which} {OPEN_FILES}; exec \"$0\" \"$@\"");
     shell.args([
         "-c",
@@ -39,7 +38,7 @@ fn start_with_limit(data: &Path, which: &str) -> Node {
         "--data",
     ]);
     shell.arg(data);
-    Node::start_as(shell)
+    Node::spawn(shell)
 }
 
 fn segments(data: &Path) -> usize {
@@ -52,39 +51,39 @@ fn post(address: &str, path: &str, body: &str) -> String {
     let length = body.len();
     let head = "Host: localhost\r\nConnection: close\r\nContent-Type: application/json";
     write!(stream, "POST {path} HTTP/1.1\r\n{head}\r\nContent-Length: {length}\r\n\r\n{body}").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 /// Waits until the node closes a connection.
 fn until_closed(mut stream: TcpStream) {
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    // A connection that ends with bytes unread is reset.
+    // Closing a connection with unread bytes resets it.
     if let Err(error) = stream.read_to_end(&mut Vec::new()) {
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
     }
 }
 
 #[test]
-fn connections_leave_files_for_the_log_the_other_nodes_and_operators() {
+fn client_flood_leaves_descriptors_for_log_peers_and_operators() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("1");
     let node = start_with_few_files(&data);
     all_ready(std::slice::from_ref(&node));
     let mut client = Client::connect(node.address).unwrap();
-    client.done(&registration("b", "0", "10.0.0.1:10911", &["t0", "t1"]));
+    client.call_ok(&registration("b", "0", "10.0.0.1:10911", &["t0", "t1"]));
 
     let _clients = idle(node.address, IDLE_CLIENTS);
     let _operators = idle(node.http().parse().unwrap(), IDLE_HTTP);
-    until("most are refused", || {
+    until("most connections are rejected", || {
         metric::<usize>(&node, "rocketmq_namesrv_connections_closed_total{reason=\"limit\"}")
             > IDLE_CLIENTS / 2
     });
     assert!(get(&node.http(), "/livez").ends_with("alive\n"));
     node.logged_until("connection refused: too many");
 
-    // A node joins: eight connections each way.
+    // A joining node needs eight connections in each direction.
     let contact = format!("1={}", node.peers());
     let learner = Node::start_unready(&dir.path().join("2"), &["--node-id", "2", "--members", &contact]);
     let change = format!("{{\"change\":\"add\",\"id\":2,\"address\":\"{}\"}}", learner.peers());
@@ -96,11 +95,11 @@ fn connections_leave_files_for_the_log_the_other_nodes_and_operators() {
     for number in 0..VALUES {
         let value = format!("{number}{}", "v".repeat(VALUE_BYTES));
         let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "k"), ("value", &value)]);
-        until("it is written", || client.ask(&put).unwrap().code == 0);
+        until("the write succeeds", || client.call(&put).unwrap().code == 0);
     }
     assert!(segments(&data) > before, "{} segments", segments(&data));
-    client.done(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t0")]));
-    until("the learner has it all", || {
+    client.call_ok(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t0")]));
+    until("the learner has caught up", || {
         let applied = |node| metric::<u64>(node, "rocketmq_namesrv_raft_applied_index");
         applied(&learner) == applied(&node)
     });
@@ -109,39 +108,38 @@ fn connections_leave_files_for_the_log_the_other_nodes_and_operators() {
     let warned = |line: &String| {
         line.contains(&format!("open-file limit of {OPEN_FILES} ")) && line.contains("ulimit -n")
     };
-    assert!(node.begun.iter().any(warned), "{:#?}", node.begun);
+    assert!(node.startup_log.iter().any(warned), "{:#?}", node.startup_log);
     assert_eq!(node.terminate(), 0);
 }
 
-/// `src/admin/server.rs` tests the timeouts of head and body.
+/// `src/admin/server.rs` tests the header and body timeouts.
 #[test]
-fn idle_http_clients_keep_no_other_out() {
+fn idle_http_clients_do_not_lock_out_others() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let http: SocketAddr = node.http().parse().unwrap();
-    let mut begun: Vec<_> = idle(http, IDLE_HTTP);
-    for stream in &mut begun {
-        // Those that gave their place to another are closed already.
+    let mut partial: Vec<_> = idle(http, IDLE_HTTP);
+    for stream in &mut partial {
+        // Connections that were evicted are already closed.
         let _ = stream.write_all(b"GET /livez HT");
     }
     assert!(get(&node.http(), "/livez").ends_with("alive\n"));
-    until_closed(begun.remove(0));
+    until_closed(partial.remove(0));
 
-    let gave_way: usize =
-        metric(&node, "rocketmq_namesrv_http_connections_closed_total{reason=\"gave_way\"}");
-    assert!(gave_way > IDLE_HTTP / 2, "{gave_way}");
+    let evicted: usize = metric(&node, "rocketmq_namesrv_http_connections_closed_total{reason=\"gave_way\"}");
+    assert!(evicted > IDLE_HTTP / 2, "{evicted}");
 
     let mut large = TcpStream::connect(http).unwrap();
     write!(large, "POST /api/v1/members HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000000\r\n\r\n")
         .unwrap();
     large.set_read_timeout(Some(PATIENCE)).unwrap();
-    let mut answer = [0; 12];
-    large.read_exact(&mut answer).unwrap();
-    assert_eq!(&answer, b"HTTP/1.1 413");
+    let mut response = [0; 12];
+    large.read_exact(&mut response).unwrap();
+    assert_eq!(&response, b"HTTP/1.1 413");
 }
 
 #[test]
-fn the_soft_limit_is_raised() {
+fn soft_limit_is_raised() {
     let dir = tempfile::tempdir().unwrap();
     let node = start_with_limit(&dir.path().join("1"), "-Sn");
     let connections: usize = metric(&node, "rocketmq_namesrv_connections_max");

@@ -1,64 +1,64 @@
-//! Nodes that are paused, down or killed while brokers live on: which brokers go, and when.
+//! Which brokers are removed, and when, if nodes are paused, down or killed.
 
 use crate::client::{Client, registration};
 use crate::leases::{
-    TIMEOUT, TIMEOUT_MIN, assert_live_broker_stayed, live_broker_at_all, outlast, silent_broker,
+    TIMEOUT, TIMEOUT_MIN, assert_live_broker_stayed, live_broker_on_all_nodes, outlast, silent_broker,
 };
 use crate::process::{
-    Ended, Node, all_ready, cluster, leader, metric, removed, stable_cluster, until, until_there_are,
-    why_removed,
+    Node, StoppedNode, all_ready, cluster, leader, metric, removed, stable_cluster, until,
+    until_broker_count, why_removed,
 };
 use std::time::Duration;
 
-/// A process that did not run has seen no heartbeats meanwhile.
+/// A paused process sees no heartbeats, which says nothing about the broker.
 #[test]
-fn a_leader_paused_beyond_the_timeout_removes_no_broker() {
+fn leader_paused_beyond_the_timeout_removes_no_broker() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
-    let _live = live_broker_at_all(&nodes);
+    let _live = live_broker_on_all_nodes(&nodes);
     let paused = nodes.remove(leader(&nodes));
     paused.pause(true);
     outlast(&nodes[leader(&nodes)], TIMEOUT);
     paused.pause(false);
-    // It is ordered after anything that the node proposed when it resumed.
+    // This write is ordered after anything that the node proposed when it resumed.
     crate::backup::write(&paused, &["kv", "put", "NS", "key", "value"]);
     assert_live_broker_stayed(nodes.iter().chain([&paused]));
 }
 
-/// The time that the nodes were down says nothing about brokers.
+/// Cluster downtime must not count toward broker timeouts.
 #[test]
-fn a_cluster_down_beyond_the_timeout_removes_no_broker() {
+fn cluster_down_beyond_the_timeout_removes_no_broker() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = cluster(dir.path());
-    let _live = live_broker_at_all(&nodes);
-    let ended: Vec<_> = nodes.into_iter().map(Node::kill).collect();
-    // The outage itself: a longer one does no harm.
+    let _live = live_broker_on_all_nodes(&nodes);
+    let stopped: Vec<_> = nodes.into_iter().map(Node::kill).collect();
+    // This sleep is the outage. A longer one would not affect the test.
     std::thread::sleep(TIMEOUT);
-    let nodes: Vec<_> = ended.iter().map(Ended::start_unready).collect();
+    let nodes: Vec<_> = stopped.iter().map(StoppedNode::start_unready).collect();
     all_ready(&nodes);
     outlast(&nodes[0], TIMEOUT_MIN);
     assert_live_broker_stayed(&nodes);
 }
 
-/// The broker's connection ends, and no node is left that could report it.
+/// The broker's connection closes, but no surviving node can report that.
 #[test]
-fn a_broker_known_only_to_a_killed_node_expires() {
+fn broker_known_only_to_a_killed_node_expires() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = stable_cluster(dir.path());
     let follower = nodes.remove((leader(&nodes) + 1) % 3);
     let _broker = silent_broker(&follower, "10.0.0.1:10911", 2 * TIMEOUT_MIN);
     follower.kill();
     for node in &nodes {
-        until("it is removed", || removed(node) != (0, 0));
+        until("the broker is removed", || removed(node) != (0, 0));
         assert_eq!(removed(node), (1, 0), "expired, disconnected");
     }
 }
 
-/// Brokers that give up waiting for a paused node, each without a connection to another node. Some connect again before
-/// the node goes on, and some a moment later.
+/// Brokers that are connected only to a paused node time out and disconnect. Some reconnect before the node
+/// resumes, and some shortly after.
 #[test]
-fn brokers_that_connect_again_to_a_node_that_was_paused_stay() {
-    /// Longer than a broker waits for an answer.
+fn brokers_that_reconnect_to_a_paused_node_stay() {
+    /// Longer than a broker's request timeout.
     const PAUSED: Duration = Duration::from_millis(3_200);
     const BROKERS: usize = 20;
     let dir = tempfile::tempdir().unwrap();
@@ -69,11 +69,11 @@ fn brokers_that_connect_again_to_a_node_that_was_paused_stay() {
     let connect = || Client::connect(follower.address).unwrap();
     let registered = |broker: usize| {
         let mut connection = connect();
-        connection.done(&register(broker));
+        connection.call_ok(&register(broker));
         connection
     };
     let mut connections: Vec<_> = (0..BROKERS).map(registered).collect();
-    until_there_are(&nodes, BROKERS);
+    until_broker_count(&nodes, BROKERS);
 
     follower.pause(true);
     let late = connections.split_off(BROKERS / 2);
@@ -92,7 +92,7 @@ fn brokers_that_connect_again_to_a_node_that_was_paused_stay() {
         assert_eq!(connection.next().unwrap().code, 0);
     }
     let open = || metric::<usize>(follower, "rocketmq_namesrv_connections_open");
-    until("the node has seen the closes", || open() <= BROKERS / 2);
+    until("the node has seen the disconnects", || open() <= BROKERS / 2);
     connections.extend((BROKERS / 2..BROKERS).map(registered));
 
     until("disconnects count again, seconds after the pause", || {

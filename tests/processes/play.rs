@@ -1,16 +1,16 @@
-//! `play`: simulated brokers as a tool of its own.
+//! `play`, the broker simulator.
 
 use crate::leases::until_registered;
 use crate::process::{Node, Play, brokers, json_of, removed, until};
 
 #[test]
-fn a_broker_that_dies_leaves_and_returns_and_nothing_fails_by_that() {
+fn dying_broker_leaves_and_returns_without_failed_requests() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let flags = ["--json", "--brokers", "1", "--topics", "3", "--lookups", "1", "--die-every", "2"];
     let play = Play::start(&node.at(), &flags);
     // Counters, unlike the table, still show what happened between two polls.
-    until("it died", || removed(&node).1 > 0);
+    until("the broker has died", || removed(&node).1 > 0);
     until_registered(std::slice::from_ref(&node), 2);
     let summary: serde_json::Value = serde_json::from_str(&play.terminate()).unwrap();
     assert!(summary["registrations"].as_u64().unwrap() >= 2, "{summary}");
@@ -20,11 +20,11 @@ fn a_broker_that_dies_leaves_and_returns_and_nothing_fails_by_that() {
         (&0.into(), &0.into()),
         "{summary}"
     );
-    until("it is gone", || brokers(&node.at()).is_empty());
+    until("the broker is gone", || brokers(&node.at()).is_empty());
 }
 
 #[test]
-fn a_play_with_an_end_sums_up_as_json() {
+fn timed_run_prints_a_json_summary() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let flags = ["--brokers", "2", "--topics", "3", "--seconds", "1", "--check"];
@@ -32,5 +32,5 @@ fn a_play_with_an_end_sums_up_as_json() {
     assert!(summary["registrations"].as_u64().unwrap() >= 2, "{summary}");
     assert_eq!(summary["missing"].as_array().unwrap().len(), 0, "{summary}");
     assert!(brokers(&node.at()).is_empty());
-    assert_eq!(removed(&node), (0, 0), "they unregistered at the end");
+    assert_eq!(removed(&node), (0, 0), "the brokers unregistered on exit");
 }

@@ -1,4 +1,4 @@
-//! `recover` by docs/runbooks/lost-quorum.md, and `verify`.
+//! `recover`, following docs/runbooks/lost-quorum.md, and `verify`.
 
 use crate::backup::{FORMAT_1, add_the_others, assert_filled, fill, write};
 use crate::process::{Node, all_ready, failure_of, json_of, status, stdout_of};
@@ -14,7 +14,7 @@ use storage::files::SystemFiles;
 use storage::log::{Log, LogOptions};
 use storage::runtime::SystemRuntime;
 
-/// The checksum of each file below a directory.
+/// Returns the checksum of each file under a directory.
 fn files(dir: impl AsRef<Path>) -> BTreeMap<PathBuf, u32> {
     let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let below = |path: PathBuf| match path.is_dir() {
@@ -29,7 +29,7 @@ fn overwrite(file: &Path, offset: u64) {
 }
 
 #[test]
-fn a_survivor_keeps_everything_and_its_old_peers_cannot_join() {
+fn recovered_survivor_keeps_its_data_and_rejects_old_peers() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = Hosts::new(dir.path());
     let nodes = [0, 1, 2].map(|host| hosts.member(host));
@@ -54,7 +54,7 @@ fn a_survivor_keeps_everything_and_its_old_peers_cannot_join() {
     first.boot_line();
     assert_filled(&first);
 
-    // Both together are a majority of the old cluster, and their leader calls the survivor.
+    // These two are a majority of the old cluster, and their leader dials the survivor.
     let returned = [1, 2].map(|host| hosts.member(host));
     all_ready(&returned);
     write(&returned[0], &["kv", "put", "NS", "key", "of the old cluster"]);
@@ -68,7 +68,7 @@ fn a_survivor_keeps_everything_and_its_old_peers_cannot_join() {
     add_the_others(&hosts, first);
 }
 
-/// Makes the log that of a follower which has not learned of its last entry's commit.
+/// Rewinds the commit index by one, as on a follower that has not learned of the last commit.
 fn forget_last_commit(data: &Path) {
     let opened =
         Directory::open(data, 1, Arc::new(SystemFiles), Arc::new(SystemRuntime), LogOptions::default());
@@ -79,21 +79,21 @@ fn forget_last_commit(data: &Path) {
 }
 
 #[test]
-fn recover_keeps_an_acknowledged_write_that_the_log_does_not_call_committed() {
+fn recover_keeps_an_acknowledged_write_not_marked_committed() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let _broker = fill(&node);
-    let ended = node.kill();
+    let stopped = node.kill();
     forget_last_commit(dir.path());
     let done = json_of(&["recover", "--yes", "--json", "--data", dir.path().to_str().unwrap()]);
     assert!(done["committedRevision"].as_u64() < done["revision"].as_u64(), "{done}");
-    assert_filled(&ended.start());
+    assert_filled(&stopped.start());
     let kept = json_of(&["verify", "--json", done["oldFiles"].as_str().unwrap()]);
     assert_eq!((&kept["clusterId"], &kept["stateHash"]), (&done["clusterId"], &done["stateHash"]));
 }
 
 #[test]
-fn verify_tells_a_torn_tail_from_damage_names_each_damaged_part_and_changes_nothing() {
+fn verify_distinguishes_a_torn_tail_from_damage_read_only() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = Hosts::new(dir.path());
     let data = hosts.data(0);
@@ -102,7 +102,8 @@ fn verify_tells_a_torn_tail_from_damage_names_each_damaged_part_and_changes_noth
     write(&node, &["kv", "put", "NS", "behind the snapshot", "value"]);
     drop(node);
     let named = |end| files(&data).into_keys().find(|path| path.to_str().unwrap().ends_with(end)).unwrap();
-    let (segment, snapshot) = (named(".log"), named("/db"));
+    let segment = named(".log");
+    let snapshot = named("/db");
 
     overwrite(&segment, 1 << 20);
     let before = files(&data);

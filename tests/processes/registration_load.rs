@@ -1,19 +1,19 @@
 //! Brokers with thousands of topics register at once. That must not delay heartbeats and cause an election.
 
 use crate::client::{Client, registration};
-use crate::process::{Node, cluster, leader, metric, stable_cluster, until, until_there_are};
+use crate::process::{Node, cluster, leader, metric, stable_cluster, until, until_broker_count};
 use std::{fs, thread};
 
 const TOPICS: usize = 5_000;
 
-/// The CPU time in clock ticks of a node's pool of low priority.
+/// Returns the CPU time of a node's low-priority pool, in clock ticks.
 fn background_ticks(node: &Node) -> u64 {
     let ticks = |stat: String| {
         let (_, fields) = stat.split_once("(background)")?;
         // utime and stime: fields 14 and 15 in proc_pid_stat(5).
         Some(fields.split_whitespace().skip(11).take(2).map(|time| time.parse::<u64>().unwrap()).sum::<u64>())
     };
-    let threads = fs::read_dir(format!("/proc/{}/task", node.process())).unwrap();
+    let threads = fs::read_dir(format!("/proc/{}/task", node.pid())).unwrap();
     // A thread may exit meanwhile.
     threads.filter_map(|thread| ticks(fs::read_to_string(thread.ok()?.path().join("stat")).ok()?)).sum()
 }
@@ -36,7 +36,7 @@ fn large_registrations_at_once_cause_no_election() {
     let before = term(&nodes[leader(&nodes)]);
     register_at_once(&nodes, 120);
     for node in &nodes {
-        assert_eq!(term(node), before, "an election");
+        assert_eq!(term(node), before, "the load caused an election");
     }
 }
 
@@ -48,7 +48,7 @@ fn register_at_once(nodes: &[Node], brokers: usize) {
     let register = |number: usize| {
         let mut client = Client::connect(addresses[number % addresses.len()]).unwrap();
         let request = registration(&format!("b{number}"), "0", &format!("10.0.0.{number}:10911"), &topics);
-        until("the broker is registered", || client.ask(&request).unwrap().code == 0);
+        until("the broker is registered", || client.call(&request).unwrap().code == 0);
         client
     };
     // The connections stay open: a broker that disconnects is removed.
@@ -56,5 +56,5 @@ fn register_at_once(nodes: &[Node], brokers: usize) {
         let registering: Vec<_> = (1..=brokers).map(|number| scope.spawn(move || register(number))).collect();
         registering.into_iter().map(|broker| broker.join().unwrap()).collect()
     });
-    until_there_are(nodes, brokers);
+    until_broker_count(nodes, brokers);
 }

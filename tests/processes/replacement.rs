@@ -1,9 +1,10 @@
-//! Nodes that are wiped, replaced or moved: alerts and runbooks work as they are printed.
+//! Wiped, replaced and moved nodes: the commands in alerts and runbooks work as printed.
 
 use crate::operator::{alerted, commands_of, healthy, until_exits, until_listed, until_prints};
 use crate::process::{Node, cluster, free_address, program, status, until};
 
-/// Wipes node 3, starts it as before, and then runs the commands that `choose` returns for its alert and address.
+/// Wipes node 3, starts it as before, and then runs the commands that `choose` returns for its alert and
+/// address.
 fn replace_wiped_node(choose: impl Fn(&str, &str) -> Vec<String>) {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
@@ -21,33 +22,34 @@ fn replace_wiped_node(choose: impl Fn(&str, &str) -> Vec<String>) {
 }
 
 #[test]
-fn the_advice_after_a_wiped_disk_works_as_printed() {
+fn advice_for_a_wiped_disk_works_as_printed() {
     replace_wiped_node(|advice, _| {
         advice.split('`').filter_map(|part| part.strip_prefix("raft-namesrv ")).map(str::to_owned).collect()
     });
 }
 
 #[test]
-fn it_also_works_step_by_step() {
+fn wiped_node_is_replaced_step_by_step() {
     replace_wiped_node(|_, peer| {
         vec!["members remove 3".into(), format!("members add 4={peer}"), "members promote 4".into()]
     });
 }
 
-/// Starts a node by a command of a runbook, with ports of its own instead of a host.
-fn serve_by(command: &str, peers: &str) -> Node {
+/// Starts a node with a runbook command, on its own ports instead of its own host.
+fn serve_with(command: &str, peers: &str) -> Node {
     let mut program = program();
     program.args(command.split_whitespace()).args(["--listen", "127.0.0.1:0", "--peer-listen", peers]);
-    Node::start_as(program)
+    Node::spawn(program)
 }
 
 #[test]
-fn the_runbook_replaces_a_node_that_is_gone() {
+fn the_runbook_replaces_a_lost_node() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     until_listed(&nodes);
     nodes.pop();
-    let (peers, data) = (free_address(), dir.path().join("new"));
+    let peers = free_address();
+    let data = dir.path().join("new");
     let replaced = [
         ("/var/lib/raft-namesrv", data.to_str().unwrap()),
         ("a.example:9876", &nodes[0].at()),
@@ -56,7 +58,7 @@ fn the_runbook_replaces_a_node_that_is_gone() {
         ("d.example:9976", &peers),
     ];
     let [serve, replace, check] = commands_of("replace-a-node.md", &replaced);
-    nodes.push(serve_by(&serve, &peers));
+    nodes.push(serve_with(&serve, &peers));
     let waits = until_prints(5, &format!("status --http {}", nodes[2].http()), "members promote 4");
     assert!(!waits.contains("members remove"), "{waits}");
     until_exits(0, &replace);
@@ -65,13 +67,14 @@ fn the_runbook_replaces_a_node_that_is_gone() {
 }
 
 #[test]
-fn a_node_that_has_moved_is_found_again_by_nodes_operators_and_clients() {
+fn moved_node_is_found_by_peers_operators_and_clients() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     until_listed(&nodes);
-    let (ended, peers) = (nodes.remove(0).kill(), free_address());
+    let stopped = nodes.remove(0).kill();
+    let peers = free_address();
     let replaced = [
-        ("/var/lib/raft-namesrv", ended.data().to_str().unwrap()),
+        ("/var/lib/raft-namesrv", stopped.data().to_str().unwrap()),
         ("a.example:9876", &nodes[0].at()),
         ("d.example:9976", &peers),
         ("HOST:PEERPORT", &peers),
@@ -79,20 +82,22 @@ fn a_node_that_has_moved_is_found_again_by_nodes_operators_and_clients() {
         ("f.example:9976", &nodes[1].peers()),
     ];
     let [serve, update, update_here] = commands_of("move-nodes.md", &replaced);
-    nodes.insert(0, serve_by(&serve, &peers));
+    nodes.insert(0, serve_with(&serve, &peers));
     until_listed(&nodes);
-    until("it is recorded", || healthy(&nodes[1])["nodes"][0]["peerAddress"] == peers);
+    until("the new address is recorded", || healthy(&nodes[1])["nodes"][0]["peerAddress"] == peers);
     until_exits(0, &update);
     until_exits(0, &format!("{update_here} -n {}", nodes[0].at()));
 }
 
 #[test]
-fn a_node_that_starts_without_the_others_says_what_it_waits_for() {
+fn node_restarted_alone_reports_the_missing_voters() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = cluster(dir.path());
     let missing = format!("3={}", nodes[2].peers());
-    let ended: Vec<_> = nodes.into_iter().map(Node::kill).collect();
-    let node = ended[0].start_unready();
-    until("it names the voters", || status(&node)["notReadyBecause"].to_string().contains(&missing));
+    let stopped: Vec<_> = nodes.into_iter().map(Node::kill).collect();
+    let node = stopped[0].start_unready();
+    until("the status names the missing voters", || {
+        status(&node)["notReadyBecause"].to_string().contains(&missing)
+    });
     until_prints(5, &format!("status --http {}", node.http()), "no: waits for a leader\n");
 }

@@ -1,14 +1,14 @@
-//! The commands of a runbook as it prints them, with this test's addresses and files in place of its examples.
+//! Runs runbook commands as printed, with the test's addresses and files substituted for the examples.
 
 use crate::docs::examples::runbook_arguments;
 use crate::process::{Node, free_address, program, run, stdout_of, until};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
-/// The hosts of the examples, each with ports and a data directory.
+/// The example hosts, each with its own ports and data directory.
 pub(crate) struct Hosts {
     dir: PathBuf,
-    /// RocketMQ port and peer port of a, b and c.
+    /// The RocketMQ and peer addresses of hosts a, b and c.
     addresses: [[String; 2]; 3],
 }
 
@@ -25,7 +25,7 @@ impl Hosts {
         self.file(&format!("data-{host}"))
     }
 
-    /// The words of a command at a host.
+    /// Splits a command into arguments, substituting the host's addresses and paths.
     fn words(&self, host: usize, command: &str) -> Vec<String> {
         let mut command = command.replace("/var/lib/raft-namesrv", &self.data(host));
         for (name, [clients, peers]) in ["a", "b", "c"].iter().zip(&self.addresses) {
@@ -41,10 +41,10 @@ impl Hosts {
         let ([clients, peers], mut serve) = (&self.addresses[host], program());
         serve.args(self.words(host, command));
         serve.args(["--listen", clients, "--peer-listen", peers, "--http-listen", "127.0.0.1:0"]);
-        Node::start_as(serve)
+        Node::spawn(serve)
     }
 
-    /// Starts the host's node of a cluster of all three.
+    /// Starts the host's node as a member of a three-node cluster.
     pub(crate) fn member(&self, host: usize) -> Node {
         let members = "1=a.example:9976,2=b.example:9976,3=c.example:9976";
         self.serve(
@@ -53,7 +53,7 @@ impl Hosts {
         )
     }
 
-    /// The commands under a heading of a runbook.
+    /// Returns the commands under a runbook heading.
     pub(crate) fn section(&self, page: &str, heading: &str) -> Section<'_> {
         Section { hosts: self, commands: runbook_arguments(page, heading).into() }
     }
@@ -66,22 +66,22 @@ pub(crate) struct Section<'a> {
 }
 
 impl Section<'_> {
-    fn next(&mut self, begin: &str) -> String {
+    fn next(&mut self, prefix: &str) -> String {
         let command = self.commands.pop_front().unwrap();
-        assert!(command.starts_with(begin), "the runbook has `{command}` in place of `{begin}`");
+        assert!(command.starts_with(prefix), "expected `{prefix}`, but the runbook has `{command}`");
         command
     }
 
-    /// Runs the next command at the first host; gives its stdout.
-    pub(crate) fn run(&mut self, begin: &str) -> String {
-        let words = self.hosts.words(0, &self.next(begin));
+    /// Runs the next command on the first host, and returns its stdout.
+    pub(crate) fn run(&mut self, prefix: &str) -> String {
+        let words = self.hosts.words(0, &self.next(prefix));
         stdout_of(&words.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
     /// Repeats the next command until it succeeds.
-    pub(crate) fn repeat(&mut self, begin: &str) {
-        let words = self.hosts.words(0, &self.next(begin));
-        until(begin, || run(&words.iter().map(String::as_str).collect::<Vec<_>>()).status.success());
+    pub(crate) fn repeat(&mut self, prefix: &str) {
+        let words = self.hosts.words(0, &self.next(prefix));
+        until(prefix, || run(&words.iter().map(String::as_str).collect::<Vec<_>>()).status.success());
     }
 
     pub(crate) fn serve(&mut self, host: usize) -> Node {

@@ -1,9 +1,9 @@
-//! `serve`: start, stop, restart, and why it refuses.
+//! `serve`: startup, shutdown, restart and startup errors.
 
 use crate::process::{Node, failure_of, json_of, program, run, stdout_of};
 
 #[test]
-fn it_prints_the_line_of_java_serves_and_ends_with_zero() {
+fn node_prints_javas_boot_line_serves_and_exits_with_zero() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start_unready(dir.path(), &[]);
     assert_eq!(node.boot_line(), "The Name Server boot success. serializeType=JSON");
@@ -14,7 +14,7 @@ fn it_prints_the_line_of_java_serves_and_ends_with_zero() {
 }
 
 #[test]
-fn what_was_acknowledged_is_there_after_kill_9_and_a_restart() {
+fn acknowledged_write_survives_sigkill() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     stdout_of(&["kv", "put", "-n", &node.at(), "NS", "key", "välue with spaces"]);
@@ -27,13 +27,13 @@ fn what_was_acknowledged_is_there_after_kill_9_and_a_restart() {
     assert!(after["nodes"][0]["status"]["term"].as_u64() > before["nodes"][0]["status"]["term"].as_u64());
 }
 
-/// Only its ports come from outside, since another process may have the default ones.
+/// Only the ports are configured, because another process may be using the default ones.
 #[test]
-fn a_node_without_options_serves_from_a_directory_of_its_own() {
+fn node_without_options_creates_its_own_data_directory() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = program();
     command.arg("serve").current_dir(dir.path()).env("RAFT_NAMESRV_LISTEN", "127.0.0.1:0");
-    let node = Node::start_as(command);
+    let node = Node::spawn(command);
     node.boot_line();
     stdout_of(&["kv", "put", "-n", &node.at(), "NS", "key", "value"]);
     assert_eq!(stdout_of(&["kv", "get", "-n", &node.at(), "NS", "key"]), "value\n");
@@ -43,7 +43,7 @@ fn a_node_without_options_serves_from_a_directory_of_its_own() {
 }
 
 #[test]
-fn the_log_is_json_and_has_the_levels_that_a_flag_asks_for() {
+fn json_log_honors_the_configured_level() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let dir = tempfile::tempdir().unwrap();
@@ -52,7 +52,7 @@ fn the_log_is_json_and_has_the_levels_that_a_flag_asks_for() {
         command.env("RAFT_NAMESRV_LOG", level).args(["serve", "--log-format", "json", "--listen", &address]);
         let output = command.arg("--data").arg(dir.path()).output().unwrap();
         let stderr = String::from_utf8(output.stderr).unwrap();
-        // The last line is why the command failed.
+        // The last line is the error.
         let (log, why) = stderr.trim_end().rsplit_once('\n').unwrap_or(("", &stderr));
         assert!(why.contains(&address), "{stderr}");
         log.lines().map(|line| serde_json::from_str(line).unwrap()).collect::<Vec<serde_json::Value>>()
@@ -60,7 +60,7 @@ fn the_log_is_json_and_has_the_levels_that_a_flag_asks_for() {
     let lines = log_at("info");
     assert!(lines.iter().all(|line| line["level"] == "INFO"), "{lines:#?}");
     let messages: Vec<&str> = lines.iter().map(|line| line["fields"]["message"].as_str().unwrap()).collect();
-    // What has its default is said at debug only.
+    // Settings with default values are logged only at debug level.
     let port = format!(" listenPort={}", taken.local_addr().unwrap().port());
     assert!(
         matches!(messages[..], [one] if one.contains(&port) && !one.contains("nodeId=1")),
@@ -72,9 +72,9 @@ fn the_log_is_json_and_has_the_levels_that_a_flag_asks_for() {
     assert_eq!(log_at("warn").len(), 0);
 }
 
-/// A script that waits for Java's line must not see it, and must not wait.
+/// A script that waits for Java's boot line must neither see it nor hang.
 #[test]
-fn a_taken_port_is_exit_code_3_and_names_the_address() {
+fn port_in_use_is_exit_code_3_and_names_the_address() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let dir = tempfile::tempdir().unwrap();
@@ -82,7 +82,9 @@ fn a_taken_port_is_exit_code_3_and_names_the_address() {
     let ports = ["--listen", "--peer-listen", "--http-listen"];
     for port in ports {
         let mut flags = vec!["serve", "--data", data, port, &address];
-        ports.iter().filter(|other| **other != port).for_each(|other| flags.extend([*other, "127.0.0.1:0"]));
+        for other in ports.iter().filter(|other| **other != port) {
+            flags.extend([*other, "127.0.0.1:0"]);
+        }
         let output = run(&flags);
         let text = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(3), "{port}: {text}");
@@ -91,17 +93,17 @@ fn a_taken_port_is_exit_code_3_and_names_the_address() {
     }
 }
 
-/// What it answers by then does not matter: without its log nothing can be acknowledged, and a supervisor must be able to
-/// tell this end from a refusal.
+/// The response does not matter, as long as nothing is acknowledged without the log. A supervisor must be
+/// able to tell this exit from a configuration error.
 #[test]
-fn a_log_that_cannot_be_written_any_more_is_exit_code_4() {
+fn log_write_failure_is_exit_code_4() {
     let dir = tempfile::tempdir().unwrap();
-    let node = Node::start_with_writes_that_fail(dir.path());
+    let node = Node::start_ignoring_sigxfsz(dir.path());
     stdout_of(&["kv", "put", "-n", &node.at(), "NS", "key", "before"]);
-    node.limit_files_to(1);
+    node.limit_file_size(1);
     let after = run(&["kv", "put", "-n", &node.at(), "NS", "key", "after"]);
     assert!(!after.status.success(), "acknowledged without a log: {after:?}");
-    let (code, log) = node.ended();
+    let (code, log) = node.wait_for_exit();
     assert_eq!(code, 4, "{log:#?}");
     let last = log.last().unwrap();
     let parts = ["raft-namesrv: the Raft core has died", "Write Log", "File too large"];
@@ -112,7 +114,7 @@ fn a_log_that_cannot_be_written_any_more_is_exit_code_4() {
 }
 
 #[test]
-fn a_directory_of_another_node_or_process_is_exit_code_1() {
+fn directory_of_another_node_or_process_is_exit_code_1() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().to_str().unwrap();
     let node = Node::start(dir.path(), &[]);
@@ -126,7 +128,7 @@ fn a_directory_of_another_node_or_process_is_exit_code_1() {
 }
 
 #[test]
-fn wrong_arguments_are_exit_code_2_and_wrong_settings_1() {
+fn invalid_arguments_are_exit_code_2_and_invalid_settings_1() {
     assert_eq!(failure_of(&["serve", "--members", "1=a:1,1=b:2"]).0, 2);
     assert_eq!(failure_of(&["serve", "--listen", "nowhere"]).0, 2);
     assert_eq!(failure_of(&["no-such-command"]).0, 2);
@@ -139,40 +141,40 @@ fn wrong_arguments_are_exit_code_2_and_wrong_settings_1() {
 }
 
 #[test]
-fn javas_file_is_read_and_dash_p_prints_what_holds() {
+fn javas_file_is_read_and_dash_p_prints_effective_settings() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("namesrv.conf");
     std::fs::write(&file, "listenPort=19876\nbindAddress=127.0.0.1\norderMessageEnable=true\n").unwrap();
     let printed = stdout_of(&["serve", "-p", "-c", file.to_str().unwrap()]);
     assert!(printed.contains("\nbindAddress=127.0.0.1\nlistenPort=19876\n"), "{printed}");
     assert!(printed.lines().any(|line| line == "peerListen=127.0.0.1:19976"), "{printed}");
-    // The environment stands between the flag and the file.
+    // The environment overrides the file.
     let mut command = program();
     command.env("RAFT_NAMESRV_LISTEN", "127.0.0.2:1").args(["serve", "-p", "-c", file.to_str().unwrap()]);
     let printed = String::from_utf8(command.output().unwrap().stdout).unwrap();
     assert!(printed.contains("\nbindAddress=127.0.0.2\nlistenPort=1\n"), "{printed}");
 
     let node = Node::start(&dir.path().join("data"), &["-c", file.to_str().unwrap()]);
-    let held = stdout_of(&["settings", "-n", &node.at()]);
-    assert!(held.lines().any(|line| line == "orderMessageEnable=true"), "{held}");
+    let effective = stdout_of(&["settings", "-n", &node.at()]);
+    assert!(effective.lines().any(|line| line == "orderMessageEnable=true"), "{effective}");
     // The cluster's value changes; the file's value is still shown.
     stdout_of(&["settings", "set", "orderMessageEnable", "false", "-n", &node.at()]);
-    let held = stdout_of(&["settings", "-n", &node.at()]);
-    assert!(held.lines().any(|line| line == "orderMessageEnable=false"), "{held}");
-    assert!(held.lines().any(|line| line == "configFile.orderMessageEnable=true"), "{held}");
+    let effective = stdout_of(&["settings", "-n", &node.at()]);
+    assert!(effective.lines().any(|line| line == "orderMessageEnable=false"), "{effective}");
+    assert!(effective.lines().any(|line| line == "configFile.orderMessageEnable=true"), "{effective}");
 }
 
 #[test]
-fn the_binary_header_is_chosen_by_a_flag() {
+fn flag_selects_the_binary_header() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start_unready(dir.path(), &["--serialize-type", "rocketmq"]);
     assert_eq!(node.boot_line(), "The Name Server boot success. serializeType=ROCKETMQ");
     assert_eq!(stdout_of(&["topics", "-n", &node.at()]), "");
 }
 
-/// Every setting that `-p` prints is named, with its default, and the file takes it under that name.
+/// The help lists every setting that `-p` prints, with its default, and the file accepts the same names.
 #[test]
-fn the_help_of_serve_knows_all_settings() {
+fn serve_help_lists_all_settings() {
     let help = stdout_of(&["serve", "--help"]);
     let printed = stdout_of(&["serve", "-p", "-DhttpTrustLoopback=false"]);
     for line in printed.lines() {
@@ -190,7 +192,7 @@ fn the_help_of_serve_knows_all_settings() {
 }
 
 #[test]
-fn help_and_completions_are_there() {
+fn help_and_completions_are_available() {
     let help = stdout_of(&["--help"]);
     for command in
         ["serve", "dev", "play", "status", "route", "topics", "brokers", "kv", "settings", "transfer"]

@@ -1,29 +1,31 @@
-//! A node that is alone or behind: what it serves, and what commands make of it.
+//! Isolated or lagging nodes: what they serve, and how commands treat them.
 
 use crate::backup::write;
 use crate::client::{Client, request};
-use crate::process::{Ended, Node, cluster, failure_of, get, run, stdout_of, until};
+use crate::process::{Node, StoppedNode, cluster, failure_of, get, run, stdout_of, until};
 use raft_namesrv::wire::codes::request as code;
 use std::fs;
 
 fn value_at(node: &Node) -> Option<String> {
     let read = request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "k")]);
-    Some(Client::connect(node.address).ok()?.ask(&read).ok()?.field("value")?.to_owned())
+    Some(Client::connect(node.address).ok()?.call(&read).ok()?.field("value")?.to_owned())
 }
 
 /// Kills a cluster of three once all nodes serve its last write.
-fn killed_after_a_write(nodes: Vec<Node>) -> Vec<Ended> {
+fn write_and_kill(nodes: Vec<Node>) -> Vec<StoppedNode> {
     write(&nodes[0], &["kv", "put", "n", "k", "last"]);
-    until("all nodes serve it", || nodes.iter().all(|node| value_at(node).is_some()));
+    until("all nodes serve the write", || nodes.iter().all(|node| value_at(node).is_some()));
     until("the cluster is healthy", || run(&["status", "--hash", "-n", &nodes[0].at()]).status.success());
-    nodes.iter().for_each(|node| node.pause(true));
+    for node in nodes.iter() {
+        node.pause(true);
+    }
     nodes.into_iter().map(Node::kill).collect()
 }
 
 #[test]
-fn a_lone_survivor_serves_its_last_write_and_exports_only_on_request() {
+fn lone_survivor_serves_its_last_write_and_export_needs_stale() {
     let dir = tempfile::tempdir().unwrap();
-    let node = killed_after_a_write(cluster(dir.path())).remove(0).start_unready();
+    let node = write_and_kill(cluster(dir.path())).remove(0).start_unready();
     node.boot_line();
     assert_eq!(value_at(&node).as_deref(), Some("last"));
 

@@ -1,11 +1,11 @@
-//! What a node checks and makes before it serves.
+//! What a node checks and creates at startup.
 
 use crate::process::{Node, failure_of, program, stdout_of};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-/// A directory and all in it, each with its mode.
+/// Returns the mode of a directory and of everything under it.
 fn modes(path: &Path) -> Vec<(PathBuf, u32)> {
     let metadata = fs::symlink_metadata(path).unwrap();
     let mut all = vec![(path.to_owned(), metadata.permissions().mode() & 0o777)];
@@ -15,12 +15,12 @@ fn modes(path: &Path) -> Vec<(PathBuf, u32)> {
     all
 }
 
-/// The log holds addresses, topics and KV values of all users of the cluster.
+/// The log holds the addresses, topics and KV values of all users of the cluster.
 #[test]
-fn a_data_directory_is_for_its_user_alone_also_one_of_an_earlier_version() {
+fn new_and_existing_data_directories_are_made_private() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
-    let of_the_user_alone = || {
+    let assert_private = || {
         let found = modes(&data);
         assert!(found.len() > 5, "{found:?}");
         for (path, mode) in found {
@@ -30,19 +30,19 @@ fn a_data_directory_is_for_its_user_alone_also_one_of_an_earlier_version() {
     };
     let node = Node::start(&data, &[]);
     stdout_of(&["kv", "put", "-n", &node.at(), "NS", "key", "value"]);
-    of_the_user_alone();
+    assert_private();
     node.kill();
     for (path, mode) in modes(&data) {
         fs::set_permissions(path, Permissions::from_mode(mode | mode >> 3 & 0o55 | mode >> 6 & 0o5)).unwrap();
     }
     let _node = Node::start(&data, &[]);
-    of_the_user_alone();
+    assert_private();
 }
 
-/// To start it again does not help, as exit code 4 would say.
+/// Exit code 4 would wrongly suggest that a restart helps.
 #[test]
-fn a_data_directory_that_this_user_may_not_make_is_exit_code_1() {
-    // There nobody makes a directory, root neither.
+fn uncreatable_data_directory_is_exit_code_1() {
+    // Not even root can create a directory here.
     let data = "/sys/raft-namesrv";
     let (code, text) = failure_of(&["serve", "--data", data, "--listen", "127.0.0.1:0"]);
     assert_eq!(code, 1, "{text}");
@@ -50,7 +50,7 @@ fn a_data_directory_that_this_user_may_not_make_is_exit_code_1() {
 }
 
 #[test]
-fn members_and_ports_that_cannot_work_are_refused_before_anything_is_made() {
+fn invalid_members_and_ports_are_rejected_before_any_write() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let refused = |flags: &[&str], exit_code: i32, why: &str| {
@@ -68,15 +68,15 @@ fn members_and_ports_that_cannot_work_are_refused_before_anything_is_made() {
 }
 
 #[test]
-fn a_node_listens_at_a_name_of_its_host() {
+fn listen_address_may_be_a_host_name() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &["--listen", "localhost:0"]);
     assert!(node.address.ip().is_loopback(), "{}", node.address);
 }
 
-/// A compose file has `RAFT_NAMESRV_MEMBERS: ${MEMBERS}`, and nobody has set MEMBERS.
+/// This happens when a compose file has `RAFT_NAMESRV_MEMBERS: ${MEMBERS}` and MEMBERS is unset.
 #[test]
-fn an_empty_environment_variable_counts_as_none() {
+fn empty_environment_variable_counts_as_unset() {
     let printed = |variables: &[&str]| {
         let mut command = program();
         command.args(["serve", "-p"]).envs(variables.iter().map(|variable| (variable, "")));

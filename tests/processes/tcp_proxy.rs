@@ -1,39 +1,39 @@
-//! A TCP proxy in front of a node, for brokers or for the other nodes. A test can block it.
+//! A TCP proxy in front of a node, for brokers or peers, that a test can block.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Condvar, Mutex};
 
-/// What the proxy does with the bytes of its connections.
+/// How the proxy treats its connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum State {
-    /// It forwards them.
+    /// Forwards all traffic.
     Open,
-    /// It holds them back, and the ends of connections too.
+    /// Holds back all traffic, including closes.
     Blocked,
-    /// It closes all connections, and new ones at once.
+    /// Closes all existing and new connections.
     Closed,
 }
 
-/// Accepts connections for a node and forwards the bytes of both sides.
+/// Accepts connections for a node and forwards traffic in both directions.
 pub(crate) struct TcpProxy {
     pub(crate) address: SocketAddr,
-    inside: Arc<Inside>,
+    forwarder: Arc<Forwarder>,
 }
 
-struct Inside {
+struct Forwarder {
     to: SocketAddr,
-    shared: Mutex<Shared>,
+    shared: Mutex<ProxyState>,
     changed: Condvar,
 }
 
-struct Shared {
+struct ProxyState {
     state: State,
-    /// Processes that it blocks, whatever its state.
+    /// Processes that are blocked even while the proxy is open.
     blocked_processes: BTreeSet<u32>,
     streams: Vec<TcpStream>,
-    /// All that it has forwarded, if a test wants to know.
+    /// The forwarded bytes, once a test has enabled recording.
     recorded: Option<Vec<u8>>,
 }
 
@@ -41,9 +41,9 @@ impl TcpProxy {
     pub(crate) fn to(node: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let inside = Arc::new(Inside {
+        let forwarder = Arc::new(Forwarder {
             to: node,
-            shared: Mutex::new(Shared {
+            shared: Mutex::new(ProxyState {
                 state: State::Open,
                 blocked_processes: BTreeSet::new(),
                 streams: Vec::new(),
@@ -51,42 +51,42 @@ impl TcpProxy {
             }),
             changed: Condvar::new(),
         });
-        let accepting = inside.clone();
+        let accepting = forwarder.clone();
         std::thread::spawn(move || {
-            for near in listener.incoming().map_while(Result::ok) {
-                let inside = accepting.clone();
-                std::thread::spawn(move || inside.connect(near));
+            for client in listener.incoming().map_while(Result::ok) {
+                let forwarder = accepting.clone();
+                std::thread::spawn(move || forwarder.connect(client));
             }
         });
-        Self { address, inside }
+        Self { address, forwarder }
     }
 
     pub(crate) fn set(&self, state: State) {
-        let mut shared = self.inside.shared.lock().unwrap();
+        let mut shared = self.forwarder.shared.lock().unwrap();
         shared.state = state;
         if state == State::Closed {
             for stream in shared.streams.drain(..) {
-                // Fails when its peer has closed it.
+                // This fails if the peer has already closed the connection.
                 let _ = stream.shutdown(Shutdown::Both);
             }
         }
-        self.inside.changed.notify_all();
+        self.forwarder.changed.notify_all();
     }
 
-    /// Blocks one process, or treats it as all others again.
+    /// Blocks or unblocks the connections of one process.
     pub(crate) fn set_blocked(&self, process: u32, blocked: bool) {
-        let mut shared = self.inside.shared.lock().unwrap();
+        let mut shared = self.forwarder.shared.lock().unwrap();
         if blocked {
             shared.blocked_processes.insert(process);
         } else {
             shared.blocked_processes.remove(&process);
         }
-        self.inside.changed.notify_all();
+        self.forwarder.changed.notify_all();
     }
 
-    /// What an eavesdropper has seen since the last such call.
+    /// Returns the bytes forwarded since the last call. The first call enables recording.
     pub(crate) fn record(&self) -> Vec<u8> {
-        self.inside.shared.lock().unwrap().recorded.replace(Vec::new()).unwrap_or_default()
+        self.forwarder.shared.lock().unwrap().recorded.replace(Vec::new()).unwrap_or_default()
     }
 }
 
@@ -96,11 +96,11 @@ impl Drop for TcpProxy {
     }
 }
 
-impl Inside {
-    /// Waits while it blocks this connection. `false`: it is closed.
-    fn passes(&self, origin: &Origin) -> bool {
+impl Forwarder {
+    /// Waits while the connection is blocked. Returns false if the proxy is closed.
+    fn wait_until_open(&self, origin: &Origin) -> bool {
         loop {
-            // Without the lock: the answer may take a while, and other connections must go on.
+            // Check without holding the lock: it can be slow, and must not stall other connections.
             let processes = self.shared.lock().unwrap().blocked_processes.clone();
             let is_blocked = processes.iter().any(|process| origin.is(*process));
             let shared = self.shared.lock().unwrap();
@@ -114,35 +114,36 @@ impl Inside {
         }
     }
 
-    fn connect(self: Arc<Self>, near: TcpStream) {
-        let (Ok(peer), Ok(local)) = (near.peer_addr(), near.local_addr()) else { return };
+    fn connect(self: Arc<Self>, client: TcpStream) {
+        let (Ok(peer), Ok(local)) = (client.peer_addr(), client.local_addr()) else { return };
         let origin = Origin { ports: [peer.port(), local.port()], known: Mutex::default() };
-        if !self.passes(&origin) {
+        if !self.wait_until_open(&origin) {
             return;
         }
-        let Ok(far) = TcpStream::connect(self.to) else { return };
+        let Ok(server) = TcpStream::connect(self.to) else { return };
         {
             let mut shared = self.shared.lock().unwrap();
             if shared.state == State::Closed {
                 return;
             }
-            shared.streams.extend([near.try_clone().unwrap(), far.try_clone().unwrap()]);
+            shared.streams.extend([client.try_clone().unwrap(), server.try_clone().unwrap()]);
         }
-        let (from_near, to_far) = (near.try_clone().unwrap(), far.try_clone().unwrap());
+        let from_client = client.try_clone().unwrap();
+        let to_server = server.try_clone().unwrap();
         std::thread::scope(|scope| {
-            scope.spawn(|| self.pass_on(&origin, from_near, to_far));
-            self.pass_on(&origin, far, near);
+            scope.spawn(|| self.forward(&origin, from_client, to_server));
+            self.forward(&origin, server, client);
         });
     }
 
-    fn pass_on(&self, origin: &Origin, mut from: TcpStream, mut to: TcpStream) {
+    fn forward(&self, origin: &Origin, mut from: TcpStream, mut to: TcpStream) {
         let mut bytes = [0; 16 << 10];
         loop {
             let read = from.read(&mut bytes).unwrap_or(0);
             if let Some(recorded) = &mut self.shared.lock().unwrap().recorded {
                 recorded.extend_from_slice(&bytes[..read]);
             }
-            if !self.passes(origin) || read == 0 || to.write_all(&bytes[..read]).is_err() {
+            if !self.wait_until_open(origin) || read == 0 || to.write_all(&bytes[..read]).is_err() {
                 let _ = from.shutdown(Shutdown::Both);
                 let _ = to.shutdown(Shutdown::Both);
                 return;
@@ -153,14 +154,14 @@ impl Inside {
 
 /// Where a connection comes from.
 struct Origin {
-    /// Source and destination.
+    /// Source and destination ports.
     ports: [u16; 2],
-    /// Earlier answers of [`Origin::is`].
+    /// Cached results of [`Origin::is`].
     known: Mutex<BTreeMap<u32, bool>>,
 }
 
 impl Origin {
-    /// Whether this process made the connection. If its socket is closed already, it may have.
+    /// Returns whether `process` opened the connection. Assumes that it did if the socket is already closed.
     fn is(&self, process: u32) -> bool {
         let holds = |socket: String| {
             let files = std::fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();

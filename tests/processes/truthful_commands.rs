@@ -2,7 +2,7 @@
 
 use crate::operator::{healthy, until_exits, until_listed, until_prints};
 use crate::process::{
-    Node, failure_of, free_address, leader, program_by, run, stable_cluster, stdout_of, until,
+    Node, command_for, failure_of, free_address, leader, run, stable_cluster, stdout_of, until,
 };
 use std::io::Read;
 
@@ -10,7 +10,8 @@ use std::io::Read;
 fn settings_set_changes_nothing_when_it_fails() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
-    let (at, key) = (node.at(), "enableAllTopicList");
+    let at = node.at();
+    let key = "enableAllTopicList";
     let value = || stdout_of(&["settings", "get", key, "-n", &at]);
     let (code, text) = failure_of(&["settings", "set", key, "ture", "-n", &at]);
     assert_eq!(
@@ -27,7 +28,8 @@ fn settings_set_changes_nothing_when_it_fails() {
 fn imports_read_files_from_windows() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(&dir.path().join("data"), &[]);
-    let (at, file) = (node.at(), dir.path().join("file").display().to_string());
+    let at = node.at();
+    let file = dir.path().join("file").display().to_string();
     let save = |text: &str| {
         let units = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
         std::fs::write(&file, units).unwrap();
@@ -50,7 +52,7 @@ fn imports_read_files_from_windows() {
 }
 
 #[test]
-fn a_change_without_an_answer_may_have_been_applied() {
+fn change_without_a_response_may_have_been_applied() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let at = silent.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
@@ -65,7 +67,7 @@ fn a_change_without_an_answer_may_have_been_applied() {
 }
 
 #[test]
-fn a_port_of_another_protocol_is_named() {
+fn port_of_the_wrong_protocol_is_identified() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let (_, text) = failure_of(&["status", "-n", &node.http()]);
@@ -85,7 +87,7 @@ fn drain_warns_or_refuses_when_the_majority_is_at_risk() {
     let first = nodes.remove((leader(&nodes) + 1) % 3);
     let second = nodes.remove((leader(&nodes) + 1) % 2);
     until_exits(0, &format!("drain --require-quorum --http {}", first.http()));
-    // On a busy machine the survey may time out, which is a refusal with another reason.
+    // On a busy machine the survey may time out, in which case drain is refused for a different reason.
     let refuses = |why: &str| {
         until(why, || {
             let (_, text) = failure_of(&["drain", "--require-quorum", "--http", &second.http()]);
@@ -96,7 +98,7 @@ fn drain_warns_or_refuses_when_the_majority_is_at_risk() {
     drop(first);
     refuses("is unreachable");
     stdout_of(&["probe", "--http", &second.http()]);
-    until("it drains with a warning", || {
+    until("drain succeeds with a warning", || {
         let output = run(&["drain", "--http", &second.http()]);
         output.status.success() && String::from_utf8_lossy(&output.stderr).contains("would lose the majority")
     });
@@ -107,19 +109,21 @@ fn running_members_are_shown_as_reachable_at_a_follower() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = stable_cluster(dir.path());
     until_listed(&nodes);
-    let (follower, peer) = (&nodes[(leader(&nodes) + 1) % 3], free_address());
+    let follower = &nodes[(leader(&nodes) + 1) % 3];
+    let peer = free_address();
     let members = format!("1={},4={peer}", nodes[0].peers());
     let flags = ["--node-id", "4", "--peer-listen", &peer, "--members", &members];
     let _fourth = Node::start_unready(&dir.path().join("4"), &flags);
-    // Repeating it changes nothing, and by itself the follower never connects to the new member.
+    // Repeating the command is harmless, and the follower never connects to the new member on its own.
     let add = format!("members add 4={peer} --http {}", follower.http());
-    until("all are reachable", || until_exits(0, &add).matches(" yes").count() == 4);
+    until("all members are reachable", || until_exits(0, &add).matches(" yes").count() == 4);
 }
 
 #[test]
-fn a_node_that_listens_on_another_port_than_listed_says_so() {
+fn peer_port_that_differs_from_members_is_reported() {
     let dir = tempfile::tempdir().unwrap();
-    let (listed, listens) = (free_address(), free_address());
+    let listed = free_address();
+    let listens = free_address();
     let members = format!("1={},2={listed}", free_address());
     let node = Node::start_unready(
         dir.path(),
@@ -131,29 +135,30 @@ fn a_node_that_listens_on_another_port_than_listed_says_so() {
 }
 
 #[test]
-fn an_identity_alert_ends_when_the_member_is_back() {
+fn identity_alert_clears_when_the_member_is_back() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = stable_cluster(dir.path());
     until_listed(&nodes);
     let at = (leader(&nodes) + 1) % 3;
-    let (stopped, kept) = (nodes.remove(at).stop(), dir.path().join("kept"));
+    let stopped = nodes.remove(at).stop();
+    let kept = dir.path().join("kept");
     let key = format!("directory of node {}", at + 1);
     let is_raised = |node: &Node| crate::process::status(node)["alerts"].to_string().contains(&key);
     std::fs::rename(stopped.data(), &kept).unwrap();
     let empty = stopped.start_unready();
-    until("both members raise it", || nodes.iter().all(is_raised));
+    until("both other members raise the alert", || nodes.iter().all(is_raised));
     let stopped = empty.stop().wiped();
     std::fs::rename(kept, stopped.data()).unwrap();
     let _back = stopped.start();
-    // It has recovered, so the leader has accepted it.
+    // The node is serving again, so the leader has accepted it.
     assert!(!is_raised(&nodes[leader(&nodes)]));
     healthy(&nodes[0]);
 }
 
 #[test]
-fn the_cluster_script_fails_when_it_kills_nothing() {
+fn cluster_script_fails_when_it_kills_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let mut script = program_by(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/cluster.sh"));
+    let mut script = command_for(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/cluster.sh"));
     let output = script.env("DIR", dir.path()).args(["kill", "1"]).output().unwrap();
     assert!(
         !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("node 1 is not running")

@@ -1,4 +1,4 @@
-//! Watches, over HTTP and by the command.
+//! Watches, over HTTP and with the `watch` command.
 
 use crate::client::{Client, registration, request};
 use crate::process::{Node, PATIENCE, cluster, failure_of, follow, get, program, run, send_sigterm, until};
@@ -10,14 +10,14 @@ use std::process::{Child, Stdio};
 use std::sync::mpsc::Receiver;
 use std::time::Instant;
 
-/// A watch over HTTP/1.0, whose body comes without chunks.
+/// A watch over HTTP/1.0, which avoids chunked encoding.
 struct Stream(Lines<BufReader<TcpStream>>);
 
 impl Stream {
-    /// Tries again while the node is unavailable. Fails with any other status.
+    /// Retries while the node is unavailable. Returns any other error status.
     fn open(node: &Node, query: &str, headers: &str) -> Result<Self, u16> {
         let mut opened = Err(503);
-        until("the node takes a watch", || {
+        until("the node accepts a watch", || {
             let mut socket = TcpStream::connect(node.http()).unwrap();
             socket.set_read_timeout(Some(PATIENCE)).unwrap();
             write!(socket, "GET /api/v1/watch?{query} HTTP/1.0\r\n{headers}\r\n").unwrap();
@@ -29,12 +29,12 @@ impl Stream {
         opened
     }
 
-    /// The data of the next event of that name. Its id must be its revision.
+    /// Returns the data of the next event called `name`, and asserts that its id is its revision.
     fn event(&mut self, name: &str) -> Value {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut line = || self.0.next().unwrap_or_else(|| panic!("the watch ended before {name}")).unwrap();
         while line() != format!("event: {name}") {
-            assert!(begun.elapsed() < PATIENCE, "no {name}");
+            assert!(started.elapsed() < PATIENCE, "no {name}");
         }
         let second = line();
         let id = second.strip_prefix("id: ").map(|id| id.parse().unwrap());
@@ -45,7 +45,7 @@ impl Stream {
     }
 }
 
-/// `raft-namesrv watch`, killed when dropped.
+/// `raft-namesrv watch`, killed on drop.
 struct Watcher(Child, Receiver<String>);
 
 impl Watcher {
@@ -57,7 +57,7 @@ impl Watcher {
         Self(child, lines)
     }
 
-    /// The next line that has this text.
+    /// Returns the next line that contains `text`.
     fn line(&self, text: &str) -> String {
         let mut lines = std::iter::from_fn(|| self.1.recv_timeout(PATIENCE).ok());
         lines.find(|line| line.contains(text)).unwrap_or_else(|| panic!("no line with '{text}'"))
@@ -75,15 +75,15 @@ fn put(node: &Node, key: &str) {
     until("a put succeeds", || run(&["kv", "put", "n", key, "v", "-n", &node.at()]).status.success());
 }
 
-/// Registers a broker with more topics than the history lists of one command, `t-999` among those left out.
+/// Registers a broker with more topics than the history lists per command. `t-999` is among those omitted.
 fn register_large(client: &mut Client, number: usize) {
     let topics: Vec<String> = (400..1_000).map(|topic| format!("t-{topic}")).collect();
     let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
-    client.done(&registration(&format!("b{number}"), "0", &format!("10.0.0.{number}:1"), &topics));
+    client.call_ok(&registration(&format!("b{number}"), "0", &format!("10.0.0.{number}:1"), &topics));
 }
 
 #[test]
-fn a_watch_begins_now_and_resumes_by_revision_after_a_restart() {
+fn watch_starts_now_and_resumes_by_revision_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     put(&node, "before");
@@ -109,7 +109,7 @@ fn a_watch_begins_now_and_resumes_by_revision_after_a_restart() {
 }
 
 #[test]
-fn a_watch_says_what_the_history_lacks() {
+fn watch_reports_incomplete_and_compacted_history() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let [mut all, mut one] = ["", "topic=t-999"].map(|query| Stream::open(&node, query, "").unwrap());
@@ -119,14 +119,16 @@ fn a_watch_says_what_the_history_lacks() {
     assert_eq!(all.event("changes")["incomplete"], true);
     assert_eq!(one.event("route")["route"]["queueDatas"][0]["brokerName"], "b1");
 
-    (2..=21).for_each(|number| register_large(&mut client, number));
+    for number in 2..=21 {
+        register_large(&mut client, number);
+    }
     assert_eq!(Stream::open(&node, "from=1", "").err(), Some(410));
     let (code, text) = failure_of(&["watch", "--from", "1", "--timeout-ms", "20000", "-n", &node.at()]);
     assert!(code == 1 && text.contains("compacted"), "{code}: {text}");
 }
 
 #[test]
-fn watches_keep_their_places_and_leave_some_to_probes() {
+fn watches_are_not_evicted_and_leave_slots_for_probes() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let mut watches: Vec<_> = (0..16).map(|_| Stream::open(&node, "", "").unwrap()).collect();
@@ -138,23 +140,23 @@ fn watches_keep_their_places_and_leave_some_to_probes() {
         assert_eq!(watch.event("changes")["incomplete"], false);
     }
     watches.pop();
-    assert!(Stream::open(&node, "", "").is_ok(), "a watch that ends makes room");
+    assert!(Stream::open(&node, "", "").is_ok(), "closing a watch frees its slot");
 }
 
 #[test]
-fn the_command_shows_one_topic() {
+fn command_watches_a_single_topic() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let mut watcher = Watcher::start(&["T", "-n", &node.at()]);
     watcher.line("T has no route");
     let mut client = Client::connect(node.address).unwrap();
-    client.done(&registration("other", "0", "10.0.0.2:1", &["A", "B"]));
-    client.done(&registration("mine", "0", "10.0.0.1:1", &["A", "T"]));
+    client.call_ok(&registration("other", "0", "10.0.0.2:1", &["A", "B"]));
+    client.call_ok(&registration("mine", "0", "10.0.0.1:1", &["A", "T"]));
     for expected in ["mine id 0 at 10.0.0.1:1 registered", "T new on mine", "route of T: mine"] {
         let line = watcher.line("");
         assert!(line.contains(expected), "{line}");
     }
-    client.done(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "T")]));
+    client.call_ok(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "T")]));
     watcher.line("T gone");
     watcher.line("T has no route");
     send_sigterm(&watcher.0);
@@ -162,7 +164,7 @@ fn the_command_shows_one_topic() {
 }
 
 #[test]
-fn the_command_goes_on_at_another_node_and_a_node_without_a_leader_ends_its_watches() {
+fn command_fails_over_and_a_leaderless_node_closes_watches() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     put(&nodes[0], "key-0");
@@ -172,10 +174,12 @@ fn the_command_goes_on_at_another_node_and_a_node_without_a_leader_ends_its_watc
     watcher.line("key-0");
     nodes.remove(usize::try_from(start["node"].as_u64().unwrap()).unwrap() - 1).kill();
     let keys = ["key-1", "key-2", "key-3"];
-    keys.iter().for_each(|key| put(&nodes[0], key));
+    for key in keys.iter() {
+        put(&nodes[0], key);
+    }
     for key in keys {
         let line = watcher.line("key-");
-        assert!(line.contains(key), "{key} is missed, or another one repeated: {line}");
+        assert!(line.contains(key), "{key} was skipped, or another key was repeated: {line}");
     }
 
     let mut watch = Stream::open(&nodes[0], "", "").unwrap();

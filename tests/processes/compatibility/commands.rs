@@ -12,7 +12,7 @@ fn commands_and_flags_are_kept() {
     let list = List::read("commands");
     let mut observed = Names::default();
     read_help(PROGRAM, &mut observed);
-    // A deprecated command or flag may be hidden from the help, and still work.
+    // A deprecated command or flag may be hidden from the help and still work.
     for (command, name) in list.names.without(&observed).iter() {
         if is_accepted(command, name) {
             observed.add(command, name);
@@ -42,7 +42,7 @@ fn is_accepted(command: &str, name: &str) -> bool {
     }
 }
 
-/// Adds what the help of a command shows, and recurses into its subcommands.
+/// Records the names in a command's help, and recurses into its subcommands.
 fn read_help(command: &str, observed: &mut Names) {
     let help = stdout(&format!("{} --help", arguments(command)));
     for entry in entries(&help, "Commands:") {
@@ -57,17 +57,23 @@ fn read_help(command: &str, observed: &mut Names) {
     for entry in headings.flat_map(|heading| entries(&help, heading)).filter(|entry| entry.starts_with('-')) {
         let flags: Vec<_> =
             entry.split([' ', ',']).take_while(|w| w.is_empty() || w.starts_with('-')).collect();
-        flags.iter().filter(|flag| !flag.is_empty()).for_each(|flag| observed.add(command, flag));
+        for flag in flags.iter().filter(|flag| !flag.is_empty()) {
+            observed.add(command, flag);
+        }
         let flag = flags.last().unwrap();
         if let Some((variable, _)) =
             entry.split_once("[env: ").and_then(|(_, rest)| rest.split_once(['=', ']']))
         {
             observed.add(command, &format!("{flag}=${variable}"));
         }
-        keywords(&entry).iter().for_each(|keyword| observed.add(command, &format!("{flag}={keyword}")));
+        for keyword in keywords(&entry).iter() {
+            observed.add(command, &format!("{flag}={keyword}"));
+        }
     }
     for entry in entries(&help, "Arguments:") {
-        keywords(&entry).iter().for_each(|keyword| observed.add(command, &format!("ARG={keyword}")));
+        for keyword in keywords(&entry).iter() {
+            observed.add(command, &format!("ARG={keyword}"));
+        }
     }
 }
 

@@ -36,7 +36,7 @@ fn session_pairs_max_logs_a_deprecation_warning() {
     serve.env(OLD_VARIABLE, "7");
     let node = start(serve);
     let mentions = |line: &&String| line.contains("sessionPairsMax") || line.contains(OLD_VARIABLE);
-    let lines: Vec<_> = node.begun.iter().filter(mentions).collect();
+    let lines: Vec<_> = node.startup_log.iter().filter(mentions).collect();
     assert!(matches!(lines[..], [line] if line.contains("is deprecated; use sessionsMax")), "{lines:?}");
     assert_eq!(http::json(&node, "GET", "/api/v1/config", "")["node"]["sessionsMax"], "7");
 }
@@ -46,7 +46,7 @@ fn old_name_of_idle_ms_has_the_same_value() {
     let dir = tempfile::tempdir().unwrap();
     let node = binary::cluster(dir.path(), 1, &[]).remove(0);
     let mut broker = Client::connect(node.address).unwrap();
-    broker.done(&registration("broker-a", "0", "127.0.0.1:10911", &["orders", "payments"]));
+    broker.call_ok(&registration("broker-a", "0", "127.0.0.1:10911", &["orders", "payments"]));
     until("both documents have an idle time", || {
         let printed = document(&format!("brokers --timeout-ms 60000 -n {}", node.at()));
         [printed, http::json(&node, "GET", "/api/v1/brokers", "")].iter().all(|brokers| {

@@ -4,15 +4,17 @@ use super::list::{List, Names};
 use super::{run, start};
 use crate::binary;
 use crate::chaos::{empty_history, stale_read_history};
-use crate::process::{program_by, until};
+use crate::process::{command_for, until};
 use std::path::Path;
 
 #[test]
 fn exit_codes_are_kept() {
     let dir = tempfile::tempdir().unwrap();
-    // With no user to enforce access for, the node has an alert.
+    // Enforcing access without any user raises an alert.
     let node = binary::cluster(dir.path(), 1, &["-DaclMode=enforce"]).remove(0);
-    let (at, http, data) = (node.at(), node.http(), dir.path().display());
+    let at = node.at();
+    let http = node.http();
+    let data = dir.path().display();
     until("the node is unhealthy", || !run(&format!("status -n {at}")).status.success());
 
     let mut observed = Names::default();
@@ -46,12 +48,12 @@ fn exit_codes_are_kept() {
 
 fn exit_code_after_failed_write(data: &Path) -> i32 {
     // With SIGXFSZ ignored, a write beyond the file size limit fails instead of killing the process.
-    let mut shell = program_by("sh");
+    let mut shell = command_for("sh");
     shell
         .args(["-c", "trap '' XFSZ; exec \"$0\" \"$@\"", &binary::path()])
         .args(binary::serve(data).get_args());
     let node = start(shell);
-    node.limit_files_to(1);
+    node.limit_file_size(1);
     assert!(!run(&format!("kv put namespace key value -n {}", node.at())).status.success());
-    node.ended().0
+    node.wait_for_exit().0
 }

@@ -20,7 +20,7 @@ pub(super) fn send(node: &Node, method: &str, path: &str, body: &str) -> BufRead
     BufReader::new(stream)
 }
 
-/// The body of a response that must have status 200.
+/// Returns the response body, and asserts status 200.
 pub(super) fn text(node: &Node, method: &str, path: &str, body: &str) -> String {
     let response = read_to_string(send(node, method, path, body)).unwrap();
     assert_eq!(response.split(' ').nth(1), Some("200"), "{method} {path}: {response}");
@@ -33,7 +33,8 @@ pub(super) fn json(node: &Node, method: &str, path: &str, body: &str) -> Value {
 
 #[test]
 fn routes_are_kept() {
-    let (list, dir) = (List::read("http-routes"), tempfile::tempdir().unwrap());
+    let list = List::read("http-routes");
+    let dir = tempfile::tempdir().unwrap();
     let node = start(binary::serve(dir.path()));
     let mut paths: BTreeSet<String> = list.names.iter().map(|(path, _)| path.to_owned()).collect();
     add_declared_paths(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/admin"), &mut paths);
@@ -43,7 +44,9 @@ fn routes_are_kept() {
         // No route accepts TRACE, so the response lists the methods of the path, and no handler runs.
         let response = read_to_string(send(&node, "TRACE", &path.replace(['{', '*', '}'], ""), "")).unwrap();
         let allowed = response.lines().filter_map(|line| line.strip_prefix("allow: "));
-        allowed.flat_map(|methods| methods.split(',')).for_each(|method| observed.add(path, method.trim()));
+        for method in allowed.flat_map(|methods| methods.split(',')) {
+            observed.add(path, method.trim());
+        }
     }
     list.assert_kept_and_complete(&observed);
 }

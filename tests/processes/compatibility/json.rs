@@ -1,7 +1,7 @@
 //! The fields of every JSON document: command output, HTTP responses, watch events and log lines.
 //!
-//! Some fields appear only in some states, so each test leads a cluster through those states. New fields need not be
-//! listed at once, because a busy machine can add optional ones.
+//! Some fields appear only in certain states, so each test drives a cluster through those states. Unlisted
+//! fields are allowed, because a busy machine can add optional ones.
 
 use super::list::{List, Names};
 use super::{http, private_file, run};
@@ -37,7 +37,9 @@ impl Fields {
             Value::Array(items) => {
                 let path = format!("{path}[]");
                 self.0.add(subject, &path);
-                items.iter().for_each(|item| self.add_below(subject, &path, item));
+                for item in items.iter() {
+                    self.add_below(subject, &path, item);
+                }
             }
             _ if path == "." => self.0.add(subject, path),
             _ => {}
@@ -61,11 +63,13 @@ impl Fields {
     }
 
     fn get(&mut self, node: &Node, targets: &[&str]) {
-        targets.iter().for_each(|target| self.request(node, "GET", target, &Value::Null));
+        for target in targets.iter() {
+            self.request(node, "GET", target, &Value::Null);
+        }
     }
 }
 
-/// The flags that address a node, with a timeout that a busy machine meets.
+/// The flags that address a node, with a timeout long enough for a busy machine.
 fn target(node: &Node) -> String {
     format!("-n {} --timeout-ms 60000", node.at())
 }
@@ -73,13 +77,14 @@ fn target(node: &Node) -> String {
 /// Registers a master with the topic `orders`. The broker stays registered while the connection is open.
 fn register_broker(node: &Node) -> Client {
     let mut broker = Client::connect(node.address).unwrap();
-    broker.done(&registration("broker-a", "0", "127.0.0.1:10911", &["orders", "payments"]));
+    broker.call_ok(&registration("broker-a", "0", "127.0.0.1:10911", &["orders", "payments"]));
     broker
 }
 
 #[test]
 fn fields_of_one_node_are_kept() {
-    let (dir, mut fields) = (tempfile::tempdir().unwrap(), Fields::default());
+    let dir = tempfile::tempdir().unwrap();
+    let mut fields = Fields::default();
     let node = binary::cluster(dir.path(), 1, &[]).remove(0);
     let watch = http::send(&node, "GET", "/api/v1/watch?from=0&topic=orders", "");
     let _broker = register_broker(&node);
@@ -96,7 +101,8 @@ fn fields_of_one_node_are_kept() {
 }
 
 fn reads_and_writes(fields: &mut Fields, node: &Node, dir: &Path) {
-    let (target, files) = (target(node), dir.display());
+    let target = target(node);
+    let files = dir.display();
     let entries = private_file(dir, r#"{"configTable": {"namespace": {"imported": "value"}}}"#);
     let settings = private_file(dir, "orderMessageEnable=true\n");
     for (command, arguments) in [
@@ -164,13 +170,14 @@ fn watch_events(fields: &mut Fields, stream: impl BufRead, last: &str) {
 fn load_generators(fields: &mut Fields, node: &Node) {
     let load = format!("--brokers 1 --topics 2 --seconds 1 {}", target(node));
     fields.failing_command("play", &format!("play {load}"));
-    let process = node.process();
+    let process = node.pid();
     fields
         .failing_command("bench", &format!("bench lookups --connections 1 --rate 10 --pid {process} {load}"));
 }
 
 fn users(fields: &mut Fields, node: &Node, dir: &Path) {
-    let (target, secret) = (target(node), private_file(dir, "open-sesame\n"));
+    let target = target(node);
+    let secret = private_file(dir, "open-sesame\n");
     fields.command("users put", &format!("alice --role admin --secret-from {secret} {target}"));
     let put = json!({"change": "put", "accessKey": "bob", "role": "admin", "secrets": "open-sesame"});
     fields.request(node, "POST", "users", &put);
@@ -180,7 +187,7 @@ fn users(fields: &mut Fields, node: &Node, dir: &Path) {
     fields.request(node, "POST", "users", &json!({"change": "delete", "accessKey": "alice", "force": true}));
 }
 
-/// A node that finds its port in use logs its start and its failure. Only the documented fields count.
+/// A node whose port is in use logs its startup and its failure. Only the documented fields are checked.
 fn log_lines(fields: &mut Fields, node: &Node, dir: &Path) {
     let mut serve = binary::serve(&dir.join("logging"));
     let output = serve.args(["--log-format", "json", "--http-listen", &node.http()]).output().unwrap();
@@ -203,8 +210,9 @@ fn data_commands(fields: &mut Fields, node: Node, dir: &Path) {
 
 #[test]
 fn fields_of_a_cluster_are_kept() {
-    let (dir, mut fields) = (tempfile::tempdir().unwrap(), Fields::default());
-    // With no user to enforce access for, each node has an alert.
+    let dir = tempfile::tempdir().unwrap();
+    let mut fields = Fields::default();
+    // Enforcing access without any user raises an alert on each node.
     let mut nodes = binary::cluster(dir.path(), 3, &["-DaclMode=enforce"]);
     let first = nodes.remove(leader(&nodes));
     let _broker = register_broker(&first);
@@ -259,7 +267,8 @@ fn transfer(fields: &mut Fields, leader: &Node, follower: &Node) {
 
 /// Replaces a dead voter, and takes one more node through all other changes. Returns the successor.
 fn members(fields: &mut Fields, leader: &Node, dead: u64, dir: &Path) -> Node {
-    let (target, contact) = (target(leader), format!("{}={}", id(leader), leader.peers()));
+    let target = target(leader);
+    let contact = format!("{}={}", id(leader), leader.peers());
     let [successor, extra] = [4, 5].map(|id| binary::member(dir, id, &free_address(), &contact, &[]));
     fields.command("members replace", &format!("{dead} 4={} {target}", successor.peers()));
     fields.command("members add", &format!("5={} {target}", extra.peers()));

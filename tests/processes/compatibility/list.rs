@@ -1,6 +1,7 @@
-//! A checked-in list of names, and its comparison with what the binary has.
+//! A checked-in list of names, compared with those that the binary exposes.
 //!
-//! A file starts with `#` comments. Every other line is `subject: name name …`; a subject may span several lines.
+//! A file starts with `#` comments. Every other line is `subject: name name …`; a subject may span several
+//! lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -42,7 +43,9 @@ impl Names {
         let mut all = Self::default();
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (subject, names) = line.split_once(": ").unwrap_or_else(|| panic!("no subject in {line:?}"));
-            names.split_whitespace().for_each(|name| all.add(subject, name));
+            for name in names.split_whitespace() {
+                all.add(subject, name);
+            }
         }
         all
     }
@@ -110,7 +113,7 @@ fn is_extending() -> bool {
 
 #[test]
 #[should_panic(expected = "no longer work:\nserve: --data\n")]
-fn a_missing_name_fails() {
+fn missing_name_fails() {
     let list =
         List { path: PathBuf::new(), comments: String::new(), names: Names::parse("serve: -c --data") };
     list.assert_kept(&Names::parse("serve: -c\nverify: --data"));

@@ -5,19 +5,20 @@ use super::{http, private_file, stdout};
 use crate::binary;
 use crate::process::{leader, until};
 
-/// Metrics that appear some time after the start, and only the second one at the leader alone.
+/// Metrics that appear some time after startup. Only the leader exports the second one.
 const LATE: [&str; 2] =
     ["rocketmq_namesrv_disk_free_bytes ", "rocketmq_namesrv_peer_round_trip_seconds_count{"];
 
 #[test]
 fn metrics_are_kept() {
     let dir = tempfile::tempdir().unwrap();
-    // A certificate adds the metric of its expiry.
+    // A certificate adds the expiry metric.
     let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     let pem = private_file(dir.path(), &(issued.cert.pem() + &issued.signing_key.serialize_pem()));
-    let (certificate, key) = (format!("-Dtls.server.certPath={pem}"), format!("-Dtls.server.keyPath={pem}"));
+    let certificate = format!("-Dtls.server.certPath={pem}");
+    let key = format!("-Dtls.server.keyPath={pem}");
     let nodes = binary::cluster(dir.path(), 2, &["-Dtls.test.mode.enable=false", &certificate, &key]);
-    // A request adds the metric of its duration.
+    // A request adds the duration metric.
     for node in &nodes {
         stdout(&format!("topics --timeout-ms 60000 -n {}", node.at()));
     }
@@ -31,7 +32,8 @@ fn metrics_are_kept() {
 }
 
 fn parse(text: &str) -> Names {
-    let (mut names, mut metric) = (Names::default(), "");
+    let mut names = Names::default();
+    let mut metric = "";
     for line in text.lines() {
         if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' ')) {
             metric = name;

@@ -1,7 +1,8 @@
-//! The compatibility promise: what a release offered keeps working.
+//! The compatibility promise: everything that a release offered keeps working.
 //!
 //! Each test observes one part of the interface of the real binary and compares it with a file in `lists/`.
-//! `EXTEND_LISTS=1 cargo test --test processes compatibility::` adds new names to the files; it never removes one.
+//! `EXTEND_LISTS=1 cargo test --test processes compatibility::` adds new names to the files; it never removes
+//! one.
 
 mod commands;
 mod deprecated;
@@ -19,7 +20,7 @@ use serde_json::Value;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// Runs a command line to its end. No argument may contain a space.
+/// Runs a command line to completion. No argument may contain a space.
 fn run(line: &str) -> Output {
     binary::command().args(line.split_whitespace()).output().unwrap()
 }
@@ -38,7 +39,7 @@ fn document(line: &str) -> Value {
 
 /// Starts a node and waits until it serves.
 fn start(serve: Command) -> Node {
-    let node = Node::start_as(serve);
+    let node = Node::spawn(serve);
     node.boot_line();
     node
 }

@@ -11,7 +11,8 @@ const PROBE: &str = "probe";
 
 #[test]
 fn settings_and_variables_are_kept() {
-    let (list, dir) = (List::read("settings"), tempfile::tempdir().unwrap());
+    let list = List::read("settings");
+    let dir = tempfile::tempdir().unwrap();
     let mut observed = Names::default();
     node_settings(&list.names, &mut observed);
     cluster_settings(&dir.path().join("cluster"), &mut observed);
@@ -55,7 +56,7 @@ fn node_settings(listed: &Names, observed: &mut Names) {
     }
 }
 
-/// A variable works if a cluster that is bootstrapped with it has its value.
+/// A variable works if a cluster bootstrapped with it reports its value.
 fn cluster_settings(dir: &Path, observed: &mut Names) {
     let settings_of = |serve: Command| -> Map<String, Value> {
         let config = http::json(&start(serve), "GET", "/api/v1/config", "");
@@ -78,7 +79,7 @@ fn cluster_settings(dir: &Path, observed: &mut Names) {
     }
 }
 
-/// Java's keys without effect work if code 319 shows them; it does not show unknown keys.
+/// Java keys that have no effect count as supported if code 319 returns them; it omits unknown keys.
 fn java_keys(data: &Path, listed: &Names, observed: &mut Names) {
     let mut serve = binary::serve(data);
     serve.args(listed.of("java").map(|key| format!("-D{key}={PROBE}")));
@@ -93,7 +94,7 @@ fn log_filter(data: &Path, observed: &mut Names) {
     const VARIABLE: &str = "RAFT_NAMESRV_LOG";
     let mut serve = binary::serve(data);
     serve.env(VARIABLE, "debug");
-    if start(serve).begun.iter().any(|line| line.contains("DEBUG")) {
+    if start(serve).startup_log.iter().any(|line| line.contains("DEBUG")) {
         observed.add("variable", VARIABLE);
     }
 }

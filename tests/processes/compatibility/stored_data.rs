@@ -1,4 +1,4 @@
-//! The data directory and the backup that release 0.1.0 (cluster version 4) wrote, through the binary.
+//! The binary can read the data directory and backup written by release 0.1.0 (cluster version 4).
 //! `tests/in_process/versions.rs` checks their tables field by field.
 
 use super::{document, http, start};
@@ -61,6 +61,8 @@ fn assert_serves_fixture(node: &Node) {
     let pages = [0, 50].map(|offset| get(&format!("changes?offset={offset}")));
     let records: Vec<&Value> = pages.iter().flat_map(|page| page["items"].as_array().unwrap()).collect();
     let mut kinds = BTreeMap::new();
-    records.iter().for_each(|record| *kinds.entry(record["kind"].as_str().unwrap()).or_default() += 1);
+    for record in records.iter() {
+        *kinds.entry(record["kind"].as_str().unwrap()).or_default() += 1;
+    }
     assert_eq!(kinds, BTreeMap::from(HISTORY));
 }

@@ -56,7 +56,7 @@ struct Help {
 
 impl Help {
     fn of(command: &str) -> Self {
-        // So wide that each option takes one line.
+        // Wide enough that each option fits on one line.
         let output = program().args(command.split(' ').skip(1)).arg("-h").env("COLUMNS", "10000").output();
         let output = output.unwrap();
         assert!(output.status.success(), "{command}: {output:?}");

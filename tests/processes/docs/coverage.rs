@@ -3,8 +3,8 @@
 use super::examples::{EXCEPTIONS, parse, runnable};
 use super::{files, read};
 
-/// The calls that fail unless a test takes every example of a page or section, each with the directory
-/// that its first argument is relative to.
+/// The calls that fail unless a test runs every example of a page or section, each with the directory that
+/// its first argument is relative to.
 const RUNNERS: [(&str, &str); 4] = [
     ("commands_of(\"", "docs/runbooks/"),
     (".section(\"", "docs/runbooks/"),
@@ -37,7 +37,8 @@ fn tested_sections() -> Vec<(String, String)> {
 
 #[test]
 fn every_example_is_run_by_a_test() {
-    let (sections, mut untested) = (tested_sections(), Vec::new());
+    let sections = tested_sections();
+    let mut untested = Vec::new();
     for page in pages() {
         for example in runnable(&page, "") {
             let heading = without_whitespace(&example.heading);

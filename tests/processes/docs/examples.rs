@@ -25,7 +25,9 @@ pub(crate) struct Example {
 /// All examples of a page, in order.
 pub(super) fn parse(text: &str) -> Vec<Example> {
     let text = text.replace("\\\n", " ");
-    let (mut examples, mut heading, mut in_output) = (Vec::<Example>::new(), "", false);
+    let mut examples = Vec::<Example>::new();
+    let mut heading = "";
+    let mut in_output = false;
     for line in text.lines().map(str::trim) {
         if let Some(command) = line.strip_prefix("$ ") {
             let words: Vec<_> = command.split_whitespace().take_while(|word| *word != "#").collect();
@@ -56,7 +58,7 @@ pub(crate) fn runnable(page: &str, heading: &str) -> Vec<Example> {
     examples
 }
 
-/// The same for a runbook that has only commands of the program, without the program's name.
+/// Like [`runnable`], for a runbook that only runs `raft-namesrv`. Strips the program name.
 pub(crate) fn runbook_arguments(runbook: &str, heading: &str) -> Vec<String> {
     let arguments = |example: Example| match example.command.strip_prefix("raft-namesrv ") {
         Some(arguments) => arguments.to_owned(),

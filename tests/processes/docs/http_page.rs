@@ -63,7 +63,8 @@ fn page_says_which_routes_need_a_token() {
 #[test]
 fn page_lists_every_status_field() {
     let dir = tempfile::tempdir().unwrap();
-    let (node, page) = (Node::start(dir.path(), &[]), read("docs/http-api.md"));
+    let node = Node::start(dir.path(), &[]);
+    let page = read("docs/http-api.md");
     for field in status(&node).as_object().unwrap().keys() {
         assert!(page.contains(&format!("`{field}`")), "docs/http-api.md lacks the status field {field}");
     }

@@ -79,7 +79,8 @@ fn chaos_finds_no_violation() {
 
 #[test]
 fn deployment_starts_a_cluster_and_takes_a_backup() {
-    let (dir, hosts) = (tempfile::tempdir().unwrap(), [1, 2, 3].map(Host::new));
+    let dir = tempfile::tempdir().unwrap();
+    let hosts = [1, 2, 3].map(Host::new);
     let mut page = Transcript::of("docs/deployment.md", dir.path());
     page.export("RAFT_NAMESRV_HTTP_TRUST_LOOPBACK=false");
     page.replace("/var/lib/raft-namesrv", "data-1");

@@ -1,4 +1,4 @@
-//! The runbooks that are not run by the tests of their features.
+//! Runbooks that no feature test covers.
 
 use super::transcript::{Host, Transcript};
 use crate::client::{Client, registration};
@@ -12,12 +12,12 @@ fn register_broker(node: &Node) -> Client {
     until("the broker registers", || {
         let request = registration("broker-a", "0", "127.0.0.1:10911", &["orders", "payments"]);
         broker = Client::connect(node.address).ok();
-        broker.as_mut().is_some_and(|broker| broker.ask(&request).is_ok_and(|response| response.code == 0))
+        broker.as_mut().is_some_and(|broker| broker.call(&request).is_ok_and(|response| response.code == 0))
     });
     broker.unwrap()
 }
 
-/// Lets these nodes stand in for the hosts of the examples.
+/// Substitutes these nodes for the example hosts.
 fn use_nodes(page: &mut Transcript, nodes: &[Node]) {
     for (name, node) in ["a", "b", "c"].iter().zip(nodes) {
         page.replace(&format!("{name}.example:9876"), &node.at());
@@ -60,7 +60,7 @@ fn kept_brokers_lists_brokers_and_moves_leadership() {
     until_prints(0, &format!("transfer --to 2 --addr {}", nodes[0].at()), "");
     page.run("raft-namesrv brokers", "broker-a");
     page.run("raft-namesrv transfer", "");
-    until("node 1 leads", || leader(&nodes) == 0);
+    until("node 1 is the leader", || leader(&nodes) == 0);
 }
 
 #[test]
@@ -78,7 +78,8 @@ fn outdated_directory_is_diagnosed() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     until_listed(&nodes);
-    let (stopped, copy) = (nodes.remove(0).stop(), dir.path().join("copy"));
+    let stopped = nodes.remove(0).stop();
+    let copy = dir.path().join("copy");
     let copied = std::process::Command::new("cp").arg("-a").arg(stopped.data()).arg(&copy).status();
     assert!(copied.unwrap().success());
     let restarted = stopped.start();
@@ -100,8 +101,9 @@ fn write_java_files(dir: &Path) {
 
 /// A single node stands in for Java's nameservers here; `scripts/migration-test.sh` uses real ones.
 #[test]
-fn migration_starts_beside_the_old_nameservers() {
-    let (dir, mut hosts) = (tempfile::tempdir().unwrap(), [1, 2, 3].map(Host::new));
+fn migration_starts_alongside_the_old_nameservers() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut hosts = [1, 2, 3].map(Host::new);
     write_java_files(dir.path());
     let old = Node::start(&dir.path().join("old"), &["--listen", &free_address()]);
     let _at_old = register_broker(&old);
@@ -127,7 +129,7 @@ fn migration_starts_beside_the_old_nameservers() {
 }
 
 #[test]
-fn migration_grows_in_place_and_exports_for_the_way_back() {
+fn migration_grows_in_place_and_exports_for_rollback() {
     let (dir, [a, b]) = (tempfile::tempdir().unwrap(), [1, 2].map(Host::new));
     write_java_files(dir.path());
     let old = Node::start(&dir.path().join("old"), STABLE);
@@ -148,7 +150,7 @@ fn migration_grows_in_place_and_exports_for_the_way_back() {
     let second = page.serve(&serve, &b);
     page.run("raft-namesrv members add", "");
     page.run("raft-namesrv members promote", "");
-    until("the new node votes", || status(&second)["role"] == "voter");
+    until("the new node is a voter", || status(&second)["role"] == "voter");
 
     let exported = dir.path().join("kvConfig.json");
     std::fs::remove_file(&exported).unwrap();

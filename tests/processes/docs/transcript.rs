@@ -1,7 +1,7 @@
 //! Runs the examples of a page in a shell, as a reader would, with the test build on the PATH.
 
 use super::examples::{Example, runnable};
-use crate::process::{Node, PATIENCE, free_address, program_by, send_sigterm};
+use crate::process::{Node, PATIENCE, command_for, free_address, send_sigterm};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -29,7 +29,7 @@ impl Transcript {
         Self { dir: dir.to_owned(), examples, replacements: Vec::new(), exports: String::new() }
     }
 
-    /// Replaces a text, such as an example address, in all later commands.
+    /// Replaces a string, such as an example address, in all later commands.
     pub(super) fn replace(&mut self, from: &str, to: &str) {
         self.replacements.push((from.to_owned(), to.to_owned()));
     }
@@ -49,7 +49,7 @@ impl Transcript {
     pub(super) fn shell(&self, command: &str) -> Command {
         let command = self.replacements.iter().fold(command.to_owned(), |text, (a, b)| text.replace(a, b));
         let directory = Path::new(BINARY).parent().unwrap().display();
-        let mut shell = program_by("bash");
+        let mut shell = command_for("bash");
         shell.args(["-ec", &format!("{}{command}", self.exports)]).current_dir(&self.dir);
         shell.env("PATH", format!("{directory}:{}", std::env::var("PATH").unwrap())).env("BIN", BINARY);
         shell
@@ -60,17 +60,21 @@ impl Transcript {
         self.run_until(start, 0, text);
     }
 
-    /// The same with any exit code. A busy machine can cause an election at any time, hence the retries.
+    /// Like [`Self::run`], for any exit code. It retries because a busy machine can cause an election at any
+    /// time.
     pub(super) fn run_until(&mut self, start: &str, code: i32, text: &str) {
         let Example { command, output: shown, .. } = self.next(start);
         assert!(shown.is_empty() || shown.contains(text), "`{command}`: the page does not show '{text}'");
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             let output = self.shell(&command).output().unwrap();
             if output.status.code() == Some(code) && String::from_utf8_lossy(&output.stdout).contains(text) {
                 return;
             }
-            assert!(begun.elapsed() < PATIENCE, "`{command}`: no exit code {code} with '{text}': {output:?}");
+            assert!(
+                started.elapsed() < PATIENCE,
+                "`{command}`: no exit code {code} with '{text}': {output:?}"
+            );
             std::thread::park_timeout(PATIENCE / 500);
         }
     }
@@ -92,7 +96,7 @@ impl Transcript {
         let mut shell = self.shell(&format!("exec {command}"));
         shell.env("RAFT_NAMESRV_LISTEN", &host.client).env("RAFT_NAMESRV_PEER_LISTEN", &host.peer);
         shell.env("RAFT_NAMESRV_HTTP_LISTEN", &host.http);
-        Node::start_as(shell)
+        Node::spawn(shell)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Every recorded and captured frame through the code that reads and writes frames.
+//! Runs every recorded and captured frame through the codec.
 
 use super::data::{self, Frame};
 use super::frame::Decoded;
@@ -14,7 +14,7 @@ struct Recorded {
     is_response: bool,
 }
 
-/// Every well-formed frame of all recordings and captures.
+/// Returns every well-formed frame of the recordings and captures.
 fn recorded() -> Vec<Recorded> {
     let mut all = Vec::new();
     for folder in FOLDERS {
@@ -45,10 +45,10 @@ fn decode(bytes: &[u8]) -> RemotingCommand {
 }
 
 /// Code, flag, opaque, serialization, fields, remark and body.
-type Parts = (i64, i64, i64, String, Vec<(String, String)>, Option<String>, Vec<u8>);
+type Fields = (i64, i64, i64, String, Vec<(String, String)>, Option<String>, Vec<u8>);
 
-/// The parts of a command that the independent reader gives, too.
-fn parts_of(command: &RemotingCommand) -> Parts {
+/// Extracts the fields that the independent decoder also provides.
+fn fields_of(command: &RemotingCommand) -> Fields {
     let mut ext: Vec<_> = command.ext.iter().flat_map(|ext| ext.iter()).collect();
     ext.sort_by_key(|(key, _)| *key);
     (
@@ -62,8 +62,8 @@ fn parts_of(command: &RemotingCommand) -> Parts {
     )
 }
 
-fn parts_of_recorded(decoded: Decoded) -> Parts {
-    // An empty text of a binary header reads as null.
+fn fields_of_recorded(decoded: Decoded) -> Fields {
+    // An empty string in a binary header decodes as null.
     let drops_empty = decoded.serialization == "ROCKETMQ";
     let ext = decoded.ext.into_iter().filter(|(_, value)| !(drops_empty && value.is_empty())).collect();
     let serialization = decoded.serialization.to_owned();
@@ -71,21 +71,21 @@ fn parts_of_recorded(decoded: Decoded) -> Parts {
 }
 
 #[test]
-fn every_frame_reads_as_the_independent_reader_has_it() {
+fn every_frame_matches_the_independent_decoder() {
     for recorded in recorded() {
-        let ours = parts_of(&decode(&recorded.frame.bytes()));
-        assert_eq!(ours, parts_of_recorded(recorded.frame.decoded()), "{}", recorded.from);
+        let ours = fields_of(&decode(&recorded.frame.bytes()));
+        assert_eq!(ours, fields_of_recorded(recorded.frame.decoded()), "{}", recorded.from);
     }
 }
 
 #[test]
-fn every_answer_of_java_is_written_as_java_writes_it() {
+fn every_response_encodes_to_javas_bytes() {
     let mut same = 0;
     for recorded in recorded().into_iter().filter(|recorded| recorded.is_response) {
         let bytes = recorded.frame.bytes();
         let mut command = decode(&bytes);
         if command.serialization == Serialization::RocketMq {
-            // An empty text was written, and reads as null.
+            // Java wrote an empty string, which decodes as null.
             let fields = command.ext.take();
             command.ext =
                 fields.map(|ext| ext.iter().map(|(key, value)| (key, value.or(Some("")))).collect());
@@ -101,11 +101,11 @@ fn every_answer_of_java_is_written_as_java_writes_it() {
         assert_eq!(&out[..], &bytes[..]);
         same += 1;
     }
-    assert!(same > 1_000, "only {same} answers");
+    assert!(same > 1_000, "only {same} responses");
 }
 
 #[test]
-fn every_request_that_java_carries_out_is_understood() {
+fn every_request_that_java_supports_is_parsed() {
     for recorded in recorded().into_iter().filter(|recorded| !recorded.is_response) {
         let command = decode(&recorded.frame.bytes());
         match Request::parse(&command) {
@@ -121,13 +121,14 @@ fn every_request_that_java_carries_out_is_understood() {
 }
 
 #[test]
-fn a_stream_of_all_frames_may_be_split_anywhere() {
+fn frame_stream_may_be_split_anywhere() {
     let frames: Vec<Vec<u8>> =
         recorded().iter().map(|recorded| recorded.frame.bytes()).filter(|f| f.len() < 2_000).collect();
     for chunk_bytes in [1, 7, 12, 1021] {
         let stream: Vec<u8> = frames.iter().take(200).flatten().copied().collect();
-        let (mut decoder, mut buffer, mut commands) =
-            (Decoder::new(wire::FRAME_MAX_BYTES), BytesMut::new(), Vec::new());
+        let mut decoder = Decoder::new(wire::FRAME_MAX_BYTES);
+        let mut buffer = BytesMut::new();
+        let mut commands = Vec::new();
         for chunk in stream.chunks(chunk_bytes) {
             buffer.extend_from_slice(chunk);
             while let Some(command) = decoder.next(&mut buffer).unwrap() {
@@ -140,14 +141,14 @@ fn a_stream_of_all_frames_may_be_split_anywhere() {
 }
 
 #[test]
-fn both_serializations_say_the_same() {
+fn both_serializations_are_equivalent() {
     for recorded in recorded() {
         let command = decode(&recorded.frame.bytes());
         let other = match command.serialization {
             Serialization::Json => Serialization::RocketMq,
             Serialization::RocketMq => Serialization::Json,
         };
-        // A binary header has 16 bits for the code, and no empty texts.
+        // A binary header has only 16 bits for the code, and cannot represent empty strings.
         let fits = i16::try_from(command.code).is_ok();
         let mut texts = command
             .ext
@@ -160,7 +161,8 @@ fn both_serializations_say_the_same() {
         }
         let mut out = BytesMut::new();
         wire::encode(&command.head(), &command.body, other, &mut out);
-        let (there, here) = (parts_of(&decode(&out)), parts_of(&command));
+        let there = fields_of(&decode(&out));
+        let here = fields_of(&command);
         assert_eq!(
             (there.0, there.1, there.2, there.4, there.5, there.6),
             (here.0, here.1, here.2, here.4, here.5, here.6)

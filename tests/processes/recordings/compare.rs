@@ -1,11 +1,11 @@
-//! What makes two answers the same.
+//! Compares a response with its recording.
 
 use super::frame::Decoded;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-/// Settings of Java's network library and thread pools: a server built otherwise need not show them.
-const SETTINGS_OF_NETTY: [&str; 22] = [
+/// Settings of Java's Netty server and thread pools, which another implementation may omit.
+const NETTY_SETTINGS: [&str; 22] = [
     "clientRequestThreadPoolNums",
     "defaultThreadPoolNums",
     "enableControllerInNamesrv",
@@ -30,7 +30,7 @@ const SETTINGS_OF_NETTY: [&str; 22] = [
     "rocketmqHome",
 ];
 
-/// Objects whose key order Java leaves to a hash map.
+/// Objects whose key order in Java depends on a hash map.
 const UNORDERED_OBJECTS: [&str; 7] = [
     "brokerAddrs",
     "filterServerTable",
@@ -40,81 +40,84 @@ const UNORDERED_OBJECTS: [&str; 7] = [
     "clusterAddrTable",
     "table",
 ];
-/// Lists that Java takes from a hash map or hash set; the lists in clusterAddrTable too.
+/// Lists whose order in Java depends on a hash map or hash set. So do the lists in `clusterAddrTable`.
 const UNORDERED_LISTS: [&str; 3] = ["brokerDatas", "queueDatas", "topicList"];
 
-/// Differences between what was recorded and what came.
+/// Returns the differences between a recorded frame and the actual one, ignoring the `volatile` parts.
 pub(super) fn compare(
     recorded: &Decoded,
-    came: &Decoded,
+    actual: &Decoded,
     volatile: &[String],
     properties: bool,
 ) -> Vec<String> {
     let mut differences = Vec::new();
-    let frees = |what: &str| volatile.iter().any(|free| free == what);
-    let mut field = |name: &str, recorded: &dyn Debug, came: &dyn Debug| {
-        let (recorded, came) = (format!("{recorded:?}"), format!("{came:?}"));
-        if !frees(name) && recorded != came {
-            differences.push(format!("{name}: expected {recorded}, got {came}"));
+    let is_volatile = |what: &str| volatile.iter().any(|ignored| ignored == what);
+    let mut field = |name: &str, recorded: &dyn Debug, actual: &dyn Debug| {
+        let recorded = format!("{recorded:?}");
+        let actual = format!("{actual:?}");
+        if !is_volatile(name) && recorded != actual {
+            differences.push(format!("{name}: expected {recorded}, got {actual}"));
         }
     };
-    field("code", &recorded.code, &came.code);
-    field("flag", &recorded.flag, &came.flag);
-    field("language", &recorded.language, &came.language);
-    field("serialize", &recorded.serialization, &came.serialization);
-    field("opaque", &recorded.opaque, &came.opaque);
-    field("extFields", &recorded.ext, &came.ext);
-    field("version is a number", &true, &came.version.is_some());
-    if frees("remark") {
-        field("there is a remark", &recorded.remark.is_some(), &came.remark.is_some());
+    field("code", &recorded.code, &actual.code);
+    field("flag", &recorded.flag, &actual.flag);
+    field("language", &recorded.language, &actual.language);
+    field("serialize", &recorded.serialization, &actual.serialization);
+    field("opaque", &recorded.opaque, &actual.opaque);
+    field("extFields", &recorded.ext, &actual.ext);
+    field("version is a number", &true, &actual.version.is_some());
+    if is_volatile("remark") {
+        field("there is a remark", &recorded.remark.is_some(), &actual.remark.is_some());
     } else {
-        field("remark", &recorded.remark, &came.remark);
+        field("remark", &recorded.remark, &actual.remark);
     }
-    // With its fields free, whether there are any is free as well.
-    if recorded.serialization == came.serialization && !frees("extFields") {
-        field("header keys", &recorded.header_keys, &came.header_keys);
+    // If `extFields` is volatile, so is its presence.
+    if recorded.serialization == actual.serialization && !is_volatile("extFields") {
+        field("header keys", &recorded.header_keys, &actual.header_keys);
     }
-    if !frees("body") {
-        differences.extend(compare_bodies(&recorded.body, &came.body, volatile, properties));
+    if !is_volatile("body") {
+        differences.extend(compare_bodies(&recorded.body, &actual.body, volatile, properties));
     }
     differences
 }
 
-fn compare_bodies(recorded: &[u8], came: &[u8], volatile: &[String], properties: bool) -> Vec<String> {
+fn compare_bodies(recorded: &[u8], actual: &[u8], volatile: &[String], properties: bool) -> Vec<String> {
     if properties {
         return compare_properties(
             &String::from_utf8_lossy(recorded),
-            &String::from_utf8_lossy(came),
+            &String::from_utf8_lossy(actual),
             volatile,
         );
     }
-    let (recorded, came) = (canonical(recorded), canonical(came));
-    if recorded == came {
+    let recorded = canonical(recorded);
+    let actual = canonical(actual);
+    if recorded == actual {
         return Vec::new();
     }
-    vec![format!("body:\n      expected {recorded}\n      got      {came}")]
+    vec![format!("body:\n      expected {recorded}\n      got      {actual}")]
 }
 
-/// Each recorded setting must be there with its value; more are allowed; keys are sorted.
-fn compare_properties(recorded: &str, came: &str, volatile: &[String]) -> Vec<String> {
+/// Every recorded setting must be present with its value, and keys must be sorted. Extra settings are
+/// allowed.
+fn compare_properties(recorded: &str, actual: &str, volatile: &[String]) -> Vec<String> {
     let entries = |text: &str| -> Vec<(String, String)> {
         let pairs = text.lines().filter_map(|line| line.split_once('='));
         pairs.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())).collect()
     };
-    let frees = |key: &str| {
-        key == "bindAddress" || volatile.iter().any(|free| free.strip_prefix("config:") == Some(key))
+    let is_volatile = |key: &str| {
+        key == "bindAddress" || volatile.iter().any(|ignored| ignored.strip_prefix("config:") == Some(key))
     };
-    let came = entries(came);
+    let actual = entries(actual);
     let mut differences = Vec::new();
-    if !came.is_sorted_by(|a, b| a.0 < b.0) {
+    if !actual.is_sorted_by(|a, b| a.0 < b.0) {
         differences.push("settings are not sorted".to_owned());
     }
-    let came: BTreeMap<_, _> = came.into_iter().collect();
+    let actual: BTreeMap<_, _> = actual.into_iter().collect();
     for (key, value) in entries(recorded) {
-        match came.get(&key) {
-            None if SETTINGS_OF_NETTY.contains(&&*key) => {}
+        match actual.get(&key) {
+            None if NETTY_SETTINGS.contains(&&*key) => {}
             None => differences.push(format!("setting {key} is missing")),
-            Some(own) if *own != value && !frees(&key) => {
+            Some(own) if *own != value && !is_volatile(&key) => {
                 differences.push(format!("setting {key}: expected {value:?}, got {own:?}"));
             }
             Some(_) => {}
@@ -123,7 +126,8 @@ fn compare_properties(recorded: &str, came: &str, volatile: &[String]) -> Vec<St
     differences
 }
 
-/// A body with everything in a fixed order that Java leaves open. Tokens stay as they are written: `{0:` is not `{"0":`.
+/// Sorts everything in a body whose order Java leaves undefined. Tokens are kept verbatim: `{0:` differs from
+/// `{"0":`.
 fn canonical(body: &[u8]) -> String {
     let Ok(text) = std::str::from_utf8(body) else { return format!("{body:02x?}") };
     if text.starts_with(['{', '[']) {
@@ -245,12 +249,12 @@ mod tests {
         }
     }
 
-    fn same(recorded: &str, came: &str) -> bool {
-        compare(&answer(recorded), &answer(came), &[], false).is_empty()
+    fn same(recorded: &str, actual: &str) -> bool {
+        compare(&answer(recorded), &answer(actual), &[], false).is_empty()
     }
 
     #[test]
-    fn hash_order_does_not_count_and_field_order_does() {
+    fn hash_order_is_ignored_but_field_order_is_not() {
         assert!(same(r#"{"topicList":["a","b"]}"#, r#"{"topicList":["b","a"]}"#));
         assert!(same(r#"{"brokerAddrs":{0:"x",1:"y"}}"#, r#"{"brokerAddrs":{1:"y",0:"x"}}"#));
         assert!(same(r#"{"clusterAddrTable":{"c":["a","b"]}}"#, r#"{"clusterAddrTable":{"c":["b","a"]}}"#));
@@ -259,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_count_as_they_are_written() {
+    fn tokens_are_compared_verbatim() {
         assert!(!same(r#"{"brokerAddrs":{0:"x"}}"#, r#"{"brokerAddrs":{"0":"x"}}"#));
         assert!(!same(r#"{"a":"é"}"#, r#"{"a":"\u00E9"}"#));
         assert!(!same(r#"{"a":1}"#, r#"{"a":1"#));
@@ -267,36 +271,38 @@ mod tests {
     }
 
     #[test]
-    fn each_field_counts_unless_it_is_free() {
+    fn every_field_is_compared_unless_volatile() {
         let recorded = answer("");
-        let mut came = answer("");
-        came.code = 1;
-        came.opaque = 8;
-        came.remark = Some("why".to_owned());
-        assert_eq!(compare(&recorded, &came, &[], false).len(), 3);
-        let free = ["code".to_owned(), "opaque".to_owned()];
-        assert_eq!(compare(&recorded, &came, &free, false).len(), 1);
-        came.remark = None;
-        assert_eq!(compare(&recorded, &came, &free, false), Vec::<String>::new());
-        came.ext.insert("changed".to_owned(), "true".to_owned());
-        came.header_keys.clear();
-        assert_eq!(compare(&recorded, &came, &free, false).len(), 2);
+        let mut actual = answer("");
+        actual.code = 1;
+        actual.opaque = 8;
+        actual.remark = Some("why".to_owned());
+        assert_eq!(compare(&recorded, &actual, &[], false).len(), 3);
+        let ignored = ["code".to_owned(), "opaque".to_owned()];
+        assert_eq!(compare(&recorded, &actual, &ignored, false).len(), 1);
+        actual.remark = None;
+        assert_eq!(compare(&recorded, &actual, &ignored, false), Vec::<String>::new());
+        actual.ext.insert("changed".to_owned(), "true".to_owned());
+        actual.header_keys.clear();
+        assert_eq!(compare(&recorded, &actual, &ignored, false).len(), 2);
     }
 
     #[test]
-    fn a_free_remark_must_still_be_there() {
-        let (mut recorded, mut came) = (answer(""), answer(""));
+    fn volatile_remark_must_still_be_present() {
+        let mut recorded = answer("");
+        let mut actual = answer("");
         recorded.remark = Some("java.lang.NullPointerException".to_owned());
-        let free = ["remark".to_owned()];
-        assert_eq!(compare(&recorded, &came, &free, false).len(), 1);
-        came.remark = Some("clusterName is missing".to_owned());
-        assert_eq!(compare(&recorded, &came, &free, false).len(), 0);
+        let ignored = ["remark".to_owned()];
+        assert_eq!(compare(&recorded, &actual, &ignored, false).len(), 1);
+        actual.remark = Some("clusterName is missing".to_owned());
+        assert_eq!(compare(&recorded, &actual, &ignored, false).len(), 0);
     }
 
     #[test]
-    fn settings_may_be_more_but_not_fewer_and_are_sorted() {
+    fn settings_must_be_a_sorted_superset() {
         let recorded = "a=1\nb=2\nlistenPort=9\nserverWorkerThreads=8\n";
-        let with = |came: &str| compare_properties(recorded, came, &["config:listenPort".to_owned()]).len();
+        let with =
+            |actual: &str| compare_properties(recorded, actual, &["config:listenPort".to_owned()]).len();
         assert_eq!(with("a=1\naa=5\nb=2\nlistenPort=7\n"), 0);
         assert_eq!(with("a=1\nlistenPort=7\n"), 1);
         assert_eq!(with("a=2\nb=2\nlistenPort=7\n"), 1);

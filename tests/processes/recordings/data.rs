@@ -1,4 +1,4 @@
-//! Recordings as they lie in `tests/recordings`.
+//! The file format of `tests/recordings`.
 
 use super::frame;
 use serde::Deserialize;
@@ -12,45 +12,45 @@ pub(super) struct Recording {
     pub(super) steps: Vec<Step>,
 }
 
-/// One step. What is not used by an operation is absent.
+/// One step of a recording. Fields that its operation does not use are absent.
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Step {
     pub(super) op: Op,
     #[serde(default)]
     pub(super) desc: String,
-    /// Connection, by name; opened at its first use.
+    /// Connection name. A connection is opened on first use.
     #[serde(default)]
     pub(super) conn: String,
-    /// Listener, by name.
+    /// Listener name.
     #[serde(default)]
     pub(super) listener: String,
-    /// Where it listens.
+    /// Listen address.
     pub(super) addr: Option<String>,
-    /// Length of a sleep.
+    /// Sleep duration.
     pub(super) ms: Option<u64>,
-    /// Present if the step may be retried until it matches; the time that Java was allowed.
+    /// The time that Java was allowed. If present, the step may be retried until it matches.
     pub(super) within_ms: Option<u64>,
-    /// How long nothing may happen.
+    /// How long to verify that nothing happens.
     pub(super) for_ms: Option<u64>,
-    /// What is not compared.
+    /// The parts that are not compared.
     #[serde(default)]
     pub(super) volatile: Vec<String>,
-    /// The body is a properties text.
+    /// Whether the body is in properties format.
     #[serde(default)]
     pub(super) properties: bool,
     pub(super) send: Option<Frame>,
-    /// What Java answered; nothing for a oneway request.
+    /// Java's response. `None` for a oneway request.
     pub(super) answer: Option<Frame>,
-    /// What other versions of Java answered.
+    /// The responses of other Java versions.
     #[serde(default)]
     pub(super) variants: BTreeMap<String, Frame>,
-    /// What this project answers on purpose instead.
+    /// Our response, where it deliberately differs from Java's.
     pub(super) ours: Option<Ours>,
-    /// Bytes in hexadecimal, written one after the other.
+    /// Hex-encoded chunks, written one at a time.
     #[serde(default)]
     pub(super) parts: Vec<String>,
     pub(super) expect: Option<Expect>,
-    /// In the order of their numbers.
+    /// Sorted by `opaque`.
     #[serde(default)]
     pub(super) answers: Vec<Frame>,
     pub(super) push: Option<Frame>,
@@ -70,7 +70,7 @@ pub(super) enum Op {
     NoPush,
 }
 
-/// What follows raw bytes.
+/// The expected reaction to raw bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Expect {
@@ -85,7 +85,7 @@ pub(super) struct Ours {
     pub(super) volatile: Vec<String>,
 }
 
-/// A frame: its header as JSON text or as the hexadecimal digits of a binary one, and its body as text if it is one.
+/// A frame. Its header is JSON text or hex-encoded binary, and its body is text or hex.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Frame {
@@ -96,12 +96,12 @@ pub(super) struct Frame {
 }
 
 impl Frame {
-    /// The whole frame, with its length.
+    /// Encodes the whole frame, including the length prefix.
     pub(super) fn bytes(&self) -> Vec<u8> {
         let (serialization, header) = match (&self.json, &self.binary) {
             (Some(text), None) => (0, text.clone().into_bytes()),
             (None, Some(hex)) => (1, unhex(hex)),
-            _ => panic!("a frame has one header: {self:?}"),
+            _ => panic!("a frame must have exactly one header: {self:?}"),
         };
         let body = match (&self.body, &self.body_hex) {
             (Some(text), None) => text.clone().into_bytes(),
@@ -111,13 +111,12 @@ impl Frame {
         frame::join(serialization, &header, &body)
     }
 
-    /// What it says.
     pub(super) fn decoded(&self) -> frame::Decoded {
         frame::decode(&self.bytes()).unwrap()
     }
 }
 
-/// A frame that a real peer sent or got.
+/// A frame that a real peer sent or received.
 #[derive(Debug, Deserialize)]
 pub(super) struct Captured {
     pub(super) peer: String,
@@ -139,7 +138,7 @@ pub(super) fn load(folder_name: &str, name: &str) -> Recording {
     recording
 }
 
-/// Names of all recordings of a folder, in order.
+/// Returns the sorted names of the recordings in a folder.
 pub(super) fn names(folder_name: &str) -> Vec<String> {
     let files = std::fs::read_dir(folder().join(folder_name)).unwrap();
     let mut names: Vec<String> =
@@ -148,7 +147,7 @@ pub(super) fn names(folder_name: &str) -> Vec<String> {
     names
 }
 
-/// All captured frames.
+/// Loads all captured frames.
 pub(super) fn captured() -> Vec<Captured> {
     let files = std::fs::read_dir(folder().join("captures")).unwrap();
     let texts = files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap());

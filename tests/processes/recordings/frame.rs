@@ -1,9 +1,9 @@
-//! Frames, read and joined without the code under test, so that a mistake made in both directions there still shows.
+//! An independent frame codec, so that a bug shared by the product's encoder and decoder still shows.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// What a frame says.
+/// A decoded frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Decoded {
     pub(super) code: i64,
@@ -28,10 +28,10 @@ pub(super) fn join(serialization: u8, header: &[u8], body: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// Reads a whole frame, with its length.
+/// Decodes a whole frame, including the length prefix.
 pub(super) fn decode(frame: &[u8]) -> Result<Decoded, String> {
     let header_length = u32::from_be_bytes([0, frame[5], frame[6], frame[7]]) as usize;
-    let header = frame.get(8..8 + header_length).ok_or("a header that is longer than its frame")?;
+    let header = frame.get(8..8 + header_length).ok_or("header is longer than its frame")?;
     let body = frame[8 + header_length..].to_vec();
     match frame[4] {
         0 => decode_json(header, body),
@@ -45,9 +45,9 @@ fn decode_json(header: &[u8], body: Vec<u8>) -> Result<Decoded, String> {
     let text = |value: &Value| value.as_str().map(ToOwned::to_owned);
     let ext = header["extFields"].as_object();
     Ok(Decoded {
-        code: header["code"].as_i64().ok_or("code is no number")?,
+        code: header["code"].as_i64().ok_or("code is not a number")?,
         flag: header["flag"].as_i64().unwrap_or_default(),
-        opaque: header["opaque"].as_i64().ok_or("opaque is no number")?,
+        opaque: header["opaque"].as_i64().ok_or("opaque is not a number")?,
         version: header["version"].as_i64(),
         language: text(&header["language"]).unwrap_or_default(),
         serialization: "JSON",

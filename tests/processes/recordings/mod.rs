@@ -1,9 +1,10 @@
-//! Recordings of a Java nameserver, replayed against `serve` processes: each request is sent as it was recorded, and
-//! each response is compared.
+//! Recordings of a Java nameserver, replayed against `serve` processes: each request is sent as it was
+//! recorded, and each response is compared.
 //!
-//! `tests/recordings/json` was recorded from a server with default settings (5.3.3, with variants of 5.5.0 where these
-//! differ), `tests/recordings/rocketmq` from one that writes binary headers, `tests/recordings/captures` holds frames of
-//! real brokers, clients and tools. Where this project answers otherwise on purpose, the step says so (`ours`).
+//! `tests/recordings/json` was recorded from a server with default settings (5.3.3, plus variants where 5.5.0
+//! differs), and `tests/recordings/rocketmq` from one that writes binary headers. `tests/recordings/captures`
+//! holds frames of real brokers, clients and tools. A step's `ours` field marks a deliberate difference from
+//! Java.
 
 mod codec;
 mod compare;

@@ -13,18 +13,19 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Limit of every wait for something that must happen. It replaces the recorded limits, which a busy machine exceeds.
-/// It stays below the frame timeout and the default broker timeout, so that neither can pass for a prompt close or
+/// Timeout for every expected event. It replaces the recorded timeouts, which a busy machine exceeds. It is
+/// below the frame timeout and the default broker timeout, so that neither can pass for a prompt close or
 /// removal.
 const PATIENCE: Duration = Duration::from_secs(25);
-/// A replay ends after this many steps with differences, since each may have taken [`PATIENCE`].
+/// A replay stops after this many failed steps, since each may have taken [`PATIENCE`].
 const FAILED_STEPS_MAX: usize = 3;
-/// Pause between tries of a step that may be tried again.
+/// Delay between retries of a step.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Codes that only read.
+/// Read-only request codes.
 const READS: [i64; 13] = [101, 105, 106, 206, 219, 224, 304, 311, 312, 313, 319, 322, 901];
 
-/// Replays all steps; connections are spread over the servers in the order of their first use. Gives what differs.
+/// Replays all steps and returns the differences. Connections are assigned to the servers round-robin, in
+/// order of first use.
 pub(super) async fn replay(recording: &Recording, servers: &[SocketAddr]) -> Vec<String> {
     let mut replay = Replay::new(servers);
     let mut differences = Vec::new();
@@ -48,7 +49,7 @@ struct Replay {
     order: Vec<String>,
     connections: BTreeMap<String, Connection>,
     listeners: BTreeMap<String, Listener>,
-    /// The server that took the last write.
+    /// The server that received the last write.
     written_through: Option<SocketAddr>,
 }
 
@@ -86,26 +87,26 @@ impl Replay {
             Op::Push => {
                 let expected = step.push.as_ref().unwrap().decoded();
                 let pushed = self.listener(step).next(PATIENCE).await;
-                let free = [step.volatile.clone(), vec!["opaque".to_owned()]].concat();
+                let volatile = [step.volatile.clone(), vec!["opaque".to_owned()]].concat();
                 pushed.map_or_else(
-                    || vec!["no pushed frame came".to_owned()],
-                    |came| compare(&expected, &came, &free, false),
+                    || vec!["no frame was pushed".to_owned()],
+                    |actual| compare(&expected, &actual, &volatile, false),
                 )
             }
             Op::NoPush => {
                 let pushed = self.listener(step).next(window(700)).await;
-                pushed.map(|came| format!("a pushed frame came: {came:?}")).into_iter().collect()
+                pushed.map(|actual| format!("unexpected pushed frame: {actual:?}")).into_iter().collect()
             }
         }
     }
 
     fn server(&mut self, conn: &str) -> SocketAddr {
         let known = self.order.iter().position(|name| name == conn);
-        let place = known.unwrap_or_else(|| {
+        let index = known.unwrap_or_else(|| {
             self.order.push(conn.to_owned());
             self.order.len() - 1
         });
-        self.servers[place % self.servers.len()]
+        self.servers[index % self.servers.len()]
     }
 
     async fn connection(&mut self, conn: &str) -> io::Result<&mut Connection> {
@@ -123,8 +124,8 @@ impl Replay {
         self.listeners.get_mut(&step.listener).unwrap()
     }
 
-    /// How long a step may be tried again. A read at another member than the one last written through may be a moment
-    /// behind; at the same one it must fit at once.
+    /// Returns how long a step may be retried. A read may lag briefly on other members, but must match
+    /// immediately on the one that received the last write.
     fn patience(&mut self, step: &Step, code: i64) -> Duration {
         let server = self.server(&step.conn);
         if !READS.contains(&code) {
@@ -142,9 +143,11 @@ impl Replay {
         loop {
             let differences = match self.exchange(&step.conn, &bytes, !expected.is_empty()).await {
                 Ok(None) if expected.is_empty() => Vec::new(),
-                Ok(None) => vec![format!("no answer within {PATIENCE:?}")],
-                Ok(Some(came)) => nearest(
-                    expected.iter().map(|(answer, free)| compare(answer, &came, free, step.properties)),
+                Ok(None) => vec![format!("no response within {PATIENCE:?}")],
+                Ok(Some(actual)) => nearest(
+                    expected
+                        .iter()
+                        .map(|(answer, volatile)| compare(answer, &actual, volatile, step.properties)),
                 ),
                 Err(error) => {
                     self.connections.remove(&step.conn);
@@ -164,7 +167,7 @@ impl Replay {
         if answered { connection.receive(PATIENCE).await } else { Ok(None) }
     }
 
-    /// Writes bytes as they are; then answers come in any order, or a close, or nothing.
+    /// Writes raw bytes, then expects responses in any order, a close, or silence.
     async fn raw(&mut self, step: &Step) -> Vec<String> {
         let expect = step.expect.unwrap();
         if let Err(error) = self.write_parts(step).await
@@ -192,12 +195,16 @@ impl Replay {
     }
 
     async fn answers(&mut self, step: &Step) -> Vec<String> {
-        let mut came = Vec::new();
+        let mut actual = Vec::new();
         for _ in &step.answers {
             match self.connection(&step.conn).await.unwrap().receive(PATIENCE).await {
-                Ok(Some(answer)) => came.push(answer),
+                Ok(Some(answer)) => actual.push(answer),
                 Ok(None) => {
-                    return vec![format!("no answer but the first {} of {}", came.len(), step.answers.len())];
+                    return vec![format!(
+                        "received only {} of {} responses",
+                        actual.len(),
+                        step.answers.len()
+                    )];
                 }
                 Err(error) => {
                     self.connections.remove(&step.conn);
@@ -205,18 +212,20 @@ impl Replay {
                 }
             }
         }
-        came.sort_by_key(|answer| answer.opaque);
-        let pairs = step.answers.iter().zip(&came);
+        actual.sort_by_key(|answer| answer.opaque);
+        let pairs = step.answers.iter().zip(&actual);
         pairs
-            .flat_map(|(expected, came)| compare(&expected.decoded(), came, &step.volatile, step.properties))
+            .flat_map(|(expected, actual)| {
+                compare(&expected.decoded(), actual, &step.volatile, step.properties)
+            })
             .collect()
     }
 
-    /// The server closes the connection.
+    /// Expects the server to close the connection.
     async fn closed(&mut self, conn: &str) -> Vec<String> {
         let Ok(connection) = self.connection(conn).await else { return Vec::new() };
         match connection.receive(PATIENCE).await {
-            Ok(Some(came)) => vec![format!("expected a close, got {came:?}")],
+            Ok(Some(actual)) => vec![format!("expected a close, got {actual:?}")],
             Ok(None) => vec!["expected a close, the connection stayed open".to_owned()],
             Err(_) => {
                 self.connections.remove(conn);
@@ -225,10 +234,10 @@ impl Replay {
         }
     }
 
-    /// Nothing comes, and the connection stays open.
+    /// Expects no frame, and the connection to stay open.
     async fn quiet(&mut self, conn: &str, during: Duration) -> Vec<String> {
         match self.connection(conn).await.unwrap().receive(during).await {
-            Ok(Some(came)) => vec![format!("expected nothing, got {came:?}")],
+            Ok(Some(actual)) => vec![format!("expected nothing, got {actual:?}")],
             Ok(None) => Vec::new(),
             Err(error) => {
                 self.connections.remove(conn);
@@ -237,20 +246,20 @@ impl Replay {
         }
     }
 
-    /// Frames without a request.
+    /// Reports unsolicited frames.
     async fn leftovers(&mut self) -> Vec<String> {
         let mut found = Vec::new();
         for (name, connection) in &mut self.connections {
-            if let Ok(Some(came)) = connection.receive(Duration::from_millis(20)).await {
-                found.push(format!("unasked on connection {name}: {came:?}"));
+            if let Ok(Some(actual)) = connection.receive(Duration::from_millis(20)).await {
+                found.push(format!("unsolicited frame on connection {name}: {actual:?}"));
             }
         }
         found
     }
 }
 
-/// The answers that are right, each with what is free in it: the one that this project gives on purpose, or any that
-/// some version of Java gives. None for a oneway request.
+/// Returns the acceptable responses, each with its volatile parts: our deliberate deviation if there is one,
+/// or else the response of any Java version. Empty for a oneway request.
 fn expected(step: &Step, opaque: i64) -> Vec<(Decoded, Vec<String>)> {
     if let Some(ours) = &step.ours {
         return vec![(
@@ -262,7 +271,7 @@ fn expected(step: &Step, opaque: i64) -> Vec<(Decoded, Vec<String>)> {
     recorded.map(|answer| (Decoded { opaque, ..answer.decoded() }, step.volatile.clone())).collect()
 }
 
-/// The fewest differences.
+/// Returns the shortest list of differences.
 fn nearest(all: impl Iterator<Item = Vec<String>>) -> Vec<String> {
     all.min_by_key(Vec::len).unwrap_or_default()
 }
@@ -280,7 +289,7 @@ impl Connection {
         Ok(Self { stream, buffer: Vec::new() })
     }
 
-    /// The next frame; `None` when none comes in time, an error when the connection is closed.
+    /// Reads the next frame. Returns `None` on timeout, and an error if the connection is closed.
     async fn receive(&mut self, within: Duration) -> io::Result<Option<Decoded>> {
         let deadline = Instant::now() + within;
         loop {
@@ -301,14 +310,14 @@ impl Connection {
     }
 }
 
-/// Plays the port of a broker: takes frames that the server pushes over connections that it opens.
+/// A simulated broker port, which receives the frames that the server pushes.
 struct Listener {
     frames: mpsc::UnboundedReceiver<Decoded>,
     _tasks: JoinSet<()>,
 }
 
 impl Listener {
-    /// The address stands in the recording, so when another run on this machine has it, this one waits.
+    /// The recording fixes the address, so this waits while another run on the machine uses it.
     async fn listen(address: &str) -> TcpListener {
         let give_up = tokio::time::Instant::now() + std::time::Duration::from_secs(60);
         loop {
@@ -350,7 +359,8 @@ impl Listener {
     }
 }
 
-/// Waits until a node has applied every acknowledged write. A broker's request that reaches it earlier counts as late.
+/// Waits until a node has applied every acknowledged write. A broker request that arrives earlier counts as
+/// late.
 async fn catch_up(server: SocketAddr) -> io::Result<()> {
     let header = br#"{"code":101,"extFields":{"namespace":"n","key":"k","__READ_MODE":"linearizable"},"flag":0,"language":"JAVA","opaque":1,"version":479}"#;
     let length = u32::try_from(header.len()).unwrap();

@@ -1,7 +1,8 @@
 //! The `serve` processes that recordings are replayed against.
 //!
-//! With `RECORDINGS_SERVERS=host:port,…` the recordings are replayed against those servers instead, such as a build
-//! on another machine, or Java. They must be newly started with default settings; pass `--test-threads=1`.
+//! With `RECORDINGS_SERVERS=host:port,…` the recordings are replayed against those servers instead, such as a
+//! build on another machine, or Java. They must be newly started with default settings; pass
+//! `--test-threads=1`.
 
 use crate::binary;
 use crate::process::{Node, leader};
@@ -22,8 +23,8 @@ pub(super) enum Topology {
 }
 
 impl Topology {
-    /// The topologies that each recording is replayed in. The unoptimized build plays only the strictest; CI names the
-    /// release build in `BIN`, which plays all.
+    /// The topologies that each recording is replayed in. The unoptimized build uses only the strictest. CI
+    /// sets `BIN` to the release build, which uses all of them.
     pub(super) fn all() -> Vec<Self> {
         match std::env::var("RECORDINGS_SERVERS") {
             Ok(list) => vec![Self::External(list.split(',').map(|server| server.parse().unwrap()).collect())],
@@ -33,9 +34,9 @@ impl Topology {
     }
 }
 
-/// Running servers; killed when dropped.
+/// Running servers, killed on drop.
 pub(super) struct Servers {
-    /// Where connections go, in turn.
+    /// Connections are assigned to these round-robin.
     pub(super) addresses: Vec<SocketAddr>,
     _nodes: Vec<Node>,
     _dir: TempDir,

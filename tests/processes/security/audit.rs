@@ -1,4 +1,4 @@
-//! Who was refused and who changed what, in the log and in `why`.
+//! The audit trail of rejected requests and changes, in the log and in `why`.
 
 use super::{Files, connect, signed};
 use crate::client::{registration, request};
@@ -6,18 +6,22 @@ use crate::operator::{until_exits, until_prints};
 use crate::process::{STABLE, cluster_with, until};
 
 #[test]
-fn one_node_shows_the_records_of_all_with_user_peer_code_and_result() {
+fn any_node_shows_the_audit_records_of_the_whole_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let nodes = cluster_with(dir.path(), &[&["-DaclMode=enforce"], STABLE].concat());
     files.add_user(&nodes[1], "broker");
     let mut client = connect(&nodes[1]);
     let registered = signed(registration("broker-a", "0", "10.0.0.1:10911", &["orders", "u"]), "broker");
-    (0..3).for_each(|_| until("it registers", || client.ask(&registered).unwrap().code == 0));
-    for user in ["broker", "mallory\nforged"] {
-        assert_eq!(client.ask(&signed(request(216, &[("topic", "orders")]), user)).unwrap().code, 16);
+    for _ in 0..3 {
+        until("the broker is registered", || client.call(&registered).unwrap().code == 0);
     }
-    (0..1_100).for_each(|_| assert_eq!(client.ask(&request(106, &[])).unwrap().code, 16));
+    for user in ["broker", "mallory\nforged"] {
+        assert_eq!(client.call(&signed(request(216, &[("topic", "orders")]), user)).unwrap().code, 16);
+    }
+    for _ in 0..1_100 {
+        assert_eq!(client.call(&request(106, &[])).unwrap().code, 16);
+    }
     let line = nodes[1].logged_until("mallory").pop().unwrap();
     assert!(
         ["audit: refused", "peer=127.0.0.1:", "code=216", "result=16"].iter().all(|part| line.contains(part)),
@@ -50,11 +54,11 @@ fn why_does_not_add_to_the_refused_requests() {
     let files = Files(dir.path());
     let node = files.node("");
     files.add_user(&node, "admin");
-    connect(&node).done(&request(106, &[]));
+    connect(&node).call_ok(&request(106, &[]));
     let listed = [(); 2].map(|()| until_exits(0, &format!("why --refused -n {}", node.at())));
     assert_eq!((listed[0].lines().count(), &listed[0]), (2, &listed[1]));
     assert!(listed[0].contains("would be refused: 16 the request is not signed"), "{}", listed[0]);
     // The unrecorded request reveals only addresses.
-    let addresses = connect(&node).done(&request(319, &[("__ADDRESSES_ONLY", "true")])).body;
+    let addresses = connect(&node).call_ok(&request(319, &[("__ADDRESSES_ONLY", "true")])).body;
     assert_eq!(String::from_utf8_lossy(&addresses).lines().count(), 4, "{addresses:?}");
 }

@@ -1,4 +1,4 @@
-//! Tokens and TLS at the HTTP port.
+//! Tokens and TLS on the HTTP port.
 
 use super::{Authority, Files, words};
 use crate::operator::until_exits;
@@ -10,20 +10,21 @@ const UNDRAIN: &str = "DELETE /api/v1/drain";
 const HOST: &str = "Host: 127.0.0.1";
 
 fn status_of(node: &Node, request: &str, headers: &str) -> u16 {
-    let (mut stream, mut line) = (std::net::TcpStream::connect(node.http()).unwrap(), [0; 12]);
+    let mut stream = std::net::TcpStream::connect(node.http()).unwrap();
+    let mut line = [0; 12];
     stream.write_all(format!("{request} HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes()).unwrap();
     stream.read_exact(&mut line).unwrap();
     str::from_utf8(&line[9..]).unwrap().parse().unwrap()
 }
 
 #[test]
-fn changes_need_a_token_which_is_made_and_revoked_while_the_node_runs() {
+fn changes_need_a_token_that_can_be_added_and_revoked_live() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let mut program = crate::process::program();
     program.env_remove("RAFT_NAMESRV_HTTP_TRUST_LOOPBACK");
     program.args(["serve", "--listen", "127.0.0.1:0", "--data", &files.path("data")]);
-    let node = Node::start_as(program);
+    let node = Node::spawn(program);
     node.boot_line();
     for path in words("/ /livez /readyz /metrics /api/v1/cluster /api/v1/topics") {
         assert_eq!(status_of(&node, &format!("GET {path}"), HOST), 200, "{path}");
@@ -64,7 +65,7 @@ fn changes_need_a_token_which_is_made_and_revoked_while_the_node_runs() {
 }
 
 #[test]
-fn a_token_may_be_in_the_data_directory_before_the_first_start() {
+fn token_file_may_exist_before_the_first_start() {
     let dir = tempfile::tempdir().unwrap();
     let token = stdout_of(&["token", "alice", "--add-to", &Files(dir.path()).path("http-tokens")]);
     let node = Node::start(dir.path(), &[]);
@@ -72,7 +73,7 @@ fn a_token_may_be_in_the_data_directory_before_the_first_start() {
 }
 
 #[test]
-fn trust_in_loopback_does_not_reach_web_pages_and_proxies() {
+fn loopback_trust_excludes_web_pages_and_proxies() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let node = files.node("-DhttpTrustLoopback=true");
@@ -83,11 +84,12 @@ fn trust_in_loopback_does_not_reach_web_pages_and_proxies() {
 }
 
 #[test]
-fn with_a_certificate_only_probes_and_the_address_list_stay_plain() {
+fn with_tls_only_probes_and_the_address_list_stay_plaintext() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let ca = Authority::new();
-    let (own, trust) = (files.write("own", &ca.issue("127.0.0.1")), files.write("ca", &ca.0.pem()));
+    let own = files.write("own", &ca.issue("127.0.0.1"));
+    let trust = files.write("ca", &ca.0.pem());
     let node = files.node(&format!("-DhttpTlsCertPath={own} -DhttpTlsKeyPath={own}"));
     until_exits(0, &format!("backup {} -n {} --https --cacert {trust}", files.path("backup"), node.at()));
     assert_eq!(
@@ -105,7 +107,7 @@ fn with_a_certificate_only_probes_and_the_address_list_stay_plain() {
 }
 
 #[test]
-fn a_pod_that_could_not_ask_the_others_does_not_start() {
+fn pod_that_could_not_query_its_peers_does_not_start() {
     let dir = tempfile::tempdir().unwrap();
     let pod = "-DpodName=ns-0 --members 1=a:1,2=b:1 -DinsecurePeers=true";
     for (flags, needed) in [

@@ -1,4 +1,4 @@
-//! TLS, secrets, tokens and roles at the three ports.
+//! TLS, secrets, tokens and roles on the three ports.
 
 mod audit;
 mod http;
@@ -18,7 +18,7 @@ use rustls::{ClientConfig, RootCertStore};
 use std::path::Path;
 use storage::user::Secret;
 
-/// The folder of a test.
+/// A test's temporary directory.
 #[derive(Clone, Copy)]
 pub(crate) struct Files<'a>(pub(crate) &'a Path);
 
@@ -27,7 +27,7 @@ impl Files<'_> {
         self.0.join(name).display().to_string()
     }
 
-    /// Replaces a file at once by one of mode 600; gives its path.
+    /// Atomically replaces a file with one of mode 600, and returns its path.
     pub(crate) fn write(self, name: &str, text: &str) -> String {
         let file = tempfile::NamedTempFile::new_in(self.0).unwrap();
         std::fs::write(&file, text).unwrap();
@@ -35,12 +35,12 @@ impl Files<'_> {
         self.path(name)
     }
 
-    /// A node alone.
+    /// Starts a single node.
     fn node(self, flags: &str) -> Node {
         Node::start(&self.0.join("data"), &words(flags))
     }
 
-    /// What a node says that does not start.
+    /// Returns the error of a node that must fail to start.
     fn refusal(self, flags: &str) -> String {
         let (code, text) =
             failure_of(&words(&format!("serve --data {} --listen 127.0.0.1:0 {flags}", self.path("data"))));
@@ -48,7 +48,7 @@ impl Files<'_> {
         text
     }
 
-    /// Adds a user that is named as its role.
+    /// Adds a user named after its role.
     fn add_user(self, node: &Node, role: &str) {
         let file = self.write(role, &format!("sesame-{role}\n"));
         until_exits(
@@ -75,7 +75,6 @@ fn server_flags(file: &str) -> String {
     format!("-Dtls.test.mode.enable=false -Dtls.server.certPath={file} -Dtls.server.keyPath={file}")
 }
 
-/// A certificate authority.
 struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
@@ -86,7 +85,7 @@ impl Authority {
         Self(CertifiedIssuer::self_signed(parameters, KeyPair::generate().unwrap()).unwrap())
     }
 
-    /// A certificate and its key, as one PEM text.
+    /// Issues a certificate, and returns it with its key as one PEM string.
     fn issue(&self, host: &str) -> String {
         self.issue_until(host, 2200)
     }
@@ -96,19 +95,20 @@ impl Authority {
     }
 
     fn issue_with(&self, host: &str, change: impl FnOnce(&mut CertificateParams)) -> String {
-        let (mut parameters, key) =
-            (CertificateParams::new([host.to_owned()]).unwrap(), KeyPair::generate().unwrap());
+        let mut parameters = CertificateParams::new([host.to_owned()]).unwrap();
+        let key = KeyPair::generate().unwrap();
         change(&mut parameters);
         parameters.signed_by(&key, &self.0).unwrap().pem() + &key.serialize_pem()
     }
 
-    /// A client that trusts this authority, and shows a certificate unless `identity` is empty.
+    /// Builds a client that trusts this CA, and presents a certificate unless `identity` is empty.
     fn client(&self, identity: &str) -> ClientConfig {
         let mut roots = RootCertStore::empty();
         roots.add(self.0.der().clone()).unwrap();
         let builder = ClientConfig::builder_with_provider(raft_namesrv::credentials::provider())
             .with_safe_default_protocol_versions();
-        let (builder, pem) = (builder.unwrap().with_root_certificates(roots), identity.as_bytes());
+        let builder = builder.unwrap().with_root_certificates(roots);
+        let pem = identity.as_bytes();
         match CertificateDer::from_pem_slice(pem) {
             Ok(own) => {
                 builder.with_client_auth_cert(vec![own], PrivateKeyDer::from_pem_slice(pem).unwrap()).unwrap()

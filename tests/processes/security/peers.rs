@@ -1,4 +1,4 @@
-//! Secrets and certificates at the peer port.
+//! Secrets and certificates on the peer port.
 
 use super::{Authority, Files, words};
 use crate::operator::{healthy, until_exits, until_prints};
@@ -14,16 +14,18 @@ fn mutual_flags(own: &str, trust: &str) -> String {
     format!("-DpeerTlsCertPath={own} -DpeerTlsKeyPath={own} -DpeerTlsTrustCertPath={trust}")
 }
 
-/// Starts a node again with more flags.
+/// Restarts a node with extra flags.
 fn restart(node: Node, flags: &str) -> Node {
-    let ended = node.stop();
-    Node::start_unready(ended.data(), &words(&format!("{} {flags}", ended.arguments().join(" "))))
+    let stopped = node.stop();
+    Node::start_unready(stopped.data(), &words(&format!("{} {flags}", stopped.arguments().join(" "))))
 }
 
-/// A write through one node reaches all.
+/// Asserts that a write through one node reaches all of them.
 fn replicates(nodes: &[Node], value: &str) {
     until_exits(0, &format!("kv put n k {value} -n {}", nodes[0].at()));
-    nodes.iter().for_each(|node| drop(until_prints(0, &format!("kv get n k -n {}", node.at()), value)));
+    for node in nodes.iter() {
+        until_prints(0, &format!("kv get n k -n {}", node.at()), value);
+    }
 }
 
 fn until_alert(node: &Node, text: &str) {
@@ -31,12 +33,13 @@ fn until_alert(node: &Node, text: &str) {
 }
 
 #[test]
-fn an_open_peer_port_and_weak_secrets_are_refused() {
+fn open_peer_port_and_weak_secrets_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let (open, readable) = ("--peer-listen 0.0.0.0:0", files.write("readable", OLD));
+    let open = "--peer-listen 0.0.0.0:0";
+    let readable = files.write("readable", OLD);
     std::fs::set_permissions(&readable, PermissionsExt::from_mode(0o644)).unwrap();
-    for (flags, said) in [
+    for (flags, message) in [
         (open, "insecurePeers=true"),
         ("--peer-secret sesame-15-bytes", "shorter than 16 bytes"),
         (&format!("-DpeerSecretFile={readable}"), "mode 0644"),
@@ -45,20 +48,24 @@ fn an_open_peer_port_and_weak_secrets_are_refused() {
         ("-DpeerTlsKeyPath=key", "together"),
     ] {
         let refusal = files.refusal(flags);
-        assert!(refusal.contains(said) && !refusal.contains("sesame"), "{flags}: {refusal}");
+        assert!(refusal.contains(message) && !refusal.contains("sesame"), "{flags}: {refusal}");
     }
     assert!(
-        files.node(&format!("{open} -DinsecurePeers=true")).begun.concat().contains("can impersonate a node")
+        files
+            .node(&format!("{open} -DinsecurePeers=true"))
+            .startup_log
+            .concat()
+            .contains("can impersonate a node")
     );
     let mut program = crate::process::program();
     program.env("RAFT_NAMESRV_PEER_SECRET", OLD);
     program.args(words(&format!("serve --data {} --listen 127.0.0.1:0 {open}", files.path("data"))));
-    let node = Node::start_as(program);
-    assert!(node.begun.concat().contains("peerSecret=(hidden)"));
+    let node = Node::spawn(program);
+    assert!(node.startup_log.concat().contains("peerSecret=(hidden)"));
 }
 
 #[test]
-fn an_eavesdropper_reads_entries_only_without_secret_and_certificates() {
+fn peer_traffic_is_encrypted_with_a_secret_or_certificates() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let ca = Authority::new();
@@ -77,15 +84,17 @@ fn an_eavesdropper_reads_entries_only_without_secret_and_certificates() {
 }
 
 #[test]
-fn the_secret_is_rotated_while_the_cluster_runs_and_the_old_one_is_then_refused() {
+fn secret_is_rotated_live_and_the_old_one_is_then_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let mut nodes = cluster_with(dir.path(), &[&format!("-DpeerSecretFile={}", files.write("of-two", OLD))]);
     let steps = [OLD.to_owned(), format!("{OLD}\n{NEW}"), format!("{NEW}\n{OLD}"), NEW.to_owned()];
-    // The third node stays one step behind, and its restart makes new connections in both directions.
+    // The third node stays one step behind, and its restart opens new connections in both directions.
     for (number, [before, now]) in steps.array_windows().enumerate() {
         files.write("of-two", now);
-        nodes[..2].iter().for_each(|node| drop(node.logged_until("credentials for peers reloaded")));
+        for node in nodes[..2].iter() {
+            node.logged_until("credentials for peers reloaded");
+        }
         let third =
             restart(nodes.pop().unwrap(), &format!("-DpeerSecretFile={}", files.write("of-third", before)));
         nodes.push(third);
@@ -102,7 +111,7 @@ fn the_secret_is_rotated_while_the_cluster_runs_and_the_old_one_is_then_refused(
 }
 
 #[test]
-fn a_certificate_must_come_from_the_authority_and_name_the_member() {
+fn certificate_must_come_from_the_ca_and_name_the_member() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let ca = Authority::new();
@@ -130,13 +139,13 @@ fn a_certificate_must_come_from_the_authority_and_name_the_member() {
 
     // A process with the removed member's id and certificate claims to know of no membership.
     let [_, third] = others;
-    let ended = third.stop();
+    let stopped = third.stop();
     until_exits(0, &format!("members remove 3 -n {}", nodes[0].at()));
-    until_alert(&ended.wiped().start_unready(), "this node is not a member");
+    until_alert(&stopped.wiped().start_unready(), "this node is not a member");
 }
 
 #[test]
-fn a_common_comment_does_not_admit_a_node_with_another_secret() {
+fn shared_comment_line_does_not_admit_a_wrong_secret() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let flag = |name, secret| {
@@ -149,10 +158,11 @@ fn a_common_comment_does_not_admit_a_node_with_another_secret() {
 }
 
 #[test]
-fn a_wrongly_renewed_certificate_is_not_used() {
+fn invalid_renewed_certificate_is_not_used() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let (ca, host) = (Authority::new(), "127.0.0.1");
+    let ca = Authority::new();
+    let host = "127.0.0.1";
     let flags = mutual_flags(&files.write("own", &ca.issue(host)), &files.write("ca", &ca.0.pem()));
     let mut nodes = cluster_with(dir.path(), &words(&flags));
     let server_only =
@@ -167,7 +177,9 @@ fn a_wrongly_renewed_certificate_is_not_used() {
         (server_only, "lacks the extended key usage clientAuth"),
     ] {
         files.write("own", &renewed);
-        nodes.iter().for_each(|node| until_alert(node, why));
+        for node in nodes.iter() {
+            until_alert(node, why);
+        }
     }
     // The other two still use their previous certificate, so a restarted node gets in.
     let good = mutual_flags(&files.write("third", &ca.issue(host)), &files.path("ca"));
@@ -179,11 +191,13 @@ fn a_wrongly_renewed_certificate_is_not_used() {
 }
 
 #[test]
-fn a_certificate_that_only_its_own_node_trusts_raises_an_alert() {
+fn certificate_that_peers_do_not_trust_raises_an_alert() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let (old, new) = (Authority::new(), Authority::new());
-    let (own, trust) = (files.write("own", &old.issue("127.0.0.1")), files.write("ca", &old.0.pem()));
+    let old = Authority::new();
+    let new = Authority::new();
+    let own = files.write("own", &old.issue("127.0.0.1"));
+    let trust = files.write("ca", &old.0.pem());
     let mut nodes = cluster_with(dir.path(), &words(&mutual_flags(&own, &trust)));
     let both = old.0.pem() + &new.0.pem();
     let flags = mutual_flags(&files.write("third", &old.issue("127.0.0.1")), &files.write("both", &both));

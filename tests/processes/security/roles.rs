@@ -1,4 +1,4 @@
-//! Users, roles and networks at the RocketMQ port.
+//! Users, roles and networks on the RocketMQ port.
 
 use super::{Authority, Files, connect, server_flags, signed, words};
 use crate::client::{registration, request};
@@ -9,7 +9,7 @@ use raft_namesrv::wire::RemotingCommand;
 use storage::user::Secret;
 
 const ROLES: [&str; 3] = ["client", "broker", "admin"];
-/// Every code with the least role, as an index of [`ROLES`]. In this order each request succeeds.
+/// Every code with its minimum role, as an index into [`ROLES`]. Each request succeeds in this order.
 const MATRIX: [(usize, &[i32]); 5] = [
     (0, &[101, 105, 106, 206, 219, 224, 304, 311, 312, 313, 901]),
     (1, &[103, 217, 322, 904]),
@@ -19,7 +19,7 @@ const MATRIX: [(usize, &[i32]); 5] = [
 ];
 const UNKNOWN: i32 = 4711;
 
-/// A valid request of any code.
+/// Builds a valid request for any code.
 fn sample(code: i32) -> RemotingCommand {
     let broker = registration("a", "0", "10.0.0.1:10911", &["t", "u"]);
     let body = match code {
@@ -36,7 +36,7 @@ fn sample(code: i32) -> RemotingCommand {
 }
 
 fn result(node: &Node, command: &RemotingCommand) -> i32 {
-    connect(node).ask(command).unwrap().code
+    connect(node).call(command).unwrap().code
 }
 
 #[test]
@@ -52,30 +52,36 @@ fn every_code_by_every_role_plain_and_with_tls() {
     let mut clients = [connect(&node), connect(&node).with_tls(ca.client(""))];
     let mut try_all = |role: Option<&str>, rank: Option<usize>| {
         for client in &mut clients {
-            [103, 100].into_iter().for_each(|code| drop(client.done(&signed(sample(code), "admin"))));
+            for code in [103, 100] {
+                client.call_ok(&signed(sample(code), "admin"));
+            }
             for (least, code) in
                 MATRIX.iter().flat_map(|(least, codes)| codes.iter().map(|code| (*least, *code)))
             {
-                let answer = client.ask(&role.into_iter().fold(sample(code), signed)).unwrap();
+                let response = client.call(&role.into_iter().fold(sample(code), signed)).unwrap();
                 let allowed = if code == UNKNOWN { 3 } else { 0 };
                 let expected = if rank >= Some(least) { allowed } else { 16 };
-                assert_eq!(answer.code, expected, "code {code} by {role:?}: {:?}", answer.remark);
+                assert_eq!(response.code, expected, "code {code} by {role:?}: {:?}", response.remark);
             }
-            // What was refused has changed nothing.
-            let left = [101, 105].map(|code| client.ask(&signed(sample(code), "admin")).unwrap().code == 0);
+            // Rejected requests have changed nothing.
+            let left = [101, 105].map(|code| client.call(&signed(sample(code), "admin")).unwrap().code == 0);
             assert_eq!(left, [rank < Some(2), rank < Some(1)]);
         }
     };
     try_all(None, Some(2));
     alerted(&node, &["no-users"]);
-    ROLES.into_iter().for_each(|role| files.add_user(&node, role));
+    for role in ROLES {
+        files.add_user(&node, role);
+    }
     healthy(&node);
     try_all(None, None);
-    ROLES.into_iter().enumerate().for_each(|(rank, role)| try_all(Some(role), Some(rank)));
+    for (rank, role) in ROLES.into_iter().enumerate() {
+        try_all(Some(role), Some(rank));
+    }
 }
 
 #[test]
-fn forged_requests_get_the_remarks_of_rocketmq_and_only_an_exact_replay_passes() {
+fn forged_requests_get_javas_remarks_and_exact_replays_pass() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let node = files.node("-DaclMode=enforce");
@@ -93,8 +99,8 @@ fn forged_requests_get_the_remarks_of_rocketmq_and_only_an_exact_replay_passes()
             "User:client has no permission for request code 216",
         ),
     ] {
-        let answer = connect(&node).ask(&forged).unwrap();
-        assert!(answer.code == 16 && answer.remark.as_ref().unwrap().starts_with(remark), "{answer:?}");
+        let response = connect(&node).call(&forged).unwrap();
+        assert!(response.code == 16 && response.remark.as_ref().unwrap().starts_with(remark), "{response:?}");
     }
     // A real client sends these same fields every 30 s.
     assert_eq!([result(&node, &recorded), result(&node, &recorded)], [0, 0]);
@@ -104,7 +110,7 @@ fn forged_requests_get_the_remarks_of_rocketmq_and_only_an_exact_replay_passes()
 }
 
 #[test]
-fn the_modes_ignore_record_or_refuse() {
+fn acl_modes_ignore_record_or_reject() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     files.add_user(&files.node(""), "admin");
@@ -134,29 +140,34 @@ fn audited(node: &Node, verdict: &str) -> u64 {
 }
 
 #[test]
-fn look_ups_on_an_open_connection_need_a_signature_once_there_is_a_user() {
+fn open_connection_needs_signatures_once_a_user_exists() {
     for (flags, expected) in [("-DaclMode=enforce", 16), ("-DaclMode=enforce -DaclOpenReads=true", 17)] {
         let dir = tempfile::tempdir().unwrap();
         let files = Files(dir.path());
         let node = files.node(flags);
         let mut client = connect(&node);
-        let mut look_up = |topic| client.ask(&request(105, &[("topic", topic)])).unwrap().code;
-        assert_eq!(["t", "u"].map(&mut look_up), [17, 17]);
+        let mut lookup = |topic| client.call(&request(105, &[("topic", topic)])).unwrap().code;
+        assert_eq!(["t", "u"].map(&mut lookup), [17, 17]);
         files.add_user(&node, "admin");
-        assert_eq!(look_up("v"), expected, "{flags}");
+        assert_eq!(lookup("v"), expected, "{flags}");
     }
 }
 
 #[test]
-fn the_repeated_heartbeats_of_a_deleted_user_are_refused_on_its_open_connection() {
+fn deleted_users_heartbeats_are_rejected_on_open_connections() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let node = files.node("-DaclMode=enforce");
-    ["admin", "broker"].into_iter().for_each(|role| files.add_user(&node, role));
-    let (mut broker, heartbeat) = (connect(&node), signed(sample(904).oneway(), "broker"));
+    for role in ["admin", "broker"] {
+        files.add_user(&node, role);
+    }
+    let mut broker = connect(&node);
+    let heartbeat = signed(sample(904).oneway(), "broker");
     let mut beat = || {
-        (0..3).for_each(|_| broker.send(&heartbeat).unwrap());
-        broker.done(&signed(sample(106), "admin"));
+        for _ in 0..3 {
+            broker.send(&heartbeat).unwrap();
+        }
+        broker.call_ok(&signed(sample(106), "admin"));
         audited(&node, "refused")
     };
     assert_eq!(beat(), 0);
@@ -178,35 +189,39 @@ fn users_are_replicated_rotated_restored_and_never_shown() {
     let verbose = |node: Node| {
         let mut program = crate::process::program();
         program.env("RAFT_NAMESRV_LOG", "debug");
-        node.kill().start_by(program)
+        node.kill().start_with(program)
     };
     let nodes: Vec<_> = nodes.into_iter().map(verbose).collect();
     all_ready(&nodes);
     let results = |node: &Node| {
         ["sesame-old", "sesame-new"].map(|key| result(node, &sign(sample(106), "ops", &Secret::new(key))))
     };
-    let (http, mut shown) = (nodes[0].http(), String::new());
+    let http = nodes[0].http();
+    let mut shown = String::new();
     for (secrets, expected) in
         [("sesame-old", [0, 16]), ("sesame-old\nsesame-new", [0, 0]), ("sesame-new", [16, 0])]
     {
         let file = files.write("ops", secrets);
         shown +=
             &until_exits(0, &format!("users put ops --role admin --secret-from {file} --json --http {http}"));
-        until("all nodes have it", || nodes.iter().all(|node| results(node) == expected));
+        until("all nodes have the new secrets", || nodes.iter().all(|node| results(node) == expected));
     }
     shown.extend(nodes.iter().flat_map(Node::logged));
     for path in ["users", "requests", "changes", "config", "settings", "cluster", "kv", "history?user=ops"] {
         shown += &get(&http, &format!("/api/v1/{path}"));
     }
     assert!(shown.contains("user ops set with role admin"));
-    assert!(!shown.contains("sesame") && !shown.contains("115, 101, 115, 97"), "as text or as bytes");
+    assert!(
+        !shown.contains("sesame") && !shown.contains("115, 101, 115, 97"),
+        "a secret leaked as text or bytes"
+    );
     until_exits(0, &format!("backup {} --http {http}", files.path("backup")));
     stdout_of(&["restore", &files.path("backup"), "--data", &files.path("data")]);
     assert_eq!(results(&files.node("-DaclMode=enforce")), [16, 0]);
 }
 
 #[test]
-fn only_listed_networks_write_and_only_a_trusted_proxy_names_the_client() {
+fn only_listed_networks_write_and_only_trusted_proxies_count() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let ca = Authority::new();
@@ -221,26 +236,28 @@ fn only_listed_networks_write_and_only_a_trusted_proxy_names_the_client() {
             [(&inside[..], through_proxy), (inside_v2, through_proxy), (outside, 16), (b"", 16)]
         {
             let [mut plain, mut tls] = [connect(&node), connect(&node)];
-            [&mut plain, &mut tls].into_iter().for_each(|client| client.send_bytes(header).unwrap());
+            for client in [&mut plain, &mut tls] {
+                client.send_bytes(header).unwrap();
+            }
             for mut client in [plain, tls.with_tls(ca.client(""))] {
                 for code in [103, 217, 322, 904, 100, 102, 205, 327, 216, 318, 104] {
                     assert_eq!(
-                        client.ask(&sample(code)).unwrap().code,
+                        client.call(&sample(code)).unwrap().code,
                         expected,
                         "{code} {proxies} {header:?}"
                     );
                 }
-                client.done(&request(106, &[]));
+                client.call_ok(&request(106, &[]));
             }
         }
         let mut nested = connect(&node).with_tls(ca.client(""));
         nested.send_bytes(inside).unwrap();
-        assert!(nested.ask(&sample(100)).is_err(), "a client behind the proxy wrote that header");
+        assert!(nested.call(&sample(100)).is_err(), "a client behind the proxy wrote that header");
     }
 }
 
 #[test]
-fn a_misspelt_variable_does_not_leave_the_port_open() {
+fn misspelled_variable_does_not_leave_the_port_open() {
     let mut program = crate::process::program();
     let output = program
         .env("RAFT_NAMESRV_ACLMODE", "enforce")
@@ -254,30 +271,32 @@ fn a_misspelt_variable_does_not_leave_the_port_open() {
 }
 
 #[test]
-fn unfinished_frames_of_other_hosts_hold_up_no_registration() {
+fn incomplete_frames_from_other_hosts_delay_no_registration() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     for closed_by in ["-DaclMode=enforce", "-DwriteNetworks=127.0.0.1"] {
         let limits = "-DincompleteFramesBytesMax=1048576 -DframeTimeoutSeconds=600";
         let node = files.node(&format!("{closed_by} {limits} -DtrustedProxies=127.0.0.1"));
         files.add_user(&node, "broker");
-        connect(&node).done(&signed(sample(904), "broker"));
+        connect(&node).call_ok(&signed(sample(904), "broker"));
         let unfinished =
             [&b"PROXY TCP4 11.0.0.1 10.0.0.1 1 2\r\n\0\xff\0\0\0\0\0\x02{}"[..], &vec![0; 70_000]].concat();
         let mut attackers = [(); 30].map(|()| connect(&node));
-        attackers.iter_mut().for_each(|attacker| attacker.send_bytes(&unfinished).unwrap());
-        until("their budget is full", || {
+        for attacker in attackers.iter_mut() {
+            attacker.send_bytes(&unfinished).unwrap();
+        }
+        until("the budget for unproven frames is exhausted", || {
             metric::<u64>(&node, "rocketmq_namesrv_budget_waits_total{kind=\"unproven_frames\"}") > 0
         });
         let topics: Vec<_> = (0..2_000).map(|number| number.to_string()).collect();
         let large =
             registration("a", "0", "10.0.0.1:10911", &topics.iter().map(String::as_str).collect::<Vec<_>>());
-        connect(&node).done(&signed(large, "broker"));
+        connect(&node).call_ok(&signed(large, "broker"));
     }
 }
 
 #[test]
-fn only_the_secret_of_a_commented_file_or_a_tools_file_signs() {
+fn secret_is_extracted_from_commented_and_tools_files() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let node = files.node("-DaclMode=enforce");
@@ -285,8 +304,8 @@ fn only_the_secret_of_a_commented_file_or_a_tools_file_signs() {
     let put = |user, file: &str| {
         format!("users put {user} --role admin --secret-from {file} --http {}", node.http())
     };
-    let (commented, tools) =
-        ("# secret of ops\nsesame-1\n", "\u{feff}accessKey: ops\r\nsecretKey: sesame-2\r\n");
+    let commented = "# secret of ops\nsesame-1\n";
+    let tools = "\u{feff}accessKey: ops\r\nsecretKey: sesame-2\r\n";
     until_exits(0, &put("ops", &files.write("secret", commented)));
     assert_eq!(["sesame-1", "# secret of ops"].map(signs), [true, false]);
     let tools = files.write("tools.yml", tools);

@@ -1,4 +1,4 @@
-//! TLS at the RocketMQ port.
+//! TLS on the RocketMQ port.
 
 use super::{Authority, Files, connect, server_flags, words};
 use crate::client::{Client, registration, request};
@@ -7,7 +7,7 @@ use crate::process::{Node, failure_of, metric, run, until};
 use rustls::version::{TLS12, TLS13};
 
 fn is_served(client: &mut Client) -> bool {
-    client.ask(&request(106, &[])).is_ok_and(|answer| answer.code == 0)
+    client.call(&request(106, &[])).is_ok_and(|response| response.code == 0)
 }
 
 fn lists_topics(node: &Node, flags: &str) -> bool {
@@ -17,7 +17,7 @@ fn lists_topics(node: &Node, flags: &str) -> bool {
 const ANY_TLS: &str = "--tls --insecure-skip-tls-verify";
 
 #[test]
-fn the_mode_says_which_connections_are_served_and_needs_no_files() {
+fn tls_mode_selects_the_connections_and_needs_no_files() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let java = files.write("tls.properties", "tls.server.mode=enforcing\n");
@@ -32,12 +32,13 @@ fn the_mode_says_which_connections_are_served_and_needs_no_files() {
 }
 
 #[test]
-fn client_certificates_count_as_in_java() {
+fn client_certificates_are_checked_as_in_java() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let ca = Authority::new();
-    let (server, trust) = (files.write("server", &ca.issue("127.0.0.1")), files.write("ca", &ca.0.pem()));
-    // None, a good one, a foreign one, an expired one.
+    let server = files.write("server", &ca.issue("127.0.0.1"));
+    let trust = files.write("ca", &ca.0.pem());
+    // No certificate, a valid one, one from another CA, and an expired one.
     let identities = [String::new(), ca.issue("a"), Authority::new().issue("a"), ca.issue_until("a", 2001)];
     for (need, checked, served) in [
         ("none", true, [true, true, true, true]),
@@ -58,7 +59,7 @@ fn client_certificates_count_as_in_java() {
 }
 
 #[test]
-fn files_of_openssl_work_and_each_mistake_is_named() {
+fn openssl_files_work_and_each_mistake_is_explained() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let data = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/data/tls");
@@ -74,7 +75,7 @@ fn files_of_openssl_work_and_each_mistake_is_named() {
         assert!(lists_topics(&files.node(&flags), ANY_TLS), "{flags}");
     }
     let other = files.write("other", &Authority::new().issue("a"));
-    for (flags, said) in [
+    for (flags, message) in [
         (&*with("pbes2.key", ""), "no keyPassword"),
         (&with("pbes2.key", "sesame"), "keyPassword is wrong"),
         (&with("pbes1.key", "server"), "-provider legacy -provider default"),
@@ -87,16 +88,18 @@ fn files_of_openssl_work_and_each_mistake_is_named() {
         ("-Dtls.sever.mode=enforcing", "unknown security setting tls.sever.mode"),
     ] {
         let refusal = files.refusal(flags);
-        assert!(refusal.contains(said) && !refusal.contains("sesame"), "{flags}: {refusal}");
+        assert!(refusal.contains(message) && !refusal.contains("sesame"), "{flags}: {refusal}");
     }
 }
 
 #[test]
-fn a_certificate_is_replaced_under_an_open_connection_and_a_wrong_one_is_not_taken() {
+fn certificate_reload_keeps_connections_and_skips_bad_files() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let (old, new) = (Authority::new(), Authority::new());
-    let (certificate, key) = (files.write("certificate", &old.issue("127.0.0.1")), files.path("key"));
+    let old = Authority::new();
+    let new = Authority::new();
+    let certificate = files.write("certificate", &old.issue("127.0.0.1"));
+    let key = files.path("key");
     std::fs::copy(&certificate, &key).unwrap();
     let node = files.node(&format!("{} -Dtls.server.keyPath={key}", server_flags(&certificate)));
     let shows = |ca: &Authority| is_served(&mut connect(&node).with_tls(ca.client("")));
@@ -107,7 +110,7 @@ fn a_certificate_is_replaced_under_an_open_connection_and_a_wrong_one_is_not_tak
     node.logged_until("does not match");
     alerted(&node, &["credentials-rocketmq-1"]);
     assert!(shows(&old) && !shows(&new));
-    // As Kubernetes does it.
+    // Swap in a symlink, as Kubernetes does.
     std::os::unix::fs::symlink(&certificate, files.path("link")).unwrap();
     std::fs::rename(files.path("link"), &key).unwrap();
     healthy(&node);
@@ -116,39 +119,43 @@ fn a_certificate_is_replaced_under_an_open_connection_and_a_wrong_one_is_not_tak
         metric(&node, "rocketmq_namesrv_certificate_expiry_timestamp_seconds{use=\"rocketmq\"}");
     assert_eq!(expiry, 4_102_444_800);
 
-    for (wrong, said) in
+    for (wrong, message) in
         [(new.issue_until("127.0.0.1", 2001), "expired"), (String::new(), "no PEM certificate")]
     {
         files.write("certificate", &wrong);
-        node.logged_until(said);
+        node.logged_until(message);
         assert!(shows(&new) && is_served(&mut lasting));
     }
 }
 
 #[test]
-fn large_frames_pass_to_a_late_reader_and_a_broker_leaves_with_its_connection() {
+fn large_frames_reach_a_slow_reader_and_disconnects_are_seen() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let ca = Authority::new();
     let node = files.node(&server_flags(&files.write("server", &ca.issue("127.0.0.1"))));
     let topics: Vec<_> = (0..2_000).map(|number| format!("{number:0200}")).collect();
     let mut broker = connect(&node).with_tls(ca.client(""));
-    broker.done(&registration(
+    broker.call_ok(&registration(
         "a",
         "0",
         "10.0.0.1:10911",
         &topics.iter().map(String::as_str).collect::<Vec<_>>(),
     ));
-    let list = connect(&node).done(&request(206, &[])).body;
-    // More than the sockets hold.
-    (0..40).for_each(|_| broker.send(&request(206, &[])).unwrap());
-    (0..40).for_each(|_| assert!(broker.next().unwrap().body == list));
+    let list = connect(&node).call_ok(&request(206, &[])).body;
+    // More than the socket buffers hold.
+    for _ in 0..40 {
+        broker.send(&request(206, &[])).unwrap();
+    }
+    for _ in 0..40 {
+        assert!(broker.next().unwrap().body == list);
+    }
     drop(broker);
-    until("it is gone", || crate::process::removed(&node) == (0, 1));
+    until("the broker is removed", || crate::process::removed(&node) == (0, 1));
 }
 
 #[test]
-fn a_handshake_has_limits_of_time_and_size() {
+fn handshake_has_time_and_size_limits() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     let node = files.node("-DframeTimeoutSeconds=1");
@@ -156,7 +163,7 @@ fn a_handshake_has_limits_of_time_and_size() {
     for (closed, bytes) in [(1, &*record.repeat(2)), (2, &record[..20])] {
         let mut stream = std::net::TcpStream::connect(node.address).unwrap();
         drop(std::io::Write::write_all(&mut stream, bytes));
-        until("it is closed", || {
+        until("the connection is closed", || {
             metric::<u8>(&node, "rocketmq_namesrv_connections_closed_total{reason=\"tls\"}") == closed
         });
     }
@@ -164,7 +171,7 @@ fn a_handshake_has_limits_of_time_and_size() {
 }
 
 #[test]
-fn a_self_signed_authority_works_as_its_own_identity() {
+fn self_signed_ca_works_as_its_own_identity() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
     // As from a plain `openssl req -x509`: CA:TRUE, and no host name.
@@ -199,20 +206,21 @@ fn tls_protocols_selects_the_versions() {
             is_served(&mut connect(&node).with_tls(client.with_no_client_auth()))
         });
         assert_eq!(tried, served, "{protocols}");
-        assert_eq!(node.begun.concat().contains("so both are enabled"), protocols == "TLSv1");
+        assert_eq!(node.startup_log.concat().contains("so both are enabled"), protocols == "TLSv1");
     }
 }
 
 #[test]
-fn a_certificate_that_was_not_valid_yet_is_used_once_it_is() {
+fn future_certificate_is_used_once_it_becomes_valid() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let (old, new) = (Authority::new(), Authority::new());
+    let old = Authority::new();
+    let new = Authority::new();
     let node = files.node(&server_flags(&files.write("server", &old.issue("127.0.0.1"))));
     let soon = std::time::SystemTime::now() + std::time::Duration::from_secs(3);
     files.write("server", &new.issue_with("127.0.0.1", |own| own.not_before = soon.into()));
     node.logged_until("credentials for rocketmq reloaded");
-    // Certificates count whole seconds.
+    // Certificate validity has one-second resolution.
     assert!(std::time::SystemTime::now() + std::time::Duration::from_secs(1) >= soon);
     assert!(is_served(&mut connect(&node).with_tls(new.client(""))));
 }

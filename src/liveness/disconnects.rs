@@ -1,4 +1,4 @@
-//! Brokers whose last strong session was ended by the peer, as the leader keeps them.
+//! The leader's record of brokers whose last strong session was closed by the peer.
 
 use super::clock::Now;
 use super::nodes::{Nodes, REACHABLE_FOR};
@@ -8,24 +8,25 @@ use std::time::Duration;
 use storage::route_info::BrokerKey;
 use storage::{Position, RouteInfo};
 
-/// A probe without an answer is repeated after this time.
+/// How long to wait before repeating an unanswered probe.
 const PROBE_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
-/// Whether a disconnect still matters: the table has its registration, or is not yet as far as where the session ended.
+/// Returns whether a disconnect still matters: either the table holds its registration, or that registration
+/// has not been applied yet.
 pub(super) fn is_current(table: &RouteInfo, applied: u64, broker: &BrokerKey, at: Position) -> bool {
     table.live(broker).map_or(applied < at.index, |live| live.incarnation <= at)
 }
 
-/// A broker that is removed once no session of it is left at any reachable node.
+/// A broker that will be removed once no reachable node has a session for it.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
-    /// The registration that the session stood for: a newer one is not removed.
+    /// The registration that the session belonged to. A newer one is not removed.
     pub(super) incarnation: Position,
     /// The nodes that keep the disconnect until they learn that it is settled.
     reporters: BTreeSet<NodeId>,
     /// In-service time of the last disconnect.
     since: Duration,
-    /// Number of the probe that the decision waits for, and the running time at which it was sent.
+    /// The number of the probe that the decision is waiting for, and the running time when it was sent.
     probe: Option<(u64, Duration)>,
 }
 
@@ -33,39 +34,41 @@ pub(super) struct Pending {
 #[derive(Debug, Default)]
 pub(super) struct Disconnects {
     pub(super) pending: BTreeMap<BrokerKey, Pending>,
-    /// Number of the newest probe, and the running time at which it was sent.
+    /// The number of the newest probe, and the running time when it was sent.
     pub(super) probe: Option<(u64, Duration)>,
 }
 
 impl Disconnects {
-    /// A disconnect, or another one of the same broker: answers must be younger than that.
+    /// Records a disconnect. Repeating it for the same broker requires a new probe.
     pub(super) fn set(&mut self, now: Now, node: NodeId, broker: BrokerKey, incarnation: Position) {
         let pending = self.pending.entry(broker).or_default();
         pending.incarnation = pending.incarnation.max(incarnation);
         pending.reporters.insert(node);
-        (pending.since, pending.probe) = (now.in_service, None);
+        pending.since = now.in_service;
+        pending.probe = None;
     }
 
-    /// Whether a heartbeat at that in-service time, over a strong session, shows that the broker lives on.
+    /// Returns whether a heartbeat on a strong session at this in-service time proves that the broker is
+    /// alive.
     pub(super) fn is_settled_by(&self, broker: &BrokerKey, heartbeat: Duration) -> bool {
         self.pending.get(broker).is_some_and(|pending| heartbeat > pending.since)
     }
 
-    /// A disconnect does not matter any more: the nodes that have reported it learn that with their next answer.
+    /// Drops a disconnect. The nodes that reported it are told in the next reply to them.
     pub(super) fn settle(&mut self, now: Now, broker: &BrokerKey, nodes: &mut Nodes) {
         for node in self.pending.remove(broker).into_iter().flat_map(|pending| pending.reporters) {
             nodes.view(now, node).settled.insert(broker.clone());
         }
     }
 
-    /// Another session of the broker ended: if it is pending, the nodes are probed again.
+    /// Requires a new probe for a pending broker, because another of its sessions ended.
     pub(super) fn probe_again(&mut self, broker: BrokerKey) {
         self.pending.entry(broker).and_modify(|pending| pending.probe = None);
     }
 
-    /// The `removable` brokers that have no session at any reachable node, after a probe that the nodes have answered or
-    /// that is [`REACHABLE_FOR`] old. All that need a new probe share it. One without an answer is repeated under a new
-    /// number, while answers to the old one count.
+    /// Returns the `removable` brokers that have no session at any reachable node, once a probe has been
+    /// answered or is [`REACHABLE_FOR`] old. All brokers that need a new probe share one. An unanswered probe
+    /// is repeated under a new number, but answers to the old number still count.
     pub(super) fn decide(
         &mut self,
         now: Now,
@@ -73,7 +76,8 @@ impl Disconnects {
         removable: impl Fn(&BrokerKey, Position) -> bool,
     ) -> BTreeSet<BrokerKey> {
         let (last, last_sent) = self.probe.unwrap_or_default();
-        let (next, mut gone) = ((last + 1, now.running), BTreeSet::new());
+        let next = (last + 1, now.running);
+        let mut gone = BTreeSet::new();
         for (broker, pending) in &mut self.pending {
             if nodes.has_session(broker) {
                 pending.probe = None;
@@ -104,24 +108,27 @@ mod tests {
         Now { running: Duration::from_millis(ms), in_service: Duration::from_millis(ms) }
     }
 
-    /// Leader 1, which waits for node 2 throughout a test.
+    /// Returns the view of leader 1, which waits for node 2 throughout the test.
     fn nodes() -> Nodes {
-        let (mut nodes, mut peers) = (Nodes::default(), Peers::default());
+        let mut nodes = Nodes::default();
+        let mut peers = Peers::default();
         nodes.view(now(0), 1).reachable = true;
         peers.set_members(1, &[(1, true), (2, true)]);
         nodes.set_members(now(10_000), &peers);
         nodes
     }
 
-    /// The brokers that are gone, and the number of the newest probe.
+    /// Returns the brokers that are gone, and the number of the newest probe.
     fn decide(disconnects: &mut Disconnects, at: u64, nodes: &Nodes) -> (Vec<BrokerKey>, u64) {
         let gone = disconnects.decide(now(at), nodes, |_, _| true);
         (gone.into_iter().collect(), disconnects.probe.unwrap().0)
     }
 
     #[test]
-    fn one_probe_serves_all_and_is_repeated_until_it_is_answered() {
-        let (mut disconnects, unanswered, mut answered) = (Disconnects::default(), nodes(), nodes());
+    fn probe_is_shared_and_repeated_until_answered() {
+        let mut disconnects = Disconnects::default();
+        let unanswered = nodes();
+        let mut answered = nodes();
         disconnects.set(now(0), 2, key(1), AT);
         disconnects.set(now(0), 2, key(2), AT);
         assert_eq!(decide(&mut disconnects, 0, &unanswered), (vec![], 1));
@@ -133,15 +140,16 @@ mod tests {
         assert_eq!(
             decide(&mut disconnects, 260, &answered),
             (first.clone(), 2),
-            "an answer to the first one counts"
+            "an answer to the first probe should count"
         );
-        assert_eq!(decide(&mut disconnects, 1_000, &unanswered), (first, 3), "a second is the longest wait");
+        assert_eq!(decide(&mut disconnects, 1_000, &unanswered), (first, 3), "should wait at most a second");
         assert_eq!(decide(&mut disconnects, 1_250, &unanswered).0.len(), 2);
     }
 
     #[test]
-    fn a_broker_that_is_held_is_probed_again() {
-        let (mut disconnects, mut nodes) = (Disconnects::default(), nodes());
+    fn broker_kept_by_a_session_is_probed_again() {
+        let mut disconnects = Disconnects::default();
+        let mut nodes = nodes();
         disconnects.set(now(0), 2, key(1), AT);
         decide(&mut disconnects, 0, &nodes);
         nodes.view(now(10), 2).probe_answered = 1;
@@ -149,15 +157,19 @@ mod tests {
         assert_eq!(decide(&mut disconnects, 10, &nodes), (vec![], 1));
         nodes.view(now(20), 1).sessions.clear();
         assert_eq!(decide(&mut disconnects, 20, &nodes), (vec![], 2));
-        assert!(!disconnects.is_settled_by(&key(1), now(0).in_service), "sent before the end");
+        assert!(!disconnects.is_settled_by(&key(1), now(0).in_service), "sent before the close");
         assert!(disconnects.is_settled_by(&key(1), now(1).in_service));
         disconnects.settle(now(30), &key(1), &mut nodes);
         assert!(disconnects.pending.is_empty());
-        assert_eq!([1, 2].map(|node| nodes.view(now(30), node).settled.len()), [0, 1], "its reporter");
+        assert_eq!(
+            [1, 2].map(|node| nodes.view(now(30), node).settled.len()),
+            [0, 1],
+            "only the reporter is told"
+        );
     }
 
     #[test]
-    fn a_disconnect_of_a_broker_that_the_table_lacks_matters_until_its_registration_is_applied() {
+    fn disconnect_of_an_unknown_broker_waits_for_its_registration() {
         let current = [4, 5].map(|applied| is_current(&RouteInfo::default(), applied, &key(1), AT));
         assert_eq!(current, [true, false]);
     }

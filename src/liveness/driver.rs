@@ -1,7 +1,8 @@
-//! The handle of liveness and its one task. They lock the tracker, read the clock, follow consensus, send and propose.
+//! The liveness handle and its background task. They wrap the tracker with locking, the clock, consensus
+//! events, messaging and proposals.
 
 use super::messages::{LeaderAnswer, Message, Reply, ReportAnswer, TableStatus, decode, encode};
-use super::removals::ProposalEnd;
+use super::removals::RemovalOutcome;
 use super::tracker::{LeaderTable, Tracker};
 use super::{
     ClosedBy, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength, Totals,
@@ -26,42 +27,46 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// Between two ticks at most. Regular reports fall on every other one, and need no wake-up of their own.
+/// The longest interval between ticks. Regular reports coincide with every other tick, so they need no timer
+/// of their own.
 const TICK_EVERY: Duration = Duration::from_millis(100);
-const _: () = assert!(TICK_EVERY.as_millis() * 2 <= RunningClock::GAP_MAX.as_millis(), "a tick is no pause");
-/// Between two looks at the members, once some are known.
+const _: () = assert!(
+    TICK_EVERY.as_millis() * 2 <= RunningClock::GAP_MAX.as_millis(),
+    "a tick must not count as a pause"
+);
+/// How often the membership is polled once it is known.
 const MEMBERS_EVERY: Duration = Duration::from_secs(1);
-/// For a message and its answer.
-const MESSAGE_WITHIN: Duration = Duration::from_secs(1);
-/// For the quorum round that the answer to a report waits for.
-const QUORUM_WITHIN: Duration = Duration::from_millis(400);
-const PROPOSE_WITHIN: Duration = Duration::from_millis(2_500);
-/// After an unknown outcome: from then on nothing more of the proposal can enter the log.
-const DOUBT_FOR: Duration = Duration::from_secs(1);
+/// The timeout for a message and its reply.
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout for the quorum round that precedes the reply to a report.
+const QUORUM_TIMEOUT: Duration = Duration::from_millis(400);
+const PROPOSE_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// How long a proposal with an unknown outcome may still enter the log.
+const UNKNOWN_OUTCOME_WAIT: Duration = Duration::from_secs(1);
 
-/// What [`Liveness::new`] makes.
+/// The components that [`Liveness::new`] returns.
 pub struct Parts {
-    /// The handle.
+    /// The handle for connections and the service.
     pub liveness: Liveness,
-    /// Takes the messages of other nodes: give it to `raft::Node::open`.
+    /// The handler for messages from other nodes. Pass it to `raft::Node::open`.
     pub messages: Arc<dyn PeerMessages>,
-    /// Connections to close since a broker of theirs expired (answer the close with [`ClosedBy::ThisNode`]).
+    /// Connections to close because one of their brokers expired. Report the close as [`ClosedBy::ThisNode`].
     pub expired: mpsc::UnboundedReceiver<SessionId>,
 }
 
-/// The handle that connections and the service use. Clones are the same.
+/// A cloneable handle to liveness, used by connections and the service.
 ///
-/// A registration that changes nothing: a strong [`heartbeat`](Self::heartbeat) first, then [`confirm`](Self::confirm), so
-/// that the leader sees the session before it answers. One that changes something: a weak heartbeat when it arrives (its
-/// connection speaks, whatever becomes of it), propose, then a strong one when it was accepted. A connection's
-/// [`close`](Self::close) comes last of all.
+/// For a registration that changes nothing, record a strong [`heartbeat`](Self::heartbeat) and then call
+/// [`confirm`](Self::confirm), so that the leader sees the session before it replies. For one that changes
+/// something, record a weak heartbeat on arrival (the broker is alive whatever the outcome), propose, and
+/// record a strong one once it is accepted. [`close`](Self::close) must be a connection's last call.
 #[derive(Clone)]
 pub struct Liveness {
     driver: Arc<Driver>,
 }
 
 impl Liveness {
-    /// Makes it. Until [`start`](Self::start) it only listens.
+    /// Creates the handle and its companions. Until [`start`](Self::start), it only records what it is told.
     #[must_use]
     #[allow(clippy::new_ret_no_self, reason = "the handle is one of several parts")]
     pub fn new(options: LivenessOptions, runtime: Arc<dyn Runtime>) -> Parts {
@@ -78,38 +83,39 @@ impl Liveness {
         Parts { liveness: Self { driver: driver.clone() }, messages: driver, expired }
     }
 
-    /// Starts reporting and deciding; a second call does nothing. Must be called within a Tokio runtime.
+    /// Starts reporting and deciding. A second call does nothing. Must be called within a Tokio runtime.
     pub fn start(&self, node: Node) {
         if self.driver.node.swap(Some(Arc::new(node.clone()))).is_none() {
             tokio::spawn(self.driver.stop.clone().run_until_cancelled_owned(self.driver.clone().run(node)));
         }
     }
 
-    /// Ends its task: nothing is reported or decided any more.
+    /// Stops the background task, which ends all reports and decisions.
     pub fn stop(&self) {
         self.driver.stop.cancel();
         self.driver.node.store(None);
     }
 
-    /// A broker was heard on a connection (oneway requests too): `Strong` after a REGISTER_BROKER that was accepted or
-    /// is about to be confirmed, `Weak` after any other request of a broker.
+    /// Records a broker's request on a connection, including oneway requests. Use `Strong` for a
+    /// REGISTER_BROKER that was accepted or is about to be confirmed, and `Weak` for any other request.
     ///
     /// # Errors
-    /// No further session fits; the broker was not noted in any way.
+    /// The session table is full, and nothing was recorded.
     pub fn heartbeat(
         &self,
         session: SessionId,
         broker: &BrokerKey,
         strength: Strength,
     ) -> Result<(), SessionsFull> {
-        // A strong session stands for the registration that this node's table has.
+        // A strong session is tied to the registration in this node's table.
         let registered = || Some(self.driver.node.load().as_ref()?.table().live(broker)?.incarnation);
         let incarnation = if strength == Strength::Strong { registered() } else { None };
         self.driver.with(|tracker| tracker.heartbeat(session, broker, strength, incarnation))
     }
 
-    /// Asks the leader for the registration status of a broker: an unchanged REGISTER is answered only when it is
-    /// registered. Goes out at once; asks again until there is an answer or the deadline has come.
+    /// Asks the leader for a broker's registration status, which must be `Registered` before an unchanged
+    /// REGISTER succeeds. The query is sent immediately, and retried until it is answered or the deadline
+    /// passes.
     pub async fn confirm(&self, broker: &BrokerKey, deadline: Instant) -> RegistrationStatus {
         let status = match self.driver.with_table(|tracker, table| tracker.confirm(broker, table)) {
             Ok(status) => status,
@@ -119,7 +125,7 @@ impl Liveness {
             },
         };
         match status {
-            // Another leader has asked its quorum before it answered; this node's own answer rests on its lease.
+            // A remote leader checks its quorum before replying, but a local answer relies only on the lease.
             RegistrationStatus::Registered { term, incarnation, applied }
                 if self.driver.with(|tracker| tracker.led_term == Some(term)) =>
             {
@@ -134,38 +140,41 @@ impl Liveness {
         }
     }
 
-    /// Whether the broker must register here: the leader lacks it, or none of its connections to this node has carried a
-    /// registration, so that their end would not remove it.
+    /// Returns whether the broker must register here: either the leader does not know it, or none of its
+    /// connections to this node has carried a registration, so closing them would not remove it.
     pub(crate) fn needs_registration(&self, broker: &BrokerKey) -> bool {
         self.driver.with_table(|tracker, table| {
             tracker.is_not_registered(broker, table) || !tracker.has_strong_session(broker)
         })
     }
 
-    /// The revision before a long pause, while requests that waited through it may still be read.
+    /// Returns the revision before a long pause, as long as requests queued during the pause may still be
+    /// read.
     pub(crate) fn revision_before_pause(&self) -> Option<u64> {
         self.driver.with(|tracker| tracker.revision_before_pause())
     }
 
-    /// Whether the leader said last that a broker with a session here is not registered. Asks nothing.
+    /// Returns whether the leader last reported a broker with a session here as not registered. Sends no
+    /// query.
     #[must_use]
     pub fn is_not_registered(&self, broker: &BrokerKey) -> bool {
         self.driver.with_table(|tracker, table| tracker.is_not_registered(broker, table))
     }
 
-    /// A connection is over, and all registrations that were in flight on it have their outcome.
+    /// Records that a connection has closed. All of its in-flight registrations must have completed.
     pub fn close(&self, session: SessionId, by: ClosedBy) {
         self.driver.with(|tracker| tracker.close(session, by));
     }
 
-    /// Milliseconds since a broker's last heartbeat: anywhere at the leader, over a connection of this node otherwise.
-    /// Looks at all brokers.
+    /// Returns the milliseconds since a broker's last heartbeat: cluster-wide on the leader, and on this
+    /// node's connections otherwise. Scans all brokers.
     #[must_use]
     pub fn idle_ms(&self, broker: &BrokerKey) -> Option<u64> {
         self.driver.with(|tracker| tracker.idle_times()).remove(broker)
     }
 
-    /// The same for all brokers: the leader's, or this node's own when the leader does not answer by the deadline.
+    /// Returns the idle times of all brokers from the leader, or this node's own if the leader does not reply
+    /// by the deadline.
     pub async fn idle_times(&self, deadline: Instant) -> BTreeMap<BrokerKey, u64> {
         if let Some(node) = self.driver.node.load_full()
             && let Some(leader) = self.driver.with(|tracker| tracker.reporter.leader)
@@ -177,34 +186,34 @@ impl Liveness {
         self.driver.with(|tracker| tracker.idle_times())
     }
 
-    /// The other nodes as their reports show them; at the leader only.
+    /// Returns the status of the other nodes, based on their reports. Empty except on the leader.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeStatus> {
         self.driver.with(|tracker| tracker.other_nodes())
     }
 
-    /// Guard and counters.
+    /// Returns the guard's status and the counters.
     #[must_use]
     pub fn totals(&self) -> Totals {
         self.driver.with(|tracker| tracker.totals())
     }
 }
 
-/// What the handles and the task share.
+/// The state shared by the handles and the task.
 struct Driver {
     tracker: Mutex<Tracker>,
-    /// Let go of when it stops: the node holds this, to hand it messages.
+    /// Cleared on stop to break the reference cycle: the node holds this driver as a message handler.
     node: ArcSwapOption<Node>,
     node_id: NodeId,
     runtime: Arc<dyn Runtime>,
     wake: Notify,
     stop: CancellationToken,
-    /// Takes the connections to close.
+    /// Publishes the connections to close.
     expired: mpsc::UnboundedSender<SessionId>,
 }
 
 impl Driver {
-    /// Runs `act` on the locked tracker at this moment. Wakes the task if that has made work due sooner.
+    /// Locks the tracker, advances its clock and runs `act`. Wakes the task if work became due sooner.
     fn with<R>(&self, act: impl FnOnce(&mut Tracker) -> R) -> R {
         let mut tracker = self.tracker.lock();
         tracker.clock.advance(Instant::now());
@@ -217,7 +226,7 @@ impl Driver {
         result
     }
 
-    /// The same, with the [`LeaderTable`].
+    /// Like [`Self::with`], but also passes the [`LeaderTable`].
     fn with_table<R>(&self, act: impl FnOnce(&mut Tracker, LeaderTable) -> R) -> R {
         self.with(|tracker| {
             let node = self.node.load();
@@ -228,15 +237,19 @@ impl Driver {
         })
     }
 
-    /// The task: follows leadership, table and members, then proposes and sends what is due.
+    /// The background task. Follows leadership, the table and the membership, then proposes and sends
+    /// whatever is due.
     async fn run(self: Arc<Self>, node: Node) {
-        // Subscribed before the table is read: nothing falls between the two.
-        let (mut entries, mut leadership) = (node.entries(), node.leadership());
+        // Subscribe before reading the table, so that no entry is missed.
+        let mut entries = node.entries();
+        let mut leadership = node.leadership();
         leadership.mark_changed();
         let follow_all = || self.with(|tracker| tracker.follow_all(&node.table()));
         follow_all();
-        let (mut messages, mut proposals) = (FuturesUnordered::new(), FuturesUnordered::new());
-        let (mut tick, mut members_due) = (pin!(sleep(TICK_EVERY)), Instant::now());
+        let mut messages = FuturesUnordered::new();
+        let mut proposals = FuturesUnordered::new();
+        let mut tick = pin!(sleep(TICK_EVERY));
+        let mut members_due = Instant::now();
         loop {
             tokio::select! {
                 biased;
@@ -250,21 +263,21 @@ impl Driver {
                 entry = entries.recv() => match entry {
                     Ok(entry) if !entry.replaced => {
                         for session in self.with(|tracker| tracker.applied(&entry, &node.table())) {
-                            // The receiver is gone when the server has stopped, and it has closed all connections.
+                            // If the receiver is gone, the server has stopped and closed all connections.
                             let _ = self.expired.send(session);
                         }
-                        // An entry that a decision waits for wakes this task.
+                        // If a decision was waiting for this entry, `with` has already woken this task.
                         continue;
                     }
                     Ok(_) | Err(RecvError::Lagged(_)) => follow_all(),
                     Err(RecvError::Closed) => return,
                 },
-                // Registrations that have arrived with the one that waits go into the same report.
+                // Yield, so that registrations that arrived together share one report.
                 () = self.wake.notified() => tokio::task::yield_now().await,
             }
             if Instant::now() >= members_due {
                 let members: Vec<_> = node.status().members.iter().map(|m| (m.member.id, m.voter)).collect();
-                // Set each time: a member that left is dropped only once it is unreachable.
+                // Set it even if unchanged, because a departed member is dropped only once it is unreachable.
                 self.with(|tracker| tracker.set_members(&members));
                 if !members.is_empty() {
                     members_due = Instant::now() + MEMBERS_EVERY;
@@ -280,12 +293,12 @@ impl Driver {
         }
     }
 
-    /// The commit index, once a quorum has confirmed that this node leads.
+    /// Returns the commit index once a quorum has confirmed this node's leadership.
     async fn read_index(&self, deadline: Instant) -> Option<u64> {
         self.node.load_full()?.confirm_leadership(deadline).await
     }
 
-    /// Answers a message of another node.
+    /// Handles a message from another node.
     async fn receive(&self, from: NodeId, message: Message) -> Reply {
         let confirms = matches!(&message, Message::Report(report) if !report.confirm.is_empty());
         let mut reply = self.with_table(|tracker, table| tracker.receive(from, message, table));
@@ -296,7 +309,7 @@ impl Driver {
             let shared = self.node.load().as_ref().and_then(|node| node.read_index_with(from));
             let index = match shared {
                 Some((led, index)) if led == *term => Some(index),
-                _ => self.read_index(Instant::now() + QUORUM_WITHIN).await,
+                _ => self.read_index(Instant::now() + QUORUM_TIMEOUT).await,
             };
             match index {
                 Some(index) => *applied = index.max(*applied),
@@ -308,37 +321,38 @@ impl Driver {
     }
 
     async fn send(&self, node: &Node, to: NodeId, message: Message) {
-        let mut reply = call(node, to, LIVENESS_CHANNEL, &message, Instant::now() + MESSAGE_WITHIN).await;
-        // The leader has counted this node in its quorum.
+        let mut reply = call(node, to, LIVENESS_CHANNEL, &message, Instant::now() + MESSAGE_TIMEOUT).await;
+        // The leader counted this node toward its quorum, which is valid only within the same term.
         if let Some(Reply::Report(answer)) = &mut reply {
             answer.leader.take_if(|leader| leader.term < node.stored_term());
         }
         self.with(|tracker| tracker.sent(to, &message, reply));
     }
 
-    /// Proposes what the leader of a term decided.
+    /// Proposes a change that this node decided as the leader of `term`.
     async fn propose(&self, node: &Node, term: u64, change: Change) {
         let removes = matches!(change, Change::RemoveBrokers(_));
         let origin = Origin { node: self.node_id, peer: "".into(), unix_ms: self.runtime.unix_ms() };
-        let outcome = node.propose_in_term(term, Command { origin, change }, Instant::now() + PROPOSE_WITHIN);
+        let outcome =
+            node.propose_in_term(term, Command { origin, change }, Instant::now() + PROPOSE_TIMEOUT);
         let outcome = outcome.await.inspect_err(|error| {
-            tracing::debug!(term, %error, "a decision was not proposed; it is made again from what is then known");
+            tracing::debug!(term, %error, "failed to propose a liveness decision; will reevaluate");
         });
         let end = match outcome {
-            // The table shows what became of the guard.
+            // The outcome of a guard change is read from the table.
             _ if !removes => return,
-            Ok(proposed) => ProposalEnd::Applied(proposed.position.index),
-            Err(ProposeError::Refused(_)) => ProposalEnd::Refused,
+            Ok(proposed) => RemovalOutcome::Applied(proposed.position.index),
+            Err(ProposeError::Refused(_)) => RemovalOutcome::Refused,
             Err(_) => {
-                sleep(DOUBT_FOR).await;
-                ProposalEnd::Unknown(node.status().last.map_or(0, |id| id.index))
+                sleep(UNKNOWN_OUTCOME_WAIT).await;
+                RemovalOutcome::Unknown(node.status().last.map_or(0, |id| id.index))
             }
         };
         self.with(|tracker| tracker.proposed(term, end));
     }
 }
 
-/// Sends a message to another node, and gives its answer.
+/// Sends a message to another node and returns its reply.
 async fn call(node: &Node, to: NodeId, channel: u8, message: &Message, deadline: Instant) -> Option<Reply> {
     let reply: Result<Reply, Box<dyn std::error::Error + Send + Sync>> =
         async { Ok(decode(&node.message(to, channel, encode(message)?, deadline).await?)?) }.await;

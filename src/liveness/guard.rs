@@ -1,28 +1,28 @@
-//! The mass eviction guard (Eureka's self-preservation): when most brokers seem to be gone at once, the fault is more
-//! likely ours or the network's, and an empty table would turn it into an outage.
+//! The mass eviction guard, similar to Eureka's self-preservation. When most brokers seem to vanish at once,
+//! the fault is more likely ours or the network's, and emptying the table would turn it into an outage.
 
 use super::leases::Lease;
 use super::{GuardStatus, LivenessOptions};
 use std::time::Duration;
 
-/// Fewer removals than this within the window are never held back, nor is a broker of so few.
+/// The guard never holds back fewer removals than this within the window, so it ignores very small clusters.
 const GUARD_BROKERS_MIN: usize = 5;
 
-/// Compares how many brokers there are with how many there were at any time within the window, and holds removals above
-/// the share back. A broker that left and came back, or made room for another, is no loss and does not count.
+/// Compares the current broker count with the peak within the window, and holds back removals in excess of
+/// the allowed share. A broker that left and returned, or was replaced by another, does not count as lost.
 ///
-/// Each node counts the removals that it applies, so that the next leader goes on where the last one stopped. While the
-/// guard is active, a broker that was not heard since it began is held. Those that were heard since are alive and had
-/// no part in the loss: they are judged among themselves, and the guard begins anew when most of them go. Begin and end are log
-/// entries, from which a restarted node knows that the guard is active.
+/// Every node counts the removals that it applies, so a new leader continues where the previous one stopped.
+/// While the guard is active, it holds brokers that have sent no heartbeat since it started. The others were
+/// not part of the loss: they form a new population, and the guard restarts if most of them go. The start and
+/// end are log entries, so a restarted node knows that the guard is active.
 #[derive(Debug)]
 pub(super) struct Guard {
     options: LivenessOptions,
-    /// When removals were applied, and how many brokers there were just before, of those that count.
+    /// The time of each applied batch of removals, and the counted population just before it.
     applied: Vec<(Duration, usize)>,
-    /// In-service time since which it is active.
+    /// The in-service time at which the guard started, if it is active.
     pub(super) since: Option<Duration>,
-    /// That idle brokers are held was logged, once for each begin.
+    /// Whether holding brokers has been logged since the guard last started.
     logged: bool,
 }
 
@@ -31,7 +31,7 @@ impl Guard {
         Self { options: options.clone(), applied: Vec::new(), since: None, logged: false }
     }
 
-    /// The table says whether the guard is active. A node that did not see it begin counts from now.
+    /// Syncs with the guard state in the table. A node that missed the start treats it as starting now.
     pub(super) fn follow(&mut self, now: Duration, active: bool) {
         match (active, self.since) {
             (true, None) if self.options.guard => self.begin(now),
@@ -40,18 +40,19 @@ impl Guard {
         }
     }
 
-    /// Whether a broker that was certainly alive then counts, as a living or a lost one: the others are held.
+    /// Returns whether a broker last known alive at this time counts toward the population and its losses.
+    /// All other brokers are held.
     pub(super) fn counts(&self, alive: Duration) -> bool {
         self.since.is_none_or(|since| alive > since)
     }
 
-    /// How many of these brokers count.
+    /// Returns how many of these brokers count.
     pub(super) fn count<'a>(&self, leases: impl IntoIterator<Item = &'a Lease>) -> usize {
         leases.into_iter().filter(|lease| self.counts(lease.alive)).count()
     }
 
-    /// Splits the candidates into those that may go and those that are held. `population`: brokers in the table that
-    /// count; `proposed`: those of them whose removal is proposed.
+    /// Splits the candidates into those to remove and those to hold. `population` is the number of counted
+    /// brokers in the table, and `proposed` is how many of them already have a removal in flight.
     pub(super) fn admit(
         &mut self,
         now: Duration,
@@ -65,29 +66,30 @@ impl Guard {
         let mut go: Vec<_> = candidates.extract_if(.., |lease| now >= self.kept_until(lease)).collect();
         let mut held: Vec<_> = candidates.extract_if(.., |lease| !self.counts(lease.alive)).collect();
         if !held.is_empty() && !std::mem::replace(&mut self.logged, true) {
-            let (held, brokers) = (held.len(), population);
+            let held = held.len();
+            let brokers = population;
             tracing::warn!(held, brokers, "idle brokers are kept by the mass eviction guard");
         }
         let most = self.most_within_window(now, population);
         let counted = most - population + proposed + self.count(&go);
-        let room = self.share(most).saturating_sub(counted);
-        if counted + candidates.len() >= GUARD_BROKERS_MIN && candidates.len() > room {
+        let allowance = self.share(most).saturating_sub(counted);
+        if counted + candidates.len() >= GUARD_BROKERS_MIN && candidates.len() > allowance {
             candidates.sort_by(|a, b| (a.idle_since(), &a.key).cmp(&(b.idle_since(), &b.key)));
-            held.extend(candidates.drain(room..));
+            held.extend(candidates.drain(allowance..));
             self.begin(now);
         }
         go.append(&mut candidates);
         (go, held)
     }
 
-    /// The guard begins, or begins anew: brokers heard from now on count, and no others.
+    /// Starts or restarts the guard. Only brokers with a later heartbeat count.
     fn begin(&mut self, now: Duration) {
-        (self.since, self.logged) = (Some(now), false);
+        self.since = Some(now);
+        self.logged = false;
         self.applied.clear();
     }
 
-    /// Removals by expiry or disconnect were applied. `count` and `population`: those that counted before, and the
-    /// brokers left in the table that count.
+    /// Records that `count` counted brokers were removed by expiry or disconnect, leaving `population`.
     pub(super) fn applied(&mut self, now: Duration, count: usize, population: usize) {
         self.applied.push((now, population + count));
         let most = self.most_within_window(now, population);
@@ -97,17 +99,17 @@ impl Guard {
         }
     }
 
-    /// Until when a held broker is kept at most.
+    /// Returns the latest time until which a held broker is kept.
     pub(super) fn kept_until(&self, lease: &Lease) -> Duration {
         lease.deadline() + self.options.guard_hold
     }
 
-    /// Ends when no broker is left that was last heard before it began.
+    /// Ends the guard once every remaining broker has sent a heartbeat since it started.
     pub(super) fn review<'a>(&mut self, leases: impl IntoIterator<Item = &'a Lease>) {
         self.since.take_if(|since| leases.into_iter().all(|lease| lease.alive > *since));
     }
 
-    /// Its status; the caller counts `held`.
+    /// Returns the guard's status. The caller counts `held`.
     pub(super) fn status(&self, now: Duration, held: usize) -> GuardStatus {
         let active_for = self.since.map(|since| now.saturating_sub(since));
         GuardStatus { enabled: self.options.guard, active_for, held }
@@ -117,7 +119,7 @@ impl Guard {
         population.saturating_mul(usize::try_from(self.options.guard_share_percent).unwrap_or(100)) / 100
     }
 
-    /// The largest number of brokers within the window, those of now included.
+    /// Returns the peak population within the window, including the current one.
     fn most_within_window(&mut self, now: Duration, population: usize) -> usize {
         self.applied.retain(|(at, _)| now < *at + self.options.guard_window);
         self.applied.iter().map(|(_, before)| *before).fold(population, usize::max)
@@ -153,25 +155,25 @@ mod tests {
     }
 
     #[test]
-    fn above_the_share_they_wait_until_their_timeout_and_ten_minutes_more() {
+    fn excess_brokers_are_held_for_their_timeout_plus_ten_minutes() {
         let mut guard = guard();
         let all = gone(100, 0, 50);
         assert_eq!(counts(guard.admit(secs(101), 50, 0, all)), (30, 20));
         guard.applied(secs(101), 30, 20);
         let rest = gone(100, 30, 50);
         assert_eq!(counts(guard.admit(secs(101), 20, 0, rest.clone())), (0, 20));
-        assert_eq!(counts(guard.admit(secs(150), 20, 0, rest.clone())), (0, 20), "also after the window");
+        assert_eq!(counts(guard.admit(secs(150), 20, 0, rest.clone())), (0, 20), "even after the window");
         assert_eq!(guard.status(secs(150), 20).active_for, Some(secs(49)));
         assert_eq!(counts(guard.admit(secs(819), 20, 0, rest.clone())), (0, 20));
         assert_eq!(counts(guard.admit(secs(820), 20, 0, rest)), (20, 0));
         guard.review(&gone(101, 0, 1));
-        assert!(guard.since.is_some(), "not heard since it began");
+        assert!(guard.since.is_some(), "no heartbeat since the guard started");
         guard.review(&gone(102, 0, 1));
         assert_eq!(guard.status(secs(820), 0).active_for, None);
     }
 
     #[test]
-    fn one_by_one_counts_like_all_at_once() {
+    fn gradual_removals_count_like_simultaneous_ones() {
         let mut guard = guard();
         for n in 0..6 {
             assert_eq!(counts(guard.admit(secs(100), 10 - n as usize, 0, gone(99, n, n + 1))), (1, 0));
@@ -181,15 +183,15 @@ mod tests {
     }
 
     #[test]
-    fn a_single_broker_and_a_small_group_go_always() {
+    fn small_clusters_and_removals_within_the_share_are_not_held() {
         let mut guard = guard();
         assert_eq!(counts(guard.admit(secs(1), 1, 0, gone(0, 0, 1))), (1, 0));
         assert_eq!(counts(guard.admit(secs(1), 4, 0, gone(0, 0, 4))), (4, 0));
-        assert_eq!(counts(guard.admit(secs(1), 100, 0, gone(0, 0, 60))), (60, 0), "not more than the share");
+        assert_eq!(counts(guard.admit(secs(1), 100, 0, gone(0, 0, 60))), (60, 0), "within the share");
     }
 
     #[test]
-    fn brokers_that_come_and_go_one_after_the_other_are_no_mass_eviction() {
+    fn successive_short_lived_brokers_do_not_trigger_the_guard() {
         let mut guard = guard();
         for n in 0..20 {
             assert_eq!(counts(guard.admit(secs(100), 1, 0, gone(99, n, n + 1))), (1, 0), "broker {n}");
@@ -198,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn one_broker_of_many_that_keeps_coming_back_is_let_go_each_time() {
+    fn flapping_broker_is_removed_every_time() {
         let mut guard = guard();
         for _ in 0..20 {
             assert_eq!(counts(guard.admit(secs(100), 10, 0, gone(99, 0, 1))), (1, 0));
@@ -207,13 +209,13 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_dies_during_protection_goes() {
+    fn broker_that_dies_while_the_guard_is_active_is_removed() {
         let mut guard = guard();
         guard.admit(secs(100), 50, 0, gone(90, 0, 50));
         assert_eq!(counts(guard.admit(secs(200), 20, 0, gone(180, 31, 32))), (1, 0));
     }
 
-    /// A second after 30 of 50 went, 20 are heard again, and the last of those that are gone are still in the table.
+    /// Returns a guard that started at 100 s, when 30 of 50 brokers were removed.
     fn a_second_later() -> Guard {
         let mut guard = guard();
         guard.applied(secs(100), 30, 20);
@@ -222,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_with_a_heartbeat_since_it_began_goes_at_once_and_others_do_not() {
+    fn only_brokers_heard_since_the_guard_started_are_removed() {
         let mut guard = a_second_later();
         let mut both = gone(101, 31, 32);
         both.extend(gone(99, 32, 33));
@@ -234,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn it_begins_again_when_most_of_those_that_were_alive_since_go() {
+    fn guard_restarts_when_most_survivors_are_lost() {
         // All at once.
         let mut guard = a_second_later();
         assert_eq!(counts(guard.admit(secs(102), 10, 0, gone(101, 30, 40))), (6, 4));
@@ -249,32 +251,32 @@ mod tests {
     }
 
     #[test]
-    fn what_is_under_way_counts() {
+    fn in_flight_removals_count_toward_the_share() {
         let mut guard = guard();
         assert_eq!(counts(guard.admit(secs(100), 10, 6, gone(99, 6, 10))), (0, 4));
     }
 
     #[test]
-    fn the_next_leader_goes_on_where_the_last_stopped() {
+    fn new_leader_continues_the_previous_leaders_count() {
         let mut follower = guard();
         follower.applied(secs(101), 30, 20);
         assert_eq!(counts(follower.admit(secs(130), 20, 0, gone(100, 30, 50))), (0, 20));
     }
 
     #[test]
-    fn a_node_that_did_not_see_it_begin_learns_it_from_the_table() {
+    fn restarted_node_learns_the_guard_state_from_the_table() {
         let mut restarted = guard();
         restarted.follow(secs(130), true);
         restarted.follow(secs(131), true);
         assert_eq!(counts(restarted.admit(secs(132), 0, 0, gone(100, 30, 50))), (0, 20));
-        assert_eq!(counts(restarted.admit(secs(132), 1, 0, gone(131, 0, 1))), (1, 0), "heard since");
+        assert_eq!(counts(restarted.admit(secs(132), 1, 0, gone(131, 0, 1))), (1, 0), "a survivor");
         assert_eq!(restarted.status(secs(132), 20).active_for, Some(secs(2)));
         restarted.follow(secs(140), false);
         assert_eq!(restarted.since, None);
     }
 
     #[test]
-    fn switched_off_it_holds_no_broker() {
+    fn disabled_guard_holds_no_broker() {
         let mut guard = Guard::new(&LivenessOptions { guard: false, ..LivenessOptions::new(1) });
         assert_eq!(counts(guard.admit(secs(100), 50, 0, gone(90, 0, 50))), (50, 0));
         guard.applied(secs(100), 50, 0);

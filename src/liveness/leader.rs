@@ -1,5 +1,5 @@
-//! What only the leader of a term keeps: the sessions of all nodes, the leases, pending disconnects, proposed removals. It
-//! decides which brokers are gone.
+//! The leader's state for one term: all nodes' sessions, the leases, pending disconnects and proposed
+//! removals. It decides which brokers are gone.
 
 use super::clock::Now;
 use super::disconnects::{Disconnects, is_current};
@@ -10,7 +10,7 @@ use super::messages::{
 };
 use super::nodes::Nodes;
 use super::removals::Removals;
-use super::sessions::Keyed;
+use super::sessions::KeyedHasher;
 use super::{RegistrationStatus, Strength};
 use crate::limits::REMOVALS_MAX;
 use raft::NodeId;
@@ -19,16 +19,16 @@ use storage::command::{RemoveBrokers, SetEvictionGuard};
 use storage::route_info::BrokerKey;
 use storage::{Change, RouteInfo};
 
-/// The guard is proposed again while the table does not show it: a repetition changes nothing.
+/// How often a guard change is proposed again until the table reflects it. Repeating it is harmless.
 const GUARD_AGAIN_AFTER: Duration = Duration::from_millis(250);
-/// Between two looks at whether the guard may end.
+/// How often to check whether the guard can end.
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) fn applied_index(table: &RouteInfo) -> u64 {
     table.revision().map_or(0, |id| id.index)
 }
 
-/// The leader of one term. Methods that take the table need a valid quorum lease.
+/// The leader of one term. Methods that take the table require a valid quorum lease.
 #[derive(Debug, Default)]
 pub(super) struct Leader {
     pub(super) term: u64,
@@ -36,23 +36,26 @@ pub(super) struct Leader {
     pub(super) leases: Leases,
     pub(super) disconnects: Disconnects,
     pub(super) removals: Removals,
-    /// Each voter has sent its full report or was unreachable: this leader may decide.
+    /// Set once every voter has sent a full report or been found unreachable. No decisions are made before
+    /// that.
     decides: bool,
-    /// The guard that was proposed last, and the running time then.
+    /// The last proposed guard state, and the running time of the proposal.
     guard_proposed: Option<(bool, Duration)>,
     review_due: Duration,
 }
 
 impl Leader {
-    pub(super) fn new(now: Now, node_id: NodeId, term: u64, keyed: Keyed, table: &RouteInfo) -> Self {
+    pub(super) fn new(now: Now, node_id: NodeId, term: u64, keyed: KeyedHasher, table: &RouteInfo) -> Self {
         let mut leader = Self { term, leases: Leases::new(keyed), ..Self::default() };
-        table.live_brokers().for_each(|(key, live)| _ = leader.leases.grant(now.in_service, key, live));
-        // It sends itself no reports and no probes.
+        for (key, live) in table.live_brokers() {
+            leader.leases.grant(now.in_service, key, live);
+        }
+        // The leader does not report to or probe itself.
         leader.nodes.view(now, node_id).reachable = true;
         leader
     }
 
-    /// Time goes on: nodes may have become unreachable, and the guard may have no broker left to keep.
+    /// Detects unreachable nodes, and ends the guard if it has no brokers left to hold.
     pub(super) fn tick(&mut self, now: Now, guard: &mut Guard) {
         self.leases.extend(now.in_service, self.nodes.sweep(now));
         if now.running >= self.review_due {
@@ -61,7 +64,7 @@ impl Leader {
         }
     }
 
-    /// A node heard a broker so long ago. Gives whether the broker has a lease.
+    /// Records that a node received a heartbeat `idle_ms` ago. Returns whether the broker has a lease.
     pub(super) fn heartbeat(&mut self, now: Now, node: NodeId, broker: &BrokerKey, idle_ms: u64) -> bool {
         let at = now.before(idle_ms);
         if self.disconnects.is_settled_by(broker, at)
@@ -72,7 +75,7 @@ impl Leader {
         self.leases.renew(broker, at)
     }
 
-    /// A session changed at a node.
+    /// Applies a session change from a node.
     pub(super) fn change(&mut self, now: Now, node: NodeId, change: SessionChange) {
         let view = self.nodes.view(now, node);
         match &change {
@@ -82,23 +85,25 @@ impl Leader {
             SessionChange::Ended(broker, None, _) => view.sessions.remove(broker),
         };
         match change {
-            // A weak session only holds its broker: it may have opened before the disconnect, and be reported after it.
+            // A weak session delays a removal but does not settle the disconnect: it may have opened earlier
+            // and merely been reported later.
             SessionChange::Opened(_, Strength::Weak) => {}
             SessionChange::Opened(broker, Strength::Strong)
             | SessionChange::Ended(broker, _, End::ByNode) => {
                 self.disconnects.settle(now, &broker, &mut self.nodes);
             }
             SessionChange::Ended(broker, _, End::ByPeer) => self.disconnects.probe_again(broker),
-            // Other sessions only hold it: they may end at the same moment.
+            // Other sessions only delay the removal, because they may be closing at the same moment.
             SessionChange::Ended(broker, _, End::Disconnect(incarnation)) => {
-                // The node must not drop this disconnect in place of an earlier one.
+                // The node must not mistake the settlement of an earlier disconnect for this one.
                 view.settled.remove(&broker);
                 self.disconnects.set(now, node, broker, incarnation);
             }
         }
     }
 
-    /// A full report replaces all that is known of a node. `first`: the node has not reported to this leader before.
+    /// Replaces a node's sessions with those of a full report. `first` means that the node has not reported
+    /// to this leader before.
     pub(super) fn replace(&mut self, now: Now, node: NodeId, full: &FullReport, first: bool) {
         let connected = full.sessions.iter().map(|(broker, _, idle_ms)| (broker, idle_ms));
         let departed = full.departed.iter().map(|(broker, idle_ms, _)| (broker, idle_ms));
@@ -110,8 +115,8 @@ impl Leader {
         }
     }
 
-    /// Takes a report, and gives the brokers whose status the answer must have. `None`: the report does not follow the one
-    /// before, and nothing was taken.
+    /// Processes a report, and returns the brokers whose status the reply must include. Returns `None` and
+    /// ignores the report if it is out of sequence.
     pub(super) fn receive(&mut self, now: Now, from: NodeId, report: Report) -> Option<Vec<BrokerKey>> {
         let view = self.nodes.view(now, from);
         if !view.is_next(now, &report) {
@@ -133,8 +138,8 @@ impl Leader {
                 }
             }
         }
-        // Brokers that the answer does not mention are registered: nearly all of those that were heard. A lease shows
-        // that without a look at the table.
+        // The reply omits registered brokers, which is nearly all of them. Having a lease proves registration
+        // without a table lookup.
         let mut in_question = report.confirm;
         for (broker, idle_ms) in report.heartbeats {
             if !self.heartbeat(now, from, &broker, idle_ms) || self.removals.brokers.contains_key(&broker) {
@@ -144,24 +149,25 @@ impl Leader {
         Some(in_question)
     }
 
-    /// The answer to a report that was taken.
+    /// Builds the reply to an accepted report.
     pub(super) fn answer(&mut self, to: NodeId, brokers: &[BrokerKey], table: &RouteInfo) -> LeaderAnswer {
         let statuses = brokers.iter().map(|key| (key.clone(), self.removals.status(table, key))).collect();
         let settled = self.nodes.take_settled(to);
         LeaderAnswer { term: self.term, applied: applied_index(table), statuses, settled }
     }
 
-    /// The status for a REGISTER at this node; `None` while a removal is proposed.
+    /// Returns the status for a REGISTER on this node, or `None` while the broker's removal is in flight.
     pub(super) fn confirm(&self, table: &RouteInfo, broker: &BrokerKey) -> Option<RegistrationStatus> {
         self.removals.status(table, broker).confirmed(self.term, applied_index(table))
     }
 
-    /// The newest probe: each other member gets it once.
+    /// Returns the newest probe, which is sent once to every other member.
     pub(super) fn probe(&self) -> Option<Probe> {
         self.disconnects.probe.map(|(number, _)| Probe { term: self.term, number })
     }
 
-    /// What to propose. That follows from what is known now, so a decision whose proposal failed is made again.
+    /// Returns the changes to propose. They are derived from the current state, so a failed proposal is
+    /// naturally retried.
     pub(super) fn decide(&mut self, now: Now, table: &RouteInfo, guard: &mut Guard) -> Vec<Change> {
         if !self.decides {
             if !self.nodes.all_voters_known(now) {
@@ -174,13 +180,13 @@ impl Leader {
         removals.into_iter().chain(self.decide_guard(now, table, guard)).collect()
     }
 
-    /// The leases of brokers that have disconnected or expired.
+    /// Returns the leases of brokers that have disconnected or expired.
     fn gone(&mut self, now: Now, table: &RouteInfo, guard: &Guard) -> Vec<Lease> {
         let Self { disconnects, leases, removals, .. } = self;
         let applied = applied_index(table);
         disconnects.pending.retain(|key, pending| is_current(table, applied, key, pending.incarnation));
         let is_registered = |key: &BrokerKey, at| removals.status(table, key) == TableStatus::Registered(at);
-        // A broker that the guard keeps goes by its timeout, whatever the other nodes answer.
+        // A broker held by the guard is removed only by timeout, whatever the other nodes report.
         let is_kept = |key: &BrokerKey| leases.get(key).is_some_and(|lease| !guard.counts(lease.alive));
         let mut gone =
             disconnects.decide(now, &self.nodes, |key, at| is_registered(key, at) && !is_kept(key));
@@ -188,7 +194,7 @@ impl Leader {
             return Vec::new();
         }
         gone.extend(leases.expired(now.in_service));
-        // A lease may not yet follow the registration that the table has.
+        // A lease may lag behind the registration in the table.
         let gone = gone.iter().filter_map(|key| leases.get(key));
         gone.filter(|lease| is_registered(&lease.key, lease.incarnation)).cloned().collect()
     }
@@ -213,7 +219,7 @@ impl Leader {
         Some(Change::RemoveBrokers(RemoveBrokers { brokers, decided_in_term: Some(self.term) }))
     }
 
-    /// Begin or end of the guard, when the table says otherwise.
+    /// Returns a change that starts or ends the guard, if the table disagrees with the local state.
     fn decide_guard(&mut self, now: Now, table: &RouteInfo, guard: &Guard) -> Option<Change> {
         let active = guard.since.is_some();
         let is_recent = |(proposed, at)| proposed == active && now.running < at + GUARD_AGAIN_AFTER;
@@ -224,7 +230,7 @@ impl Leader {
         Some(Change::SetEvictionGuard(SetEvictionGuard { active }))
     }
 
-    /// How many brokers the guard keeps that would be removed otherwise.
+    /// Returns how many brokers would be removed if the guard did not hold them.
     pub(super) fn count_held(&self, now: Now, guard: &Guard) -> usize {
         let kept = self.leases.iter().filter(|lease| !guard.counts(lease.alive));
         let pending = &self.disconnects.pending;

@@ -1,60 +1,61 @@
-//! The lease table: one lease per broker of the table, and which have expired.
+//! The lease table, with one lease per registered broker and an expiry index.
 
 use super::clock::Now;
-use super::sessions::Keyed;
+use super::sessions::KeyedHasher;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 use storage::Position;
 use storage::command::{Cause, Name, Removal};
 use storage::route_info::{BrokerKey, BrokerLiveInfo};
 
-/// No timeout counts as shorter: idle times are known no finer than reports come.
+/// Shorter timeouts are raised to this, because idle times are only as precise as the report interval.
 pub(super) const TIMEOUT_MIN: Duration = Duration::from_secs(1);
-/// No timeout counts as longer.
+/// Longer timeouts are lowered to this.
 const TIMEOUT_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-/// What a lease has left at least after a change of leader or the loss of a node: this, or a quarter of the timeout.
+/// After a leader change or the loss of a node, a lease has at least this or a quarter of its timeout left,
+/// whichever is longer, but no more than its timeout.
 const GRACE_MIN: Duration = Duration::from_secs(10);
-/// A heartbeat that a broker sent before it was lost may arrive this late: TCP sends it again after 0.2, 0.4 and 0.8 s,
-/// and it reaches the leader with a report.
+/// How late a heartbeat may arrive after its broker is lost. TCP retransmits after 0.2, 0.4 and 0.8 s, and
+/// the heartbeat must then be reported to the leader.
 const LATE_HEARTBEATS: Duration = Duration::from_secs(3);
 
-/// The lease of a broker. All moments are in-service time.
+/// A broker's lease. All times are in-service time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Lease {
     pub(super) key: BrokerKey,
     broker: Name,
     timeout: Duration,
     pub(super) incarnation: Position,
-    /// Since when this leader counts; the last heartbeat counts instead once one is known.
+    /// When this leader granted the lease. Used as the start of the idle time until a heartbeat is known.
     started: Duration,
     /// The last heartbeat or applied registration.
     heartbeat: Option<Duration>,
-    /// When the broker was certainly alive: its registration was applied, or a heartbeat came [`LATE_HEARTBEATS`]
-    /// later. Zero: unknown.
+    /// The last time that the broker was certainly alive: when its registration was applied, or
+    /// [`LATE_HEARTBEATS`] before a heartbeat arrived. Zero if unknown.
     pub(super) alive: Duration,
-    /// It does not expire before that.
+    /// The lease does not expire before this time.
     extended_until: Duration,
-    /// Its place in the index: not later than it expires, unless it was postponed.
-    look_at: Duration,
+    /// The lease's key in the index. No later than its deadline, unless it was postponed.
+    check_at: Duration,
 }
 
 impl Lease {
-    /// Since when the broker is idle.
     pub(super) fn idle_since(&self) -> Duration {
         self.heartbeat.unwrap_or(self.started)
     }
 
-    /// When its own timeout has passed, or the grace if that is later.
+    /// Returns the end of the timeout or of the grace period, whichever is later.
     pub(super) fn deadline(&self) -> Duration {
         (self.idle_since() + self.timeout).max(self.extended_until)
     }
 
-    /// Leaves it at least the grace: a heartbeat may be lost with the node that heard it.
+    /// Grants the grace period, because a heartbeat may have been lost with the node that received it.
     fn extend(&mut self, now: Duration) {
         self.extended_until = now + self.timeout.min(GRACE_MIN.max(self.timeout / 4));
     }
 
-    /// The removal of its broker: by disconnect, unless the lease has expired.
+    /// Builds the broker's removal. The cause is expiry if the deadline has passed, and a disconnect
+    /// otherwise.
     pub(super) fn removal(self, now: Now) -> Removal {
         let expired = Cause::Expired { idle_ms: now.idle_ms(self.idle_since()) };
         let cause = if self.deadline() <= now.in_service { expired } else { Cause::Disconnected };
@@ -63,22 +64,22 @@ impl Lease {
     }
 }
 
-/// The leases of all brokers of the table.
+/// The leases of all registered brokers.
 ///
-/// The index holds each broker once, at a moment not later than its deadline. A heartbeat does not touch the index; the
-/// deadline is worked out when that moment has come.
+/// The index holds each broker once, at a time no later than its deadline. Heartbeats do not touch the index;
+/// the deadline is recomputed when that time arrives.
 #[derive(Debug, Default)]
 pub(super) struct Leases {
-    brokers: HashMap<BrokerKey, Lease, Keyed>,
+    brokers: HashMap<BrokerKey, Lease, KeyedHasher>,
     index: BTreeSet<(Duration, BrokerKey)>,
 }
 
 impl Leases {
-    pub(super) fn new(keyed: Keyed) -> Self {
+    pub(super) fn new(keyed: KeyedHasher) -> Self {
         Self { brokers: HashMap::with_hasher(keyed), index: BTreeSet::new() }
     }
 
-    /// A lease for a broker that has none. No heartbeat is known yet.
+    /// Grants a lease, with no known heartbeat, to a broker that has none.
     pub(super) fn grant(&mut self, now: Duration, key: &BrokerKey, live: &BrokerLiveInfo) -> &mut Lease {
         let timeout = Duration::from_millis(live.timeout_ms).clamp(TIMEOUT_MIN, TIMEOUT_MAX);
         let lease = Lease {
@@ -87,69 +88,74 @@ impl Leases {
             timeout,
             incarnation: live.incarnation,
             started: now,
-            look_at: now + timeout,
+            check_at: now + timeout,
             heartbeat: None,
             alive: Duration::ZERO,
             extended_until: Duration::ZERO,
         };
-        self.index.insert((lease.look_at, key.clone()));
+        self.index.insert((lease.check_at, key.clone()));
         self.brokers.entry(key.clone()).or_insert(lease)
     }
 
-    /// Follows the table: the registration of a broker, or that there is none. A registration that is new or changed
-    /// renews the lease.
+    /// Syncs a lease with the broker's registration in the table, or its absence. A new or changed
+    /// registration renews the lease.
     pub(super) fn follow(&mut self, now: Duration, key: &BrokerKey, live: Option<&BrokerLiveInfo>) {
         if self.get(key).map(|lease| lease.incarnation) == live.map(|live| live.incarnation) {
             return;
         }
         if let Some(former) = self.brokers.remove(key) {
-            self.index.remove(&(former.look_at, former.key));
+            self.index.remove(&(former.check_at, former.key));
         }
         if let Some(live) = live {
             let lease = self.grant(now, key, live);
-            (lease.heartbeat, lease.alive) = (Some(now), now);
+            lease.heartbeat = Some(now);
+            lease.alive = now;
         }
     }
 
-    /// A broker was heard then. Gives whether it has a lease.
+    /// Records a heartbeat at the given time. Returns whether the broker has a lease.
     pub(super) fn renew(&mut self, key: &BrokerKey, at: Duration) -> bool {
         let Some(lease) = self.brokers.get_mut(key) else { return false };
         lease.alive = lease.alive.max(at.saturating_sub(LATE_HEARTBEATS));
         lease.heartbeat = lease.heartbeat.max(Some(at));
-        // It may have been postponed, or its first known heartbeat lies before the leader's begin.
+        // The lease may have been postponed, or its first known heartbeat may predate this leader.
         let deadline = lease.deadline();
-        if lease.look_at > deadline {
+        if lease.check_at > deadline {
             self.postpone(key, deadline);
         }
         true
     }
 
-    /// Gives the grace to the brokers of a node that is lost.
+    /// Grants the grace period to the brokers of a lost node.
     pub(super) fn extend(&mut self, now: Duration, brokers: Vec<BrokerKey>) {
         for key in brokers {
             self.brokers.entry(key).and_modify(|lease| lease.extend(now));
         }
     }
 
-    /// Gives the grace to all brokers, after a change of leader.
+    /// Grants the grace period to all brokers after a leader change.
     pub(super) fn extend_all(&mut self, now: Duration) {
-        self.brokers.values_mut().for_each(|lease| lease.extend(now));
+        for lease in self.brokers.values_mut() {
+            lease.extend(now);
+        }
     }
 
-    /// Looks at a broker again no earlier than `until`, unless it is heard.
+    /// Defers a broker's next expiry check to `until`, unless a heartbeat arrives first.
     pub(super) fn postpone(&mut self, key: &BrokerKey, until: Duration) {
         let Some(lease) = self.brokers.get_mut(key) else { return };
-        self.index.remove(&(lease.look_at, key.clone()));
-        lease.look_at = until;
+        self.index.remove(&(lease.check_at, key.clone()));
+        lease.check_at = until;
         self.index.insert((until, key.clone()));
     }
 
-    /// The brokers whose leases have expired.
+    /// Returns the brokers whose leases have expired.
     pub(super) fn expired(&mut self, now: Duration) -> Vec<BrokerKey> {
-        let due = self.index.iter().take_while(|(look_at, _)| *look_at <= now);
+        let due = self.index.iter().take_while(|(check_at, _)| *check_at <= now);
         let due = due.filter_map(|(_, key)| Some((key.clone(), self.get(key)?.deadline())));
         let (expired, renewed): (Vec<_>, Vec<_>) = due.partition(|(_, deadline)| *deadline <= now);
-        renewed.iter().for_each(|(key, deadline)| self.postpone(key, *deadline));
+        for (key, deadline) in &renewed {
+            self.postpone(key, *deadline);
+        }
         expired.into_iter().map(|(key, _)| key).collect()
     }
 
@@ -157,7 +163,7 @@ impl Leases {
         self.brokers.get(key)
     }
 
-    /// All leases, in no order.
+    /// Iterates over all leases in arbitrary order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Lease> {
         self.brokers.values()
     }
@@ -181,13 +187,13 @@ mod tests {
     }
 
     #[test]
-    fn idle_for_longer_than_its_own_timeout() {
+    fn lease_expires_after_its_own_timeout() {
         let mut leases = leases(0, &[10_000, 120_000]);
         assert!(leases.expired(secs(9)).is_empty());
         leases.renew(&key(1), secs(9));
         assert!(leases.expired(secs(10)).is_empty());
         assert_eq!(leases.expired(secs(19)), [key(1)]);
-        assert_eq!(leases.expired(secs(20)), [key(1)], "from state, not once");
+        assert_eq!(leases.expired(secs(20)), [key(1)], "should be reported until it is removed");
         assert_eq!(leases.expired(secs(120)), [key(1), key(2)]);
         leases.follow(secs(120), &key(1), None);
         assert_eq!(leases.expired(secs(120)), [key(2)]);
@@ -195,21 +201,21 @@ mod tests {
     }
 
     #[test]
-    fn a_registration_that_changed_renews_with_its_own_timeout() {
+    fn changed_registration_renews_the_lease_with_its_timeout() {
         let mut leases = leases(0, &[120_000]);
         leases.follow(secs(5), &key(1), Some(&live(10_000, 2)));
         leases.follow(secs(8), &key(1), Some(&live(10_000, 2)));
-        assert_eq!(leases.get(&key(1)).map(Lease::deadline), Some(secs(15)), "the same one does not renew");
+        assert_eq!(leases.get(&key(1)).map(Lease::deadline), Some(secs(15)), "a repeat must not renew");
         assert_eq!(leases.expired(secs(15)), [key(1)]);
         leases.follow(secs(15), &key(1), Some(&live(0, 3)));
-        assert_eq!(leases.get(&key(1)).map(Lease::deadline), Some(secs(16)), "an absurd timeout is a second");
+        assert_eq!(leases.get(&key(1)).map(Lease::deadline), Some(secs(16)), "should be raised to a second");
         leases.follow(secs(15), &key(1), Some(&live(u64::MAX, 4)));
         assert!(leases.expired(secs(1 << 20)).is_empty());
         assert_eq!(leases.index.len(), 1);
     }
 
     #[test]
-    fn a_postponed_broker_with_a_heartbeat_expires_by_its_timeout_again() {
+    fn heartbeat_cancels_a_postponement() {
         let mut leases = leases(0, &[10_000]);
         leases.postpone(&key(1), secs(600));
         assert!(leases.expired(secs(100)).is_empty());
@@ -218,9 +224,9 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_takes_the_reported_idle_time_and_gives_the_grace() {
+    fn new_leader_uses_reported_idle_times_and_grants_the_grace_period() {
         let mut leases = leases(1_000, &[120_000, 120_000, 6_000, 20_000]);
-        // Idle for 115 s when the leader began, and for 15 s.
+        // Idle for 115 s and 15 s when the leader took over.
         leases.renew(&key(1), secs(1_000 - 115));
         leases.renew(&key(4), secs(1_000 - 15));
         assert_eq!(leases.get(&key(1)).map(Lease::deadline), Some(secs(1_005)));
@@ -229,7 +235,7 @@ mod tests {
         assert_eq!(
             deadlines,
             [secs(1_031), secs(1_120), secs(1_007), secs(1_011)],
-            "unreported brokers begin at zero"
+            "unreported brokers should start with zero idle time"
         );
         assert!(leases.expired(secs(1_006)).is_empty());
         assert_eq!(leases.expired(secs(1_012)), [key(3), key(4)]);
@@ -238,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_heartbeat_that_was_not_sent_long_before_proves_that_a_broker_is_alive() {
+    fn proof_of_life_allows_for_delayed_heartbeats() {
         let mut leases = leases(5, &[10_000, 10_000]);
         leases.follow(secs(6), &key(2), Some(&live(10_000, 2)));
         leases.extend_all(secs(7));
@@ -249,7 +255,7 @@ mod tests {
         assert_eq!(
             (alive(&leases, 1), alive(&leases, 2)),
             (secs(5), secs(6)),
-            "it may have been sent before"
+            "the heartbeat may have been delayed"
         );
     }
 }

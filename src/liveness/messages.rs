@@ -1,4 +1,5 @@
-//! What nodes send each other beside the log, as bytes. New variants go at the end.
+//! The liveness messages that nodes exchange outside the Raft log, and their encoding. New variants go at the
+//! end.
 
 use super::{RegistrationStatus, Strength};
 use bytes::Bytes;
@@ -7,8 +8,8 @@ use storage::Position;
 use storage::format::{self, FormatError};
 use storage::route_info::BrokerKey;
 
-/// Format of these messages, before the message itself. Messages of the first format began with 0, 1 or 2, so that no
-/// node takes one for the other.
+/// The format number that precedes each message. Messages in the first format start with 0, 1 or 2, so the
+/// two cannot be confused.
 const FORMAT: u8 = 3;
 const WHAT: &str = "liveness message";
 
@@ -17,38 +18,38 @@ const WHAT: &str = "liveness message";
 pub(super) enum Message {
     /// The next part of the sender's stream to the leader.
     Report(Report),
-    /// The leader wants a report that is younger than this probe, at once.
+    /// The leader asks for an immediate report, built after this probe is received.
     Probe(Probe),
-    /// The sender has no leader: does this voter answer?
+    /// The sender has no leader, and checks whether this voter is reachable.
     Ping,
     /// The sender asks the leader for the idle times of all brokers.
     IdleTimes,
 }
 
-/// Its answer.
+/// The reply to a [`Message`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Reply {
     Report(ReportAnswer),
-    /// To a probe and a ping: it arrived.
+    /// Acknowledges a probe or a ping.
     Received,
-    /// Milliseconds since each broker's last heartbeat; from the leader only.
+    /// Milliseconds since each broker's last heartbeat. Only the leader sends this.
     IdleTimes(Vec<(BrokerKey, u64)>),
-    /// Not understood, or this node does not lead.
+    /// The message was not understood, or this node is not the leader.
     Refused,
 }
 
-/// A part of the ordered stream that a process sends to one leader.
+/// One element of the ordered stream that a process sends to a leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Report {
-    /// Random id of the sending process.
+    /// The random id of the sending process.
     pub(super) process: u64,
     pub(super) sequence: u64,
-    /// The newest probe of the receiver that this report is younger than.
+    /// The receiver's newest probe that the sender had seen when it built this report.
     pub(super) probe: Option<Probe>,
     pub(super) sessions: SessionReport,
-    /// Brokers that were heard, and milliseconds since then.
+    /// Brokers that sent a heartbeat, with the milliseconds since then.
     pub(super) heartbeats: Vec<(BrokerKey, u64)>,
-    /// Brokers whose REGISTER waits for their registration status.
+    /// Brokers whose REGISTER is waiting for their registration status.
     pub(super) confirm: Vec<BrokerKey>,
 }
 
@@ -59,32 +60,33 @@ pub(super) struct Probe {
     pub(super) number: u64,
 }
 
-/// Sessions, as changes or whole.
+/// A node's sessions, as a delta or in full.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum SessionReport {
-    /// What changed since the report before, in order.
+    /// The changes since the previous report, in order.
     Incremental(Vec<SessionChange>),
-    /// Everything: replaces all that the leader knew of the sender.
+    /// Replaces everything that the leader knows about the sender.
     Full(FullReport),
 }
 
 /// All sessions of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FullReport {
-    /// Brokers with a session there, the strongest one, and milliseconds since the broker was heard there.
+    /// Brokers with a session, each with its strongest session and the milliseconds since its last heartbeat.
     pub(super) sessions: Vec<(BrokerKey, Strength, u64)>,
-    /// Brokers that had a session there, milliseconds since they were heard, and whether the peer ended the last one.
+    /// Brokers that no longer have a session, each with the milliseconds since its last heartbeat and whether
+    /// the peer closed the last session.
     pub(super) departed: Vec<(BrokerKey, u64, bool)>,
-    /// Disconnects that no leader has settled yet, each with the registration that the session stood for.
+    /// Disconnects that no leader has settled yet, each with the registration that the session belonged to.
     pub(super) disconnects: Vec<(BrokerKey, Position)>,
 }
 
 /// One change of a broker's sessions at a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum SessionChange {
-    /// A session opened or became strong: the strongest one from now on.
+    /// A session opened or became strong. Carries the broker's strongest session.
     Opened(BrokerKey, Strength),
-    /// A session ended: the strongest one left, and how it ended.
+    /// A session ended. Carries the strongest remaining session and the cause.
     Ended(BrokerKey, Option<Strength>, End),
 }
 
@@ -92,44 +94,46 @@ pub(super) enum SessionChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum End {
     ByNode,
-    /// The peer ended it, and it was not the last strong one there.
+    /// The peer closed a session other than the node's last strong one.
     ByPeer,
-    /// The peer ended the last strong one there, which stood for this registration.
+    /// The peer closed the node's last strong session, which belonged to this registration.
     Disconnect(Position),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReportAnswer {
-    /// Whether the receiver leads and the report followed the one before. If not, nothing of it was taken, and a full
-    /// report must follow.
+    /// Whether the receiver is the leader and the report was in sequence. If not, the report was ignored and
+    /// a full report must follow.
     pub(super) accepted: bool,
-    /// From a leader that has a quorum now.
+    /// Present only if the leader currently has a quorum.
     pub(super) leader: Option<LeaderAnswer>,
 }
 
-/// What a leader says about the brokers of a report.
+/// The leader's view of the brokers in a report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LeaderAnswer {
     pub(super) term: u64,
     pub(super) applied: u64,
-    /// The status of each broker to be confirmed, and of those heard that may not be registered.
+    /// The status of each broker awaiting confirmation, and of each reported broker that may not be
+    /// registered.
     pub(super) statuses: Vec<(BrokerKey, TableStatus)>,
-    /// Disconnects that are settled, since the broker has another session or registration: the reporter drops them.
+    /// Disconnects that the reporter can drop, because the broker has another session or registration.
     pub(super) settled: Vec<BrokerKey>,
 }
 
-/// A broker in the leader's table.
+/// A broker's status in the leader's table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum TableStatus {
     /// Registered, with this incarnation.
     Registered(Position),
     NotRegistered,
-    /// Registered, and its removal is proposed.
+    /// Registered, but a removal is in flight.
     Removing,
 }
 
 impl TableStatus {
-    /// The status as a REGISTER gets it. While a removal is proposed the request waits: what it proposes must come after.
+    /// Converts this into the status for a REGISTER. Returns `None` while a removal is in flight: the request
+    /// must wait, so that anything it proposes is ordered after the removal.
     pub(super) fn confirmed(self, term: u64, applied: u64) -> Option<RegistrationStatus> {
         match self {
             Self::Registered(incarnation) => {
@@ -141,13 +145,13 @@ impl TableStatus {
     }
 }
 
-/// The bytes of a [`Message`] or a [`Reply`].
+/// Encodes a [`Message`] or a [`Reply`].
 pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, FormatError> {
     format::encode(WHAT, &(FORMAT, value)).map(Bytes::from)
 }
 
 pub(super) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, FormatError> {
-    // The format number is looked at before the rest, which another format may encode in any way.
+    // Check the format number first, because another format may encode the rest differently.
     if let Some(found) = bytes.get(1).filter(|found| **found != FORMAT) {
         let reason = format!("format {found}, this version reads {FORMAT}");
         return Err(FormatError::Broken { what: WHAT, reason });
@@ -163,14 +167,15 @@ mod tests {
         bytes.iter().map(|b| format!("{b:02x}")).collect()
     }
 
-    /// Nodes of two versions talk to each other during an upgrade: these bytes must not change.
+    /// These bytes must not change, because different versions communicate during an upgrade.
     #[test]
     fn golden_bytes() {
         let broker = BrokerKey { cluster: "c".into(), address: "a:1".into() };
         let at = Position { index: 300, number: 1 };
         let probe = Probe { term: 9, number: 4 };
         let report = |sessions| {
-            let (heartbeats, confirm) = (vec![(broker.clone(), 250)], vec![broker.clone()]);
+            let heartbeats = vec![(broker.clone(), 250)];
+            let confirm = vec![broker.clone()];
             Message::Report(Report {
                 process: 7,
                 sequence: 2,
@@ -231,15 +236,15 @@ mod tests {
             }
             assert_eq!(decode::<Reply>(&bytes).unwrap(), reply);
         }
-        assert!(wrong.is_empty(), "other bytes than before:\n{wrong}");
+        assert!(wrong.is_empty(), "the encoding changed:\n{wrong}");
     }
 
     #[test]
-    fn broken_bytes_and_messages_of_the_first_format_are_refused() {
+    fn invalid_bytes_and_first_format_messages_are_rejected() {
         assert!(decode::<Message>(&[]).is_err());
         assert!(decode::<Message>(&[1, 3, 9]).is_err());
         assert!(decode::<Message>(&[2, 3, 2]).is_err(), "another format");
-        assert!(decode::<Message>(&[1, 3, 2, 0]).is_err(), "bytes too many");
+        assert!(decode::<Message>(&[1, 3, 2, 0]).is_err(), "trailing bytes");
         for first in 0..3 {
             assert!(decode::<Message>(&[1, first, 2]).unwrap_err().to_string().contains("format"));
         }

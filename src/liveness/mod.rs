@@ -1,10 +1,11 @@
-//! Which brokers are alive.
+//! Tracks which brokers are alive.
 //!
-//! Each node keeps its own sessions and reports them to the leader; only the leader keeps leases and decides which brokers
-//! are gone. All of that is soft state: removals, and begin and end of the mass eviction guard, are log entries.
+//! Each node tracks its own sessions and reports them to the leader. Only the leader keeps leases and decides
+//! which brokers are gone. All of this is soft state; only removals and the start and end of the mass
+//! eviction guard are log entries.
 //!
-//! `driver` → `tracker` → `sessions`, `reporter`, `peers` (every node) and `leader` → `nodes`, `leases`, `disconnects`,
-//! `removals`, `guard`. Nothing but `driver` waits, spawns or reads a clock.
+//! `driver` → `tracker` → `sessions`, `reporter`, `peers` (every node) and `leader` → `nodes`, `leases`,
+//! `disconnects`, `removals`, `guard`. Only `driver` waits, spawns tasks or reads a clock.
 
 mod clock;
 mod disconnects;
@@ -29,61 +30,65 @@ use raft::NodeId;
 use std::time::Duration;
 use storage::Position;
 
-/// A connection of this node, numbered since the process started. Never used twice.
+/// Identifies a connection to this node. Never reused within a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(pub u64);
 
 /// How a connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClosedBy {
-    /// The peer ended it: close, reset, keep-alive or user time-out.
+    /// The peer closed or reset it, or a TCP keepalive or user timeout expired.
     Peer,
-    /// This node ended it: idle, limit, broken frame, stop. Removes no broker.
+    /// This node closed it because of idleness, a limit, an invalid frame or shutdown. Never removes a
+    /// broker.
     ThisNode,
 }
 
-/// The table of sessions is full: the request is to be refused with SYSTEM_BUSY.
+/// The session table is full. Refuse the request with SYSTEM_BUSY.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("no further session fits this node's table of sessions")]
+#[error("this node's session table is full")]
 pub struct SessionsFull;
 
 /// The leader's answer about a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RegistrationStatus {
-    /// In the table, and no removal is proposed.
+    /// The broker is in the table, and no removal is in flight.
     Registered {
         /// The leader's term.
         term: u64,
         /// The broker's incarnation at the leader.
         incarnation: Position,
-        /// A read index from after the request: answer once this node has applied that.
+        /// A read index taken after the request arrived. Reply only once this node has applied it.
         applied: u64,
     },
-    /// Not in the table, and no removal is proposed any more: what is proposed now comes after it.
+    /// The broker is not in the table, and no removal is in flight, so a new proposal is ordered after any
+    /// removal.
     NotRegistered,
-    /// The leader cannot say now (no leader, no lease, own term not applied), or did not answer by the deadline.
+    /// The status is unavailable: there is no leader, the leader has no lease or has not applied an entry of
+    /// its term, or it did not reply by the deadline.
     NotNow,
 }
 
-/// Settings of liveness.
+/// Liveness settings.
 #[derive(Debug, Clone)]
 pub struct LivenessOptions {
-    /// This node.
+    /// This node's id.
     pub node_id: NodeId,
-    /// Mass eviction guard on or off.
+    /// Whether the mass eviction guard is enabled.
     pub guard: bool,
-    /// Share of the brokers, percent, above which removals within the window wait.
+    /// The percentage of brokers that may be removed within the window before the guard holds the rest.
     pub guard_share_percent: u32,
-    /// How long removals count together.
+    /// The window over which removals are counted.
     pub guard_window: Duration,
-    /// How long a broker is kept at most after its own timeout has passed.
+    /// The longest that the guard holds a broker past its own timeout.
     pub guard_hold: Duration,
-    /// Pairs of a connection and a broker that this node tracks. Further brokers are refused with SYSTEM_BUSY.
+    /// The most (connection, broker) pairs that this node tracks. Further brokers are refused with
+    /// SYSTEM_BUSY.
     pub sessions_max: usize,
 }
 
 impl LivenessOptions {
-    /// The defaults: guard on, 60 % within 10 s, kept for 10 minutes.
+    /// Returns the defaults: the guard triggers above 60% within 10 s, and holds brokers for 10 minutes.
     #[must_use]
     pub fn new(node_id: NodeId) -> Self {
         Self {
@@ -97,7 +102,7 @@ impl LivenessOptions {
     }
 }
 
-/// How firmly a connection belongs to a broker.
+/// How firmly a connection is associated with a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum Strength {
     /// After a BROKER_HEARTBEAT or QUERY_DATA_VERSION.
@@ -106,56 +111,56 @@ pub enum Strength {
     Strong,
 }
 
-/// What a scrape asks for: nothing that grows with the brokers.
+/// Values for metrics. Their size does not depend on the number of brokers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Mass eviction guard.
+    /// The status of the mass eviction guard.
     pub guard: GuardStatus,
     /// Counters since the process started.
     pub counters: Counters,
 }
 
-/// Another node as its reports show it.
+/// The leader's view of another node, based on its reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// The node.
+    /// The node's id.
     pub node: NodeId,
-    /// It reported within the last second.
+    /// Whether it reported within the last second.
     pub reachable: bool,
-    /// Since its last report; `None` when this leader has had none.
+    /// The time since its last report, or `None` if this leader has received none.
     pub since_report: Option<Duration>,
 }
 
-/// The mass eviction guard.
+/// The status of the mass eviction guard.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct GuardStatus {
-    /// Switched on.
+    /// Whether the guard is enabled.
     pub enabled: bool,
-    /// For how long it has been holding removals back; `None` while it does not.
+    /// How long it has been holding back removals, or `None` if it is inactive.
     pub active_for: Option<Duration>,
-    /// Brokers that it keeps; at the leader only.
+    /// The number of brokers that it holds. Zero except on the leader.
     pub held: usize,
 }
 
 /// Counters since the process started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Heartbeats of brokers on connections of this node.
+    /// Broker heartbeats received on this node's connections.
     pub heartbeats: u64,
     /// Reports sent to the leader.
     pub reports_sent: u64,
-    /// Reports that got no answer.
+    /// Reports that got no reply.
     pub reports_failed: u64,
-    /// Reports received that did not follow the one before: a full report was asked for.
+    /// Reports received out of sequence, which triggered a full report.
     pub report_gaps: u64,
     /// Removals by expiry that this node applied.
     pub expired: u64,
     /// Removals by disconnect that this node applied.
     pub disconnected: u64,
-    /// Removal proposals that failed and were decided anew.
+    /// Removal proposals that failed and were reevaluated.
     pub removals_retried: u64,
-    /// Times that this process did not run for longer than the allowed lateness.
+    /// Times that this process was paused for longer than the allowed gap.
     pub pauses: u64,
-    /// Heartbeats refused with SYSTEM_BUSY, since no further session fits.
+    /// Heartbeats refused with SYSTEM_BUSY because the session table was full.
     pub sessions_refused: u64,
 }

@@ -1,4 +1,4 @@
-//! The sessions of all nodes as the leader knows them: its own at once, the others from their reports.
+//! The leader's view of all nodes' sessions. Its own are updated directly, and the others from reports.
 
 use super::clock::Now;
 use super::messages::{End, FullReport, Report, SessionChange, SessionReport};
@@ -9,30 +9,30 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 use storage::route_info::BrokerKey;
 
-/// A node is reachable while its last report is younger than this. Also the longest wait for its full report and for
-/// its answer to a probe.
+/// A node counts as reachable for this long after its last report. This also bounds the wait for its full
+/// report and for its answer to a probe.
 pub(super) const REACHABLE_FOR: Duration = Duration::from_secs(1);
-/// Former processes of a node whose late reports are recognised.
+/// How many of a node's previous processes are remembered, to recognize their late reports.
 const FORMER_PROCESSES: usize = 8;
-/// How late a report of a former process can arrive.
+/// How late a report from a previous process can arrive.
 const LATE_REPORTS: Duration = Duration::from_secs(10);
 
-/// A node with its sessions. All moments are running time.
+/// A node and its sessions. All times are running time.
 #[derive(Debug, Default)]
 pub(super) struct NodeView {
     pub(super) process: Option<u64>,
-    /// Its former processes, and until when a report of each may arrive.
+    /// The node's previous processes, each with the time until which its reports may arrive.
     former: VecDeque<(u64, Duration)>,
     sequence: u64,
-    /// Until when the leader waits for its first report.
+    /// The deadline for the node's first report.
     awaited_until: Duration,
     last_report: Option<Duration>,
     pub(super) reachable: bool,
-    /// Whether it votes; `None` unless it is another member.
+    /// Whether the node is a voter. `None` for this node and for non-members.
     votes: Option<bool>,
-    /// The strongest session of each broker there.
+    /// Each broker's strongest session at the node.
     pub(super) sessions: BTreeMap<BrokerKey, Strength>,
-    /// Its disconnects that were settled since the last answer to it.
+    /// The node's disconnects that were settled since the last reply to it.
     pub(super) settled: BTreeSet<BrokerKey>,
     pub(super) probe_answered: u64,
 }
@@ -42,27 +42,30 @@ impl NodeView {
         self.process.is_none() && now.running <= self.awaited_until
     }
 
-    /// Whether a report follows the one before.
+    /// Returns whether a report is in sequence.
     pub(super) fn is_next(&self, now: Now, report: &Report) -> bool {
         let same_process = self.process == Some(report.process);
         match &report.sessions {
             SessionReport::Full(_) if same_process => report.sequence > self.sequence,
-            // It may be a late one of a former process. Not for ever: reports of two processes that began one after the
-            // other can arrive in the wrong order.
+            // Reject late reports from a previous process, but only for a while: reports from two successive
+            // processes can arrive out of order.
             SessionReport::Full(_) => {
                 !self.former.iter().any(|(former, until)| *former == report.process && now.running < *until)
             }
-            // A node that was unreachable has to say when it heard its brokers: it may not have read yet what waits in
-            // its sockets.
+            // A node that was unreachable must send its idle times in a full report, because it may still
+            // have unread data in its sockets.
             SessionReport::Incremental(_) => {
                 same_process && self.reachable && report.sequence == self.sequence + 1
             }
         }
     }
 
-    /// Notes that the next report came. If that is of a new process, gives the brokers with a session at the former one.
+    /// Records an in-sequence report. If it comes from a new process, returns the brokers that had a session
+    /// with the previous one.
     pub(super) fn accept(&mut self, now: Now, report: &Report) -> Vec<BrokerKey> {
-        (self.sequence, self.last_report, self.reachable) = (report.sequence, Some(now.running), true);
+        self.sequence = report.sequence;
+        self.last_report = Some(now.running);
+        self.reachable = true;
         let former = self.process.replace(report.process).filter(|former| *former != report.process);
         let Some(former) = former else { return Vec::new() };
         self.former.push_front((former, now.running + LATE_REPORTS));
@@ -72,9 +75,9 @@ impl NodeView {
         std::mem::take(&mut self.sessions).into_keys().collect()
     }
 
-    /// Takes the sessions of a full report over, and gives the changes that lead to them. A session that vanished, and not
-    /// by the peer, was ended by the node. When the sessions of the `first` report opened is not known: they only hold
-    /// their brokers.
+    /// Adopts the sessions of a full report, and returns the equivalent changes. A session that vanished
+    /// counts as closed by the node unless the report says otherwise. Sessions in the `first` report opened
+    /// at an unknown time, so they delay removals but settle no disconnects.
     pub(super) fn replace(&mut self, full: &FullReport, first: bool) -> Vec<SessionChange> {
         let sessions = full.sessions.iter().map(|(broker, strength, _)| (broker.clone(), *strength));
         let before = std::mem::replace(&mut self.sessions, sessions.collect());
@@ -98,22 +101,26 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    /// The view of a node; an empty one when the node is new to this leader.
+    /// Returns the view of a node, creating an empty one if this leader does not know it yet.
     pub(super) fn view(&mut self, now: Now, node: NodeId) -> &mut NodeView {
         let awaited_until = now.running + REACHABLE_FOR;
         self.views.entry(node).or_insert_with(|| NodeView { awaited_until, ..NodeView::default() })
     }
 
-    /// Follows the members. One that left counts until it is unreachable. Gives the brokers with a session at a node that
-    /// is dropped.
+    /// Syncs with the membership, and returns the brokers that had a session at a dropped node. A departed
+    /// member is dropped only once it is unreachable.
     pub(super) fn set_members(&mut self, now: Now, peers: &Peers) -> Vec<BrokerKey> {
-        self.views.values_mut().for_each(|view| view.votes = None);
-        peers.others.iter().for_each(|(node, peer)| self.view(now, *node).votes = Some(peer.votes));
+        for view in self.views.values_mut() {
+            view.votes = None;
+        }
+        for (node, peer) in &peers.others {
+            self.view(now, *node).votes = Some(peer.votes);
+        }
         let dropped = self.views.extract_if(.., |_, view| view.votes.is_none() && !view.reachable);
         dropped.flat_map(|(_, view)| view.sessions.into_keys()).collect()
     }
 
-    /// Finds nodes whose reports have ceased. Gives the brokers with a session there.
+    /// Marks nodes that stopped reporting as unreachable, and returns the brokers with a session there.
     pub(super) fn sweep(&mut self, now: Now) -> Vec<BrokerKey> {
         let mut lost = Vec::new();
         for view in self.views.values_mut() {
@@ -125,22 +132,22 @@ impl Nodes {
         lost
     }
 
-    /// The disconnects that a node may drop.
+    /// Takes the settled disconnects, which the node may drop.
     pub(super) fn take_settled(&mut self, node: NodeId) -> Vec<BrokerKey> {
         self.views.get_mut(&node).into_iter().flat_map(|view| std::mem::take(&mut view.settled)).collect()
     }
 
-    /// Whether each voter has sent its full report or is unreachable.
+    /// Returns whether every voter has sent a full report or is unreachable.
     pub(super) fn all_voters_known(&self, now: Now) -> bool {
         !self.views.values().any(|view| view.votes == Some(true) && view.is_awaited(now))
     }
 
-    /// Whether a broker has a session at any reachable node.
+    /// Returns whether a broker has a session at any reachable node.
     pub(super) fn has_session(&self, broker: &BrokerKey) -> bool {
         self.views.values().any(|view| view.reachable && view.sessions.contains_key(broker))
     }
 
-    /// Whether all other members that are reachable, or still awaited, have answered a probe.
+    /// Returns whether every other member that is reachable or still awaited has answered a probe.
     pub(super) fn answered(&self, now: Now, number: u64) -> bool {
         let probed = |view: &&NodeView| view.votes.is_some() && (view.reachable || view.is_awaited(now));
         self.views.values().filter(probed).all(|view| view.probe_answered >= number)

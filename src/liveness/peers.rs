@@ -1,5 +1,5 @@
-//! Probes and pings to the other members, and whether this node reaches a majority while it has no leader. During an
-//! election it does, when it is cut off it does not.
+//! Probes and pings the other members. Pings tell a leaderless node whether it still reaches a majority,
+//! which distinguishes an election from a partition.
 
 use super::clock::{CONTACT_FOR, Now};
 use super::messages::{Message, Probe};
@@ -11,7 +11,7 @@ use std::time::Duration;
 pub(super) const PING_AFTER: Duration = Duration::from_millis(400);
 const PING_EVERY: Duration = Duration::from_millis(200);
 
-/// The members as this node reaches them.
+/// The members and their reachability from this node.
 #[derive(Debug, Default)]
 pub(super) struct Peers {
     /// Whether this node is a voter.
@@ -19,11 +19,11 @@ pub(super) struct Peers {
     pub(super) others: BTreeMap<NodeId, Peer>,
 }
 
-/// Another member. All moments are running time.
+/// Another member. All times are running time.
 #[derive(Debug, Default)]
 pub(super) struct Peer {
     pub(super) votes: bool,
-    /// One probe or ping is on its way at a time, so that none pile up for a node that does not answer.
+    /// At most one probe or ping is in flight, so that none pile up for an unresponsive node.
     pub(super) in_flight: bool,
     answered: Option<Duration>,
     ping_due: Duration,
@@ -31,7 +31,7 @@ pub(super) struct Peer {
 }
 
 impl Peers {
-    /// Follows the members, `(id, votes)`.
+    /// Syncs with the membership, given as `(id, is_voter)` pairs.
     pub(super) fn set_members(&mut self, this_node: NodeId, members: &[(NodeId, bool)]) {
         self.votes = members.contains(&(this_node, true));
         self.others.retain(|other, _| members.iter().any(|(node, _)| node == other));
@@ -40,7 +40,7 @@ impl Peers {
         }
     }
 
-    /// Whether any member is known.
+    /// Returns whether any member is known.
     pub(super) fn are_known(&self) -> bool {
         self.votes || !self.others.is_empty()
     }
@@ -49,7 +49,8 @@ impl Peers {
         self.others.entry(from).and_modify(|peer| peer.answered = Some(now.running));
     }
 
-    /// Whether a majority of the voters, this node included if it is one, has answered within [`CONTACT_FOR`].
+    /// Returns whether a majority of the voters has replied within [`CONTACT_FOR`], counting this node if it
+    /// votes.
     pub(super) fn has_majority(&self, now: Now) -> bool {
         let voters = self.others.values().filter(|peer| peer.votes);
         let reached = voters.clone().filter_map(|peer| peer.answered);
@@ -59,7 +60,8 @@ impl Peers {
 }
 
 impl Peer {
-    /// The next message to it: this leader's newest probe, once, or else a ping if one is wanted and due.
+    /// Returns the next message for this peer: the newest probe if it has not been sent, or else a ping if
+    /// one is wanted and due.
     pub(super) fn poll(&mut self, now: Now, probe: Option<Probe>, ping: bool) -> Option<Message> {
         if self.in_flight {
             return None;
@@ -87,22 +89,22 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_of_the_voters_must_have_answered_lately() {
+    fn majority_requires_recent_replies_from_voters() {
         let mut peers = Peers::default();
         peers.set_members(1, &MEMBERS);
         peers.answered(now(100), 4);
-        assert!(!peers.has_majority(now(100)), "a learner is no voter");
+        assert!(!peers.has_majority(now(100)), "a learner must not count");
         peers.answered(now(100), 3);
         assert!(peers.has_majority(now(1_100)));
         assert!(!peers.has_majority(now(1_101)));
         peers.set_members(4, &MEMBERS);
         assert!(!peers.has_majority(now(100)), "a learner needs two voters");
         peers.set_members(4, &[(4, true)]);
-        assert!(peers.has_majority(now(0)), "a node alone is its majority");
+        assert!(peers.has_majority(now(0)), "a single node is its own majority");
     }
 
     #[test]
-    fn pings_are_paced_and_go_to_voters() {
+    fn pings_are_rate_limited_and_go_only_to_voters() {
         let mut peers = Peers::default();
         peers.set_members(1, &MEMBERS);
         let due = [(0, 2), (0, 3), (199, 2), (200, 2), (200, 4)].map(|(at, to)| {
@@ -114,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_probe_goes_once_and_after_the_one_on_its_way() {
+    fn newest_probe_is_sent_once_after_the_one_in_flight() {
         let mut peer = Peer::default();
         let probe = |number| Some(Probe { term: 7, number });
         assert_eq!(peer.poll(now(0), probe(1), false), probe(1).map(Message::Probe));

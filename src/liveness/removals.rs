@@ -6,37 +6,38 @@ use std::time::Duration;
 use storage::route_info::BrokerKey;
 use storage::{Position, RouteInfo};
 
-/// After a refused proposal, before the next.
+/// The delay before retrying a refused proposal.
 const PROPOSE_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// What a proposal came to.
+/// The outcome of a proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ProposalEnd {
+pub(super) enum RemovalOutcome {
     /// Applied by this index at the latest.
     Applied(u64),
-    /// Certainly not carried out.
+    /// Definitely not applied.
     Refused,
-    /// If it is ever applied, then by this index.
+    /// If it is ever applied, it will be at or before this index.
     Unknown(u64),
 }
 
-/// Removals that the leader of one term has proposed. What was proposed in an earlier term is settled: a leader decides
-/// only after it has applied an entry of its own term, which stands behind all of that.
+/// The removals that this leader has proposed in its term. Proposals from earlier terms are already settled,
+/// because a leader decides only after applying an entry of its own term, which follows all of them.
 #[derive(Debug, Default)]
 pub(super) struct Removals {
-    /// Each broker with the registration to remove, and the index by which that is settled once it is known.
+    /// For each broker, the registration to remove and, once known, the index by which the outcome is
+    /// settled.
     pub(super) brokers: BTreeMap<BrokerKey, (Position, Option<u64>)>,
     /// Running time before which nothing is proposed.
     not_before: Duration,
 }
 
 impl Removals {
-    /// Whether the removal of this registration is proposed and not settled.
+    /// Returns whether a removal of this registration is in flight.
     fn contains(&self, broker: &BrokerKey, incarnation: Position) -> bool {
         self.brokers.get(broker).is_some_and(|(removed, _)| *removed == incarnation)
     }
 
-    /// The status of a broker in the leader's table.
+    /// Returns a broker's status in the leader's table.
     pub(super) fn status(&self, table: &RouteInfo, broker: &BrokerKey) -> TableStatus {
         match table.live(broker) {
             None => TableStatus::NotRegistered,
@@ -45,31 +46,34 @@ impl Removals {
         }
     }
 
-    /// Whether a proposal may be made now: one at a time, so that what is decided meanwhile goes together.
+    /// Returns whether a proposal may be made. Only one is in flight at a time, so later decisions are
+    /// batched.
     pub(super) fn may_propose(&self, now: Duration) -> bool {
         now >= self.not_before && self.brokers.values().all(|(_, settled_by)| settled_by.is_some())
     }
 
-    /// These removals are proposed in one entry.
+    /// Records that these removals are being proposed in one entry.
     pub(super) fn propose(&mut self, brokers: impl Iterator<Item = (BrokerKey, Position)>) {
         self.brokers.extend(brokers.map(|(broker, incarnation)| (broker, (incarnation, None))));
     }
 
-    /// The proposal ended. If it was refused, its brokers may be decided on again. Otherwise they count as proposed until
-    /// the leases have followed the table so far: the guard must miss none of them.
-    pub(super) fn ended(&mut self, now: Duration, end: ProposalEnd) {
+    /// Records the proposal's outcome. If it was refused, its brokers may be reconsidered. Otherwise, they
+    /// remain in flight until the leases catch up with the table, so that the guard counts all of them.
+    pub(super) fn ended(&mut self, now: Duration, end: RemovalOutcome) {
         match end {
-            ProposalEnd::Applied(index) | ProposalEnd::Unknown(index) => {
-                self.brokers.values_mut().for_each(|(_, by)| *by = by.or(Some(index)));
+            RemovalOutcome::Applied(index) | RemovalOutcome::Unknown(index) => {
+                for (_, settled_by) in self.brokers.values_mut() {
+                    settled_by.get_or_insert(index);
+                }
             }
-            ProposalEnd::Refused => {
+            RemovalOutcome::Refused => {
                 self.not_before = now + PROPOSE_AGAIN_AFTER;
                 self.brokers.retain(|_, (_, settled_by)| settled_by.is_some());
             }
         }
     }
 
-    /// The leases have followed the table up to this index: what can no longer be applied is settled.
+    /// Drops the removals that are settled now that the leases reflect the table up to `index`.
     pub(super) fn applied(&mut self, index: u64) {
         self.brokers.retain(|_, (_, settled_by)| settled_by.is_none_or(|by| by > index));
     }
@@ -92,29 +96,29 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_proposal_is_made_again_after_a_moment() {
+    fn refused_proposal_is_retried_after_a_delay() {
         let mut removals = removals();
         assert!(removals.contains(&key(), AT));
-        assert!(!removals.contains(&key(), Position { index: 6, number: 0 }), "a successor is not");
+        assert!(!removals.contains(&key(), Position { index: 6, number: 0 }), "matched a successor");
         assert!(!removals.may_propose(Duration::ZERO));
-        removals.ended(Duration::ZERO, ProposalEnd::Refused);
+        removals.ended(Duration::ZERO, RemovalOutcome::Refused);
         assert!(!removals.contains(&key(), AT));
         assert!(!removals.may_propose(Duration::ZERO));
         assert!(removals.may_propose(PROPOSE_AGAIN_AFTER));
     }
 
     #[test]
-    fn what_is_applied_or_unknown_counts_as_proposed_until_the_leases_have_followed() {
-        for end in [ProposalEnd::Applied(9), ProposalEnd::Unknown(9)] {
+    fn removal_stays_in_flight_until_the_leases_catch_up() {
+        for end in [RemovalOutcome::Applied(9), RemovalOutcome::Unknown(9)] {
             let mut removals = removals();
             removals.applied(20);
-            assert!(removals.contains(&key(), AT), "not settled by an index of before its end");
+            assert!(removals.contains(&key(), AT), "settled before its outcome was known");
             removals.ended(Duration::ZERO, end);
             removals.applied(8);
             assert!(removals.contains(&key(), AT) && removals.may_propose(Duration::ZERO));
             removals.propose([(BrokerKey { cluster: "c".into(), address: "b".into() }, AT)].into_iter());
-            removals.ended(Duration::ZERO, ProposalEnd::Refused);
-            assert!(removals.contains(&key(), AT), "the refused one was another");
+            removals.ended(Duration::ZERO, RemovalOutcome::Refused);
+            assert!(removals.contains(&key(), AT), "a different proposal was refused");
             removals.applied(9);
             assert_eq!(removals.brokers.len(), 0);
         }

@@ -11,32 +11,33 @@ use std::time::Duration;
 use storage::route_info::BrokerKey;
 use tokio::sync::oneshot;
 
-/// Between two reports when nothing is urgent, whether there is anything to report or not.
+/// The interval between regular reports, which are sent even if they are empty.
 const REPORT_EVERY: Duration = Duration::from_millis(200);
-/// After a report that got no answer or was refused, before the next.
+/// The delay after a report that was refused or got no reply.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
-/// The same after a report that several brokers wait for: more of them share the next one.
+/// The delay after a report that several brokers were waiting for, so that more of them share the next one.
 const LINGER: Duration = Duration::from_micros(500);
-/// When an urgent report is due.
+/// The due time of an urgent report.
 const AT_ONCE: Duration = Duration::ZERO;
 
-/// What waits for the leader, and what is on its way. One report is on its way at a time, so that what comes meanwhile
-/// travels together. All moments are running time.
+/// Queues data for the leader. One report is in flight at a time, so anything that arrives meanwhile is
+/// batched. All times are running time.
 #[derive(Debug, Default)]
 pub(super) struct Reporter {
     process: u64,
-    /// The leader, when it is another node.
+    /// The leader, if it is another node.
     pub(super) leader: Option<NodeId>,
-    /// Number of the last report.
+    /// The sequence number of the last report.
     sequence: u64,
     in_flight: bool,
-    /// What changed since the last report. `None`: the next one is a full one.
+    /// The changes since the last report, or `None` if the next report must be a full one.
     changes: Option<Vec<SessionChange>>,
-    /// REGISTER requests that wait for their broker's status, each with the number of the last report before it.
+    /// REGISTER requests waiting for their broker's status, each with the number of the last report sent
+    /// before it.
     confirmations: Vec<(BrokerKey, u64, oneshot::Sender<RegistrationStatus>)>,
     probe: Option<Probe>,
     due: Duration,
-    /// Even an urgent report waits until then.
+    /// No report is sent before this time, even an urgent one.
     not_before: Duration,
 }
 
@@ -45,24 +46,28 @@ impl Reporter {
         Self { process, ..Self::default() }
     }
 
-    /// Another leader, or the same one in another term: it knows nothing of this node yet.
+    /// Restarts the stream for a new leader or term, since that leader knows nothing about this node yet.
     pub(super) fn begin(&mut self, leader: Option<NodeId>) {
         let confirmations = std::mem::take(&mut self.confirmations);
         *self = Self { leader, sequence: self.sequence, confirmations, ..Self::new(self.process) };
     }
 
-    /// A session changed. The end of a broker's last one goes at once, since a decision may wait for it.
+    /// Queues a session change. The end of a broker's last session is urgent, because a decision may depend
+    /// on it.
     pub(super) fn push(&mut self, change: SessionChange) {
         if matches!(change, SessionChange::Ended(_, None, _)) {
             self.due = AT_ONCE;
         }
         match &mut self.changes {
             Some(changes) if changes.len() < REPORT_CHANGES_MAX => changes.push(change),
-            _ => (self.changes, self.due) = (None, AT_ONCE),
+            _ => {
+                self.changes = None;
+                self.due = AT_ONCE;
+            }
         }
     }
 
-    /// A REGISTER waits for the registration status of its broker. Goes at once.
+    /// Queues an urgent query for a broker's registration status.
     pub(super) fn confirm(&mut self, broker: &BrokerKey) -> oneshot::Receiver<RegistrationStatus> {
         let (sender, receiver) = oneshot::channel();
         self.confirmations.push((broker.clone(), self.sequence, sender));
@@ -70,20 +75,21 @@ impl Reporter {
         receiver
     }
 
-    /// The leader probes: the next report goes at once and answers it.
+    /// Answers the leader's probe with an immediate report.
     pub(super) fn answer_probe(&mut self, from: NodeId, probe: Probe) {
         if self.leader == Some(from) {
-            (self.probe, self.due) = (Some(probe), AT_ONCE);
+            self.probe = Some(probe);
+            self.due = AT_ONCE;
         }
     }
 
-    /// How long until the next report; `None` without a leader, and while a report is on its way.
+    /// Returns the time until the next report, or `None` if there is no leader or a report is in flight.
     pub(super) fn due_in(&self, now: Now) -> Option<Duration> {
         let may_send = self.leader.is_some() && !self.in_flight;
         may_send.then(|| self.due.max(self.not_before).saturating_sub(now.running))
     }
 
-    /// The next report, when one is due. Drops what no report will need.
+    /// Returns the next report if one is due. Also drops queued data that no report will need.
     pub(super) fn poll(&mut self, now: Now, sessions: &mut Sessions) -> Option<Report> {
         self.confirmations.retain(|(.., sender)| !sender.is_closed());
         if self.changes.is_none() {
@@ -113,31 +119,35 @@ impl Reporter {
         })
     }
 
-    /// Ends the wait for a report. `false`: it went to a former leader, and its end changes nothing.
+    /// Marks a report as no longer in flight. Returns `false` if it went to a previous leader, in which case
+    /// its result must be ignored.
     pub(super) fn finish(&mut self, report: &Report) -> bool {
         report.sequence == self.sequence && std::mem::take(&mut self.in_flight)
     }
 
-    /// The leader answered the last report. Requests that it does not answer go with the next one.
+    /// Handles the leader's reply to the last report. Unanswered requests are repeated in the next one.
     pub(super) fn answered(&mut self, answer: LeaderAnswer) {
         let statuses: BTreeMap<_, _> = answer.statuses.into_iter().collect();
-        // The leader must have seen a request's heartbeat: only a report that left after the request confirms it.
+        // The leader must have seen the request's heartbeat, so only a report sent after the request can
+        // confirm it.
         let later = self.confirmations.partition_point(|(_, after, _)| *after < self.sequence);
         let later = self.confirmations.split_off(later);
         self.answer_requests(|broker| statuses.get(broker)?.confirmed(answer.term, answer.applied));
         self.confirmations.extend(later);
     }
 
-    /// The node refused the last report, or did not answer: a full one follows.
+    /// Schedules a full report, because the last one was refused or got no reply.
     pub(super) fn failed(&mut self, now: Now) {
-        (self.changes, self.due, self.not_before) = (None, AT_ONCE, now.running + RETRY_AFTER);
+        self.changes = None;
+        self.due = AT_ONCE;
+        self.not_before = now.running + RETRY_AFTER;
     }
 
     /// Answers the waiting requests whose status is known.
     pub(super) fn answer_requests(&mut self, status: impl Fn(&BrokerKey) -> Option<RegistrationStatus>) {
         for (broker, after, sender) in std::mem::take(&mut self.confirmations) {
             match status(&broker) {
-                // The request may have reached its deadline.
+                // The request may have timed out.
                 Some(status) => _ = sender.send(status),
                 None => self.confirmations.push((broker, after, sender)),
             }
@@ -148,7 +158,7 @@ impl Reporter {
 #[cfg(test)]
 mod tests {
     use super::super::messages::{FullReport, TableStatus};
-    use super::super::sessions::Keyed;
+    use super::super::sessions::KeyedHasher;
     use super::super::tests::{key, ms};
     use super::super::{SessionId, Strength};
     use super::*;
@@ -167,11 +177,11 @@ mod tests {
         Now { running: ms(n), in_service: ms(n) }
     }
 
-    /// A node whose first, full report was taken at 0 ms.
+    /// Returns a node whose first, full report was accepted at 0 ms.
     fn node() -> Node {
         let mut node = Node {
             reporter: Reporter::new(7),
-            sessions: Sessions::new(Keyed::default(), 100_000),
+            sessions: Sessions::new(KeyedHasher::default(), 100_000),
             sent: None,
         };
         assert!(node.poll(0).is_none(), "no leader is known");
@@ -203,7 +213,9 @@ mod tests {
         fn hear(&mut self, at: u64, broker: usize) {
             let session = SessionId(broker as u64);
             let change = self.sessions.heartbeat(ms(at), session, &key(broker), Strength::Strong, None);
-            change.unwrap().into_iter().for_each(|change| self.reporter.push(change));
+            if let Some(change) = change.unwrap() {
+                self.reporter.push(change);
+            }
         }
     }
 
@@ -212,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_report_for_several_brokers_makes_the_next_one_linger() {
+    fn only_a_report_for_several_brokers_delays_the_next() {
         for (brokers, wait) in [(1, Duration::ZERO), (2, LINGER)] {
             let mut node = node();
             let mut waiting: Vec<_> = (0..brokers).map(|n| node.reporter.confirm(&key(n))).collect();
@@ -224,10 +236,10 @@ mod tests {
     }
 
     #[test]
-    fn reports_go_in_batches_and_what_is_urgent_at_once() {
+    fn reports_are_batched_unless_urgent() {
         let mut node = node();
         assert!(node.poll(199).is_none(), "nothing to report");
-        assert!(node.poll(200).is_some(), "the leader must see that this node is there");
+        assert!(node.poll(200).is_some(), "the leader must see that this node is reachable");
         node.accepted(LeaderAnswer::default());
         node.hear(210, 1);
         node.hear(390, 1);
@@ -238,7 +250,7 @@ mod tests {
         assert_eq!(
             (report.sequence, report.heartbeats),
             (3, vec![(key(1), 10)]),
-            "with the newest heartbeat"
+            "should carry the newest heartbeat"
         );
         let _waits = node.reporter.confirm(&key(1));
         assert!(node.poll(401).is_none(), "one at a time");
@@ -247,12 +259,12 @@ mod tests {
     }
 
     #[test]
-    fn failure_refusal_overflow_and_another_leader_turn_into_a_full_report() {
+    fn failure_overflow_and_leader_change_trigger_a_full_report() {
         let mut node = node();
         node.hear(1, 1);
         node.poll(200).unwrap();
         node.failed(200);
-        assert!(node.poll(249).is_none(), "not at once");
+        assert!(node.poll(249).is_none(), "retried without a delay");
         let report = node.poll(250).unwrap();
         let SessionReport::Full(full) = &report.sessions else { panic!("{report:?}") };
         assert_eq!(full.sessions, [(key(1), Strength::Strong, 249)]);
@@ -267,44 +279,41 @@ mod tests {
         node.poll(500).unwrap();
         node.reporter.begin(Some(LEADER));
         node.accepted(LeaderAnswer::default());
-        assert!(
-            is_full(&node.poll(501).unwrap()),
-            "the answer to the former leader's report changes nothing"
-        );
+        assert!(is_full(&node.poll(501).unwrap()), "the previous leader's reply should be ignored");
         node.reporter.begin(None);
-        assert!(node.poll(900).is_none(), "to the leader only");
+        assert!(node.poll(900).is_none(), "reported without a leader");
     }
 
     #[test]
-    fn the_end_of_a_report_of_an_earlier_term_is_not_that_of_the_next_one() {
+    fn report_from_an_earlier_term_does_not_finish_the_current_one() {
         let mut node = node();
         let former = node.poll(200).unwrap();
         node.reporter.begin(Some(LEADER));
         node.poll(201).unwrap();
         assert!(!node.reporter.finish(&former));
-        assert!(node.poll(900).is_none(), "the full report is still on its way");
+        assert!(node.poll(900).is_none(), "the full report is still in flight");
     }
 
     #[test]
-    fn a_broker_does_not_overwrite_the_heartbeat_that_has_its_former_place() {
+    fn stale_index_does_not_overwrite_another_brokers_heartbeat() {
         let mut node = node();
         node.hear(1, 1);
         node.poll(200).unwrap();
         node.accepted(LeaderAnswer::default());
-        [(210, 2), (220, 1), (230, 1)].into_iter().for_each(|(at, broker)| node.hear(at, broker));
+        node.hear(210, 2);
+        node.hear(220, 1);
+        node.hear(230, 1);
         assert_eq!(node.poll(400).unwrap().heartbeats, [(key(2), 190), (key(1), 170)]);
     }
 
     #[test]
-    fn many_heartbeats_go_on_at_once() {
+    fn excess_heartbeats_follow_in_an_immediate_report() {
         let mut node = node();
         for n in 0..REPORT_HEARTBEATS_MAX + 10 {
             node.hear(1, n);
         }
-        assert!(is_full(&{
-            node.reporter.begin(Some(LEADER));
-            node.poll(2).unwrap()
-        }));
+        node.reporter.begin(Some(LEADER));
+        assert!(is_full(&node.poll(2).unwrap()));
         node.accepted(LeaderAnswer::default());
         for n in 0..REPORT_HEARTBEATS_MAX + 10 {
             node.hear(3, n);
@@ -315,7 +324,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_waits_for_an_answer_to_a_report_that_left_after_it() {
+    async fn request_is_confirmed_only_by_a_report_sent_after_it() {
         let mut node = node();
         node.hear(1, 1);
         node.poll(200).unwrap();
@@ -324,13 +333,13 @@ mod tests {
         let answer =
             |status| LeaderAnswer { term: 3, applied: 9, statuses: vec![(key(1), status)], settled: vec![] };
         node.accepted(answer(TableStatus::Registered(at)));
-        assert!(waits.try_recv().is_err(), "that report left before");
+        assert!(waits.try_recv().is_err(), "the report was sent before the request");
         node.poll(201).unwrap();
         node.accepted(answer(TableStatus::Removing));
         assert!(waits.try_recv().is_err() && node.sessions.not_registered.contains(&key(1)));
         node.poll(401).unwrap();
         node.failed(401);
-        assert_eq!(node.poll(451).unwrap().confirm, [key(1)], "asked again");
+        assert_eq!(node.poll(451).unwrap().confirm, [key(1)], "the query should be repeated");
         node.accepted(answer(TableStatus::Registered(at)));
         let status = RegistrationStatus::Registered { term: 3, incarnation: at, applied: 9 };
         assert_eq!(waits.await.unwrap(), status);
@@ -338,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn brokers_that_an_answer_does_not_mention_are_registered() {
+    fn brokers_omitted_from_a_reply_are_registered() {
         let mut node = node();
         node.hear(1, 1);
         node.poll(200).unwrap();

@@ -1,4 +1,4 @@
-//! The sessions of this node: which brokers speak over which of its connections, and when each was last heard here.
+//! This node's sessions: which brokers use which connections, and when each broker last sent a heartbeat.
 
 use super::clock::Now;
 use super::messages::{End, FullReport, LeaderAnswer, Report, SessionChange, TableStatus};
@@ -10,12 +10,12 @@ use std::time::Duration;
 use storage::Position;
 use storage::route_info::BrokerKey;
 
-/// Hashes under a random key: peers choose the names of brokers and must not be able to choose their hashes. The key is
-/// given, since a simulated run must follow from its seed.
+/// A randomly keyed hasher, because peers choose broker names and must not be able to force collisions. The
+/// caller supplies the key, so that a simulation is determined by its seed.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Keyed(pub(super) u64);
+pub(super) struct KeyedHasher(pub(super) u64);
 
-impl BuildHasher for Keyed {
+impl BuildHasher for KeyedHasher {
     type Hasher = DefaultHasher;
 
     fn build_hasher(&self) -> DefaultHasher {
@@ -25,14 +25,15 @@ impl BuildHasher for Keyed {
     }
 }
 
-/// A value for each of some brokers, bounded by [`DEPARTED_SESSIONS_MAX`] and [`SESSION_NAMES_BYTES_MAX`]: what does not fit is not kept.
+/// A map keyed by broker, bounded by [`DEPARTED_SESSIONS_MAX`] and [`SESSION_NAMES_BYTES_MAX`]. Entries that
+/// do not fit are dropped.
 #[derive(Debug, Default)]
-pub(super) struct Bounded<V> {
+pub(super) struct BoundedBrokerMap<V> {
     values: BTreeMap<BrokerKey, V>,
     names_bytes: usize,
 }
 
-impl<V> Bounded<V> {
+impl<V> BoundedBrokerMap<V> {
     fn insert(&mut self, key: &BrokerKey, value: V) {
         if let Some(kept) = self.values.get_mut(key) {
             *kept = value;
@@ -59,18 +60,19 @@ impl<V> Bounded<V> {
 #[derive(Debug, Default)]
 pub(super) struct Sessions {
     connections: HashMap<SessionId, BTreeSet<BrokerKey>>,
-    brokers: HashMap<BrokerKey, BrokerSessions, Keyed>,
-    /// Brokers that were heard since the last report, and when. `None` while the next report is a full one.
+    brokers: HashMap<BrokerKey, BrokerSessions, KeyedHasher>,
+    /// Heartbeats since the last report, with their times. `None` while the next report is a full one.
     pub(super) unreported: Option<Vec<(BrokerKey, Duration)>>,
-    /// Brokers without a session here, when each was last heard here, and whether the peer ended the last session.
-    /// Beyond the limits the next leader begins to count at zero.
-    pub(super) departed: Bounded<(Duration, bool)>,
-    /// Disconnects that the leader has not settled yet, with the registration that each session stood for. Beyond the
-    /// limits a disconnect is reported as a change only: when that is lost, the broker leaves by its timeout.
-    pub(super) disconnects: Bounded<Position>,
-    /// Brokers with a session here that are not registered, by the leader's last answer; no REGISTER came since.
+    /// Brokers that no longer have a session here, each with its last heartbeat and whether the peer closed
+    /// the last session. For brokers that do not fit, the next leader starts the idle time at zero.
+    pub(super) departed: BoundedBrokerMap<(Duration, bool)>,
+    /// Disconnects that the leader has not settled yet, with the registration that each session belonged to.
+    /// One that does not fit is reported only as a change; if that report is lost, the broker expires by
+    /// timeout.
+    pub(super) disconnects: BoundedBrokerMap<Position>,
+    /// Brokers with a session here that the leader last reported as not registered, with no REGISTER since.
     pub(super) not_registered: BTreeSet<BrokerKey>,
-    /// Pairs of a connection and a broker.
+    /// The number of (connection, broker) pairs.
     sessions: usize,
     names_bytes: usize,
     sessions_max: usize,
@@ -80,13 +82,14 @@ pub(super) struct Sessions {
 #[derive(Debug, Default)]
 struct BrokerSessions {
     over: BTreeMap<SessionId, Strength>,
-    /// The newest registration that was accepted here while sessions were open. A disconnect is reported with this one,
-    /// not with the table's: a node that learns late of a close must not take it for the end of a successor.
+    /// The newest registration accepted here while sessions were open. Disconnects carry this rather than the
+    /// table's registration, so that a close that is noticed late does not remove a successor.
     incarnation: Option<Position>,
     /// In-service time of the last heartbeat here.
     last_heartbeat: Duration,
-    /// Its place in [`Sessions::unreported`], if its key still stands there. So a report looks no broker up.
-    place: usize,
+    /// The broker's index in [`Sessions::unreported`], valid only if its key is still there. This lets a
+    /// report be built without any broker lookups.
+    unreported_index: usize,
 }
 
 impl BrokerSessions {
@@ -96,13 +99,13 @@ impl BrokerSessions {
 }
 
 impl Sessions {
-    /// None yet; at most so many pairs of a connection and a broker.
-    pub(super) fn new(keyed: Keyed, sessions_max: usize) -> Self {
+    /// Creates an empty table for at most `sessions_max` (connection, broker) pairs.
+    pub(super) fn new(keyed: KeyedHasher, sessions_max: usize) -> Self {
         Self { brokers: HashMap::with_hasher(keyed), sessions_max, ..Self::default() }
     }
 
-    /// A broker was heard on a connection; after a REGISTER, `incarnation` is what this node's table has. Gives the change
-    /// when a session opened or became strong.
+    /// Records a heartbeat. After a REGISTER, `incarnation` is the registration in this node's table. Returns
+    /// the change if a session opened or became strong.
     pub(super) fn heartbeat(
         &mut self,
         at: Duration,
@@ -121,10 +124,10 @@ impl Sessions {
         broker.last_heartbeat = at;
         broker.incarnation = broker.incarnation.max(incarnation);
         if let Some(unreported) = &mut self.unreported {
-            match unreported.get_mut(broker.place) {
+            match unreported.get_mut(broker.unreported_index) {
                 Some((listed, heartbeat)) if listed == key => *heartbeat = at,
                 _ => {
-                    broker.place = unreported.len();
+                    broker.unreported_index = unreported.len();
                     unreported.push((key.clone(), at));
                 }
             }
@@ -142,7 +145,7 @@ impl Sessions {
         Ok(broker.strength().map(|strongest| SessionChange::Opened(key.clone(), strongest)))
     }
 
-    /// A broker speaks over a connection for the first time.
+    /// Opens a session for a broker's first request on a connection.
     fn open(&mut self, session: SessionId, key: &BrokerKey) -> Result<(), SessionsFull> {
         let over_connection = self.connections.get(&session).map_or(0, BTreeSet::len);
         if self.sessions >= self.sessions_max
@@ -158,9 +161,9 @@ impl Sessions {
         Ok(())
     }
 
-    /// A connection is over. Gives one change for each broker that spoke over it.
+    /// Closes a connection, and returns one change for each broker that used it.
     ///
-    /// An end counts as the peer's only if the broker was heard from `trust_after` on: see
+    /// A close counts as the peer's only if the broker sent a heartbeat at or after `trust_after`. See
     /// [`InServiceClock::trust_disconnects_after`](super::clock::InServiceClock::trust_disconnects_after).
     pub(super) fn close(
         &mut self,
@@ -176,9 +179,9 @@ impl Sessions {
             self.names_bytes -= key.name_bytes();
             let left = broker.strength();
             let was_last_strong = ended == Strength::Strong && left != Some(Strength::Strong);
-            let stood_for = broker.incarnation.filter(|_| was_last_strong);
+            let registration = broker.incarnation.filter(|_| was_last_strong);
             let by_peer = by == ClosedBy::Peer && broker.last_heartbeat >= trust_after;
-            let end = if by_peer { stood_for.map_or(End::ByPeer, End::Disconnect) } else { End::ByNode };
+            let end = if by_peer { registration.map_or(End::ByPeer, End::Disconnect) } else { End::ByNode };
             if left.is_none() {
                 if !self.not_registered.remove(&key) {
                     self.departed.insert(&key, (broker.last_heartbeat, by_peer));
@@ -194,14 +197,14 @@ impl Sessions {
         changes
     }
 
-    /// All sessions, and when each broker was heard: nothing is unreported after it.
+    /// Builds a report of all sessions and idle times, and clears the unreported heartbeats.
     pub(super) fn full_report(&mut self, now: Now) -> FullReport {
         self.unreported = Some(Vec::new());
         let sessions = self.brokers.iter().filter_map(|(key, broker)| {
             Some((key.clone(), broker.strength()?, now.idle_ms(broker.last_heartbeat)))
         });
         let mut sessions: Vec<_> = sessions.collect();
-        // The order of a hash map follows from more than what is in it.
+        // Sort, because `HashMap` order is not deterministic.
         sessions.sort_unstable();
         let departed = self.departed.values.iter();
         let departed = departed.map(|(key, (at, by_peer))| (key.clone(), now.idle_ms(*at), *by_peer));
@@ -209,10 +212,12 @@ impl Sessions {
         FullReport { sessions, departed: departed.collect(), disconnects }
     }
 
-    /// Follows the leader's answer to a report.
+    /// Applies the leader's reply to a report.
     pub(super) fn answered(&mut self, report: &Report, answer: &LeaderAnswer) {
-        // Brokers that the answer does not mention are registered.
-        report.heartbeats.iter().for_each(|(key, _)| _ = self.not_registered.remove(key));
+        // Brokers that the reply omits are registered.
+        for (key, _) in &report.heartbeats {
+            self.not_registered.remove(key);
+        }
         for (key, status) in &answer.statuses {
             if matches!(status, TableStatus::Registered(_)) {
                 self.not_registered.remove(key);
@@ -220,20 +225,23 @@ impl Sessions {
                 self.not_registered.insert(key.clone());
             }
         }
-        answer.settled.iter().for_each(|key| self.disconnects.remove(key));
+        for key in &answer.settled {
+            self.disconnects.remove(key);
+        }
     }
 
-    /// The strongest session of a broker.
+    /// Returns a broker's strongest session.
     pub(super) fn strength(&self, key: &BrokerKey) -> Option<Strength> {
         self.brokers.get(key)?.strength()
     }
 
-    /// The connections over which a broker speaks.
+    /// Returns the connections that a broker uses.
     pub(super) fn connections_of(&self, key: &BrokerKey) -> impl Iterator<Item = SessionId> {
         self.brokers.get(key).into_iter().flat_map(|broker| broker.over.keys().copied())
     }
 
-    /// All brokers that were heard here, in no order: key and in-service time of the last heartbeat.
+    /// Iterates over all connected and departed brokers in arbitrary order, each with the in-service time of
+    /// its last heartbeat.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&BrokerKey, Duration)> {
         let here = self.brokers.iter().map(|(key, broker)| (key, broker.last_heartbeat));
         here.chain(self.departed.values.iter().map(|(key, (at, _))| (key, *at)))
@@ -261,22 +269,22 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_refuses_further_sessions_and_tracks_no_half_of_a_broker() {
-        let mut sessions = Sessions::new(Keyed::default(), 2);
+    fn full_table_refuses_new_sessions_without_partial_tracking() {
+        let mut sessions = Sessions::new(KeyedHasher::default(), 2);
         assert!(hear(&mut sessions, 1, &key(1)).is_ok() && hear(&mut sessions, 2, &key(2)).is_ok());
         assert_eq!(hear(&mut sessions, 3, &key(1)), Err(SessionsFull));
         assert_eq!(hear(&mut sessions, 3, &key(3)), Err(SessionsFull));
-        assert_eq!(hear(&mut sessions, 1, &key(1)), Ok(None), "a known one goes on");
+        assert_eq!(hear(&mut sessions, 1, &key(1)), Ok(None), "an existing session should continue");
         assert!(sessions.iter().all(|(broker, _)| *broker != key(3)));
         assert_eq!(close(&mut sessions, 3), []);
         let ended = close(&mut sessions, 1);
         assert!(matches!(ended[..], [SessionChange::Ended(_, None, End::Disconnect(_))]), "{ended:?}");
-        assert!(hear(&mut sessions, 3, &key(3)).is_ok(), "there is room again");
+        assert!(hear(&mut sessions, 3, &key(3)).is_ok(), "the close should free a slot");
     }
 
     #[test]
-    fn one_connection_cannot_take_all_places() {
-        let mut sessions = Sessions::new(Keyed::default(), 10 * BROKERS_PER_CONNECTION_MAX);
+    fn one_connection_cannot_take_all_slots() {
+        let mut sessions = Sessions::new(KeyedHasher::default(), 10 * BROKERS_PER_CONNECTION_MAX);
         let taken = (0..2 * BROKERS_PER_CONNECTION_MAX).filter(|n| hear(&mut sessions, 1, &key(*n)).is_ok());
         assert_eq!(taken.count(), BROKERS_PER_CONNECTION_MAX);
         assert!(hear(&mut sessions, 2, &key(0)).is_ok());
@@ -285,23 +293,25 @@ mod tests {
     }
 
     #[test]
-    fn a_full_report_is_bounded_in_bytes() {
-        let mut sessions = Sessions::new(Keyed::default(), usize::MAX);
+    fn full_report_is_bounded_in_bytes() {
+        let mut sessions = Sessions::new(KeyedHasher::default(), usize::MAX);
         let long = |n| BrokerKey { cluster: "c".repeat(1_000).into(), address: format!("{n}").into() };
         let taken = (0..20_000).filter(|n| hear(&mut sessions, n / 100, &long(*n)).is_ok()).count();
-        assert!(taken < 20_000, "all were taken");
+        assert!(taken < 20_000, "the limit was never reached");
         let names = |keys: Vec<&BrokerKey>| keys.into_iter().map(BrokerKey::name_bytes).sum::<usize>();
         let full = sessions.full_report(Now { running: AT, in_service: AT });
         assert!(names(full.sessions.iter().map(|(key, ..)| key).collect()) <= SESSION_NAMES_BYTES_MAX);
-        (0..200).for_each(|session| drop(close(&mut sessions, session)));
+        for session in 0..200 {
+            close(&mut sessions, session);
+        }
         let full = sessions.full_report(Now { running: AT, in_service: AT });
         assert!(!full.disconnects.is_empty() && full.sessions.is_empty());
         assert!(names(full.disconnects.iter().map(|(key, _)| key).collect()) <= SESSION_NAMES_BYTES_MAX);
     }
 
     #[test]
-    fn pending_disconnects_are_bounded_and_end_with_a_strong_session() {
-        let mut sessions = Sessions::new(Keyed::default(), usize::MAX);
+    fn disconnects_are_bounded_and_cleared_by_a_strong_session() {
+        let mut sessions = Sessions::new(KeyedHasher::default(), usize::MAX);
         for n in 0..DEPARTED_SESSIONS_MAX + 10 {
             hear(&mut sessions, 1, &key(n)).unwrap();
             assert_eq!(close(&mut sessions, 1).len(), 1, "reported as a change");
@@ -311,7 +321,7 @@ mod tests {
         assert_eq!(
             sessions.disconnects.values.len(),
             DEPARTED_SESSIONS_MAX,
-            "a weak session only holds the broker"
+            "a weak session must not clear a disconnect"
         );
         hear(&mut sessions, 2, &key(0)).unwrap();
         assert_eq!(sessions.disconnects.values.len(), DEPARTED_SESSIONS_MAX - 1);
@@ -323,12 +333,12 @@ mod tests {
     }
 
     #[test]
-    fn how_a_session_ended() {
-        let mut sessions = Sessions::new(Keyed::default(), 100);
+    fn close_reports_the_cause_and_the_remaining_strength() {
+        let mut sessions = Sessions::new(KeyedHasher::default(), 100);
         let ends = |changes: Vec<SessionChange>| -> Vec<_> {
             let end = |change| match change {
                 SessionChange::Ended(_, left, end) => (left, end),
-                SessionChange::Opened(..) => panic!("a close opens nothing"),
+                SessionChange::Opened(..) => panic!("a close must not open a session"),
             };
             changes.into_iter().map(end).collect()
         };
@@ -340,7 +350,7 @@ mod tests {
         let by_us = sessions.close(SessionId(2), ClosedBy::ThisNode, AT);
         assert_eq!(ends(by_us), [(Some(Strength::Strong), End::ByNode)]);
         let distrusted = sessions.close(SessionId(3), ClosedBy::Peer, AT + Duration::from_millis(1));
-        assert_eq!(ends(distrusted), [(Some(Strength::Strong), End::ByNode)], "not heard since then");
+        assert_eq!(ends(distrusted), [(Some(Strength::Strong), End::ByNode)], "no recent heartbeat");
         let at = Position { index: 7, number: 0 };
         assert_eq!(ends(close(&mut sessions, 4)), [(Some(Strength::Weak), End::Disconnect(at))]);
         assert_eq!(ends(close(&mut sessions, 5)), [(None, End::ByPeer)]);

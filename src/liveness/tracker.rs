@@ -1,5 +1,5 @@
-//! All of liveness as one plain structure. The driver advances its clock before each input; nothing here waits, reads a
-//! clock or sends anything.
+//! All liveness state as one synchronous state machine. The driver advances its clock before each input.
+//! Nothing here waits, reads a clock or sends messages.
 
 use super::clock::InServiceClock;
 use super::disconnects::is_current;
@@ -7,9 +7,9 @@ use super::guard::Guard;
 use super::leader::{Leader, applied_index};
 use super::messages::{Message, Reply, Report, ReportAnswer, SessionChange, TableStatus};
 use super::peers::{PING_AFTER, Peers};
-use super::removals::ProposalEnd;
+use super::removals::RemovalOutcome;
 use super::reporter::Reporter;
-use super::sessions::{Keyed, Sessions};
+use super::sessions::{KeyedHasher, Sessions};
 use super::{
     ClosedBy, Counters, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength,
     Totals,
@@ -24,33 +24,34 @@ use storage::{Change, Position, RouteInfo};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// This node's table, if it has applied an entry of its own term and has a valid quorum lease. To ensure correctness, it
-/// is taken while the tracker is locked: the end of a removal is noted after it is visible in the table.
+/// This node's table, if the node has a valid quorum lease and has applied an entry of its own term. It must
+/// be read while the tracker is locked, so that a removal is visible in the table before it stops being in
+/// flight.
 pub(super) type LeaderTable<'a> = Option<&'a RouteInfo>;
 
-/// A registration status, or where it will arrive.
+/// A registration status, or the channel on which it will arrive.
 pub(super) type Confirmation = Result<RegistrationStatus, oneshot::Receiver<RegistrationStatus>>;
 
 #[derive(Debug)]
 pub(super) struct Tracker {
     node_id: NodeId,
-    keyed: Keyed,
+    keyed: KeyedHasher,
     pub(super) clock: InServiceClock,
     sessions: Sessions,
     pub(super) reporter: Reporter,
     peers: Peers,
     guard: Guard,
-    /// While this node leads.
+    /// Present while this node is the leader.
     leader: Option<Leader>,
     term: u64,
-    /// Index up to which liveness follows the table.
+    /// The index up to which liveness has processed the table.
     followed: u64,
-    /// The same, but frozen from a long pause until its backlog is read.
+    /// Like `followed`, but frozen after a long pause until the backlog has been read.
     followed_before_pause: u64,
     /// The last term that this node led.
     pub(super) led_term: Option<u64>,
     counters: Counters,
-    /// Something happened that a decision may wait for.
+    /// Set when an event may have unblocked a decision.
     must_decide: bool,
 }
 
@@ -58,9 +59,9 @@ impl Tracker {
     pub(super) fn new(options: &LivenessOptions, process: u64, now: Instant) -> Self {
         Self {
             node_id: options.node_id,
-            keyed: Keyed(process),
+            keyed: KeyedHasher(process),
             clock: InServiceClock::new(now),
-            sessions: Sessions::new(Keyed(process), options.sessions_max),
+            sessions: Sessions::new(KeyedHasher(process), options.sessions_max),
             reporter: Reporter::new(process),
             peers: Peers::default(),
             guard: Guard::new(options),
@@ -74,12 +75,13 @@ impl Tracker {
         }
     }
 
-    /// How long until [`tick`](Self::tick) or [`poll`](Self::poll) have work that cannot wait for a regular tick.
+    /// Returns the time until [`tick`](Self::tick) or [`poll`](Self::poll) has work that cannot wait for a
+    /// regular tick.
     pub(super) fn due_in(&self) -> Option<Duration> {
         if self.must_decide { Some(Duration::ZERO) } else { self.reporter.due_in(self.clock.now) }
     }
 
-    /// The members, `(id, votes)`, this node among them when it is one.
+    /// Sets the membership as `(id, is_voter)` pairs, including this node if it is a member.
     pub(super) fn set_members(&mut self, members: &[(NodeId, bool)]) {
         self.peers.set_members(self.node_id, members);
         if let Some(leader) = &mut self.leader {
@@ -88,7 +90,7 @@ impl Tracker {
         }
     }
 
-    /// The leadership changed: the term, its leader when known, whether this node leads it.
+    /// Records a change of term or leader. `leads` is whether this node is the leader.
     pub(super) fn set_leadership(&mut self, term: u64, leader: Option<NodeId>, leads: bool) {
         self.keep_leading(leads.then_some(term));
         let other = leader.filter(|leader| *leader != self.node_id);
@@ -98,15 +100,19 @@ impl Tracker {
         }
     }
 
-    /// Steps down unless this node leads that term. Drops its own settled disconnects first: no later leader may get them.
+    /// Steps down unless this node leads `term`. First drops its own settled disconnects, so that they never
+    /// reach a later leader.
     fn keep_leading(&mut self, term: Option<u64>) {
         let Some(leader) = &mut self.leader else { return };
         let settled = leader.nodes.take_settled(self.node_id);
-        settled.iter().for_each(|broker| self.sessions.disconnects.remove(broker));
+        for broker in &settled {
+            self.sessions.disconnects.remove(broker);
+        }
         self.leader.take_if(|leader| Some(leader.term) != term);
     }
 
-    /// This node leads with a valid quorum lease at this moment. A new leader begins with its own full report.
+    /// Records that this node currently leads with a valid quorum lease. A new leader starts from its own
+    /// full report.
     pub(super) fn lead(&mut self, term: u64, table: &RouteInfo) {
         self.clock.reach_leader();
         self.keep_leading(Some(term));
@@ -119,7 +125,8 @@ impl Tracker {
         }
     }
 
-    /// A broker was heard on a connection of this node; after a REGISTER, `incarnation` is what its table has.
+    /// Records a heartbeat on a local connection. After a REGISTER, `incarnation` is the registration in this
+    /// node's table.
     pub(super) fn heartbeat(
         &mut self,
         session: SessionId,
@@ -138,13 +145,13 @@ impl Tracker {
         Ok(())
     }
 
-    /// A connection of this node is over.
+    /// Records that a local connection has closed.
     pub(super) fn close(&mut self, session: SessionId, by: ClosedBy) {
         let changes = self.sessions.close(session, by, self.clock.trust_disconnects_after());
         self.changed(changes);
     }
 
-    /// Passes changes of this node's sessions to the leader.
+    /// Passes local session changes to the leader.
     fn changed(&mut self, changes: impl IntoIterator<Item = SessionChange>) {
         for change in changes {
             if let Some(leader) = &mut self.leader {
@@ -156,13 +163,13 @@ impl Tracker {
         }
     }
 
-    /// A REGISTER waits for the registration status of its broker, which this node has just heard.
+    /// Queries a broker's registration status for a REGISTER whose heartbeat was just recorded.
     pub(super) fn confirm(&mut self, broker: &BrokerKey, table: LeaderTable) -> Confirmation {
         let status = self.leader.as_ref().and_then(|leader| leader.confirm(table?, broker));
         status.ok_or_else(|| self.reporter.confirm(broker))
     }
 
-    /// Whether the leader has no registration of a broker, as far as this node knows without asking.
+    /// Returns whether the broker is not registered at the leader, as far as this node knows without asking.
     pub(super) fn is_not_registered(&self, broker: &BrokerKey, table: LeaderTable) -> bool {
         match self.leader.as_ref().zip(table).map(|(leader, table)| leader.removals.status(table, broker)) {
             Some(status) => !matches!(status, TableStatus::Registered(_)),
@@ -170,19 +177,21 @@ impl Tracker {
         }
     }
 
-    /// Whether the broker has registered on a connection to this node that is still open.
+    /// Returns whether the broker has registered on a local connection that is still open.
     pub(super) fn has_strong_session(&self, broker: &BrokerKey) -> bool {
         self.sessions.strength(broker) == Some(Strength::Strong)
     }
 
-    /// The revision before a long pause, while requests that waited through it may still be read.
+    /// Returns the revision before a long pause, as long as requests queued during the pause may still be
+    /// read.
     pub(super) fn revision_before_pause(&self) -> Option<u64> {
         self.clock.is_reading_backlog().then_some(self.followed_before_pause)
     }
 
-    /// The messages that are due. Each must come back through [`sent`](Self::sent).
+    /// Returns the messages that are due. The result of each must be passed to [`sent`](Self::sent).
     pub(super) fn poll(&mut self) -> Vec<(NodeId, Message)> {
-        let (now, leader) = (self.clock.now, self.reporter.leader);
+        let now = self.clock.now;
+        let leader = self.reporter.leader;
         let report = self.reporter.poll(now, &mut self.sessions).map(Message::Report);
         self.counters.reports_sent += u64::from(report.is_some());
         let probe = self.leader.as_ref().and_then(Leader::probe);
@@ -192,7 +201,7 @@ impl Tracker {
         leader.zip(report).into_iter().chain(others).collect()
     }
 
-    /// A message got this answer, or none.
+    /// Handles the reply to a message, or its absence.
     pub(super) fn sent(&mut self, to: NodeId, message: &Message, reply: Option<Reply>) {
         let now = self.clock.now;
         if reply.is_some() {
@@ -210,7 +219,8 @@ impl Tracker {
             return;
         }
         let Some(Reply::Report(ReportAnswer { accepted: true, leader })) = reply else {
-            return self.reporter.failed(now);
+            self.reporter.failed(now);
+            return;
         };
         if let Some(answer) = leader.filter(|answer| answer.term >= self.term) {
             self.clock.reach_leader();
@@ -219,7 +229,7 @@ impl Tracker {
         }
     }
 
-    /// A message of another node.
+    /// Handles a message from another node.
     pub(super) fn receive(&mut self, from: NodeId, message: Message, table: LeaderTable) -> Reply {
         match message {
             Message::Report(report) => Reply::Report(self.receive_report(from, report, table)),
@@ -234,7 +244,8 @@ impl Tracker {
     }
 
     fn receive_report(&mut self, from: NodeId, report: Report, table: LeaderTable) -> ReportAnswer {
-        let (now, refused) = (self.clock.now, ReportAnswer { accepted: false, leader: None });
+        let now = self.clock.now;
+        let refused = ReportAnswer { accepted: false, leader: None };
         let Some(leader) = self.leader.as_mut().filter(|_| from != self.node_id) else { return refused };
         let Some(brokers) = leader.receive(now, from, report) else {
             self.counters.report_gaps += 1;
@@ -244,10 +255,12 @@ impl Tracker {
         ReportAnswer { accepted: true, leader: table.map(|table| leader.answer(from, &brokers, table)) }
     }
 
-    /// An entry was applied: follows the table. Gives the connections to close, since a broker of theirs expired.
+    /// Processes an applied entry. Returns the connections to close because one of their brokers expired.
     pub(super) fn applied(&mut self, entry: &AppliedEntry, table: &RouteInfo) -> Vec<SessionId> {
         let now = self.clock.now.in_service;
-        let (mut guarded, mut guard, mut to_close) = (0, None, Vec::new());
+        let mut guarded = 0;
+        let mut guard = None;
+        let mut to_close = Vec::new();
         for event in &entry.events {
             let (cluster, address, cause) = match event {
                 Event::BrokerRegistered { cluster, address, .. } => (cluster, address, None),
@@ -259,18 +272,18 @@ impl Tracker {
                 _ => continue,
             };
             let key = BrokerKey { cluster: cluster.clone(), address: address.clone() };
-            // Removals count when they happen, not when a start applies them again.
+            // Do not count removals again when they are replayed at startup.
             let cause = cause.filter(|_| !entry.replay);
             let expired = matches!(cause, Some(RemovedBy::Removal(Cause::Expired { .. })));
             let disconnected = cause == Some(RemovedBy::Removal(Cause::Disconnected));
             self.counters.expired += u64::from(expired);
             self.counters.disconnected += u64::from(disconnected);
             if let Some(leader) = &mut self.leader {
-                // Counted before the lease follows the table.
+                // Count the broker before its lease is dropped.
                 guarded += self.guard.count(leader.leases.get(&key).filter(|_| expired || disconnected));
                 leader.leases.follow(now, &key, table.live(&key));
             } else if self.guard.since.is_none() {
-                // Only the leader knows which brokers were alive since the guard began.
+                // Only the leader knows which brokers have been alive since the guard started.
                 guarded += usize::from(expired || disconnected);
             }
             if table.live(&key).is_none() {
@@ -289,20 +302,22 @@ impl Tracker {
         to_close
     }
 
-    /// The whole table, when single entries were missed, and at the start.
+    /// Syncs with the whole table, at startup and after missed entries.
     pub(super) fn follow_all(&mut self, table: &RouteInfo) {
         let now = self.clock.now.in_service;
         if let Some(leader) = &mut self.leader {
             let before: Vec<_> = leader.leases.iter().map(|lease| lease.key.clone()).collect();
-            let all = before.iter().chain(table.live_brokers().map(|(key, _)| key));
-            all.for_each(|key| leader.leases.follow(now, key, table.live(key)));
+            for key in before.iter().chain(table.live_brokers().map(|(key, _)| key)) {
+                leader.leases.follow(now, key, table.live(key));
+            }
         } else {
             self.guard.follow(now, table.eviction_guard().is_some());
         }
         self.followed(applied_index(table), table);
     }
 
-    /// Everything up to this index was followed. Only disconnects and removals under way may wait for that.
+    /// Records that all entries up to `index` have been processed. Only pending disconnects and in-flight
+    /// removals can be waiting for that.
     fn followed(&mut self, index: u64, table: &RouteInfo) {
         self.followed = self.followed.max(index);
         if !self.clock.is_reading_backlog() {
@@ -315,27 +330,28 @@ impl Tracker {
         self.sessions.disconnects.retain(|key, at| is_current(table, self.followed, key, *at));
     }
 
-    /// Time goes on, and the leader decides. Gives what to propose, and in which term.
+    /// Runs the leader's timers and decisions. Returns the term and the changes to propose in it.
     pub(super) fn tick(&mut self, table: LeaderTable) -> Option<(u64, Vec<Change>)> {
         self.must_decide = false;
         let leader = self.leader.as_mut()?;
         leader.tick(self.clock.now, &mut self.guard);
         let table = table?;
-        // Requests that waited for another leader, or for the end of a removal.
+        // Answer requests that were waiting for a previous leader or for a removal to finish.
         self.reporter.answer_requests(|broker| leader.confirm(table, broker));
         Some((leader.term, leader.decide(self.clock.now, table, &mut self.guard)))
     }
 
-    /// How the proposal of removals ended.
-    pub(super) fn proposed(&mut self, term: u64, end: ProposalEnd) {
-        self.counters.removals_retried += u64::from(!matches!(end, ProposalEnd::Applied(_)));
+    /// Records the outcome of a removal proposal.
+    pub(super) fn proposed(&mut self, term: u64, end: RemovalOutcome) {
+        self.counters.removals_retried += u64::from(!matches!(end, RemovalOutcome::Applied(_)));
         if let Some(leader) = self.leader.as_mut().filter(|leader| leader.term == term) {
             leader.removals.ended(self.clock.now.running, end);
             leader.removals.applied(self.followed);
         }
     }
 
-    /// Milliseconds since each broker's last heartbeat: anywhere at the leader, at this node otherwise.
+    /// Returns the milliseconds since each broker's last heartbeat: cluster-wide on the leader, and local
+    /// otherwise.
     pub(super) fn idle_times(&self) -> BTreeMap<BrokerKey, u64> {
         let idle = |key: &BrokerKey, since| (key.clone(), self.clock.now.idle_ms(since));
         match &self.leader {
@@ -349,7 +365,7 @@ impl Tracker {
         nodes.filter(|status| status.node != self.node_id).collect()
     }
 
-    /// Guard and counters. Looks at the brokers only while the guard is active.
+    /// Returns the guard's status and the counters. Scans the brokers only while the guard is active.
     pub(super) fn totals(&self) -> Totals {
         let leader = self.leader.as_ref().filter(|_| self.guard.since.is_some());
         let held = leader.map_or(0, |leader| leader.count_held(self.clock.now, &self.guard));

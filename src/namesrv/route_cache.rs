@@ -1,12 +1,12 @@
 //! Caches encoded routes.
 //!
-//! Reads fill the cache. An entry is valid while the versions of the topic and of the brokers are those at which it was
-//! encoded. So a change of the tables has to drop nothing, and an unchanged registration invalidates nothing.
+//! Reads fill the cache. An entry is valid while the topic and broker versions match those at which it was
+//! encoded, so table changes need no explicit eviction, and an unchanged registration invalidates nothing.
 //!
-//! A route does not name its topic. So topics that share their list of queues share one body: 10,000 routes of 300 brokers
-//! would take 500 MB otherwise, and most look-ups would have to encode theirs.
+//! A route does not include its topic's name, so topics with the same queue list share one body. Otherwise,
+//! 10,000 routes over 300 brokers would need 500 MB, and most lookups would miss.
 
-use crate::remoting::protocol::{JsonStyle, body};
+use crate::remoting::protocol::JsonStyle;
 use crate::util::counter::Counter;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -19,21 +19,21 @@ use storage::route_info::{QueueList, Topic};
 use storage::{Position, RouteInfo};
 use twox_hash::XxHash3_64;
 
-/// Parts with a lock each, so that connections rarely wait for each other.
+/// Each shard has its own lock, so connections rarely contend.
 const SHARDS: usize = 16;
-/// Approximate cost of an entry beside its body, bytes.
+/// Approximate overhead of an entry, excluding its body.
 const ENTRY_BYTES: usize = 192;
 
-/// Bodies per topic and style, bounded in bytes.
+/// A size-bounded cache of route bodies, keyed by topic and JSON style.
 #[derive(Debug)]
 pub struct RouteCache {
     shards: Box<[Mutex<Shard>]>,
     shard_bytes_max: usize,
-    /// Random, so that nobody can choose topics that all fall into one shard.
+    /// Random, so that clients cannot choose topics that all hash to one shard.
     seed: u64,
-    /// Look-ups that found a valid body.
+    /// Lookups that found a valid body.
     pub hits: Counter,
-    /// Look-ups that had to encode one.
+    /// Lookups that found no valid body.
     pub misses: Counter,
 }
 
@@ -41,16 +41,16 @@ pub struct RouteCache {
 struct Shard {
     standard: HashMap<Name, Entry>,
     old: HashMap<Name, Entry>,
-    /// Keys in the order in which they are dropped; an entry that was used since gets a second chance.
+    /// Keys in eviction order. An entry that was used since it was queued gets a second chance.
     order: VecDeque<(Name, JsonStyle)>,
     shared: HashMap<SharedKey, SharedBody>,
     bytes: usize,
 }
 
-/// All that a shared body depends on.
+/// Everything that a shared body depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct SharedKey {
-    /// Address of the list of queues.
+    /// The memory address of the queue list.
     queues: usize,
     brokers: Position,
     style: JsonStyle,
@@ -59,7 +59,7 @@ struct SharedKey {
 #[derive(Debug)]
 struct SharedBody {
     body: Bytes,
-    /// Kept, so that no other list gets its address.
+    /// Keeps the list alive, so that its address cannot be reused.
     queues: QueueList,
     entries: usize,
 }
@@ -76,7 +76,7 @@ struct Entry {
     shared: Option<SharedKey>,
     topic: Position,
     brokers: Position,
-    /// A revision at which it was valid.
+    /// A revision at which the entry is known to be valid.
     valid_at: Option<u64>,
     used: bool,
 }
@@ -105,7 +105,7 @@ impl Shard {
         }
     }
 
-    /// An entry was removed: a shared body goes with its last one.
+    /// Accounts for a removed entry, and frees its shared body if no other entry uses it.
     fn release(&mut self, topic: &str, entry: &Entry) {
         self.bytes -= cost(topic, entry);
         let Some(key) = &entry.shared else { return };
@@ -137,7 +137,7 @@ fn cost(topic: &str, entry: &Entry) -> usize {
 }
 
 impl RouteCache {
-    /// A cache of about `bytes_max` at most; 0 keeps nothing.
+    /// Creates a cache limited to roughly `bytes_max`. Zero disables caching.
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
         Self {
@@ -149,13 +149,14 @@ impl RouteCache {
         }
     }
 
-    /// The body of a topic's route as of `table`, encoded now unless the cache has it. `None` when `encode` returns
-    /// none.
-    pub fn body(
+    /// Implements [`RouteCache::body`]. `is_shareable` is called on a miss, and returns whether the route
+    /// depends only on the topic's queues.
+    pub(super) fn get_or_encode(
         &self,
         table: &RouteInfo,
         topic: &str,
         style: JsonStyle,
+        is_shareable: impl FnOnce() -> bool,
         encode: impl FnOnce() -> Option<Bytes>,
     ) -> Option<Bytes> {
         if let Some(body) = self.get(table, topic, style) {
@@ -168,9 +169,10 @@ impl RouteCache {
         };
         let brokers = table.brokers_version();
         let key = SharedKey { queues: Arc::as_ptr(queues).addr(), brokers, style };
-        let shared = body::route_follows_from_queues(table, topic).then_some(key);
+        let shared = is_shareable().then_some(key);
         let found = shared.and_then(|key| Some(self.shard(topic)?.shared.get(&key)?.body.clone()));
-        if found.is_some() { &self.hits } else { &self.misses }.add_one();
+        let counter = if found.is_some() { &self.hits } else { &self.misses };
+        counter.add_one();
         let body = found.or_else(encode)?;
         if body.len() < self.shard_bytes_max
             && let Some(mut shard) = self.shard(topic)
@@ -183,7 +185,7 @@ impl RouteCache {
         Some(body)
     }
 
-    /// Size now, bytes.
+    /// Returns the current size in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.shards.iter().map(|s| s.lock().bytes).sum()
@@ -191,8 +193,8 @@ impl RouteCache {
 
     fn shard(&self, topic: &str) -> Option<parking_lot::MutexGuard<'_, Shard>> {
         let hash = XxHash3_64::oneshot_with_seed(self.seed, topic.as_bytes());
-        let place = usize::try_from(hash % self.shards.len() as u64).unwrap_or(0);
-        self.shards.get(place).map(|shard| shard.lock())
+        let index = usize::try_from(hash % self.shards.len() as u64).unwrap_or(0);
+        self.shards.get(index).map(|shard| shard.lock())
     }
 
     fn get(&self, table: &RouteInfo, topic: &str, style: JsonStyle) -> Option<Bytes> {

@@ -1,15 +1,12 @@
-//! The budgets of bytes that all client connections share, so that they cannot take all memory together.
+//! Memory budgets shared by all client connections, so that together they cannot exhaust memory.
 //!
-//! What takes memory is charged before it takes it, and holds a [`Charge`] that gives the bytes back when it is dropped.
-//! Where the budget is full, a charge waits in order, is refused, or its connection is not read: the caller decides.
+//! Memory is charged before it is allocated, and the resulting [`Charge`] releases the bytes when dropped.
+//! When a budget is full, the caller decides whether to queue, to refuse the request, or to stop reading the
+//! connection.
 //!
-//! To ensure correctness, charges that grow must not wait for each other for ever. So one at a time, in order, may go
-//! beyond the budget (*overdraft*): it comes to its end, and gives back what it has. A budget is thus exceeded by one
-//! largest frame, body or reply, and none of these is too large for it.
-
-mod limits;
-
-pub use limits::BudgetLimits;
+//! Growing charges must not deadlock by waiting for each other. So one charge at a time, in FIFO order, may
+//! exceed the budget (the *overdraft*), which lets it finish and release its bytes. A budget is therefore
+//! exceeded by at most one frame, body or reply, and none of these is ever too large to be admitted.
 
 use crate::util::counter::Counter;
 use bytes::Bytes;
@@ -18,44 +15,67 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-/// A budget is counted in units of so many bytes.
+/// The granularity of accounting.
 const UNIT_BYTES: usize = 1 << 10;
-/// Frames and replies up to this size have budgets of their own: large ones cannot keep them out.
+/// Frames and replies up to this size have separate budgets, so that large ones cannot starve them.
 pub(crate) const SMALL_BYTES: usize = 64 << 10;
-/// What a connection may hold in either direction without a charge: look-ups, heartbeats and their replies never wait
-/// for a budget.
+/// Bytes that a connection may buffer in each direction without a charge, so that lookups, heartbeats and
+/// their replies never wait for a budget.
 pub(crate) const FREE_BYTES: usize = 32 << 10;
 
-/// Whether the body of a reply holds a charge of its own: the service charges it, and the connection all else.
+/// Returns whether a reply body carries its own charge. The service charges such bodies, and the connection
+/// charges everything else.
 pub(crate) fn has_own_charge(body: &[u8]) -> bool {
     body.len() > SMALL_BYTES
+}
+
+/// Limits on the bytes that all client connections may hold together, by purpose.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BudgetLimits {
+    /// Partially received frames. Above this limit, connections with such frames are not read.
+    pub incomplete_frames: usize,
+    /// Registrations being parsed, compared or proposed, by decompressed size. Above this limit, they wait
+    /// until their deadlines. With much more concurrency, each would be so slow that none finished in time.
+    pub parsed_registrations: usize,
+    /// Replies that peers have not read yet. Above this limit, connections with such replies are not read,
+    /// and large replies are not encoded.
+    pub unsent_replies: usize,
+}
+
+impl Default for BudgetLimits {
+    fn default() -> Self {
+        Self { incomplete_frames: 256 << 20, parsed_registrations: 16 << 20, unsent_replies: 512 << 20 }
+    }
 }
 
 /// All budgets of a node.
 #[derive(Debug)]
 pub struct Budgets {
-    /// Frames that have not arrived whole.
+    /// Partially received frames.
     pub frames: Arc<Budget>,
-    /// The same, of frames up to 64 KiB.
+    /// Partially received frames of up to 64 KiB.
     pub small_frames: Arc<Budget>,
-    /// Instead of both, for peers that are not known to be allowed to write: they must not hold up the frames of brokers.
+    /// Replaces both frame budgets for peers that have not proven write permission, so that they cannot delay
+    /// brokers' frames.
     pub unproven_frames: Arc<Budget>,
-    /// Large frames of writers by their announced length, from before they are read until their requests are answered. It
-    /// only paces them: a frame that has waited too long is read without a charge.
+    /// Large frames from writers, charged by their declared length from before they are read until they are
+    /// answered. This only throttles: a frame that has waited too long is read without a charge.
     pub bodies: Arc<Budget>,
-    /// Registrations that are being parsed, compared and proposed, by the size of their inflated bodies.
+    /// Registrations being parsed, compared or proposed, charged by their decompressed size.
     pub registrations: Arc<Budget>,
-    /// Bodies of replies above 64 KiB, from before they are encoded until they are sent.
+    /// Reply bodies over 64 KiB, from before they are encoded until they are sent.
     pub replies: Arc<Budget>,
     /// Other unsent replies.
     pub small_replies: Arc<Budget>,
 }
 
 impl Budgets {
-    /// Empty budgets. An eighth of those of frames and replies is for the small ones.
+    /// Creates empty budgets. One eighth of the frame and reply limits is reserved for small frames and
+    /// replies.
     #[must_use]
     pub fn new(limits: &BudgetLimits) -> Self {
-        let (frames, replies) = (limits.incomplete_frames, limits.unsent_replies);
+        let frames = limits.incomplete_frames;
+        let replies = limits.unsent_replies;
         Self {
             frames: Budget::new("frames", frames - frames / 8),
             small_frames: Budget::new("small_frames", frames / 8),
@@ -67,7 +87,7 @@ impl Budgets {
         }
     }
 
-    /// All of them, for metrics.
+    /// Returns all budgets, for metrics.
     #[must_use]
     pub fn all(&self) -> [&Budget; 7] {
         [
@@ -82,14 +102,14 @@ impl Budgets {
     }
 }
 
-/// A number of bytes that many may use together.
+/// A shared allowance of bytes.
 #[derive(Debug)]
 pub struct Budget {
-    /// What its bytes are held for.
+    /// The budget's name in logs and metrics.
     pub kind: &'static str,
     units_max: usize,
     units_left: Arc<Semaphore>,
-    /// One permit: the right to go beyond.
+    /// A single permit that allows its holder to exceed the budget.
     overdraft: Arc<Semaphore>,
     overdraft_units: Counter,
     /// Charges that had to wait.
@@ -114,14 +134,14 @@ impl Budget {
         })
     }
 
-    /// Bytes charged now.
+    /// Returns the bytes currently charged.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         let used = self.units_max - self.units_left.available_permits().min(self.units_max);
         (used as u64 + self.overdraft_units.get()) * UNIT_BYTES as u64
     }
 
-    /// Its limit.
+    /// Returns the limit in bytes.
     #[must_use]
     pub fn bytes_max(&self) -> u64 {
         (self.units_max * UNIT_BYTES) as u64
@@ -133,7 +153,7 @@ impl Budget {
         charge.try_grow_to(bytes).then_some(charge)
     }
 
-    /// As [`Budget::try_charge`], and counts a refusal.
+    /// Like [`Budget::try_charge`], but counts a refusal on failure.
     pub(crate) fn charge_or_refuse(self: &Arc<Self>, bytes: usize) -> Option<Charge> {
         let charge = self.try_charge(bytes);
         if charge.is_none() {
@@ -142,13 +162,13 @@ impl Budget {
         charge
     }
 
-    /// Counts and logs that something has to wait for room.
+    /// Counts and logs a wait for capacity.
     pub(crate) fn wait(&self) {
         self.waited.add_one();
         self.warn();
     }
 
-    /// Counts and logs that a request is answered SYSTEM_BUSY for lack of room.
+    /// Counts and logs a request that is refused with SYSTEM_BUSY for lack of capacity.
     pub(crate) fn refuse(&self) {
         self.refused.add_one();
         self.warn();
@@ -161,7 +181,7 @@ impl Budget {
         }
     }
 
-    /// Charges bytes; waits in order until they fit, or until it is their turn to go beyond the budget.
+    /// Charges bytes, waiting in FIFO order until they fit or the overdraft becomes available.
     pub(crate) async fn charge(self: Arc<Self>, bytes: usize) -> Charge {
         if let Some(charge) = self.try_charge(bytes) {
             return charge;
@@ -185,7 +205,7 @@ impl Budget {
         charge
     }
 
-    /// As [`Budget::charge`]; `None`, and counted as refused, when the bytes do not fit in time.
+    /// Like [`Budget::charge`], but counts a refusal and returns `None` if the deadline passes first.
     pub(crate) async fn charge_by(self: &Arc<Self>, deadline: Instant, bytes: usize) -> Option<Charge> {
         let charged = timeout_at(deadline, Arc::clone(self).charge(bytes)).await.ok();
         if charged.is_none() {
@@ -195,12 +215,12 @@ impl Budget {
     }
 }
 
-/// Bytes of a budget. Given back when it is dropped.
+/// Bytes reserved from a budget, released on drop.
 #[derive(Debug)]
 pub(crate) struct Charge {
     budget: Arc<Budget>,
     units: Option<OwnedSemaphorePermit>,
-    /// The right to go beyond the budget, and how far it went.
+    /// The overdraft permit, and the number of units charged beyond the budget.
     overdraft: Option<(OwnedSemaphorePermit, usize)>,
 }
 
@@ -214,12 +234,11 @@ impl Charge {
         within + self.overdraft.as_ref().map_or(0, |(_, units)| *units)
     }
 
-    /// Bytes charged.
     pub(crate) fn bytes(&self) -> usize {
         self.units() * UNIT_BYTES
     }
 
-    /// Charges more, up to `bytes` in all, if they fit. Less than before changes nothing.
+    /// Grows the charge to a total of `bytes`, and returns whether that fit. Never shrinks the charge.
     pub(crate) fn try_grow_to(&mut self, bytes: usize) -> bool {
         let more = bytes.div_ceil(UNIT_BYTES).saturating_sub(self.units());
         if more == 0 {
@@ -238,7 +257,7 @@ impl Charge {
         true
     }
 
-    /// Takes the bytes of another charge of the same budget.
+    /// Absorbs another charge against the same budget.
     pub(crate) fn merge(&mut self, mut other: Self) {
         if let Some(permit) = other.units.take() {
             self.add(permit);
@@ -255,7 +274,7 @@ impl Charge {
         }
     }
 
-    /// Gives back what is charged beyond `bytes`.
+    /// Releases anything charged in excess of `bytes`.
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
         let mut less = self.units().saturating_sub(bytes.div_ceil(UNIT_BYTES));
         if let Some((_, units)) = &mut self.overdraft {
@@ -278,9 +297,9 @@ impl Drop for Charge {
     }
 }
 
-/// These bytes; `guard` is dropped with the last clone of them.
+/// Wraps `bytes` so that `guard` is dropped together with their last clone.
 pub(crate) fn hold(bytes: Bytes, guard: impl Send + 'static) -> Bytes {
-    struct Guarded<G>(Bytes, #[allow(dead_code, reason = "its drop counts")] G);
+    struct Guarded<G>(Bytes, #[allow(dead_code, reason = "held only to be dropped")] G);
     impl<G> AsRef<[u8]> for Guarded<G> {
         fn as_ref(&self) -> &[u8] {
             &self.0

@@ -1,6 +1,6 @@
 //! Tests of which brokers are removed and when, one rule per test.
 
-use super::super::removals::ProposalEnd;
+use super::super::removals::RemovalOutcome;
 use super::super::{ClosedBy, Strength};
 use super::brokers::{assert_about, registered};
 use super::world::{NODES, Proposals, STEP};
@@ -405,7 +405,7 @@ fn removal_with_unknown_outcome_is_not_proposed_twice() {
         world.hang(0);
         world.run(secs(11));
         let removals = world.pending.remove(0);
-        world.end_proposal(ProposalEnd::Unknown(world.last_index() + 1));
+        world.end_proposal(RemovalOutcome::Unknown(world.last_index() + 1));
         world.run(secs(10));
         assert_eq!(world.proposed, 1, "the removal may already be in the log");
         world.proposals = Proposals::Applied;

@@ -2,7 +2,7 @@
 //! ms. It is synchronous and deterministic, with explicit time.
 
 use super::super::messages::{Message, Reply, decode, encode};
-use super::super::removals::ProposalEnd;
+use super::super::removals::RemovalOutcome;
 use super::super::tracker::{LeaderTable, Tracker};
 use super::super::{ClosedBy, LivenessOptions, SessionId, Strength};
 use super::ms;
@@ -238,9 +238,9 @@ impl World {
         match self.proposals {
             Proposals::Applied => {
                 self.commit_removals(&removals);
-                self.end_proposal(ProposalEnd::Applied(self.last_index()));
+                self.end_proposal(RemovalOutcome::Applied(self.last_index()));
             }
-            Proposals::Refused => self.end_proposal(ProposalEnd::Refused),
+            Proposals::Refused => self.end_proposal(RemovalOutcome::Refused),
             Proposals::Pending => self.pending.push(removals),
         }
     }
@@ -252,7 +252,7 @@ impl World {
     }
 
     /// Reports the outcome of a proposal to the leader.
-    pub(super) fn end_proposal(&mut self, end: ProposalEnd) {
+    pub(super) fn end_proposal(&mut self, end: RemovalOutcome) {
         let leader = self.leader.unwrap();
         let term = self.term;
         self.tracker(leader).proposed(term, end);

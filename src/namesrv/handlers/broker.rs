@@ -1,5 +1,5 @@
-//! Brokers: the reply to their registration (103), unregistration (104), data versions (322), broker names (901, 106)
-//! and write permission (205, 327).
+//! Broker requests: the registration reply (103), unregistration (104), data versions (322), broker groups
+//! (901, 106) and write permission (205, 327).
 
 use super::{Plan, ReadContext, ReplyShape};
 use crate::remoting::protocol::{GetMemberGroup, QueryDataVersion, Reply, UnregisterBroker, body, remarks};
@@ -9,9 +9,10 @@ use storage::command::{Cause, Change, Name, Removal, RemoveBrokers, SetWritePerm
 use storage::limits::KV_REPLY_BYTES_MAX;
 use storage::route_info::{BrokerData, BrokerKey};
 
-/// Id of a master.
 const MASTER_ID: i64 = 0;
-/// The reply to an accepted registration: a slave gets the addresses of its master, every broker the order-topic KV.
+
+/// Builds the reply to an accepted registration. Every broker receives the order-topic KV, and a slave also
+/// receives its master's addresses.
 #[must_use]
 pub fn registered(table: &RouteInfo, broker: &BrokerKey) -> Reply {
     let mut reply = registration_lost(table);
@@ -28,7 +29,7 @@ pub fn registered(table: &RouteInfo, broker: &BrokerKey) -> Reply {
     reply
 }
 
-/// The reply to a registration that lost against a higher stateVersion: success without values.
+/// Builds the reply to a registration that lost to a higher stateVersion: success without master addresses.
 #[must_use]
 pub fn registration_lost(table: &RouteInfo) -> Reply {
     let mut reply = Reply::success().with_ext();
@@ -39,26 +40,27 @@ pub fn registration_lost(table: &RouteInfo) -> Reply {
         if bytes <= KV_REPLY_BYTES_MAX {
             reply.body = body::kv_table(namespace);
         } else {
-            warn_of_left_out(bytes);
+            warn_order_config_omitted(bytes);
         }
     }
     reply
 }
 
 /// Data in directory format 1 has no size limits and may not fit a frame. The registration still succeeds.
-fn warn_of_left_out(bytes: usize) {
-    static LEFT_OUT: WarnLimit = WarnLimit::new();
-    if let Some(held_back) = LEFT_OUT.allow() {
+fn warn_order_config_omitted(bytes: usize) {
+    static OMITTED: WarnLimit = WarnLimit::new();
+    if let Some(held_back) = OMITTED.allow() {
         let namespace = body::ORDER_TOPIC_NAMESPACE;
         tracing::warn!(
             bytes,
             held_back,
-            "KV namespace {namespace} is too large for a frame: registrations are answered without it; delete keys"
+            "KV namespace {namespace} is too large for a frame and is omitted from registration replies; \
+             delete some keys"
         );
     }
 }
 
-/// UNREGISTER_BROKER. A request that names no broker succeeds and removes none.
+/// Handles UNREGISTER_BROKER. A request that names no broker succeeds without removing anything.
 #[must_use]
 pub fn unregister(ask: &UnregisterBroker<'_>) -> Plan<'static> {
     let (Some(broker), Some(address)) = (ask.broker, ask.address) else {
@@ -75,8 +77,8 @@ pub fn unregister(ask: &UnregisterBroker<'_>) -> Plan<'static> {
     Plan::Propose(change, ReplyShape::Plain)
 }
 
-/// QUERY_DATA_VERSION. "Changed" makes the broker register. So a broker gets it too when the leader reported that it is
-/// not registered, and when it is registered under another name or id.
+/// Handles QUERY_DATA_VERSION. A "changed" reply makes the broker register, so it is also sent if the leader
+/// reported the broker as not registered, or if the broker is registered under another name or id.
 #[must_use]
 pub fn query_data_version(ask: &QueryDataVersion<'_>, context: ReadContext<'_>) -> Reply {
     let key = BrokerKey { cluster: ask.cluster.into(), address: ask.address.into() };
@@ -91,20 +93,20 @@ pub fn query_data_version(ask: &QueryDataVersion<'_>, context: ReadContext<'_>) 
     Reply { body: body::data_version(live.data_version), ..Reply::success().with("changed", changed) }
 }
 
-/// GET_BROKER_MEMBER_GROUP.
+/// Handles GET_BROKER_MEMBER_GROUP.
 #[must_use]
 pub fn member_group(ask: &GetMemberGroup<'_>, table: &RouteInfo) -> Reply {
     let body = body::member_group(table, ask.cluster, ask.broker);
     Reply { remark: Some(remarks::NO_RESPONSE_CODE.into()), ..Reply::with_body(body) }
 }
 
-/// GET_BROKER_CLUSTER_INFO.
+/// Handles GET_BROKER_CLUSTER_INFO.
 #[must_use]
 pub fn cluster_info(table: &RouteInfo) -> Reply {
     Reply::with_body(body::cluster_info(table))
 }
 
-/// WIPE_WRITE_PERM_OF_BROKER and ADD_WRITE_PERM_OF_BROKER.
+/// Handles WIPE_WRITE_PERM_OF_BROKER and ADD_WRITE_PERM_OF_BROKER.
 #[must_use]
 pub fn set_write_permission(broker: Option<&str>, writable: bool) -> Plan<'static> {
     let field = if writable { "addTopicCount" } else { "wipeTopicCount" };
@@ -121,7 +123,7 @@ mod tests {
 
     /// Data in directory format 1 may hold values of any size.
     #[test]
-    fn a_registration_is_answered_though_the_order_topics_fit_no_frame() {
+    fn registration_succeeds_when_order_config_exceeds_the_frame_limit() {
         let mut table = RouteInfo::default();
         let mut index = 0;
         let mut apply = |table: &mut RouteInfo, change| {
@@ -139,7 +141,7 @@ mod tests {
         assert!(registered(&table, &key).body.len() > 9 << 20);
         apply(&mut table, put("k2", 9 << 20));
         let reply = registered(&table, &key);
-        assert_eq!((reply.code, reply.body.len()), (0, 0), "a registration, and no frame that nobody takes");
+        assert_eq!((reply.code, reply.body.len()), (0, 0), "expected success without the oversized body");
         let list = crate::namesrv::handlers::kv::list(Some(body::ORDER_TOPIC_NAMESPACE), &table);
         assert_eq!((list.code, list.body.len()), (1, 0), "{:?}", list.remark);
         apply(&mut table, put("k2", 1));

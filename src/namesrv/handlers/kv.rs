@@ -1,4 +1,4 @@
-//! The KV configuration (100, 101, 102, 219).
+//! KV configuration requests (100, 101, 102, 219).
 
 use super::{Plan, ReplyShape};
 use crate::remoting::protocol::{DeleteKv, GetKv, PutKv, Reply, body, remarks};
@@ -7,7 +7,7 @@ use storage::RouteInfo;
 use storage::command::Change;
 use storage::limits::KV_REPLY_BYTES_MAX;
 
-/// PUT_KV_CONFIG.
+/// Handles PUT_KV_CONFIG.
 #[must_use]
 pub fn put(ask: &PutKv<'_>) -> Plan<'static> {
     let change = storage::command::PutKv {
@@ -18,7 +18,7 @@ pub fn put(ask: &PutKv<'_>) -> Plan<'static> {
     Plan::Propose(Change::PutKv(change), ReplyShape::Plain)
 }
 
-/// GET_KV_CONFIG.
+/// Handles GET_KV_CONFIG.
 #[must_use]
 pub fn get(ask: &GetKv<'_>, table: &RouteInfo) -> Reply {
     let value = ask.namespace.zip(ask.key).and_then(|(namespace, key)| table.kv(namespace, key));
@@ -28,7 +28,7 @@ pub fn get(ask: &GetKv<'_>, table: &RouteInfo) -> Reply {
     }
 }
 
-/// DELETE_KV_CONFIG.
+/// Handles DELETE_KV_CONFIG.
 #[must_use]
 pub fn delete(ask: &DeleteKv<'_>) -> Plan<'static> {
     let Some((namespace, key)) = ask.namespace.zip(ask.key) else { return Plan::Reply(Reply::success()) };
@@ -36,7 +36,7 @@ pub fn delete(ask: &DeleteKv<'_>) -> Plan<'static> {
     Plan::Propose(Change::DeleteKv(change), ReplyShape::Plain)
 }
 
-/// GET_KVLIST_BY_NAMESPACE.
+/// Handles GET_KVLIST_BY_NAMESPACE.
 #[must_use]
 pub fn list(namespace: Option<&str>, table: &RouteInfo) -> Reply {
     let entries = namespace.and_then(|name| Some((name, table.kv_namespace(name)?)));

@@ -1,33 +1,94 @@
-//! The rules of a nameserver. Plain functions: a read gets the tables and returns a reply; a write returns the change
-//! to propose and the shape of the reply to its outcome. No Raft, no socket, no clock.
+//! The nameserver's rules, as pure functions without Raft, sockets or clocks. A read handler takes the tables
+//! and returns a reply. A write handler returns the change to propose and the shape of its reply.
 //!
-//! One file per family: [`route`], [`broker`], [`topic`], [`kv`], [`settings`]. [`plan()`] and [`read`] call them.
+//! [`plan()`] and [`read`] dispatch to one module per request family: [`route`], [`broker`], [`topic`],
+//! [`kv`] and [`settings`].
 
 pub mod broker;
-mod codes;
 pub mod kv;
-mod plan;
-mod read_context;
 pub mod replies;
 mod reply_bytes;
 pub mod route;
 pub mod settings;
 pub mod topic;
 
-pub use codes::{CODES, is_from_broker};
-pub use plan::Plan;
-pub use read_context::ReadContext;
 pub use replies::ReplyShape;
 pub(crate) use reply_bytes::route_bytes;
 pub use reply_bytes::{reads_whole_table, reply_bytes_max};
 pub use settings::{JAVA_PATHS, NodeSettings};
 
-use crate::remoting::protocol::body::SYNC_MEMBERS_PREFIX;
+use crate::namesrv::route_cache::RouteCache;
+use crate::remoting::protocol::registration::RegistrationHeader;
 use crate::remoting::protocol::{Reply, Request, remarks};
-use crate::remoting::wire::codes::result;
+use crate::remoting::wire::codes::{request as code, result};
+use route::SYNC_MEMBERS_PREFIX;
+use std::time::Duration;
 use storage::RouteInfo;
+use storage::command::Change;
 
-/// What a request needs. Nothing here depends on the tables.
+/// All request codes that the nameserver implements.
+pub const CODES: &[i32] = &[
+    code::PUT_KV_CONFIG,
+    code::GET_KV_CONFIG,
+    code::DELETE_KV_CONFIG,
+    code::REGISTER_BROKER,
+    code::UNREGISTER_BROKER,
+    code::GET_ROUTEINFO_BY_TOPIC,
+    code::GET_BROKER_CLUSTER_INFO,
+    code::WIPE_WRITE_PERM_OF_BROKER,
+    code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER,
+    code::DELETE_TOPIC_IN_NAMESRV,
+    code::REGISTER_TOPIC_IN_NAMESRV,
+    code::GET_KVLIST_BY_NAMESPACE,
+    code::GET_TOPICS_BY_CLUSTER,
+    code::GET_SYSTEM_TOPIC_LIST_FROM_NS,
+    code::GET_UNIT_TOPIC_LIST,
+    code::GET_HAS_UNIT_SUB_TOPIC_LIST,
+    code::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST,
+    code::UPDATE_NAMESRV_CONFIG,
+    code::GET_NAMESRV_CONFIG,
+    code::QUERY_DATA_VERSION,
+    code::ADD_WRITE_PERM_OF_BROKER,
+    code::GET_BROKER_MEMBER_GROUP,
+    code::BROKER_HEARTBEAT,
+];
+
+/// Returns whether only brokers send this request. After the first such request, the server monitors the
+/// connection for a dead peer.
+#[must_use]
+pub fn is_from_broker(request_code: i32) -> bool {
+    matches!(request_code, code::REGISTER_BROKER | code::BROKER_HEARTBEAT | code::QUERY_DATA_VERSION)
+}
+
+/// How a request is executed.
+#[derive(Debug)]
+pub enum Plan<'a> {
+    /// Send this reply immediately.
+    Reply(Reply),
+    /// Call [`read`] with this node's tables.
+    Read(Request<'a>),
+    /// Propose the change, and reply to its outcome in the given shape.
+    Propose(Change, ReplyShape),
+    /// Run the registration pipeline.
+    Register(RegistrationHeader),
+}
+
+/// Everything that a read depends on besides the request.
+#[derive(Debug, Clone, Copy)]
+pub struct ReadContext<'a> {
+    /// The tables to read from.
+    pub table: &'a RouteInfo,
+    /// The cache of encoded routes.
+    pub routes: &'a RouteCache,
+    /// This node's local settings.
+    pub node: &'a NodeSettings,
+    /// Time since the process started.
+    pub uptime: Duration,
+    /// For QUERY_DATA_VERSION: the leader reported that the broker is not registered.
+    pub broker_not_registered: bool,
+}
+
+/// Decides how to execute a request, without consulting the tables.
 #[must_use]
 pub fn plan<'a>(request: Request<'a>, node: &NodeSettings) -> Plan<'a> {
     match request {
@@ -57,7 +118,7 @@ pub fn plan<'a>(request: Request<'a>, node: &NodeSettings) -> Plan<'a> {
     }
 }
 
-/// Carries out a read. A request that is no read gets the reply "not supported"; [`plan()`] never returns it as a read.
+/// Executes a read. Any other request gets "not supported", although [`plan()`] never returns one as a read.
 #[must_use]
 pub fn read(request: &Request<'_>, context: ReadContext<'_>) -> Reply {
     match request {
@@ -75,11 +136,11 @@ pub fn read(request: &Request<'_>, context: ReadContext<'_>) -> Reply {
     }
 }
 
-/// Whether the reply to a read says that what was asked for does not exist.
+/// Returns whether the reply to a read claims that the requested item does not exist.
 #[must_use]
 pub fn denies(request: &Request<'_>, reply: &Reply, table: &RouteInfo) -> bool {
     match (request, member_query(request)) {
-        // The only member may be the broker that asks, which would conclude that it is alone.
+        // The only member may be the requesting broker, which would conclude that it is alone.
         (_, Some(broker)) => {
             table.group(broker).is_none_or(|group| group.brokers.len() < 2) || is_miss(reply)
         }
@@ -92,7 +153,7 @@ fn is_miss(reply: &Reply) -> bool {
     matches!(reply.code, result::TOPIC_NOT_EXIST | result::QUERY_NOT_FOUND)
 }
 
-/// The broker name, if this is one of the two requests by which a broker looks for the other members of its group.
+/// Returns the broker name if this is one of the two requests that brokers use to discover their group.
 pub(crate) fn member_query<'a>(request: &Request<'a>) -> Option<&'a str> {
     match request {
         Request::GetMemberGroup(ask) => Some(ask.broker.unwrap_or_default()),

@@ -1,4 +1,4 @@
-//! Replies to the outcome of a command and to errors of consensus: the one place that knows both sides.
+//! Translates command outcomes and consensus errors into replies.
 
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::{Reply, Request, remarks};
@@ -6,20 +6,21 @@ use crate::remoting::wire::codes::result;
 use raft::{Node, ProposeError, ReadError};
 use storage::Outcome;
 
-/// The shape of the reply to a command that was carried out.
+/// The shape of the reply to an applied command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplyShape {
-    /// Success without values.
+    /// Success without fields.
     Plain,
-    /// Success that says what of the request had no effect.
+    /// Success, with a remark that lists the parts of the request that had no effect.
     Remark(String),
     /// Success with the number of topics in this field.
     TopicCount(&'static str),
-    /// The reply to a registration; success without values when it lost.
+    /// The reply to a registration: success without fields if it lost.
     Registration,
 }
 
-/// The reply to an outcome. An accepted registration gets [`registered`](super::broker::registered) instead.
+/// Builds the reply to an outcome. An accepted registration uses [`registered`](super::broker::registered)
+/// instead.
 #[must_use]
 pub fn of_outcome(outcome: &Outcome, shape: ReplyShape) -> Reply {
     match (outcome, shape) {
@@ -33,7 +34,7 @@ pub fn of_outcome(outcome: &Outcome, shape: ReplyShape) -> Reply {
             Reply::error(format!("broker {broker} is not registered; the topic was not changed"))
         }
         (Outcome::Conflict { group_version }, _) => Reply::error(format!(
-            "the broker name changed (at {group_version}) while its registration was under way; register again"
+            "the broker group changed (at {group_version}) during the registration; register again"
         )),
         (_, ReplyShape::Registration) => Reply::success().with_ext(),
         (
@@ -43,37 +44,37 @@ pub fn of_outcome(outcome: &Outcome, shape: ReplyShape) -> Reply {
     }
 }
 
-/// The reply to a command that was not carried out, or whose outcome is unknown.
+/// Builds the reply to a command that was not applied, or whose outcome is unknown.
 #[must_use]
 pub fn of_propose_error(error: &ProposeError) -> Reply {
     Reply::error(error.to_string())
 }
 
-/// Like [`of_propose_error`], with the error's code.
+/// Like [`of_propose_error`], but includes the error code.
 pub(crate) fn of_failed_write(error: &ProposeError, node: &Node) -> Reply {
     of_propose_error(error).with(REPLY_FIELD, ErrorCode::of_write(error, node).as_str())
 }
 
-/// The reply to a read that cannot be done in the requested mode.
+/// Builds the reply to a read that cannot be served in the requested mode.
 #[must_use]
 pub fn of_read_error(error: &ReadError) -> Reply {
     Reply::error(error.to_string()).with(REPLY_FIELD, ErrorCode::of_read(error).as_str())
 }
 
-/// The reply to a look-up of what a node lacks that may lack something.
+/// Builds the reply to a lookup miss on a node whose tables may be out of date.
 #[must_use]
 pub fn not_in_this_table() -> Reply {
     Reply::error(remarks::NOT_IN_THIS_TABLE)
 }
 
-/// The reply of a node that is not ready.
+/// Builds the reply of a node that is not ready.
 #[must_use]
 pub fn not_ready() -> Reply {
     Reply::error(remarks::NOT_READY)
 }
 
-/// The reply to a request that this node cannot serve now. That is `error`, except for QUERY_DATA_VERSION: a broker reads
-/// any error there as "unchanged", and would not register.
+/// Builds the reply to a request that this node cannot currently serve. Returns `error`, except for
+/// QUERY_DATA_VERSION: a broker treats any error there as "unchanged" and would not register.
 pub(crate) fn unavailable(request: &Request<'_>, error: Reply) -> Reply {
     match request {
         Request::QueryDataVersion(_) => Reply::success().with("changed", "true"),

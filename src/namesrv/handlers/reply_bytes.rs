@@ -1,4 +1,4 @@
-//! How large the reply to a read may be, before it is made.
+//! Estimates the size of a read's reply before it is encoded.
 
 use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
 use crate::remoting::protocol::{GetRoute, Request};
@@ -6,12 +6,12 @@ use storage::RouteInfo;
 use storage::limits::json_bytes_max;
 use storage::route_info::BrokerKey;
 
-/// What an id takes beside an address, or the names of fields beside a broker name.
+/// Upper bound on the overhead of an id next to an address, or of the field names around a broker name.
 const FIELDS_BYTES: usize = 128;
-/// What a pair of queue ids takes in a static topic's mapping.
+/// Upper bound on the size of a pair of queue ids in a static topic's mapping.
 const QUEUE_ID_BYTES: usize = 28;
 
-/// Whether a read goes over the whole table: on a large table it would delay the look-ups of its thread.
+/// Returns whether a read scans the whole table. On a large table, that would delay lookups on its thread.
 #[must_use]
 pub fn reads_whole_table(request: &Request<'_>) -> bool {
     matches!(
@@ -24,7 +24,8 @@ pub fn reads_whole_table(request: &Request<'_>) -> bool {
     )
 }
 
-/// The most that the body of the reply to such a read takes, bytes. Goes over the whole table too.
+/// Returns an upper bound in bytes on the reply body of a table scan or route lookup. Computing the bound for
+/// a scan also scans the table.
 #[must_use]
 pub fn reply_bytes_max(request: &Request<'_>, table: &RouteInfo) -> usize {
     match request {
@@ -38,7 +39,7 @@ pub fn reply_bytes_max(request: &Request<'_>, table: &RouteInfo) -> usize {
     }
 }
 
-/// The size of a route, bytes, if each text in it takes `text_bytes`.
+/// Estimates the size of a route in bytes, using `text_bytes` to measure each string.
 pub(crate) fn route_bytes(ask: &GetRoute<'_>, table: &RouteInfo, text_bytes: fn(&str) -> usize) -> usize {
     let Some((name, topic)) = ask.topic.and_then(|name| Some((name, table.topic(name)?))) else { return 0 };
     let mut bytes = FIELDS_BYTES + table.kv(ORDER_TOPIC_NAMESPACE, name).map_or(0, |conf| text_bytes(conf));
@@ -62,7 +63,7 @@ pub(crate) fn route_bytes(ask: &GetRoute<'_>, table: &RouteInfo, text_bytes: fn(
     bytes
 }
 
-/// All clusters and broker names, and the addresses of the brokers.
+/// Bounds the size of all cluster names, broker names and broker addresses.
 fn brokers_bytes_max(table: &RouteInfo) -> usize {
     let clusters = table.clusters().map(|(cluster, brokers)| {
         json_bytes_max(cluster) + brokers.iter().map(|broker| json_bytes_max(broker)).sum::<usize>()
@@ -79,13 +80,13 @@ fn brokers_bytes_max(table: &RouteInfo) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::namesrv::handlers::{broker, kv, topic};
-    use crate::remoting::protocol::{TopicFilter, body};
+    use crate::namesrv::handlers::{broker, kv, route, topic};
+    use crate::remoting::protocol::{JsonStyle, TopicFilter, body};
     use storage::command::{Change, Origin, PutKv, Registration, TopicConfig};
     use storage::{Command, LogId};
 
     #[test]
-    fn no_reply_is_larger_than_was_expected() {
+    fn no_reply_exceeds_its_estimate() {
         let mut table = RouteInfo::default();
         let mut index = 0;
         let mut apply = |change| {
@@ -116,12 +117,8 @@ mod tests {
             assert!(reply.body.len() <= max, "{request:?}: {} of {max}", reply.body.len());
         }
         for (topic, _) in table.topics() {
-            let ask = GetRoute {
-                topic: Some(topic),
-                style: crate::remoting::protocol::JsonStyle::Standard,
-                zone: None,
-            };
-            let bytes = body::route(&table, &ask).unwrap().len();
+            let ask = GetRoute { topic: Some(topic), style: JsonStyle::Standard, zone: None };
+            let bytes = route::route(&table, &ask).unwrap().len();
             assert!(bytes <= reply_bytes_max(&Request::GetRoute(ask), &table), "{topic}");
         }
     }

@@ -1,4 +1,4 @@
-//! Settings (318, 319).
+//! Settings requests (318, 319).
 
 use super::{Plan, ReplyShape};
 use crate::remoting::protocol::{Reply, properties, remarks};
@@ -10,28 +10,29 @@ use storage::RouteInfo;
 use storage::command::{Change, Name, UpdateSettings};
 use storage::settings::{SettingKind, Settings};
 
-/// Paths of Java's nameserver. They have no effect here; code 319 shows them, and no request may change them.
+/// The path settings of Java's nameserver. They have no effect here: code 319 reports them, and no request
+/// may change them.
 pub const JAVA_PATHS: [&str; 3] = ["configStorePath", "kvConfigPath", "rocketmqHome"];
-/// The key of the list of further keys that no request may change.
+/// The setting that lists additional keys that no request may change.
 const BLACK_LIST_KEY: &str = "configBlackList";
-/// The keys of the list that code 319 shows by default, as Java does.
+/// The default blacklist that code 319 reports, as in Java.
 const BLACK_LIST_DEFAULT: [&str; 3] = [BLACK_LIST_KEY, "configStorePath", "kvConfigPath"];
 
-/// Keys that a remark names at most, and the length of each.
+/// Limits on how many keys a remark lists, and on the length of each.
 const REMARK_KEYS_MAX: usize = 10;
 const REMARK_KEY_CHARS_MAX: usize = 64;
 
-/// Settings of this node that code 319 shows and code 318 does not change.
+/// Node-local settings, which code 319 reports and code 318 cannot change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeSettings {
-    /// The settings that code 319 shows, Java property name → text: `listenPort`, `bindAddress` and the like.
+    /// The values that code 319 reports, by Java property name, such as `listenPort` or `bindAddress`.
     pub shown: BTreeMap<Name, Name>,
-    /// Keys that `configBlackList` adds to those that are always black-listed.
+    /// Keys that `configBlackList` adds to the built-in blacklist.
     pub black_list: Vec<Name>,
 }
 
 impl Default for NodeSettings {
-    /// The settings of a node with Java's defaults.
+    /// Returns Java's defaults.
     fn default() -> Self {
         let shown =
             [("bindAddress", "0.0.0.0"), ("listenPort", "9876"), ("serverChannelMaxIdleTimeSeconds", "120")];
@@ -40,7 +41,8 @@ impl Default for NodeSettings {
 }
 
 impl NodeSettings {
-    /// The settings of a node, by key; `black_list` is the text of `configBlackList`: keys separated by `;`.
+    /// Creates the settings from key-value pairs. `black_list` is the value of `configBlackList`: keys
+    /// separated by `;`.
     #[must_use]
     pub fn new(shown: impl IntoIterator<Item = (&'static str, String)>, black_list: &str) -> Self {
         let added: Vec<Name> = crate::util::text::list(black_list).into_iter().map(Name::from).collect();
@@ -58,12 +60,12 @@ impl NodeSettings {
         node
     }
 
-    /// Adds a setting to those that are shown.
+    /// Adds a setting for code 319 to report.
     pub fn show(&mut self, key: &str, text: &str) {
         self.shown.insert(key.into(), text.into());
     }
 
-    /// Code 319, limited to what leads to this node's HTTP port.
+    /// Builds a reply to code 319 with only the settings needed to find this node's HTTP port.
     pub(crate) fn addresses(&self) -> Reply {
         const KEYS: [&str; 5] =
             ["advertiseHttpAddress", "directoryId", "httpListenPort", "listenPort", "nodeId"];
@@ -80,9 +82,9 @@ fn is_always_black_listed(key: &str) -> bool {
     key == BLACK_LIST_KEY || JAVA_PATHS.contains(&key)
 }
 
-/// UPDATE_NAMESRV_CONFIG: the whole request is one entry, or nothing of it is proposed. Settings of the node are left
-/// out with a warning; apply ignores unknown keys and bad values. As in Java that is success; a remark names the keys
-/// without effect.
+/// Handles UPDATE_NAMESRV_CONFIG. The request is proposed as a single entry or not at all. Node-local
+/// settings are dropped with a warning, and apply ignores unknown keys and invalid values. As in Java, the
+/// request still succeeds; a remark lists the keys that had no effect.
 #[must_use]
 pub fn update(properties: Vec<(Name, Name)>, node: &NodeSettings) -> Plan<'static> {
     if properties.iter().any(|(key, _)| node.is_black_listed(key)) {
@@ -102,7 +104,7 @@ pub fn update(properties: Vec<(Name, Name)>, node: &NodeSettings) -> Plan<'stati
         tracing::warn!(
             keys = keys.join(","),
             held_back,
-            "settings of a node are not changed by request: set them on the node itself"
+            "node-local settings cannot be changed by request; set them on the node itself"
         );
     }
     let ignored = ignored(&of_node, &properties);
@@ -113,13 +115,13 @@ pub fn update(properties: Vec<(Name, Name)>, node: &NodeSettings) -> Plan<'stati
     Plan::Propose(Change::UpdateSettings(UpdateSettings { properties }), shape)
 }
 
-/// The key, as a terminal may show it.
+/// Truncates a key and makes it safe to print on a terminal.
 fn shown(key: &str) -> String {
     let key: String = key.chars().take(REMARK_KEY_CHARS_MAX).collect();
     printable(&key, Keep::Nothing).into_owned()
 }
 
-/// The first few keys, and why they have no effect.
+/// Lists the first few keys, followed by the reason why they have no effect.
 fn named<'a>(mut properties: impl Iterator<Item = &'a (Name, Name)>, why: &str) -> Option<String> {
     let mut names: Vec<String> =
         properties.by_ref().take(REMARK_KEYS_MAX).map(|(key, _)| shown(key)).collect();
@@ -129,7 +131,7 @@ fn named<'a>(mut properties: impl Iterator<Item = &'a (Name, Name)>, why: &str) 
     (!names.is_empty()).then(|| format!("{} ({why})", names.join(", ")))
 }
 
-/// Names the properties of a request that have no effect, if there are any.
+/// Describes the properties of a request that have no effect, if any.
 fn ignored(of_node: &[(Name, Name)], others: &[(Name, Name)]) -> Option<String> {
     let unknown = others.iter().filter(|(key, _)| Settings::kind(key) == SettingKind::Unknown);
     let of_node = named(of_node.iter(), "set on the node itself: its flags, environment or file");
@@ -158,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_changed_is_named_and_the_rest_goes_without_a_remark() {
+    fn remark_lists_only_the_ignored_keys() {
         let Plan::Propose(_, shape) = update_of(&["orderMessageEnable", "clusterTest"]) else { panic!() };
         assert_eq!(shape, ReplyShape::Plain);
         let Plan::Propose(_, ReplyShape::Remark(remark)) =
@@ -176,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_remark_does_not_grow_with_the_request() {
+    fn remark_length_is_bounded() {
         let keys: Vec<String> = (0..5_000).map(|n| format!("{n}{}", "k".repeat(500))).collect();
         let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
         let Plan::Propose(_, ReplyShape::Remark(remark)) = update_of(&keys) else { panic!() };

@@ -1,4 +1,4 @@
-//! Topics: lists (206, 224, 304, 311, 312, 313), deletion (216) and registration of one (217).
+//! Topic requests: lists (206, 224, 304, 311, 312, 313), deletion (216) and registration (217).
 
 use super::{Plan, ReplyShape};
 use crate::remoting::protocol::{DeleteTopic, RegisterTopic, Reply, TopicFilter, body, remarks};
@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use storage::RouteInfo;
 use storage::command::Change;
 
-/// `topicSysFlag`: the topic is of a unit.
+/// `topicSysFlag` bit: the topic belongs to a unit.
 const UNIT: i32 = 1;
-/// `topicSysFlag`: the topic has subscriptions of a unit.
+/// `topicSysFlag` bit: the topic has unit subscriptions.
 const UNIT_SUBSCRIPTION: i32 = 1 << 1;
 
-/// GET_ALL_TOPIC_LIST_FROM_NAMESERVER and the three lists of unit topics.
+/// Handles GET_ALL_TOPIC_LIST_FROM_NAMESERVER and the three unit topic lists.
 #[must_use]
 pub fn list(filter: TopicFilter, table: &RouteInfo) -> Reply {
     let settings = table.settings();
@@ -28,7 +28,7 @@ pub fn list(filter: TopicFilter, table: &RouteInfo) -> Reply {
         TopicFilter::UnitSubscription => flag & UNIT_SUBSCRIPTION != 0,
         TopicFilter::UnitSubscriptionOnly => flag & UNIT_SUBSCRIPTION != 0 && flag & UNIT == 0,
     };
-    // As in Java, the flag of one broker stands for the topic: here of the first in name order.
+    // As in Java, one broker's flag represents the topic. We use the first broker in name order.
     let wanted = table.topics().filter(|(_, topic)| {
         filter == TopicFilter::All
             || topic.queues.first().is_some_and(|(_, queues)| is_wanted(queues.sys_flag))
@@ -36,7 +36,7 @@ pub fn list(filter: TopicFilter, table: &RouteInfo) -> Reply {
     Reply::with_body(body::topic_list(wanted.map(|(name, _)| &**name), None))
 }
 
-/// GET_TOPICS_BY_CLUSTER.
+/// Handles GET_TOPICS_BY_CLUSTER.
 #[must_use]
 pub fn list_of_cluster(cluster: Option<&str>, table: &RouteInfo) -> Reply {
     if !table.settings().enable_topic_list {
@@ -47,8 +47,8 @@ pub fn list_of_cluster(cluster: Option<&str>, table: &RouteInfo) -> Reply {
     Reply::with_body(body::topic_list(topics, None))
 }
 
-/// GET_SYSTEM_TOPIC_LIST_FROM_NS: the names of clusters and brokers, which are topics too, and the address of a broker
-/// that has them.
+/// Handles GET_SYSTEM_TOPIC_LIST_FROM_NS. Returns the cluster and broker names, which are also topics, and
+/// the address of a broker that hosts them.
 #[must_use]
 pub fn list_system(table: &RouteInfo) -> Reply {
     let clusters = table.clusters().map(|(name, _)| &**name);
@@ -57,7 +57,7 @@ pub fn list_system(table: &RouteInfo) -> Reply {
     Reply::with_body(body::topic_list(names, address))
 }
 
-/// REGISTER_TOPIC_IN_NAMESRV.
+/// Handles REGISTER_TOPIC_IN_NAMESRV.
 #[must_use]
 pub fn register(ask: RegisterTopic<'_>) -> Plan<'static> {
     let Some(topic) = ask.topic.filter(|_| !ask.queues.is_empty()) else {
@@ -67,7 +67,7 @@ pub fn register(ask: RegisterTopic<'_>) -> Plan<'static> {
     Plan::Propose(Change::RegisterTopic(change), ReplyShape::Plain)
 }
 
-/// DELETE_TOPIC_IN_NAMESRV.
+/// Handles DELETE_TOPIC_IN_NAMESRV.
 #[must_use]
 pub fn delete(ask: &DeleteTopic<'_>) -> Plan<'static> {
     let Some(topic) = ask.topic else { return Plan::Reply(Reply::success()) };

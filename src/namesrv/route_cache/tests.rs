@@ -1,5 +1,6 @@
 use super::*;
-use crate::remoting::protocol::{GetRoute, body};
+use crate::namesrv::handlers::route::route;
+use crate::remoting::protocol::GetRoute;
 use proptest::prelude::*;
 use storage::LogId;
 use storage::command::{
@@ -80,21 +81,21 @@ fn apply(table: &mut RouteInfo, index: u64, change: Change) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// After any history a cached body is the one that would be encoded now; also in a cache of a few bytes.
+    /// Holds after any history, and for any cache size.
     #[test]
-    fn a_cached_body_is_the_one_that_would_be_encoded_now(
+    fn cached_body_equals_a_freshly_encoded_one(
         changes in prop::collection::vec(change(), 1..40),
         bytes_max in prop_oneof![Just(0), Just(SHARDS * 1_500), Just(1 << 20)],
     ) {
-        // One shard: topics share bodies only there.
+        // Use one shard, because bodies are shared only within a shard.
         let cache = RouteCache { shards: [Mutex::default()].into(), ..RouteCache::new(bytes_max) };
         let mut table = RouteInfo::default();
         for (index, change) in (1..).zip(changes) {
             apply(&mut table, index, change);
             for topic in TOPICS {
                 for style in [JsonStyle::Standard, JsonStyle::Old] {
-                    let fresh = body::route(&table, &ask(topic, style));
-                    let cached = cache.body(&table, topic, style, || body::route(&table, &ask(topic, style)));
+                    let fresh = route(&table, &ask(topic, style));
+                    let cached = cache.body(&table, topic, style, || route(&table, &ask(topic, style)));
                     prop_assert_eq!(cached, fresh, "topic {}, after command {}", topic, index);
                 }
             }
@@ -110,12 +111,12 @@ fn table_with_a_route() -> RouteInfo {
 }
 
 #[test]
-fn changes_that_do_not_concern_routes_invalidate_nothing() {
+fn unrelated_changes_invalidate_nothing() {
     let cache = RouteCache::new(1 << 20);
     let mut table = table_with_a_route();
     let look_up = |table: &RouteInfo| {
         let ask = ask("t0", JsonStyle::Standard);
-        cache.body(table, "t0", JsonStyle::Standard, || body::route(table, &ask)).unwrap()
+        cache.body(table, "t0", JsonStyle::Standard, || route(table, &ask)).unwrap()
     };
     look_up(&table);
     apply(&mut table, 2, register(0, 0, 0b1111, 4, 1));
@@ -127,7 +128,7 @@ fn changes_that_do_not_concern_routes_invalidate_nothing() {
 }
 
 #[test]
-fn an_unknown_topic_is_not_cached() {
+fn unknown_topic_is_not_cached() {
     let cache = RouteCache::new(1 << 20);
     let table = table_with_a_route();
     assert_eq!(cache.body(&table, "none", JsonStyle::Old, || None), None);
@@ -135,7 +136,7 @@ fn an_unknown_topic_is_not_cached() {
 }
 
 #[test]
-fn it_stays_within_its_bytes_and_keeps_used_entries() {
+fn eviction_respects_the_limit_and_keeps_used_entries() {
     let mut shard = Shard::default();
     let entry = |used| Entry {
         body: Bytes::from_static(&[0; 100]),
@@ -152,7 +153,7 @@ fn it_stays_within_its_bytes_and_keeps_used_entries() {
     shard.shrink_to(one * 3);
     let mut left: Vec<&str> = shard.standard.keys().map(|topic| &**topic).collect();
     left.sort_unstable();
-    assert_eq!(left, ["t0", "t8", "t9"], "t0 was used and had a second chance");
+    assert_eq!(left, ["t0", "t8", "t9"], "t0 was used and should get a second chance");
     assert_eq!(shard.bytes, one * 3);
 }
 

@@ -1,11 +1,13 @@
-//! Whether this node still waits for the brokers of the nameservers that it replaces (`adoptFrom`).
+//! Tracks whether this node is still waiting for the brokers of the nameservers that it replaces
+//! (`adoptFrom`).
 
 use crate::remoting::protocol::Request;
 use arc_swap::ArcSwapOption;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// While a node waits, it takes registrations and other writes, and shows none of its routes: they lack brokers.
+/// While a node is waiting, it accepts registrations and other writes but serves no routes, because they
+/// would be incomplete.
 #[derive(Debug)]
 pub struct Adoption {
     waiting: AtomicBool,
@@ -17,13 +19,13 @@ impl Adoption {
         Self { waiting: AtomicBool::new(waiting), alert: ArcSwapOption::empty() }
     }
 
-    /// Whether this node waits. Takes no lock.
+    /// Returns whether this node is still waiting. Lock-free.
     #[must_use]
     pub fn is_waiting(&self) -> bool {
         self.waiting.load(Ordering::Acquire)
     }
 
-    /// What is missing, for an operator; also after the wait has run out.
+    /// Describes what is missing, for operators. Remains set after the wait has timed out.
     #[must_use]
     pub fn alert(&self) -> Option<String> {
         self.alert.load().as_deref().cloned()
@@ -37,7 +39,8 @@ impl Adoption {
         self.waiting.store(false, Ordering::Release);
     }
 
-    /// Brokers ask for their version before they register, and operators bring settings and KV entries meanwhile.
+    /// Returns whether a read must be refused. Brokers query their version before registering, and operators
+    /// migrate settings and KV entries during the wait, so those reads are allowed.
     pub(super) fn refuses(&self, read: &Request<'_>) -> bool {
         self.is_waiting()
             && !matches!(

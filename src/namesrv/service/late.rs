@@ -1,9 +1,10 @@
-//! Decides whether a broker's request is *late*: whether it may be older than something in the table that it would
-//! overwrite. A broker sends each request to all nodes, and any copy can be delayed for any length of time.
+//! Decides whether a broker's request is *late*, meaning that it may be older than the state that it would
+//! overwrite. A broker sends each request to all nodes, and any copy can be delayed indefinitely.
 //!
-//! A request is late if its connection is closed, or if it would overwrite something that was written after the earliest
-//! revision at which it can have been sent, unless its versions prove it newer. In doubt a request counts as late: its
-//! other copies and the broker's next registration make up for that, whereas a wrong write reaches all nodes.
+//! A request is late if its connection is closed, or if it would overwrite something written after the
+//! earliest revision at which it could have been sent, unless its versions prove it newer. When in doubt, a
+//! request is treated as late: its other copies and the broker's next registration compensate, whereas a
+//! wrong write reaches all nodes.
 //!
 //! `docs/design/registration.md` has the reasoning.
 
@@ -14,7 +15,6 @@ use storage::deliberate_bug::Bug;
 use storage::outcome::{Event, RemovedBy};
 use storage::route_info::{BrokerKey, BrokerLiveInfo, RegistrationCheck};
 
-/// Whether a registration is late.
 pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Registration) -> bool {
     if Bug::LateRegistration.is_on() {
         return false;
@@ -30,8 +30,8 @@ pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Re
         || holder.is_some_and(|holder| is_succeeded(sender, &key, sent, holder))
 }
 
-/// Whether the table has all that a late registration says, apart from its version. `difference`: its difference to the
-/// table.
+/// Returns whether the table already contains everything in a late registration except its version.
+/// `difference` is the registration's difference from the table.
 pub(super) fn is_superseded(table: &RouteInfo, key: &BrokerKey, difference: &Registration) -> bool {
     let Some(live) = table.live(key) else { return false };
     let rest = Registration { data_version: live.data_version, ..difference.clone() };
@@ -40,18 +40,18 @@ pub(super) fn is_superseded(table: &RouteInfo, key: &BrokerKey, difference: &Reg
         && matches!(table.check_registration(&rest), RegistrationCheck::Unchanged)
 }
 
-/// Whether an UNREGISTER is late for the registration that it would remove.
+/// Returns whether an UNREGISTER may predate the registration that it would remove.
 pub(super) fn is_late_unregister(sender: &Sender, key: &BrokerKey, live: &BrokerLiveInfo) -> bool {
     let since = match sender.claim(key) {
         Some(claim) => sender.age.sent_after.max(claim.revision),
         None if sender.session.has_heartbeats() => sender.age.sent_after,
-        // A tool's connection, which may have been idle for long.
+        // An admin tool's connection, which may have been idle for a long time.
         None => sender.age.arrived_after,
     };
     sender.session.is_closed_by_peer() || live.incarnation.index > since
 }
 
-/// Whether a REGISTER_TOPIC_IN_NAMESRV is late. It has no version, so only the history can tell.
+/// Returns whether a REGISTER_TOPIC_IN_NAMESRV is late. It carries no version, so this relies on the history.
 pub(super) fn is_late_topic(sender: &Sender, table: &RouteInfo, sent: &RegisterTopic) -> bool {
     let overwrites = |broker: &Name| {
         sent.queues
@@ -74,11 +74,11 @@ fn registered_at<'t>(table: &'t RouteInfo, broker: &str, address: &Name) -> Opti
     table.live(&table.broker_key(broker, address)?)
 }
 
-/// Whether the table's registration of the same address may be the newer one.
+/// Returns whether the table's registration for the same address may be newer.
 fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &BrokerLiveInfo) -> bool {
     let claim = sender.claim(key);
-    // Within a process, a lower state version with no newer timestamp is from before a change of role. A new process has a
-    // new connection, and may have an empty store.
+    // Within one broker process, a lower state version without a newer timestamp predates a role change. A
+    // new process uses a new connection, and may have an empty store.
     let highest = claim.map(|claim| claim.state_version.min(own.data_version.state_version));
     if highest.is_some_and(|highest| sent.data_version.state_version < highest)
         && sent.data_version.timestamp <= own.data_version.timestamp
@@ -90,28 +90,28 @@ fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &Bro
         && !(own.broker == sent.broker && is_newer(sent.data_version, own.data_version))
 }
 
-/// Whether the broker that has the id at another address may have claimed it later.
+/// Returns whether the broker that holds this id at another address may have claimed it more recently.
 fn is_succeeded(sender: &Sender, key: &BrokerKey, sent: &Registration, holder: &BrokerLiveInfo) -> bool {
-    // A promotion is news and must not wait for the next registration. A repetition can wait.
+    // A promotion must take effect without waiting for the next registration, but a repeated claim can wait.
     let repeats =
         sender.claim(key).map_or_else(|| sender.session.has_heartbeats(), |claim| claim.id == sent.id);
     let since = if repeats { sender.age.sent_after } else { sender.age.arrived_after };
     holder.incarnation.index > since && sent.data_version.state_version <= holder.data_version.state_version
 }
 
-/// Whether the broker left the table while its registration waited here.
+/// Returns whether the broker was removed while its registration was waiting on this node.
 fn was_removed(age: Age, table: &RouteInfo, key: &BrokerKey) -> bool {
     table.audit_after(age.arrived_after).any(|record| match &record.event {
         Event::BrokerRemoved { address, cause, .. } if *address == key.address => {
-            // Otherwise the registration is fresh, and proves an expiry or a disconnect wrong.
+            // In all other cases, the registration is fresh and disproves the expiry or disconnect.
             age.waited_through_pause || *cause == RemovedBy::Removal(Cause::Asked)
         }
         _ => false,
     })
 }
 
-/// A process raises the parts of its version together. Versions whose parts disagree are of different processes, and have
-/// no order.
+/// A broker process advances all parts of its version together. Versions whose parts disagree come from
+/// different processes and are unordered.
 fn is_newer(sent: DataVersion, held: DataVersion) -> bool {
     sent != held
         && sent.state_version >= held.state_version

@@ -1,28 +1,23 @@
-//! Carries requests out: reads the tables, waits for a read barrier, proposes. The only way of a request to Raft.
+//! Executes requests: reads the tables, waits for read barriers and proposes changes. Requests reach Raft
+//! only through this module.
 //!
-//! - [`Service::begin`] takes a request, and finishes it at once if the tables of this node suffice.
-//! - `reader` does the rest of a read, `proposer` proposes a write, `registration` has the stages of REGISTER_BROKER.
-//! - `sender` is what is known of a write's origin; `late` decides whether a broker's request is too old to be applied.
-//! - `repairs` remembers the topic changes that this node could not apply.
-//! - `readiness` decides whether this node may answer look-ups.
+//! - [`Service::begin`] starts a request, and completes it immediately if the local tables suffice.
+//! - `reader` executes reads, `proposer` proposes writes, and `registration` handles REGISTER_BROKER.
+//! - `sender` records where a write came from, and `late` decides whether it is too old to apply.
+//! - `repairs` remembers topic changes that this node failed to apply.
+//! - `readiness` decides whether this node may serve lookups.
 
 mod adoption;
-mod broker_key;
 mod late;
-mod options;
-mod progress;
 mod proposer;
 mod reader;
 mod readiness;
 mod registration;
 mod repairs;
-mod revision;
 mod sender;
 mod session;
 
 pub use adoption::Adoption;
-pub use options::ServiceOptions;
-pub(crate) use progress::{Progress, Work};
 pub(crate) use readiness::{Conditions, NotReady};
 pub use readiness::{PortState, ReadinessOptions, Ready};
 pub use registration::RegistrationCounters;
@@ -32,39 +27,96 @@ pub(crate) use session::Session;
 use crate::liveness::{ClosedBy, Liveness, SessionId, SessionsFull, Strength};
 use crate::namesrv::handlers::{self, NodeSettings, Plan, ReplyShape, replies};
 use crate::namesrv::route_cache::RouteCache;
-use crate::remoting::protocol::registration::RegistrationHeader;
+use crate::remoting::protocol::registration::{RegistrationHeader, RegistrationLimits};
 use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
 use crate::remoting::wire::RemotingCommand;
 use crate::security::access::AuditLog;
-use crate::util::budget::Budgets;
+use crate::util::budget::{BudgetLimits, Budgets};
 use crate::util::counter::Counter;
-use broker_key::is_too_long;
 use proposer::Proposer;
 use raft::Node;
 use reader::{DelayedRead, Reader};
 use readiness::ReadGate;
 use registration::{Arrival, Registrar};
-use revision::{revision_of, with_revision};
 use sender::Sender;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Change;
 use storage::deliberate_bug::Bug;
+use storage::limits::BROKER_KEY_BYTES_MAX;
 use storage::route_info::BrokerKey;
 use storage::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Protocol versions of RocketMQ 4. Its brokers wait 6 s for a registration, and then close the connection.
+/// Protocol versions of RocketMQ 4, whose brokers close the connection if a registration takes more than 6 s.
 const ROCKETMQ_4: std::ops::Range<i32> = 1..412;
 const ROCKETMQ_4_REGISTRATION_DEADLINE: Duration = Duration::from_secs(5);
 /// How long a miss waits for entries that are committed but not applied here.
 const MISS_DEADLINE: Duration = Duration::from_millis(500);
 
-/// Carries requests out on one node.
+/// Settings for request execution.
+#[derive(Debug, Clone)]
+pub struct ServiceOptions {
+    /// This node's id.
+    pub node_id: raft::NodeId,
+    /// The mode of reads that do not specify one.
+    pub read_mode: ReadMode,
+    /// When this node serves lookups.
+    pub readiness: ReadinessOptions,
+    /// Whether the node starts by waiting for the brokers of other nameservers. See [`Adoption`].
+    pub adopting: bool,
+    /// The size of the route cache in bytes.
+    pub route_cache_bytes: usize,
+    /// Memory limits shared by all client connections.
+    pub budgets: BudgetLimits,
+    /// Limits on a single registration.
+    pub registration: RegistrationLimits,
+    /// The timeout for writes, and for reads that have to wait.
+    pub request_deadline: Duration,
+    /// The timeout for registrations. RocketMQ 5 brokers wait 24 s; older brokers get a shorter timeout.
+    pub registration_deadline: Duration,
+}
+
+impl ServiceOptions {
+    /// Returns the default options for a node.
+    #[must_use]
+    pub fn new(node_id: raft::NodeId) -> Self {
+        Self {
+            node_id,
+            read_mode: ReadMode::Local,
+            readiness: ReadinessOptions::default(),
+            adopting: false,
+            route_cache_bytes: 64 << 20,
+            budgets: BudgetLimits::default(),
+            registration: RegistrationLimits::default(),
+            request_deadline: Duration::from_millis(2_500),
+            registration_deadline: Duration::from_secs(15),
+        }
+    }
+}
+
+/// The state of a request, and how its remaining work is scheduled relative to other requests on its
+/// connection.
+pub(crate) enum Progress {
+    Done(Reply),
+    /// The remaining work runs concurrently with other requests.
+    Concurrent(Work),
+    /// The remaining work runs after the connection's earlier writes.
+    Ordered(Work),
+    /// Like `Ordered`, but if the work has not started by the deadline, the request is refused without being
+    /// executed.
+    OrderedUntil(Instant, Work),
+}
+
+/// The remaining work of a request.
+pub(crate) type Work = Pin<Box<dyn Future<Output = Progress> + Send>>;
+
+/// Executes requests on one node.
 pub struct Service {
     node: Node,
     liveness: Liveness,
@@ -75,16 +127,16 @@ pub struct Service {
     proposer: Arc<Proposer>,
     registrar: Arc<Registrar>,
     budgets: Arc<Budgets>,
-    /// Refused and changing requests.
+    /// The audit log of refused requests and of requests that changed state.
     pub audit: Arc<AuditLog>,
     /// Outcomes of registrations.
     pub registrations: Arc<RegistrationCounters>,
-    /// BROKER_HEARTBEAT requests of brokers that are not in the table of this node.
+    /// BROKER_HEARTBEAT requests from brokers that are not in this node's table.
     pub heartbeats_unknown: Counter,
 }
 
 impl Service {
-    /// Makes the service. [`Service::follow`] must run beside it.
+    /// Creates the service. The caller must also run [`Service::follow`].
     #[must_use]
     pub fn new(
         node: Node,
@@ -135,63 +187,63 @@ impl Service {
         }
     }
 
-    /// Keeps [`Service::ready`] up to date; runs as long as the service.
+    /// Keeps [`Service::ready`] up to date. Must run for the lifetime of the service.
     pub async fn follow(&self) {
         self.gate.follow(&self.node, &self.options.readiness).await;
     }
 
-    /// Whether this node answers look-ups, as it changes.
+    /// Subscribes to whether this node serves lookups.
     #[must_use]
     pub fn ready(&self) -> watch::Receiver<Ready> {
         self.gate.ready.subscribe()
     }
 
-    /// What the RocketMQ port should do, as it changes. Without a delay: an election may come between.
+    /// Subscribes to the desired state of the RocketMQ port. Changes are not debounced, so a state may last
+    /// only as long as an election.
     #[must_use]
     pub fn port(&self) -> watch::Receiver<PortState> {
         self.gate.port.subscribe()
     }
 
-    /// Decides whether this node is ready now.
+    /// Returns whether this node is currently ready, or why not.
     pub(crate) fn readiness(&self, conditions: &Conditions) -> Result<(), NotReady> {
         let state = self.node.state().borrow().clone();
         readiness::decide(&state, conditions, &self.options.readiness, Instant::now())
     }
 
-    /// The node stops: from now on writes are refused. Look-ups go on as long as consensus does.
+    /// Refuses all further writes because the node is shutting down. Lookups continue while consensus runs.
     pub fn stop(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
     }
 
-    /// What the connections of clients hold together.
+    /// Returns the memory budgets that client connections share.
     #[must_use]
     pub fn budgets(&self) -> &Arc<Budgets> {
         &self.budgets
     }
 
-    /// Whether this node still waits for the brokers of other nameservers.
+    /// Returns the state of adopting brokers from other nameservers.
     #[must_use]
     pub fn adoption(&self) -> &Adoption {
         &self.reader.adoption
     }
 
-    /// Encoded routes.
+    /// Returns the cache of encoded routes.
     #[must_use]
     pub fn routes(&self) -> &RouteCache {
         &self.reader.routes
     }
 
-    /// The tables now.
+    /// Returns a snapshot of the current tables.
     pub(crate) fn table(&self) -> Arc<RouteInfo> {
         self.node.table()
     }
 
-    /// The last applied index.
+    /// Returns the last applied index.
     pub(crate) fn revision(&self) -> u64 {
         revision_of(&self.node.table())
     }
 
-    /// Time since this node started.
     pub(crate) fn uptime(&self) -> Duration {
         self.reader.started.elapsed()
     }
@@ -203,7 +255,7 @@ impl Service {
         }
     }
 
-    /// Begins a request, and finishes it if the tables of this node suffice.
+    /// Starts a request, and completes it immediately if the local tables suffice.
     pub(crate) fn begin(&self, source: Source<'_>, command: RemotingCommand, table: &RouteInfo) -> Progress {
         let request = match Request::parse(&command) {
             Ok(request) => request,
@@ -220,23 +272,27 @@ impl Service {
         match handlers::plan(request, &self.reader.settings) {
             Plan::Reply(reply) => Progress::Done(reply),
             Plan::Read(request) => {
-                // A broker's heartbeat must not fail for want of a leader.
+                // A broker's heartbeat must not fail just because there is no leader.
                 let is_heartbeat = matches!(request, Request::QueryDataVersion(_));
                 let mut mode = options.mode.unwrap_or(if is_heartbeat {
                     ReadMode::Local
                 } else {
                     self.options.read_mode
                 });
-                let (large, mut timeout) =
-                    (self.reader.is_large(&request, table), self.options.request_deadline);
+                let large = self.reader.is_large(&request, table);
+                let mut timeout = self.options.request_deadline;
                 if mode == ReadMode::Local && !large {
                     match self.reader.read_now(&request, options, table) {
                         Ok(reply) => return Progress::Done(reply),
-                        Err(committed) => (mode, timeout) = (ReadMode::MinRevision(committed), MISS_DEADLINE),
+                        Err(committed) => {
+                            mode = ReadMode::MinRevision(committed);
+                            timeout = MISS_DEADLINE;
+                        }
                     }
                 }
                 drop(request);
-                let (session, deadline) = (Arc::clone(source.session), Instant::now() + timeout);
+                let session = Arc::clone(source.session);
+                let deadline = Instant::now() + timeout;
                 let read = DelayedRead { session, command, mode, options, deadline, large };
                 Progress::Concurrent(Box::pin(Arc::clone(&self.reader).read_later(read)))
             }
@@ -248,9 +304,9 @@ impl Service {
         }
     }
 
-    /// Answers a read from this process by the same rules as one from a connection.
+    /// Serves an in-process read under the same rules as a read from a connection.
     pub(crate) async fn read_locally(&self, command: RemotingCommand, address: SocketAddr) -> Reply {
-        // Liveness never sees the id: only requests of brokers reach it.
+        // Liveness never sees this session id, because only broker requests reach it.
         let session = &Arc::new(Session::new(SessionId(u64::MAX), address, self.revision()));
         let source =
             Source { session, user: None, enforces_users: false, frame_revision: None, is_oneway: false };
@@ -299,7 +355,7 @@ impl Service {
         registration::begin(&self.registrar, arrival)
     }
 
-    /// A request of a broker is a heartbeat, whatever the reply; an UNREGISTER is counted.
+    /// Records a broker's request as a heartbeat, whatever its reply, and counts UNREGISTER requests.
     fn note_sender(
         &self,
         session: &Session,
@@ -316,7 +372,7 @@ impl Service {
             _ => return Ok(()),
         };
         let broker = BrokerKey { cluster: cluster.into(), address: address.into() };
-        if is_too_long(&broker) {
+        if is_key_too_long(&broker) {
             return Ok(());
         }
         session.record_heartbeat();
@@ -325,4 +381,23 @@ impl Service {
         }
         self.liveness.heartbeat(session.id, &broker, Strength::Weak)
     }
+}
+
+/// Adds the revision at which the reply was built, if the client asked for it.
+fn with_revision(reply: Reply, options: ReadOptions, revision: Option<u64>) -> Reply {
+    if options.wants_revision {
+        return reply.with("__REVISION", &revision.unwrap_or(0).to_string());
+    }
+    reply
+}
+
+/// Returns a table's revision, or 0 before its first entry.
+fn revision_of(table: &RouteInfo) -> u64 {
+    table.revision().map_or(0, |id| id.index)
+}
+
+/// Returns whether the cluster name and address exceed their limit. Nodes report every broker that they hear
+/// from to the leader, so without the limit one client could flood the reports.
+fn is_key_too_long(broker: &BrokerKey) -> bool {
+    broker.name_bytes() > BROKER_KEY_BYTES_MAX
 }

@@ -1,8 +1,7 @@
-//! The one place where a request becomes a command and goes to Raft.
+//! Turns requests into commands and proposes them to Raft. All client writes pass through here.
 
-use super::late;
-use super::revision::revision_of;
 use super::sender::Sender;
+use super::{late, revision_of};
 use raft::{Node, NodeId, ProposeError, Proposed, WarnLimit};
 use std::sync::Arc;
 use storage::command::{Change, Origin, RemoveBrokers};
@@ -10,11 +9,11 @@ use storage::runtime::Runtime;
 use storage::{Command, Outcome, Position, RouteInfo};
 use tokio::time::Instant;
 
-/// Proposes changes in the name of this node.
+/// Proposes changes on behalf of this node.
 pub(super) struct Proposer {
     node: Node,
     node_id: NodeId,
-    /// The wall clock: a command carries the time for display only.
+    /// Supplies the wall-clock time, which commands carry for display only.
     runtime: Arc<dyn Runtime>,
 }
 
@@ -23,8 +22,8 @@ impl Proposer {
         Self { node, node_id, runtime }
     }
 
-    /// Proposes a change, and waits until this node has applied it. Refuses it if its sender has lost its permission, or
-    /// if it is a late request of a broker. Registrations are checked for that by their caller.
+    /// Proposes a change and waits until this node has applied it. Refuses the change if the sender has lost
+    /// its permission or the request is late. For registrations, the caller checks lateness.
     pub(super) async fn propose(
         &self,
         sender: &Sender,
@@ -42,7 +41,7 @@ impl Proposer {
         self.node.propose(Command { origin, change }, deadline).await
     }
 
-    /// Records that a write of this sender is answered now.
+    /// Records that the sender's write is being answered.
     pub(super) fn record_answer(&self, sender: &Sender) {
         if !sender.is_oneway {
             sender.session.record_answer(revision_of(&self.node.table()));
@@ -50,7 +49,8 @@ impl Proposer {
     }
 }
 
-/// Checks a change against a table that has all acknowledged writes. Returns its outcome if nothing is left to propose.
+/// Checks a change against a table that includes all acknowledged writes. Returns the outcome if nothing is
+/// left to propose.
 fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Option<Proposed>, ProposeError> {
     if !sender.is_permitted(table) {
         return Err(ProposeError::Refused(
@@ -60,7 +60,7 @@ fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Opti
     match change {
         Change::RegisterTopic(topic) if late::is_late_topic(sender, table, topic) => Err(refuse_late(sender)),
         Change::RemoveBrokers(removals) => {
-            name_incarnations(sender, removals, table)?;
+            bind_incarnations(sender, removals, table)?;
             let position = Position { index: revision_of(table), number: 0 };
             Ok(removals
                 .brokers
@@ -71,9 +71,9 @@ fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Opti
     }
 }
 
-/// Binds each removal to the registration that is in the table now, so that it cannot remove a successor however long the
-/// proposal takes. Drops those of unknown brokers.
-fn name_incarnations(
+/// Binds each removal to the current registration, so that a delayed proposal cannot remove a successor.
+/// Drops removals of unknown brokers.
+fn bind_incarnations(
     sender: &Sender,
     removals: &mut RemoveBrokers,
     table: &RouteInfo,

@@ -1,11 +1,10 @@
-//! Reads: from the tables of this node, at once or after a read barrier.
+//! Serves reads from this node's tables, either immediately or after a read barrier.
 
 use super::adoption::Adoption;
-use super::progress::Progress;
 use super::readiness::ReadGate;
 use super::repairs::Repairs;
-use super::revision::{revision_of, with_revision};
 use super::session::Session;
+use super::{Progress, revision_of, with_revision};
 use crate::liveness::Liveness;
 use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};
 use crate::namesrv::route_cache::RouteCache;
@@ -21,7 +20,6 @@ use storage::RouteInfo;
 use storage::route_info::BrokerKey;
 use tokio::time::{Instant, timeout_at};
 
-/// Carries reads out.
 pub(super) struct Reader {
     pub(super) node: Node,
     pub(super) liveness: Liveness,
@@ -32,23 +30,23 @@ pub(super) struct Reader {
     pub(super) budgets: Arc<Budgets>,
     pub(super) started: Instant,
     pub(super) repairs: Arc<Repairs>,
-    /// A large reply was made. Until then, lookups are spared the estimate of their size.
+    /// Set by the first large reply. Until then, lookups skip the size estimate.
     pub(super) has_large_replies: AtomicBool,
 }
 
-/// A read that cannot be answered at once.
+/// A read that cannot be answered immediately.
 pub(super) struct DelayedRead {
     pub(super) session: Arc<Session>,
     pub(super) command: RemotingCommand,
     pub(super) mode: ReadMode,
     pub(super) options: ReadOptions,
     pub(super) deadline: Instant,
-    /// It goes over a large table.
+    /// The read scans a large table or may have a large reply.
     pub(super) large: bool,
 }
 
 impl Reader {
-    /// Whether the request goes over a large table, or may have a large reply.
+    /// Returns whether the request scans a large table or may have a large reply.
     pub(super) fn is_large(&self, request: &Request<'_>, table: &RouteInfo) -> bool {
         let has_large_replies = self.has_large_replies.load(Ordering::Relaxed);
         match request {
@@ -62,10 +60,11 @@ impl Reader {
         }
     }
 
-    /// Answers from these tables at once.
+    /// Answers immediately from `table`.
     ///
     /// # Errors
-    /// The answer would be a miss, but entries up to the returned index are committed, and may contain what is missing.
+    /// Returns the commit index if the read is a miss but committed entries have yet to be applied, since
+    /// they may contain the missing item.
     pub(super) fn read_now(
         &self,
         request: &Request<'_>,
@@ -82,7 +81,8 @@ impl Reader {
         Ok(charged(reply, &self.budgets))
     }
 
-    /// Answers from these tables. `is_newest`: they have what was acknowledged before the request came.
+    /// Answers from `table`. `is_newest` means that it includes every write acknowledged before the request
+    /// arrived.
     fn answer(
         &self,
         request: &Request<'_>,
@@ -105,21 +105,22 @@ impl Reader {
         if Cost::copy(reply.body.len()).is_high() {
             self.has_large_replies.store(true, Ordering::Relaxed);
         }
-        // Clients forget the route of a topic that does not exist; what this node lacks may well exist.
+        // Clients discard the route of a topic that is reported as nonexistent, so a stale node must not
+        // report a miss.
         let may_lack = handlers::denies(request, &reply, table) && !is_newest && !self.node.is_current();
         let reply = if may_lack { replies::not_in_this_table() } else { reply };
         with_revision(reply, options, table.revision().map(|id| id.index))
     }
 
-    /// Whether the broker that asks for its version must register even if the version matches. With
-    /// `forceRegister=false` it registers only when it is told to.
+    /// Returns whether a broker that queries its version must register even if the version matches. With
+    /// `forceRegister=false`, it registers only when told to.
     fn needs_registration(&self, request: &Request<'_>, table: &RouteInfo) -> bool {
         let Request::QueryDataVersion(ask) = request else { return false };
         let broker = BrokerKey { cluster: ask.cluster.into(), address: ask.address.into() };
         self.liveness.needs_registration(&broker) || self.repairs.is_pending(table, &broker)
     }
 
-    /// Waits until this node may answer in the requested mode, and answers.
+    /// Waits until this node can serve the requested read mode, then answers.
     pub(super) async fn read_later(self: Arc<Self>, read: DelayedRead) -> Progress {
         let waited = match read.mode {
             ReadMode::Local => Ok(()),
@@ -129,7 +130,7 @@ impl Reader {
         if let Err(error) = waited {
             return Progress::Done(replies::of_read_error(&error));
         }
-        // A small read is not worth a thread, and a simulation has only one.
+        // A small read is not worth offloading, and the simulation has only one thread.
         if read.large {
             return Progress::Done(self.read_large(read).await);
         }
@@ -145,17 +146,20 @@ impl Reader {
         ))
     }
 
-    /// Answers with a large reply: once the one before it was sent over the connection, and charged before it is made.
+    /// Builds a large reply. Waits until the connection's previous large reply has been sent, and charges the
+    /// budget before encoding.
     async fn read_large(self: Arc<Self>, read: DelayedRead) -> Reply {
         let turn = timeout_at(read.deadline, Arc::clone(&read.session.large_reply).acquire_owned()).await;
         let Ok(Ok(turn)) = turn else {
             self.budgets.replies.refuse();
             return Reply::busy();
         };
-        let (deadline, read) = (read.deadline, Arc::new(read));
-        let (of, reader) = (Arc::clone(&read), Arc::clone(&self));
+        let deadline = read.deadline;
+        let read = Arc::new(read);
+        let estimated = Arc::clone(&read);
+        let reader = Arc::clone(&self);
         let bytes_max = off_thread(move || {
-            let request = Request::parse(&of.command);
+            let request = Request::parse(&estimated.command);
             request.map(|request| handlers::reply_bytes_max(&request, &reader.node.table()))
         });
         let bytes_max = match bytes_max.await {
@@ -169,7 +173,7 @@ impl Reader {
             let answer = |request| self.answer(&request, read.options, &self.node.table(), read.is_newest());
             Request::parse(&read.command).map_or_else(|refused| refused, answer)
         });
-        let mut reply = answer.await.unwrap_or_else(|given_up| given_up);
+        let mut reply = answer.await.unwrap_or_else(|aborted| aborted);
         if has_own_charge(&reply.body) {
             charge.shrink_to(reply.body.len());
             reply.body = budget::hold(reply.body, (charge, turn));
@@ -179,7 +183,7 @@ impl Reader {
 }
 
 impl DelayedRead {
-    /// Whether the tables that it reads have what was acknowledged before it came.
+    /// Returns whether the read sees every write acknowledged before it arrived.
     fn is_newest(&self) -> bool {
         self.mode == ReadMode::Linearizable
     }

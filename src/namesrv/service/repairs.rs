@@ -1,8 +1,9 @@
-//! Topic changes that this node could not apply.
+//! Tracks topic changes that this node failed to apply.
 //!
-//! A registration with an unchanged DataVersion changes no known topic. So if one change is lost and the next one is
-//! applied, the table has the broker's current version, and no full registration would ever bring the lost change.
-//! This node therefore remembers the topics of a registration that it refused or failed to commit.
+//! A registration with an unchanged DataVersion does not modify known topics. If one change is lost and the
+//! next is applied, the table has the broker's current version, and no full registration would ever restore
+//! the lost change. This node therefore remembers the topics of any registration that it refused or failed to
+//! commit.
 
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
@@ -13,9 +14,9 @@ use storage::command::{Name, QueueConfig, Registration, StaticTopicInfo};
 use storage::route_info::BrokerKey;
 use tokio::time::Instant;
 
-/// Topics that are remembered per broker. A sample is enough, since a repair compares all topics.
+/// The most topics remembered per broker. A sample is enough, because a repair compares all topics.
 const TOPICS_MAX: usize = 256;
-/// Several registration periods. A topic that no registration lists by then was deleted at its broker.
+/// Several registration periods. A topic that no registration has listed by then was deleted on its broker.
 const KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// The suspect topics of each registered broker.
@@ -26,7 +27,7 @@ pub(super) struct Repairs(Mutex<HashMap<BrokerKey, Vec<Suspect>>>);
 #[derive(Debug)]
 pub(super) struct Suspect {
     topic: Name,
-    /// What the table had instead.
+    /// The topic's state in the table when the change was lost.
     stale: TopicState,
     since: Instant,
 }
@@ -37,7 +38,8 @@ fn state_of(table: &RouteInfo, topic: &str, broker: &str) -> TopicState {
     (table.queue(topic, broker), table.static_topic(topic).and_then(|infos| infos.get(broker)).cloned())
 }
 
-/// The topics that stay wrong if this difference is lost. Any later registration adds those that the table lacks.
+/// Returns the topics that would stay wrong if this difference were lost. New topics are excluded, because
+/// any later registration adds them.
 pub(super) fn suspects(table: &RouteInfo, difference: &Registration) -> Vec<Suspect> {
     let topics = difference.topics.iter().map(|config| &config.topic).take(TOPICS_MAX);
     let known = topics.filter(|topic| table.queue(topic, &difference.broker).is_some());
@@ -51,7 +53,8 @@ pub(super) fn suspects(table: &RouteInfo, difference: &Registration) -> Vec<Susp
 }
 
 impl Suspect {
-    /// Whether a whole registration disagrees with the table on this topic. `None`: it does not list the topic.
+    /// Returns whether a full registration disagrees with the table on this topic, or `None` if it does not
+    /// list the topic.
     fn differs_in(&self, sent: &Registration) -> Option<bool> {
         let at = sent.topics.binary_search_by(|config| config.topic.cmp(&self.topic)).ok()?;
         let info = sent.static_infos.iter().find(|(topic, _)| *topic == self.topic);
@@ -65,7 +68,7 @@ impl Repairs {
     /// Remembers the topics of a registration that was not applied.
     pub(super) fn remember(&self, table: &RouteInfo, broker: &BrokerKey, suspects: Vec<Suspect>) {
         let mut brokers = self.lock();
-        // The first registration of a broker sets all its topics anyway.
+        // A broker's first registration sets all of its topics anyway.
         brokers.retain(|broker, _| table.live(broker).is_some());
         if !suspects.is_empty() && table.live(broker).is_some() {
             let known = brokers.entry(broker.clone()).or_default();
@@ -74,7 +77,7 @@ impl Repairs {
         }
     }
 
-    /// Whether the table may still lack a change of this broker.
+    /// Returns whether the table may still be missing a change from this broker.
     pub(super) fn is_pending(&self, table: &RouteInfo, broker: &BrokerKey) -> bool {
         let mut brokers = self.lock();
         let Some(suspects) = brokers.get_mut(broker) else { return false };
@@ -90,8 +93,8 @@ impl Repairs {
         is_pending
     }
 
-    /// Whether a whole registration with the table's version shows that a change was lost. Clears the topics on which it
-    /// agrees with the table.
+    /// Returns whether a full registration with the table's version proves that a change was lost. Clears the
+    /// suspects on which it agrees with the table.
     pub(super) fn is_needed_by(&self, broker: &BrokerKey, sent: &Registration) -> bool {
         let mut brokers = self.lock();
         let Some(suspects) = brokers.get_mut(broker) else { return false };

@@ -1,7 +1,7 @@
-//! Who sent a write, and when. Both are checked again just before it is proposed: this node's table may have been stale
-//! when the request arrived, and the request itself may be old.
+//! Records who sent a write and when. Both are checked again just before proposing, because this node's table
+//! may have been stale on arrival, and the request itself may be old.
 
-use super::revision::revision_of;
+use super::revision_of;
 use super::session::{Claim, Session};
 use std::sync::Arc;
 use storage::RouteInfo;
@@ -13,11 +13,11 @@ use storage::user::User;
 #[derive(Clone, Copy)]
 pub(crate) struct Source<'a> {
     pub(crate) session: &'a Arc<Session>,
-    /// The user whose signature it has.
+    /// The user who signed the request.
     pub(crate) user: Option<&'a Name>,
     /// Whether this node refuses writes without a valid signature, once there are users.
     pub(crate) enforces_users: bool,
-    /// The revision when the first bytes of its frame came, if the frame took more than one read.
+    /// The revision when the frame's first bytes arrived, if the frame spanned several reads.
     pub(crate) frame_revision: Option<u64>,
     pub(crate) is_oneway: bool,
 }
@@ -28,7 +28,7 @@ pub(super) struct Sender {
     pub(super) user: Option<Name>,
     permission: Permission,
     pub(super) age: Age,
-    /// Its number among the writes of its connection.
+    /// The write's sequence number on its connection.
     pub(super) number: u64,
     /// The sender does not wait for an answer.
     pub(super) is_oneway: bool,
@@ -39,24 +39,25 @@ enum Permission {
     NotEnforced,
     /// The table had no users.
     NoUsers,
-    /// It was signed by a user with this role and these secrets.
+    /// The write was signed by a user with this role and these secrets.
     Signed(User),
 }
 
-/// How old a request can be, in revisions.
+/// Bounds on a request's age, in revisions.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Age {
-    /// It was not sent before this revision: a broker waits for the answer to one write before it sends the next.
+    /// The earliest revision at which it could have been sent. A broker waits for the reply to one write
+    /// before sending the next.
     pub(super) sent_after: u64,
-    /// It did not reach this host before this revision. That leaves out delays in the network.
+    /// The earliest revision at which it could have reached this host. This excludes network delays.
     pub(super) arrived_after: u64,
-    /// It may have waited through a long pause of this node.
+    /// The request may have been queued during a long pause of this node.
     pub(super) waited_through_pause: bool,
 }
 
 impl Age {
-    /// `answered_at`: the revision of the connection's last answer. `read_at`: the revision when this node started to
-    /// read the request. `before_pause`: the revision before a pause that it may have waited through.
+    /// Computes the bounds from the revisions at which the connection's last write was answered, this node
+    /// started reading the request, and any pause that may have delayed it began.
     fn new(answered_at: u64, read_at: u64, before_pause: Option<u64>) -> Self {
         let arrived_after = before_pause.map_or(read_at, |before| before.min(read_at));
         Self {
@@ -68,7 +69,7 @@ impl Age {
 }
 
 impl Sender {
-    /// `table`: the one that the request was authorized against. `before_pause`: see [`Age::new`].
+    /// `table` is the table that the request was authorized against. For `before_pause`, see [`Age::new`].
     pub(super) fn new(source: Source<'_>, table: &RouteInfo, before_pause: Option<u64>) -> Self {
         let permission = match source.user.and_then(|name| table.user(name)) {
             _ if !source.enforces_users => Permission::NotEnforced,
@@ -86,23 +87,24 @@ impl Sender {
         }
     }
 
-    /// The broker's last accepted registration on this connection, unless that was sent after this write.
+    /// Returns the broker's last accepted registration on this connection, unless it was sent after this
+    /// write.
     pub(super) fn claim(&self, broker: &BrokerKey) -> Option<Claim> {
         self.session.claim(broker).filter(|claim| claim.number < self.number)
     }
 
-    /// The sender as the history names it.
+    /// Returns the sender's name as recorded in the history.
     pub(super) fn origin(&self) -> Name {
         let peer = &self.session.peer;
         self.user.as_ref().map_or_else(|| peer.clone(), |user| format!("{user}@{peer}").into())
     }
 
-    /// Whether its permission depends on the table.
+    /// Returns whether the sender's permission depends on the table.
     pub(super) fn is_enforced(&self) -> bool {
         !matches!(self.permission, Permission::NotEnforced)
     }
 
-    /// Whether what allowed the write still holds in this table.
+    /// Returns whether the write is still authorized under `table`.
     pub(super) fn is_permitted(&self, table: &RouteInfo) -> bool {
         match &self.permission {
             Permission::NotEnforced => true,

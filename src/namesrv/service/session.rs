@@ -1,4 +1,4 @@
-//! The connection that a request came over, as far as the service needs it.
+//! The service's per-connection state.
 
 use crate::limits::BROKERS_PER_CONNECTION_MAX;
 use crate::liveness::SessionId;
@@ -11,36 +11,36 @@ use storage::command::Name;
 use storage::route_info::BrokerKey;
 use tokio::sync::Semaphore;
 
-/// A connection.
+/// A client connection.
 #[derive(Debug)]
 pub(crate) struct Session {
     pub(crate) id: SessionId,
-    /// Address of the peer.
+    /// The peer's address.
     pub(crate) peer: Name,
     unregister_count: AtomicU64,
     write_count: AtomicU64,
-    /// One permit: a large reply is made when the one before it was sent.
+    /// A single permit, so that a large reply is built only after the previous one has been sent.
     pub(super) large_reply: Arc<Semaphore>,
-    /// The revision when its last write was answered, or else when it opened.
+    /// The revision when the last write was answered, or when the connection opened if there was none.
     answered_at: AtomicU64,
     closed_by_peer: AtomicBool,
     has_heartbeats: AtomicBool,
     claims: Mutex<BTreeMap<BrokerKey, Claim>>,
 }
 
-/// The last registration of a broker that was accepted on a connection.
+/// A broker's last accepted registration on a connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Claim {
     /// See [`Session::count_write`].
     pub(super) number: u64,
     pub(super) id: i64,
     pub(super) state_version: i64,
-    /// A revision at which the table matched it.
+    /// A revision at which the table matched the registration.
     pub(super) revision: u64,
 }
 
 impl Session {
-    /// `opened_at`: the revision when the connection was accepted.
+    /// `opened_at` is the revision at which the connection was accepted.
     pub(crate) fn new(id: SessionId, peer: SocketAddr, opened_at: u64) -> Self {
         Self {
             id,
@@ -55,7 +55,7 @@ impl Session {
         }
     }
 
-    /// UNREGISTER requests that have come over the connection: a registration that came before one must not undo it.
+    /// Returns the number of UNREGISTER requests received. A registration must not undo a later UNREGISTER.
     pub(super) fn unregister_count(&self) -> u64 {
         self.unregister_count.load(Ordering::Relaxed)
     }
@@ -64,12 +64,11 @@ impl Session {
         self.unregister_count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Numbers a write. Writes can complete in another order.
+    /// Assigns a write its sequence number. Writes can complete out of order.
     pub(super) fn count_write(&self) -> u64 {
         self.write_count.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// The revision when its last write was answered, or else when it opened.
     pub(super) fn answered_at(&self) -> u64 {
         self.answered_at.load(Ordering::Relaxed)
     }
@@ -78,7 +77,8 @@ impl Session {
         self.answered_at.fetch_max(revision, Ordering::Relaxed);
     }
 
-    /// Whether it has carried a heartbeat, and so belongs to a running broker rather than a tool.
+    /// Returns whether the connection has carried a heartbeat, and so belongs to a running broker rather than
+    /// a tool.
     pub(super) fn has_heartbeats(&self) -> bool {
         self.has_heartbeats.load(Ordering::Relaxed)
     }

@@ -1,36 +1,38 @@
-//! The texts beside the result codes, as Java gives them: tools and people search for them.
+//! The messages that accompany result codes. Where Java has one, it is copied exactly, because tools and
+//! people search for it.
 
 use std::fmt::Display;
 
-/// REGISTER_BROKER: the body does not have the checksum of the header.
+/// REGISTER_BROKER: the body does not match the checksum in the header.
 pub const CRC32_NOT_MATCH: &str = "crc32 not match";
-/// REGISTER_BROKER: refused by the tables (a first registration with exactly one topic).
+/// REGISTER_BROKER: rejected by the tables (a first registration with exactly one topic).
 pub const REGISTER_BROKER_FAILED: &str = "register broker failed";
-/// PUT_KV_CONFIG.
+/// PUT_KV_CONFIG: the namespace or key is missing.
 pub const NAMESPACE_OR_KEY_IS_NULL: &str = "namespace or key is null";
-/// A list that a setting switches off.
+/// The requested list is disabled by a setting.
 pub const DISABLED: &str = "disable";
-/// Look-ups: this node is not ready.
+/// Lookups: this node is not ready.
 pub const NOT_READY: &str = "name server not ready";
-/// Look-ups: this node cannot say that something does not exist.
-pub const NOT_IN_THIS_TABLE: &str = "not in the table of this name server, which may lack the latest changes: it has lost \
-                                     contact with the leader, or is behind it. Ask another one";
-/// UPDATE_NAMESRV_CONFIG: the text is no properties text.
+/// Lookups: this node may be stale, so it cannot claim that the item does not exist.
+pub const NOT_IN_THIS_TABLE: &str = "not found on this name server, which may lack the latest changes \
+                                     because it has lost contact with the leader or is lagging. \
+                                     Try another node";
+/// UPDATE_NAMESRV_CONFIG: the body is not in properties format.
 pub const BAD_PROPERTIES: &str = "string2Properties error";
-/// UPDATE_NAMESRV_CONFIG names a black-listed key.
+/// UPDATE_NAMESRV_CONFIG: the request includes a blacklisted key.
 pub const BLACK_LISTED: &str = "Can not update config in black list.";
-/// Too much in flight.
+/// The node is overloaded.
 pub const BUSY: &str = "[OVERLOAD]system busy, start flow control for a while";
 /// GET_BROKER_MEMBER_GROUP: Java forgets to clear this text, so it accompanies code 0.
 pub const NO_RESPONSE_CODE: &str = "not set any response code";
 
-/// A request code that no nameserver knows.
+/// The request code is not supported.
 #[must_use]
 pub fn not_supported(code: i32) -> String {
     format!(" request type {code} not supported")
 }
 
-/// GET_ROUTEINFO_BY_TOPIC; a missing topic prints as `null`.
+/// GET_ROUTEINFO_BY_TOPIC: the topic has no route. A missing topic name prints as `null`.
 #[must_use]
 pub fn no_route(topic: Option<&str>) -> String {
     format!(
@@ -39,53 +41,53 @@ pub fn no_route(topic: Option<&str>) -> String {
     )
 }
 
-/// GET_KV_CONFIG.
+/// GET_KV_CONFIG: the key does not exist.
 #[must_use]
 pub fn no_kv(namespace: Option<&str>, key: Option<&str>) -> String {
     format!("No config item, Namespace: {} Key: {}", or_null(namespace), or_null(key))
 }
 
-/// GET_KVLIST_BY_NAMESPACE.
+/// GET_KVLIST_BY_NAMESPACE: the namespace does not exist.
 #[must_use]
 pub fn no_kv_namespace(namespace: Option<&str>) -> String {
     format!("No config item, Namespace: {}", or_null(namespace))
 }
 
-/// A header field that the request needs is missing.
+/// A required header field is missing or invalid.
 #[must_use]
 pub fn missing_field(field: &str) -> String {
-    format!("the header field {field} is missing or unreadable")
+    format!("the header field {field} is missing or invalid")
 }
 
-/// A body that does not parse.
+/// The body cannot be parsed.
 #[must_use]
 pub fn bad_body(what: &str, why: impl Display) -> String {
-    format!("the body is no {what}: {why}")
+    format!("the body is not a valid {what}: {why}")
 }
 
-/// A name or value that is longer than any that a deployment has; `text` begins it.
+/// A name or value exceeds its length limit. The remark quotes the start of `text`.
 #[must_use]
 pub fn too_long(what: &str, text: &str, bytes_max: usize) -> String {
-    let begin = text.get(..text.floor_char_boundary(BEGIN_BYTES)).unwrap_or_default();
-    format!("{what} {begin:?}… has {} bytes, at most {bytes_max} are allowed", text.len())
+    let prefix = text.get(..text.floor_char_boundary(PREFIX_BYTES)).unwrap_or_default();
+    format!("{what} {prefix:?}… has {} bytes, at most {bytes_max} are allowed", text.len())
 }
 
-/// What is shown of a text that is too long, bytes.
-const BEGIN_BYTES: usize = 40;
+/// How much of an overlong string is quoted.
+const PREFIX_BYTES: usize = 40;
 
-/// Bytes, of several fields or of a body, that are more than any deployment has.
+/// A group of fields or a body exceeds its size limit.
 #[must_use]
 pub fn too_many_bytes(what: &str, bytes: usize, bytes_max: usize) -> String {
     format!("{what} have {bytes} bytes, at most {bytes_max} are allowed")
 }
 
-/// A registration that is larger than allowed once it is inflated.
+/// A registration exceeds its size limit after decompression.
 #[must_use]
 pub fn too_many_inflated_bytes(bytes_max: u64) -> String {
-    format!("the registration has more than {bytes_max} bytes when it is inflated: no more are allowed")
+    format!("the registration exceeds the limit of {bytes_max} bytes when decompressed")
 }
 
-/// PUT_KV_CONFIG: a namespace or key that no tool can name.
+/// PUT_KV_CONFIG: the namespace or key could not be passed to any tool.
 #[must_use]
 pub fn bad_kv_name(what: &str) -> String {
     format!("{what} is empty or has a NUL character")
@@ -95,7 +97,8 @@ pub fn bad_kv_name(what: &str) -> String {
 #[must_use]
 pub fn kv_namespace_too_large(namespace: &str, bytes: usize, bytes_max: usize) -> String {
     format!(
-        "namespace {namespace} takes {bytes} bytes, at most {bytes_max} fit a reply; get and delete its keys"
+        "namespace {namespace} has {bytes} bytes, but a reply holds at most {bytes_max}; \
+         get or delete its keys individually"
     )
 }
 

@@ -1,4 +1,4 @@
-//! A response before it has an opaque and a serialization.
+//! A response that is not yet bound to an opaque or a serialization.
 
 use super::remarks;
 use crate::remoting::wire::codes::result;
@@ -12,40 +12,40 @@ use storage::limits::CLIENT_HEADER_BYTES_MAX;
 pub struct Reply {
     /// Result code.
     pub code: i32,
-    /// Text beside the code.
+    /// A message that accompanies the code.
     pub remark: Option<Cow<'static, str>>,
-    /// Fields; `None` writes no `extFields`, an empty list writes `{}`.
+    /// Header fields. `None` omits `extFields`, and an empty list writes `{}`.
     pub ext: Option<ExtFields>,
-    /// Body; empty when there is none. Shared, so that a cached body costs nothing.
+    /// The body, or empty if there is none. Reference-counted, so a cached body is not copied.
     pub body: Bytes,
 }
 
 impl Reply {
-    /// Success without fields and body.
+    /// Creates a successful reply without fields or body.
     #[must_use]
     pub fn success() -> Self {
         Self::default()
     }
 
-    /// Success with a body.
+    /// Creates a successful reply with a body.
     #[must_use]
     pub fn with_body(body: Bytes) -> Self {
         Self { body, ..Self::default() }
     }
 
-    /// Any result with a remark.
+    /// Creates a reply with the given result code and remark.
     #[must_use]
     pub fn refused(code: i32, remark: impl Into<Cow<'static, str>>) -> Self {
         Self { code, remark: Some(remark.into()), ..Self::default() }
     }
 
-    /// SYSTEM_BUSY, with Java's remark.
+    /// Creates a SYSTEM_BUSY reply with Java's remark.
     #[must_use]
     pub fn busy() -> Self {
         Self::refused(result::SYSTEM_BUSY, remarks::BUSY)
     }
 
-    /// Result 1 (SYSTEM_ERROR) with a remark.
+    /// Creates a SYSTEM_ERROR (code 1) reply with a remark.
     #[must_use]
     pub fn error(remark: impl Into<Cow<'static, str>>) -> Self {
         Self::refused(result::SYSTEM_ERROR, remark)
@@ -65,7 +65,7 @@ impl Reply {
         self
     }
 
-    /// The header of the response to request `opaque`.
+    /// Returns the header of the response to request `opaque`.
     #[must_use]
     pub fn head(&self, opaque: i32) -> Head<'_> {
         Head {
@@ -79,15 +79,16 @@ impl Reply {
         }
     }
 
-    /// Appends the response to request `opaque` to `out`, in the server's own serialization. A header whose length does
-    /// not fit its three bytes would break the connection: the client gets an error instead.
+    /// Appends the response to request `opaque` to `out`, in the server's serialization. A header that
+    /// overflows its three-byte length field would corrupt the stream, so an error is sent in its place.
     pub fn encode(&self, opaque: i32, serialization: Serialization, out: &mut BytesMut) {
         if self.encode_head(opaque, serialization, out) {
             out.extend_from_slice(&self.body);
         }
     }
 
-    /// As [`Reply::encode`], but leaves the body to the caller. `false`: the client gets an error, which has none.
+    /// Like [`Reply::encode`], but leaves the body to the caller. Returns `false` if an error was encoded
+    /// instead, in which case the body must not be written.
     pub fn encode_head(&self, opaque: i32, serialization: Serialization, out: &mut BytesMut) -> bool {
         let start = out.len();
         wire::encode_head(&self.head(opaque), self.body.len(), serialization, out);
@@ -121,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_whose_header_fits_no_frame_becomes_an_error() {
+    fn reply_with_an_oversized_header_becomes_an_error() {
         let value = |bytes: usize| Reply::success().with("value", &"x".repeat(bytes));
         let (empty, _) = sent(&value(0));
         let largest = CLIENT_HEADER_BYTES_MAX - empty;

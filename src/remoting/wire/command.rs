@@ -1,4 +1,4 @@
-//! A request or a response, as it stands in a frame.
+//! The decoded form of a request or response frame.
 
 use super::ExtFields;
 use bytes::Bytes;
@@ -7,7 +7,7 @@ use std::fmt;
 /// How a header is serialized.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum Serialization {
-    /// JSON text: the default of Java.
+    /// JSON text, which is Java's default.
     #[default]
     Json,
     /// RocketMQ's binary header.
@@ -15,7 +15,7 @@ pub enum Serialization {
 }
 
 impl Serialization {
-    /// Its byte in a frame.
+    /// Returns the byte that identifies this serialization in a frame.
     #[must_use]
     pub const fn byte(self) -> u8 {
         match self {
@@ -24,7 +24,7 @@ impl Serialization {
         }
     }
 
-    /// The serialization with this byte in a frame.
+    /// Returns the serialization that this byte identifies.
     #[must_use]
     pub const fn from_byte(byte: u8) -> Option<Self> {
         match byte {
@@ -44,31 +44,32 @@ impl fmt::Display for Serialization {
     }
 }
 
-/// Language of a peer, by RocketMQ's number. Unknown numbers are accepted: the language is only displayed.
+/// A peer's implementation language, as RocketMQ numbers it. Unknown numbers are accepted, because the
+/// language is only displayed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Language(pub u8);
 
-/// Names by number.
+/// Language names, indexed by number.
 const LANGUAGES: [&str; 14] = [
     "JAVA", "CPP", "DOTNET", "PYTHON", "DELPHI", "ERLANG", "RUBY", "OTHER", "HTTP", "GO", "PHP", "OMS",
     "RUST", "NODE_JS",
 ];
 
 impl Language {
-    /// Java: the language in our responses.
+    /// The language in our responses.
     pub const JAVA: Self = Self(0);
     /// Any language without a number.
     pub const OTHER: Self = Self(7);
-    /// Rust: the language in the requests of our own clients.
+    /// The language in our own clients' requests.
     pub const RUST: Self = Self(12);
 
-    /// Its name; `OTHER` for numbers without one.
+    /// Returns the language's name, or `OTHER` for an unknown number.
     #[must_use]
     pub fn name(self) -> &'static str {
         LANGUAGES.get(usize::from(self.0)).copied().unwrap_or("OTHER")
     }
 
-    /// By name in any case, or by number; [`Language::OTHER`] when unknown.
+    /// Parses a case-insensitive name or a number. Returns [`Language::OTHER`] for anything else.
     #[must_use]
     pub fn parse(text: &str) -> Self {
         let by_name = LANGUAGES
@@ -79,9 +80,9 @@ impl Language {
     }
 }
 
-/// Bit of [`RemotingCommand::flag`]: a response.
+/// The bit of [`RemotingCommand::flag`] that marks a response.
 pub const FLAG_RESPONSE: i32 = 1;
-/// Bit of [`RemotingCommand::flag`]: the sender expects no response.
+/// The bit of [`RemotingCommand::flag`] that marks a request that expects no response.
 pub const FLAG_ONEWAY: i32 = 1 << 1;
 
 /// A request or a response.
@@ -91,24 +92,24 @@ pub struct RemotingCommand {
     pub code: i32,
     /// Language of the sender.
     pub language: Language,
-    /// Version number of the sender; 0 when it gave none.
+    /// The sender's version number, or 0 if it sent none.
     pub version: i32,
-    /// Number that ties a response to its request.
+    /// Correlates a response with its request.
     pub opaque: i32,
     /// Bit 0: response. Bit 1: oneway.
     pub flag: i32,
-    /// Text beside the code.
+    /// A message that accompanies the code.
     pub remark: Option<String>,
-    /// The fields of the request or response; `None` when the header has no such object.
+    /// The header's `extFields`, or `None` if it has no such object.
     pub ext: Option<ExtFields>,
-    /// The bytes after the header; empty without a body.
+    /// The bytes after the header, or empty if there is no body.
     pub body: Bytes,
-    /// Serialization of its header.
+    /// The header's serialization.
     pub serialization: Serialization,
 }
 
 impl RemotingCommand {
-    /// A request of our own (commands, notices, load).
+    /// Creates a request, as sent by our CLI commands, notices and load generator.
     #[must_use]
     pub fn request(code: i32, opaque: i32) -> Self {
         Self {
@@ -138,32 +139,32 @@ impl RemotingCommand {
         self
     }
 
-    /// Makes it oneway.
+    /// Marks the request as oneway.
     #[must_use]
     pub fn oneway(mut self) -> Self {
         self.flag |= FLAG_ONEWAY;
         self
     }
 
-    /// Whether it is a response. A server ignores these.
+    /// Returns whether this is a response. A server ignores responses.
     #[must_use]
     pub fn is_response(&self) -> bool {
         self.flag & FLAG_RESPONSE != 0
     }
 
-    /// Whether the sender expects no response: then it gets none, not even for a failure.
+    /// Returns whether the sender expects no response. It gets none, even on failure.
     #[must_use]
     pub fn is_oneway(&self) -> bool {
         self.flag & FLAG_ONEWAY != 0
     }
 
-    /// A field; `None` when it is missing or null.
+    /// Returns a field's value, or `None` if it is missing or null.
     #[must_use]
     pub fn field(&self, key: &str) -> Option<&str> {
         self.ext.as_ref()?.get(key)
     }
 
-    /// Everything but the body, to be encoded.
+    /// Borrows everything but the body, for encoding.
     #[must_use]
     pub fn head(&self) -> Head<'_> {
         Head {
@@ -178,7 +179,7 @@ impl RemotingCommand {
     }
 }
 
-/// The content of a header, borrowed: what [`super::encode()`] writes.
+/// A borrowed header, as written by [`super::encode()`].
 #[derive(Debug, Clone, Copy)]
 pub struct Head<'a> {
     /// Request code, or the result code of a response.
@@ -187,11 +188,11 @@ pub struct Head<'a> {
     pub language: Language,
     /// Version number of the sender.
     pub version: i32,
-    /// Number that ties a response to its request.
+    /// Correlates a response with its request.
     pub opaque: i32,
     /// Bit 0: response. Bit 1: oneway.
     pub flag: i32,
-    /// Text beside the code.
+    /// A message that accompanies the code.
     pub remark: Option<&'a str>,
     /// The fields of the request or response.
     pub ext: Option<&'a ExtFields>,

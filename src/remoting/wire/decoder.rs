@@ -5,54 +5,55 @@ use super::{RemotingCommand, Serialization, header_binary, header_json, proxy};
 use bytes::{Buf, BytesMut};
 use std::net::SocketAddr;
 
-/// Bytes that a new connection must have sent before the decoder looks at them: the first 12 identify a PROXY header.
+/// How many bytes a new connection must send before decoding starts. The first 12 identify a PROXY header.
 const DETECT_BYTES: usize = 12;
 /// First byte of a TLS handshake.
 pub const TLS_HANDSHAKE: u8 = 0x16;
 /// Size of the length field.
 const LENGTH_BYTES: usize = 4;
-/// Size of serialization and header length: the smallest length of a frame.
+/// Size of the serialization byte and the header length, which is also the minimum frame length.
 const MARK_BYTES: usize = 4;
 
-/// Why the bytes of a connection are no commands. The connection cannot go on.
+/// A fatal decoding error. The connection must be closed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    /// A TLS handshake.
-    #[error("the connection starts with a TLS handshake, and TLS is not offered here")]
+    /// The peer sent a TLS handshake instead of a frame.
+    #[error("received a TLS handshake, but TLS is not enabled on this port")]
     Tls,
-    /// A PROXY protocol header that does not parse.
-    #[error("broken PROXY protocol header: {0}")]
+    /// The PROXY protocol header cannot be parsed.
+    #[error("invalid PROXY protocol header: {0}")]
     Proxy(&'static str),
-    /// A length field over the limit, or under the smallest length of a frame.
-    #[error("frame of {claimed} bytes: a frame has from {MARK_BYTES} to {max} bytes after its length")]
+    /// The length field is above the limit or below the minimum frame length.
+    #[error("invalid frame length {claimed}: must be between {MARK_BYTES} and {max} bytes")]
     FrameLength {
         /// Value of the length field.
         claimed: u32,
         /// Largest allowed value.
         max: usize,
     },
-    /// The header would be longer than its frame.
-    #[error("header of {claimed} bytes in a frame that has room for {room}")]
+    /// The declared header length exceeds the frame.
+    #[error("header length {claimed} exceeds the {room} bytes left in the frame")]
     HeaderLength {
-        /// Value of the header length.
+        /// The declared header length.
         claimed: usize,
-        /// Room in the frame.
+        /// The bytes left in the frame.
         room: usize,
     },
-    /// Neither JSON nor ROCKETMQ.
+    /// The serialization is neither JSON nor ROCKETMQ.
     #[error("unknown header serialization {0}")]
     Serialization(u8),
-    /// The header does not parse.
-    #[error("broken {serialization} header: {reason}")]
+    /// The header cannot be parsed.
+    #[error("invalid {serialization} header: {reason}")]
     Header {
-        /// Its serialization.
+        /// The header's serialization.
         serialization: Serialization,
-        /// What is wrong.
+        /// The parse error.
         reason: &'static str,
     },
 }
 
-/// Decodes the bytes of one connection. One decoder per connection, since the first bytes may be a PROXY header.
+/// Decodes the bytes of one connection. Each connection needs its own, because it may start with a PROXY
+/// header.
 #[derive(Debug)]
 pub struct Decoder {
     frame_max_bytes: usize,
@@ -61,10 +62,10 @@ pub struct Decoder {
     cache: HeaderCache,
 }
 
-/// What follows the PROXY header, or stands at the start of a connection that has none.
+/// The protocol that a connection speaks after its PROXY header, if any.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Transport {
-    /// Frames.
+    /// Plaintext frames.
     Plain,
     /// A TLS handshake.
     Tls,
@@ -75,33 +76,33 @@ pub enum Transport {
 enum Stage {
     /// At the first byte of the connection.
     Detect,
-    /// After the PROXY header, if any; before the first byte of the first frame.
+    /// After any PROXY header, before the first frame.
     FirstByte,
-    /// In the frames.
+    /// Decoding frames.
     Frames,
 }
 
 impl Decoder {
-    /// A decoder for a new connection of a server. Largest frame with its length field: `frame_max_bytes`.
+    /// Creates a decoder for a new server connection. `frame_max_bytes` includes the length field.
     #[must_use]
     pub fn new(frame_max_bytes: usize) -> Self {
         Self { frame_max_bytes, stage: Stage::Detect, proxied: None, cache: HeaderCache::default() }
     }
 
-    /// A decoder for the responses that a client reads: no PROXY header, no detection.
+    /// Creates a decoder for a client's responses, without PROXY or TLS detection.
     #[must_use]
     pub fn for_client() -> Self {
         Self { stage: Stage::Frames, ..Self::new(super::FRAME_MAX_BYTES) }
     }
 
-    /// Address of the peer according to the PROXY header, if there was one.
+    /// Returns the peer's address from the PROXY header, if there was one.
     #[must_use]
     pub fn proxied(&self) -> Option<SocketAddr> {
         self.proxied
     }
 
-    /// Bytes of the frame at the front, its length field included, if its length is there and allowed. The frame itself
-    /// may be incomplete.
+    /// Returns the size of the first frame, including its length field, if that field has arrived and is
+    /// valid. The frame itself may be incomplete.
     #[must_use]
     pub fn front_bytes(&self, buf: &BytesMut) -> Option<usize> {
         if self.stage != Stage::Frames {
@@ -110,10 +111,10 @@ impl Decoder {
         Some(self.frame_length(buf).ok()?? + LENGTH_BYTES)
     }
 
-    /// Takes the next command from the front of `buf`; `None` when more bytes are needed.
+    /// Removes the next command from the front of `buf`. Returns `None` if more bytes are needed.
     ///
     /// # Errors
-    /// Bytes that are no command. The connection must be closed; `buf` is not to be used any more.
+    /// The bytes are not a valid command. The caller must close the connection and discard `buf`.
     pub fn next(&mut self, buf: &mut BytesMut) -> Result<Option<RemotingCommand>, WireError> {
         if !self.has_begun() {
             match self.begin(buf)? {
@@ -145,17 +146,17 @@ impl Decoder {
         Ok(Some(command))
     }
 
-    /// Whether [`Decoder::begin`] has found the transport.
+    /// Returns whether [`Decoder::begin`] has detected the transport.
     #[must_use]
     pub fn has_begun(&self) -> bool {
         self.stage == Stage::Frames
     }
 
-    /// Decodes the beginning of a connection; `None` when more bytes are needed. A server that offers TLS calls this
-    /// first, and gives [`Decoder::next`] the decrypted bytes.
+    /// Decodes the start of a connection. Returns `None` if more bytes are needed. A server that supports TLS
+    /// calls this first, and passes the decrypted bytes to [`Decoder::next`].
     ///
     /// # Errors
-    /// A broken PROXY header.
+    /// The PROXY header is invalid.
     pub fn begin(&mut self, buf: &mut BytesMut) -> Result<Option<Transport>, WireError> {
         if self.stage == Stage::Detect {
             if buf.len() < DETECT_BYTES {
@@ -176,7 +177,7 @@ impl Decoder {
         Ok(Some(if first == TLS_HANDSHAKE { Transport::Tls } else { Transport::Plain }))
     }
 
-    /// Length of the frame at the front as soon as the length field is there, even if the frame is incomplete.
+    /// Returns the first frame's length as soon as its length field has arrived.
     fn frame_length(&self, buf: &BytesMut) -> Result<Option<usize>, WireError> {
         let Some(claimed) = buf.first_chunk().map(|bytes| u32::from_be_bytes(*bytes)) else {
             return Ok(None);
@@ -189,14 +190,15 @@ impl Decoder {
     }
 }
 
-/// Serialization and header length of the frame at the front as soon as they are there. They are checked before the
-/// decoder waits for the rest of the frame.
+/// Returns the first frame's serialization and header length as soon as they have arrived, so that they are
+/// validated without waiting for the rest of the frame.
 fn mark(buf: &BytesMut, length: usize) -> Result<Option<(Serialization, usize)>, WireError> {
     let mark = buf.get(LENGTH_BYTES..).and_then(<[u8]>::first_chunk::<MARK_BYTES>);
     let Some(&[serialization, high, middle, low]) = mark else { return Ok(None) };
     let serialization =
         Serialization::from_byte(serialization).ok_or(WireError::Serialization(serialization))?;
-    let (claimed, room) = (u32::from_be_bytes([0, high, middle, low]) as usize, length - MARK_BYTES);
+    let claimed = u32::from_be_bytes([0, high, middle, low]) as usize;
+    let room = length - MARK_BYTES;
     if claimed > room {
         Err(WireError::HeaderLength { claimed, room })
     } else {

@@ -1,17 +1,17 @@
-//! The fields of a request or a response: a small ordered map from text to text or null.
+//! The `extFields` of a header: a small ordered map from strings to nullable strings.
 
-/// Fields in the order of the header. All texts share one allocation, one after the other.
+/// Fields in header order. All keys and values are concatenated in one allocation.
 #[derive(Debug, Clone, Default)]
 pub struct ExtFields {
     text: String,
     fields: Vec<Field>,
 }
 
-/// Where the key and the value of a field end in the text. A field begins where the field before it ends.
+/// The end offsets of a field's key and value. A field starts where the previous one ends.
 #[derive(Debug, Clone, Copy)]
 struct Field {
     key_end: u32,
-    /// `None`: null, which has no text.
+    /// `None` for a null value, which occupies no text.
     value_end: Option<u32>,
 }
 
@@ -22,14 +22,14 @@ impl Field {
 }
 
 impl ExtFields {
-    /// No fields, with room for so many bytes of text and so many fields.
+    /// Creates an empty map with the given capacity for text and for fields.
     #[must_use]
     pub fn with_capacity(text_bytes: usize, fields: usize) -> Self {
         Self { text: String::with_capacity(text_bytes), fields: Vec::with_capacity(fields) }
     }
 
-    /// Adds a field. Of several with one key the last counts, as in a Java map. A field beyond 4 GiB of text would be
-    /// left out; a frame is far smaller.
+    /// Adds a field. If a key is repeated, the last value wins, as in a Java map. A field past 4 GiB of text
+    /// would be dropped, but frames are far smaller.
     pub fn push(&mut self, key: &str, value: Option<&str>) {
         let key_end = self.text.len() + key.len();
         let end = key_end + value.map_or(0, str::len);
@@ -39,11 +39,12 @@ impl ExtFields {
         self.fields.push(Field { key_end, value_end: value.map(|_| end) });
     }
 
-    /// A field's value; `None` when it is missing or null.
+    /// Returns a field's value, or `None` if it is missing or null.
     #[must_use]
     pub fn get(&self, key: &str) -> Option<&str> {
         let text = self.text.as_bytes();
-        let (mut start, mut found) = (0usize, None);
+        let mut start = 0usize;
+        let mut found = None;
         for field in &self.fields {
             let key_end = field.key_end as usize;
             if key_end - start == key.len() && text.get(start..key_end) == Some(key.as_bytes()) {
@@ -54,7 +55,7 @@ impl ExtFields {
         found.and_then(|(from, to)| self.text.get(from..to))
     }
 
-    /// All fields, in order.
+    /// Iterates over all fields in order.
     pub fn iter(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
         let mut start = 0usize;
         self.fields.iter().map(move |field| {
@@ -66,19 +67,19 @@ impl ExtFields {
         })
     }
 
-    /// Number of fields.
+    /// Returns the number of fields.
     #[must_use]
     pub fn len(&self) -> usize {
         self.fields.len()
     }
 
-    /// Length of all keys and values together, bytes.
+    /// Returns the total length of all keys and values in bytes.
     #[must_use]
     pub fn text_bytes(&self) -> usize {
         self.text.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no fields.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty()

@@ -1,17 +1,17 @@
-//! The JSON header.
+//! Encodes and decodes JSON headers.
 
 use super::json::{Event, Reader};
 use super::{ExtFields, Head, Language, RemotingCommand, Serialization, json};
 use bytes::{Bytes, BytesMut};
 use std::borrow::Cow;
 
-/// Decodes a header as leniently as Java does: fields in any order, unknown fields skipped, numbers in quotes, numbers
-/// and booleans as field values, null for anything.
+/// Decodes a header as leniently as Java does. Fields may come in any order, unknown fields are skipped,
+/// numbers may be quoted, field values may be numbers or booleans, and anything may be null.
 ///
 /// # Errors
-/// The header is no JSON object, or a number does not parse.
+/// The header is not a JSON object, or contains an invalid number.
 pub(super) fn decode(header: &[u8]) -> Result<RemotingCommand, &'static str> {
-    // The check is many times as fast as the replacement, and nearly every header passes it.
+    // Validation is much faster than lossy conversion, and nearly every header is valid.
     let text = match std::str::from_utf8(header) {
         Ok(text) => Cow::Borrowed(text),
         Err(_) => String::from_utf8_lossy(header),
@@ -55,9 +55,9 @@ fn ext_fields(reader: &mut Reader<'_>, header_bytes: usize) -> Result<Option<Ext
     match reader.value()? {
         Event::Object => {}
         Event::Null => return Ok(None),
-        _ => return Err("extFields is no object"),
+        _ => return Err("extFields is not an object"),
     }
-    // A text is never longer than its escaped form, and a registration has nine fields: no second allocation.
+    // Avoid reallocating: unescaping never lengthens a string, and a registration has nine fields.
     let mut ext = ExtFields::with_capacity(header_bytes, 12);
     while let Some(key) = reader.key()? {
         ext.push(&key, reader.text()?.as_deref());
@@ -65,7 +65,7 @@ fn ext_fields(reader: &mut Reader<'_>, header_bytes: usize) -> Result<Option<Ext
     Ok(Some(ext))
 }
 
-/// Appends a header, with the keys in the order of Java and without nulls.
+/// Appends a header, with keys in Java's order and nulls omitted.
 pub(super) fn encode(head: &Head<'_>, out: &mut BytesMut) {
     out.extend_from_slice(b"{\"code\":");
     json::put_int(head.code.into(), out);

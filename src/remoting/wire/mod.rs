@@ -1,14 +1,16 @@
-//! Bytes ⇄ [`RemotingCommand`]: RocketMQ's framing, its two header serializations, and the PROXY header that may
-//! precede the first frame. Pure functions over `bytes`; knows no request, no socket and no Raft.
+//! Converts between bytes and [`RemotingCommand`]: RocketMQ's framing, its two header serializations, and the
+//! PROXY header that may precede the first frame. This module is pure, and knows nothing about request types,
+//! sockets or Raft.
 //!
 //! ```text
 //! length (4) │ serialization (1) │ header length (3) │ header │ body
 //! ```
 //!
-//! - [`Decoder`] decodes the bytes of a connection into commands; it checks the limits first.
+//! - [`Decoder`] decodes a connection's bytes into commands, checking limits first.
 //! - [`Template`] matches a header that differs from an earlier one in one field. The decoder caches one.
 //! - [`encode()`] appends a command to a buffer.
-//! - Memory grows with the bytes that were received, never with a claimed length.
+//!
+//! Memory use grows with the bytes actually received, never with a declared length.
 
 mod command;
 mod decoder;
@@ -34,8 +36,9 @@ pub use ext_fields::ExtFields;
 pub use repeat::Repeat;
 pub use template::{Filled, Template};
 
-/// Largest frame, its length field included, bytes.
+/// The maximum frame size in bytes, including the length field.
 pub const FRAME_MAX_BYTES: usize = storage::limits::CLIENT_FRAME_BYTES_MAX;
 
-/// Version number in our frames: that of RocketMQ 5.3.3, whose responses this nameserver gives.
+/// The version number in our frames. It is that of RocketMQ 5.3.3, whose responses this nameserver
+/// reproduces.
 pub const OUR_VERSION: i32 = 479;

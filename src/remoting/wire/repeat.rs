@@ -1,20 +1,20 @@
-//! Recognises a frame that repeats an earlier one, without decoding it.
+//! Recognizes a frame that repeats an earlier one, without decoding it.
 
 use super::{RemotingCommand, Serialization};
 use std::ops::Range;
 
-/// Length field, serialization and header length.
+/// Size of the length field, serialization byte and header length.
 const BEFORE_HEADER_BYTES: usize = 8;
-/// Largest frame that is remembered, bytes: each connection remembers one.
+/// The largest frame that is remembered. Each connection remembers one.
 const FRAME_BYTES_MAX: usize = 1024;
 /// Position of the opaque in a frame with a binary header.
 const BINARY_OPAQUE: Range<usize> = BEFORE_HEADER_BYTES + 5..BEFORE_HEADER_BYTES + 9;
 /// The key of the opaque in a JSON header.
 const JSON_OPAQUE: &[u8] = b"\"opaque\":";
-/// Most digits of an opaque that always fit its type.
+/// The most digits that are guaranteed to fit an opaque's type.
 const DIGITS_MAX: usize = 9;
 
-/// A frame as it was received. Another frame repeats it when they differ in nothing but the digits of the opaque.
+/// A received frame. Another frame repeats it if the two differ only in the digits of the opaque.
 #[derive(Debug)]
 #[deprecated(note = "the server does not use it; `Decoder` caches headers by itself")]
 pub struct Repeat {
@@ -24,7 +24,7 @@ pub struct Repeat {
 }
 
 impl Repeat {
-    /// The frame at the front of `buf`, if it is complete and small enough to be remembered.
+    /// Returns the first frame in `buf`, if it is complete and small enough to remember.
     #[must_use]
     pub fn front(buf: &[u8]) -> Option<&[u8]> {
         let length = u32::from_be_bytes(*buf.first_chunk()?);
@@ -32,8 +32,8 @@ impl Repeat {
         buf.get(..end).filter(|frame| frame.len() <= FRAME_BYTES_MAX)
     }
 
-    /// Remembers a frame and the command that it was decoded to. `None` when it is not certain which of its bytes are
-    /// the opaque.
+    /// Remembers a frame, given the command that it decoded to. Returns `None` if the opaque's position is
+    /// ambiguous.
     #[must_use]
     pub fn of(frame: &[u8], command: &RemotingCommand) -> Option<Self> {
         let opaque = match command.serialization {
@@ -44,7 +44,7 @@ impl Repeat {
         Some(Self { frame: frame.into(), opaque, serialization: command.serialization })
     }
 
-    /// Whether the frame at the front of `buf` repeats this one.
+    /// Returns whether the first frame in `buf` repeats this one.
     #[must_use]
     pub fn is_at_front(&self, buf: &[u8]) -> bool {
         let Some(other) = buf.get(..self.frame.len()) else { return false };
@@ -55,14 +55,14 @@ impl Repeat {
                 || other.get(start..end).is_some_and(|digits| digits.iter().all(u8::is_ascii_digit)))
     }
 
-    /// Length of the frame, bytes.
+    /// Returns the frame's length in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.frame.len()
     }
 }
 
-/// Position of the digits of the opaque in a JSON header: after the only key of that name anywhere in the header.
+/// Locates the opaque's digits in a JSON header. The key must occur exactly once.
 fn json_opaque(frame: &[u8], opaque: i32) -> Option<Range<usize>> {
     let mut keys = frame.windows(JSON_OPAQUE.len()).enumerate().filter(|(_, bytes)| *bytes == JSON_OPAQUE);
     let (Some((key, _)), None) = (keys.next(), keys.next()) else { return None };

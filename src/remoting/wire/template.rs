@@ -1,14 +1,15 @@
-//! Recognises a request that differs from an earlier one only in its opaque and the value of one field, without decoding it.
+//! Recognizes a request that differs from an earlier one only in its opaque and one field value, without
+//! decoding it.
 
 use super::json::compact;
 use super::{Serialization, header_json};
 
-/// Length field, serialization and header length.
+/// Size of the length field, serialization byte and header length.
 const BEFORE_HEADER_BYTES: usize = 8;
-/// Largest header that is remembered, bytes: each connection remembers one.
+/// The largest header that is remembered. Each connection remembers one.
 const HEADER_BYTES_MAX: usize = 512;
 
-/// A JSON header with two holes, of a frame without a body.
+/// The JSON header of a bodiless frame, with two holes for the values that vary.
 #[derive(Debug)]
 pub struct Template {
     /// Each hole with the bytes before it.
@@ -19,22 +20,22 @@ pub struct Template {
 #[derive(Debug, Clone, Copy)]
 enum Hole {
     Opaque,
-    /// With its quotes.
+    /// The field's value, including its quotes.
     Value,
 }
 
-/// What a frame has in the holes of a [`Template`].
+/// The values that a frame has in the holes of a [`Template`].
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Filled<'a> {
-    /// Its opaque.
+    /// The request's opaque.
     pub opaque: i32,
     /// The value of the field.
     pub value: &'a str,
 }
 
 impl Template {
-    /// The template of a whole frame, with holes for its opaque and the field `key`. `None` unless both are written
-    /// without white space and escapes.
+    /// Builds a template from a complete frame, with holes for its opaque and the field `key`. Returns `None`
+    /// unless both are written without whitespace or escapes.
     #[must_use]
     pub fn of(frame: &[u8], key: &str) -> Option<Self> {
         let header = json_header(frame).filter(|header| header.len() <= HEADER_BYTES_MAX)?;
@@ -53,15 +54,16 @@ impl Template {
             holes: [(header.get(..start)?.into(), first), (header.get(between..next)?.into(), second)],
             end: header.get(end..)?.into(),
         };
-        // To ensure correctness, the decoder must read both from the holes: a key may stand twice in a header, or in another
-        // object, or in a text. A constant elsewhere could equal one filling, but not two.
+        // Verify that the decoder reads both values from the holes, since a key may be repeated or appear in
+        // another object or inside a string. A constant elsewhere could match one test value, but not two.
         (template.decodes_to(1, key, "a") && template.decodes_to(2, key, "b")).then_some(template)
     }
 
-    /// What a whole frame has in the holes, if all its other bytes are those of the template.
+    /// Extracts the values in the holes of a complete frame, if all of its other bytes match the template.
     #[must_use]
     pub fn read<'a>(&self, frame: &'a [u8]) -> Option<Filled<'a>> {
-        let (mut rest, mut filled) = (json_header(frame)?, Filled::default());
+        let mut rest = json_header(frame)?;
+        let mut filled = Filled::default();
         for (before, hole) in &self.holes {
             rest = rest.strip_prefix(&**before)?;
             let length = match hole {
@@ -81,7 +83,7 @@ impl Template {
         (*rest == *self.end).then_some(filled)
     }
 
-    /// Whether the decoder finds what is put into the holes.
+    /// Returns whether the decoder reads back the values placed in the holes.
     fn decodes_to(&self, opaque: i32, key: &str, value: &str) -> bool {
         let mut header = Vec::new();
         for (before, hole) in &self.holes {
@@ -97,7 +99,7 @@ impl Template {
     }
 }
 
-/// The header of a whole frame that has a JSON header and no body.
+/// Returns the header of a complete frame, if it is JSON and the frame has no body.
 fn json_header(frame: &[u8]) -> Option<&[u8]> {
     let (&[.., serialization, high, middle, low], header) =
         frame.split_first_chunk::<BEFORE_HEADER_BYTES>()?;

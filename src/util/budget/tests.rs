@@ -4,7 +4,7 @@ use std::time::Duration;
 const KIB: usize = 1 << 10;
 
 #[test]
-fn what_is_charged_is_given_back() {
+fn charged_bytes_are_released() {
     let budget = Budget::new("test", 10 * KIB);
     let mut charge = budget.try_charge(4 * KIB).unwrap();
     assert!(charge.try_grow_to(6 * KIB) && charge.try_grow_to(5 * KIB));
@@ -20,9 +20,9 @@ fn what_is_charged_is_given_back() {
     assert_eq!((budget.bytes(), budget.bytes_max()), (0, 10 << 10));
 }
 
-/// Each of them holds half of what it needs, and none would go on.
+/// Without the overdraft, each charge would hold part of what it needs and none could proceed.
 #[tokio::test(start_paused = true)]
-async fn charges_that_grow_do_not_wait_for_each_other_for_ever() {
+async fn growing_charges_do_not_deadlock() {
     let budget = Budget::new("test", 10 * KIB);
     let grow = || {
         let budget = Arc::clone(&budget);
@@ -35,19 +35,19 @@ async fn charges_that_grow_do_not_wait_for_each_other_for_ever() {
                     charge.merge(more);
                 }
                 assert_eq!(charge.bytes(), bytes);
-                assert!(budget.bytes() <= (10 + 8) << 10, "beyond the budget is one of them");
+                assert!(budget.bytes() <= (10 + 8) << 10, "only one charge may exceed the budget");
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         }
     };
     let all = futures_util::future::join_all((0..5).map(|_| grow()));
-    tokio::time::timeout(Duration::from_secs(1), all).await.expect("they wait for each other");
+    tokio::time::timeout(Duration::from_secs(1), all).await.expect("the charges deadlocked");
     assert_eq!(budget.bytes(), 0);
     assert!(budget.waited.get() > 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_larger_than_the_budget_has_its_turn_and_others_their_deadline() {
+async fn oversized_charge_takes_the_overdraft_and_others_time_out() {
     let budget = Budget::new("test", 10 * KIB);
     let small = budget.try_charge(KIB).unwrap();
     let large = Arc::clone(&budget).charge(100 * KIB).await;
@@ -55,7 +55,7 @@ async fn what_is_larger_than_the_budget_has_its_turn_and_others_their_deadline()
     let deadline = Instant::now() + Duration::from_secs(1);
     assert!(budget.charge_by(deadline, 50 * KIB).await.is_none());
     assert_eq!((Instant::now(), budget.refused.get()), (deadline, 1));
-    assert_eq!(budget.try_charge(9 * KIB).unwrap().bytes(), 9 * KIB, "the rest of the budget is there");
+    assert_eq!(budget.try_charge(9 * KIB).unwrap().bytes(), 9 * KIB, "the rest should be available");
     drop(large);
     let second = budget.charge_by(deadline, 50 * KIB).await.unwrap();
     assert_eq!(budget.bytes(), 51 << 10);
@@ -64,7 +64,7 @@ async fn what_is_larger_than_the_budget_has_its_turn_and_others_their_deadline()
 }
 
 #[test]
-fn bytes_hold_a_charge_until_the_last_clone_is_gone() {
+fn bytes_hold_their_charge_until_the_last_clone_is_dropped() {
     let budget = Budget::new("test", 10 * KIB);
     let bytes = hold(Bytes::from(vec![7; 2000]), budget.try_charge(2000).unwrap());
     let part = bytes.slice(..10);

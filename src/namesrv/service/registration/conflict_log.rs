@@ -1,20 +1,20 @@
-//! Registrations that lose against a higher stateVersion: each is logged once, though the broker registers again and
-//! again.
+//! Deduplicates the log lines of registrations that lose to a higher stateVersion, since the broker keeps
+//! registering.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use storage::command::Name;
 use storage::route_info::BrokerKey;
 
-/// Losers that the log remembers; beyond them it forgets all, and logs them again.
+/// The most losers remembered. At the limit, all are forgotten and will be logged again.
 const LOSERS_MAX: usize = 1024;
 
-/// The holder of the place that each broker lost against last.
+/// For each losing broker, the address that it last lost to.
 #[derive(Debug, Default)]
 pub(super) struct ConflictLog(Mutex<HashMap<BrokerKey, Name>>);
 
 impl ConflictLog {
-    /// `loser` lost against `holder`. Returns whether that is new and must be logged.
+    /// Records that `loser` lost to `holder`. Returns whether this is new and should be logged.
     pub(super) fn lost(&self, loser: &BrokerKey, holder: &Name) -> bool {
         let mut known = self.0.lock();
         if known.get(loser) == Some(holder) {
@@ -27,7 +27,7 @@ impl ConflictLog {
         true
     }
 
-    /// A registration of the broker was accepted: its next loss is new again.
+    /// Forgets a broker whose registration was accepted, so that its next loss is logged.
     pub(super) fn accepted(&self, broker: &BrokerKey) {
         let mut known = self.0.lock();
         if !known.is_empty() {
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_is_new_once_per_holder_and_again_after_an_accepted_registration() {
+    fn loss_is_logged_once_per_holder_until_a_registration_is_accepted() {
         let log = ConflictLog::default();
         assert!(log.lost(&broker("a"), &"h".into()));
         assert!(!log.lost(&broker("a"), &"h".into()));

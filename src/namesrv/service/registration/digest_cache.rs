@@ -1,29 +1,29 @@
-//! Registrations that were found to change nothing, by their body digest. The table has the digest of each broker's last
-//! change; this cache has what only parsing finds out.
+//! Caches the body digests of registrations that changed nothing. The table stores the digest of each
+//! broker's last change; this cache adds those that only parsing can reveal to be no-ops.
 
-use super::known_topics::KnownTopics;
+use super::parsed::KnownTopics;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use storage::route_info::{BodyDigest, BrokerKey};
 use storage::{Position, RouteInfo};
 
-/// Digests per broker: with split registration a broker sends its table in several pieces.
+/// With split registration, a broker sends its table in several pieces.
 const DIGESTS_PER_BROKER: usize = 4;
-/// Brokers that the cache may hold beyond the number of brokers in the table before it drops the departed ones.
+/// How far the cache may outgrow the table's broker count before departed brokers are evicted.
 const DEPARTED_MAX: usize = 1024;
 
-/// Per broker, the digests of the last few registrations that changed nothing, each with the group version at that
-/// time: the same bytes at the same group version change nothing either. Only accepted registrations get into the
-/// cache, so the number of brokers in the table bounds it.
+/// For each broker, the digests of its last few no-op registrations, each with the group version at the time.
+/// The same bytes at the same group version are again a no-op. Only accepted registrations are cached, so the
+/// number of brokers in the table bounds the cache.
 #[derive(Debug, Default)]
 pub(super) struct DigestCache {
     entries: Mutex<HashMap<BrokerKey, Entry>>,
-    /// Digests of the bodies that this node parses or proposes now, and how many copies of each.
+    /// Digests of the bodies that this node is parsing or proposing, with the number of copies of each.
     in_progress: Mutex<HashMap<u128, usize>>,
 }
 
-/// A digest is in progress until this is dropped.
+/// Marks a digest as in progress until dropped.
 pub(super) struct InProgress {
     cache: Arc<DigestCache>,
     digest: u128,
@@ -38,16 +38,16 @@ impl Drop for InProgress {
     }
 }
 
-/// The entry of one broker.
 #[derive(Debug, Default)]
 struct Entry {
     digests: VecDeque<BodyDigest>,
-    /// The topics of its last registration, for one with other bytes.
+    /// The topics of the broker's last registration, used to speed up parsing when the digest differs.
     topics: Option<Arc<KnownTopics>>,
 }
 
 impl DigestCache {
-    /// The group version of now, if the table or this cache knows that the request with this digest changes nothing at it.
+    /// Returns the current group version if the table or the cache knows this digest to be a no-op at that
+    /// version.
     pub(super) fn unchanged_by(
         &self,
         table: &RouteInfo,
@@ -60,12 +60,12 @@ impl DigestCache {
         })
     }
 
-    /// The last group version at which a registration with this digest was found to change nothing.
+    /// Returns the last group version at which this digest was found to be a no-op.
     fn version(&self, broker: &BrokerKey, digest: u128) -> Option<Position> {
         Some(self.lock().get(broker)?.digests.iter().find(|known| known.digest == digest)?.group_version)
     }
 
-    /// Notes that this node begins to work on a body.
+    /// Marks a body as in progress on this node.
     pub(super) fn begin(self: &Arc<Self>, digest: u128) -> InProgress {
         *self.in_progress().entry(digest).or_default() += 1;
         InProgress { cache: Arc::clone(self), digest }
@@ -79,7 +79,7 @@ impl DigestCache {
         self.in_progress.lock()
     }
 
-    /// The topics of the broker that the table is known to have.
+    /// Returns the broker's topics that the table is known to contain.
     pub(super) fn known_topics(&self, broker: &BrokerKey) -> Option<Arc<KnownTopics>> {
         self.lock().get(broker)?.topics.clone()
     }
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn another_digest_or_broker_is_not_known() {
+    fn different_digest_or_broker_is_a_miss() {
         let cache = DigestCache::default();
         cache.insert(&RouteInfo::default(), &broker(1), 7, at(3), None);
         let known = [(1, 7), (1, 8), (2, 7)].map(|(number, digest)| cache.version(&broker(number), digest));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_few_are_kept_and_a_newer_version_replaces_its_own() {
+    fn recent_digests_are_kept_and_updated_in_place() {
         let cache = DigestCache::default();
         for digest in 0..6 {
             cache.insert(&RouteInfo::default(), &broker(1), digest, at(3), None);
@@ -145,11 +145,11 @@ mod tests {
         assert_eq!(contained, [false, false, true, true, true, true]);
         cache.insert(&RouteInfo::default(), &broker(1), 2, at(9), None);
         assert_eq!(cache.version(&broker(1), 2), Some(at(9)));
-        assert_eq!(cache.version(&broker(1), 3), Some(at(3)), "nothing else was pushed out");
+        assert_eq!(cache.version(&broker(1), 3), Some(at(3)), "no other digest should be evicted");
     }
 
     #[test]
-    fn a_digest_is_in_progress_until_its_last_copy_ends() {
+    fn digest_is_in_progress_until_its_last_copy_is_dropped() {
         let cache = Arc::new(DigestCache::default());
         for copy in [cache.begin(7), cache.begin(7)] {
             assert!(cache.is_in_progress(7) && !cache.is_in_progress(8));

@@ -1,20 +1,20 @@
-//! Broker addresses that no client can connect to. Java's nameserver takes them, and so does this one; but a broker with
-//! a wrong `brokerIP1` is found by its clients' failures only, unless the nameserver says so.
+//! Detects broker addresses that no client can connect to. They are accepted, as in Java, but without a
+//! warning a wrong `brokerIP1` would show up only as client failures.
 
 use parking_lot::Mutex;
 use std::collections::HashSet;
 use std::net::IpAddr;
 use storage::command::Name;
 
-/// Addresses that are logged; more are only counted.
+/// The most addresses that are logged. Further ones are only counted.
 const ADDRESSES_MAX: usize = 1_024;
 
-/// The addresses that were logged.
+/// The addresses that have already been logged.
 #[derive(Debug, Default)]
 pub(super) struct ImplausibleAddresses(Mutex<HashSet<Name>>);
 
 impl ImplausibleAddresses {
-    /// What is wrong with the address of a broker that registers, if anything. The first time, that is logged.
+    /// Returns whether a broker's address is implausible, and logs it the first time.
     pub(super) fn check(&self, broker: &Name, address: &Name) -> bool {
         let Some(why) = problem(address) else { return false };
         let mut logged = self.0.lock();
@@ -25,15 +25,15 @@ impl ImplausibleAddresses {
     }
 }
 
-/// Why no client can connect to an address.
+/// Returns why no client can connect to an address, or `None` if it is plausible.
 fn problem(address: &str) -> Option<&'static str> {
     let Some((host, port)) = address.rsplit_once(':') else { return Some("has no port") };
     if !port.parse::<u16>().is_ok_and(|port| port > 0) {
-        return Some("has no port from 1 to 65535");
+        return Some("has a port that is not between 1 and 65535");
     }
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     if bare.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
-        return Some("is that of no host");
+        return Some("is a wildcard address");
     }
     let is_name = |c: char| c.is_alphanumeric() || "-_.:%".contains(c);
     (bare.is_empty() || !bare.chars().all(is_name)).then_some("has no host")
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_brokers_are_plausible_and_others_are_not() {
+    fn only_connectable_addresses_are_plausible() {
         for address in [
             "10.0.0.1:10911",
             "broker-a.example:1",
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn each_address_is_logged_once_and_their_number_is_bounded() {
+    fn addresses_are_logged_once_up_to_a_limit() {
         let addresses = ImplausibleAddresses::default();
         let check = |address: &str| addresses.check(&"b".into(), &address.into());
         assert!(!check("10.0.0.1:1"));

@@ -1,7 +1,9 @@
-//! Asks the leader about a body digest, so that a large body is parsed once in the cluster and not once at each node.
+//! Asks the leader about a body digest, so that a large body is parsed once per cluster rather than once per
+//! node.
 //!
-//! A broker sends the same bytes to all nodes. That a body changes nothing at a group version follows from the log alone,
-//! so what one node has found out holds at all, whichever node leads by now. Without an answer a node parses the body.
+//! A broker sends the same bytes to all nodes. Whether a body is a no-op at a group version depends only on
+//! the log, so one node's finding holds on all nodes, even after a leader change. A node that gets no answer
+//! parses the body itself.
 
 use super::digest_cache::DigestCache;
 use crate::peer_messages::DIGEST_CHANNEL;
@@ -15,91 +17,96 @@ use storage::route_info::BrokerKey;
 use storage::{Position, format};
 use tokio::time::{Instant, sleep, timeout};
 
-/// The leader waits so long for its own copy of a body, and looks at a body in progress this often.
-const COPY_WITHIN: Duration = Duration::from_millis(10);
-/// The leader holds a question no longer. Then it is asked again, if it still leads.
+/// How long the leader waits for its own copy of a body, and how often it polls a body in progress.
+const COPY_WAIT: Duration = Duration::from_millis(10);
+/// The longest that the leader holds a query. The follower then asks again, if the leader is unchanged.
 const HOLD_MAX: Duration = Duration::from_millis(100);
-/// For one answer. A leader that takes longer saves no time.
-const ANSWER_WITHIN: Duration = Duration::from_millis(350);
+/// The timeout for one query. Waiting longer for the leader would save no time.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(350);
 
-/// What a node asks. The digest comes first: its encoding begins with no format number of liveness, which takes this
-/// channel's messages on nodes that know only cluster version 1.
+/// A follower's query. The digest comes first so that the encoding never starts with a liveness format
+/// number: nodes that know only cluster version 1 pass this channel's messages to liveness.
 #[derive(Debug, Serialize, Deserialize)]
-struct Question {
+struct DigestQuery {
     digest: u128,
     broker: BrokerKey,
 }
 
-/// New variants go at the end.
+/// The reply to a [`DigestQuery`]. New variants go at the end.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Answer {
+enum DigestStatus {
     Unknown,
-    /// The node parses or proposes that body now.
+    /// The node is parsing or proposing the body.
     InProgress,
     /// The body changes nothing at this group version.
     Unchanged(Position),
-    /// The same; only older builds send it.
+    /// Equivalent to `Unchanged`. Only older versions send it.
     Applied(Position),
 }
 
-/// Answers the questions of other nodes.
-struct DigestQuestions {
-    /// Weak, since the node holds its handlers.
+/// Answers digest queries from other nodes.
+struct DigestQueryHandler {
+    /// Weak, because the node owns its handlers.
     node: Weak<Node>,
     cache: Arc<DigestCache>,
 }
 
-/// The node answers questions from now on.
-pub(super) fn answer_at(node: &Arc<Node>, cache: Arc<DigestCache>) {
-    node.answer_channel(DIGEST_CHANNEL, Arc::new(DigestQuestions { node: Arc::downgrade(node), cache }));
+/// Registers the handler for digest queries.
+pub(super) fn register_handler(node: &Arc<Node>, cache: Arc<DigestCache>) {
+    node.answer_channel(DIGEST_CHANNEL, Arc::new(DigestQueryHandler { node: Arc::downgrade(node), cache }));
 }
 
-impl PeerMessages for DigestQuestions {
+impl PeerMessages for DigestQueryHandler {
     fn handle(&self, _: NodeId, message: Bytes) -> BoxFuture<'_, Bytes> {
         Box::pin(async move {
             let answer = match (self.node.upgrade(), format::decode("digest question", &message)) {
-                (Some(node), Ok(question)) => hold(&node, &self.cache, question).await,
-                _ => Answer::Unknown,
+                (Some(node), Ok(query)) => hold(&node, &self.cache, query).await,
+                _ => DigestStatus::Unknown,
             };
             format::encode("digest answer", &answer).unwrap_or_default().into()
         })
     }
 }
 
-/// Holds a question while its body is on its way into the table.
-async fn hold(node: &Node, cache: &DigestCache, Question { digest, broker }: Question) -> Answer {
-    let (mut applied, asked) = (node.applied(), Instant::now());
+/// Holds a query while its body is being parsed and applied.
+async fn hold(node: &Node, cache: &DigestCache, DigestQuery { digest, broker }: DigestQuery) -> DigestStatus {
+    let mut applied = node.applied();
+    let asked = Instant::now();
     loop {
-        // In this order: a digest gets into the cache before its registration ends.
-        let (in_progress, table) = (cache.is_in_progress(digest), node.table());
+        // The order matters: a digest is cached before it stops being in progress.
+        let in_progress = cache.is_in_progress(digest);
+        let table = node.table();
         if let Some(version) = cache.unchanged_by(&table, &broker, digest) {
-            return Answer::Unchanged(version);
+            return DigestStatus::Unchanged(version);
         }
         drop(table);
         match (in_progress, asked.elapsed()) {
-            (true, held) if held >= HOLD_MAX => return Answer::InProgress,
-            (false, held) if held >= COPY_WITHIN => return Answer::Unknown,
-            _ => drop(timeout(COPY_WITHIN, applied.changed()).await),
+            (true, held) if held >= HOLD_MAX => return DigestStatus::InProgress,
+            (false, held) if held >= COPY_WAIT => return DigestStatus::Unknown,
+            _ => drop(timeout(COPY_WAIT, applied.changed()).await),
         }
     }
 }
 
-/// A group version at which a body changes nothing, if another node that leads knows one by the deadline.
+/// Returns a group version at which the body is a no-op, if another node is the leader and finds one before
+/// the deadline.
 pub(super) async fn ask(
     node: &Node,
     broker: &BrokerKey,
     digest: u128,
     deadline: Instant,
 ) -> Option<Position> {
-    let (question, began) = (Question { digest, broker: broker.clone() }, Instant::now());
+    let query = DigestQuery { digest, broker: broker.clone() };
+    let began = Instant::now();
     while Instant::now() < deadline {
-        let (leader, question) = (node.other_leader()?, format::encode("digest question", &question).ok()?);
-        let answer = node.message(leader, DIGEST_CHANNEL, question.into(), Instant::now() + ANSWER_WITHIN);
+        let leader = node.other_leader()?;
+        let query = format::encode("digest question", &query).ok()?;
+        let answer = node.message(leader, DIGEST_CHANNEL, query.into(), Instant::now() + QUERY_TIMEOUT);
         match format::decode("digest answer", &answer.await.ok()?).ok()? {
-            Answer::Unchanged(version) | Answer::Applied(version) => return Some(version),
-            Answer::Unknown => return None,
-            // The leader is busy: the longer it takes, the less often it is asked.
-            Answer::InProgress => sleep(began.elapsed() / 4).await,
+            DigestStatus::Unchanged(version) | DigestStatus::Applied(version) => return Some(version),
+            DigestStatus::Unknown => return None,
+            // The leader is busy, so back off in proportion to the time spent waiting.
+            DigestStatus::InProgress => sleep(began.elapsed() / 4).await,
         }
     }
     None
@@ -110,21 +117,26 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_question_that_cannot_be_answered_leaves_the_body_to_its_sender() {
-        let questions = DigestQuestions { node: Weak::new(), cache: Arc::default() };
+    async fn unanswerable_query_gets_unknown() {
+        let handler = DigestQueryHandler { node: Weak::new(), cache: Arc::default() };
         for message in [&b""[..], b"\x09", b"\x01\x07\x01c\x01a"] {
-            let answer = questions.handle(2, Bytes::from_static(message)).await;
-            assert_eq!(format::decode::<Answer>("answer", &answer).unwrap(), Answer::Unknown);
+            let answer = handler.handle(2, Bytes::from_static(message)).await;
+            assert_eq!(format::decode::<DigestStatus>("answer", &answer).unwrap(), DigestStatus::Unknown);
         }
     }
 
-    /// Nodes of two builds talk to each other during an upgrade: these bytes must not change.
+    /// These bytes must not change, because different versions communicate during an upgrade.
     #[test]
     fn golden_bytes() {
-        let question = Question { digest: 7, broker: BrokerKey { cluster: "c".into(), address: "a".into() } };
-        assert_eq!(format::encode("question", &question).unwrap(), b"\x01\x07\x01c\x01a");
+        let query = DigestQuery { digest: 7, broker: BrokerKey { cluster: "c".into(), address: "a".into() } };
+        assert_eq!(format::encode("question", &query).unwrap(), b"\x01\x07\x01c\x01a");
         let at = Position { index: 5, number: 1 };
-        let answers = [Answer::Unknown, Answer::InProgress, Answer::Unchanged(at), Answer::Applied(at)];
+        let answers = [
+            DigestStatus::Unknown,
+            DigestStatus::InProgress,
+            DigestStatus::Unchanged(at),
+            DigestStatus::Applied(at),
+        ];
         let encoded = answers.map(|answer| format::encode("answer", &answer).unwrap());
         assert_eq!(encoded, [&[1, 0][..], &[1, 1], &[1, 2, 5, 1], &[1, 3, 5, 1]]);
     }

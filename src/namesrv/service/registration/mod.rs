@@ -1,4 +1,4 @@
-//! REGISTER_BROKER at the edge.
+//! Handles REGISTER_BROKER on the node that receives it.
 //!
 //! ```text
 //! digest known, here or at the leader? ────────────────yes──▶ confirm by the leader ──▶ reply
@@ -10,31 +10,117 @@
 //!                   late? ──no──▶ propose the difference ──────────────┴──▶ reply
 //! ```
 //!
-//! A broker registers in full with every node every 10 to 30 s, so the first line is the one that counts: it parses
-//! no body and writes nothing. To ensure correctness:
-//! - No registration succeeds while its broker is not in the table of this node (but for one that lost against a higher
-//!   stateVersion).
-//! - A late registration changes nothing, and succeeds only if the table has all that it says. Every proposal names the
-//!   group version that this was checked at, so a delayed proposal changes nothing either.
-//! - Waiting for the leader's confirmation is concurrent with the connection's other requests; proposals keep their
-//!   order.
+//! Every broker registers in full with every node every 10 to 30 s, so the top line is the hot path: it
+//! parses no body and writes nothing. Invariants:
+//! - A registration succeeds only if its broker is in this node's table, or if it lost to a higher
+//!   stateVersion.
+//! - A late registration changes nothing, and succeeds only if the table already contains all of it. Every
+//!   proposal carries the group version at which this was checked, so a delayed proposal changes nothing
+//!   either.
+//! - Waiting for the leader's confirmation runs concurrently with the connection's other requests, but
+//!   proposals stay in order.
 //!
-//! `pending` has these steps, `received` and `parsed` the work on the body, `digest_cache` and `known_topics` what a
-//! node remembers of registrations that changed nothing. A follower leaves a large body to the leader, which gets the same
-//! bytes, and asks for the result by the digest (`leader_digests`).
+//! `pending` implements these steps, `received` and `parsed` process the body, and `digest_cache` remembers
+//! no-op registrations. A follower leaves a large body to the leader, which receives the same bytes, and asks
+//! for the result by digest (`leader_digests`).
 
 mod conflict_log;
-mod counters;
 mod digest_cache;
 mod implausible_addresses;
-mod known_topics;
 mod leader_digests;
 mod parsed;
 mod pending;
 mod received;
-mod registrar;
 mod topic_flapping;
 
-pub use counters::RegistrationCounters;
 pub(super) use pending::{Arrival, begin};
-pub(super) use registrar::Registrar;
+
+use super::proposer::Proposer;
+use super::repairs::Repairs;
+use crate::liveness::Liveness;
+use crate::remoting::protocol::registration::RegistrationLimits;
+use crate::security::access::AuditLog;
+use crate::util::budget::Budgets;
+use crate::util::counter::Counter;
+use conflict_log::ConflictLog;
+use digest_cache::DigestCache;
+use implausible_addresses::ImplausibleAddresses;
+use raft::Node;
+use std::sync::Arc;
+use storage::RouteInfo;
+use topic_flapping::TopicFlapping;
+
+/// The state shared by all registrations on a node: caches, counters, and handles to Raft and liveness.
+pub(super) struct Registrar {
+    node: Arc<Node>,
+    liveness: Liveness,
+    proposer: Arc<Proposer>,
+    limits: RegistrationLimits,
+    budgets: Arc<Budgets>,
+    digests: Arc<DigestCache>,
+    pub(super) repairs: Arc<Repairs>,
+    counters: Arc<RegistrationCounters>,
+    audit: Arc<AuditLog>,
+    conflicts: ConflictLog,
+    flapping: TopicFlapping,
+    addresses: ImplausibleAddresses,
+}
+
+impl Registrar {
+    pub(super) fn new(
+        node: Node,
+        liveness: Liveness,
+        proposer: Arc<Proposer>,
+        limits: RegistrationLimits,
+        budgets: Arc<Budgets>,
+        counters: Arc<RegistrationCounters>,
+        audit: Arc<AuditLog>,
+    ) -> Self {
+        let node = Arc::new(node);
+        let digests = Arc::new(DigestCache::default());
+        leader_digests::register_handler(&node, Arc::clone(&digests));
+        Self {
+            node,
+            liveness,
+            proposer,
+            limits,
+            budgets,
+            digests,
+            repairs: Arc::default(),
+            counters,
+            audit,
+            conflicts: ConflictLog::default(),
+            flapping: TopicFlapping::default(),
+            addresses: ImplausibleAddresses::default(),
+        }
+    }
+
+    fn table(&self) -> Arc<RouteInfo> {
+        self.node.table()
+    }
+}
+
+/// Registrations by outcome, since the process started.
+#[derive(Debug, Default)]
+pub struct RegistrationCounters {
+    /// Recognized by the body digest, without parsing.
+    pub known_digest: Counter,
+    /// Recognized by the leader from the body digest, without parsing on this node.
+    pub known_by_leader: Counter,
+    /// Parsed, and found to change nothing.
+    pub unchanged: Counter,
+    /// Proposed as a difference.
+    pub differences: Counter,
+    /// Always zero: every proposal is a difference.
+    pub wholes: Counter,
+    /// Differences that were recomputed because the group version had changed.
+    pub conflicts: Counter,
+    /// Lost to a higher stateVersion.
+    pub outdated: Counter,
+    /// Refused: bad checksum, unreadable, late, or a first registration with a single topic.
+    pub refused: Counter,
+    /// Accepted although no client can connect to the broker's address.
+    pub implausible_addresses: Counter,
+    /// Failed because no leader confirmed or committed them in time.
+    pub no_leader: Counter,
+}

@@ -1,42 +1,61 @@
-//! A parsed registration: whole, or without the topics that the table is known to have.
+//! A parsed registration, either complete or without the topics that the table is known to contain.
 //!
-//! To ensure correctness, parsing skips topics only while the table has them as the broker sends them:
-//! - the table was found to have them at a group version ([`KnownTopics`]), for the same id and acting-master flag;
-//! - since then nothing of the broker name has changed but the queues of topics that are known by name
-//!   ([`RouteInfo::topics_changed_since`]), and none of these was skipped;
-//! - topics that a body lacks are not removed (`deleteTopicWithBrokerRegistration` is off).
+//! Parsing may skip topics only while the table holds them exactly as the broker sends them:
+//! - The table contained them at some group version ([`KnownTopics`]), for the same id and acting-master
+//!   flag.
+//! - Since then, the broker group has changed only in the queues of specific topics
+//!   ([`RouteInfo::topics_changed_since`]), none of which was skipped.
+//! - Topics missing from a body are not deleted (`deleteTopicWithBrokerRegistration` is off).
 //!
-//! Then the parsed rest stands for the whole, as a difference against the table of now.
+//! The parsed remainder then represents the whole registration, as a difference from the current table.
 
-use super::known_topics::KnownTopics;
 use crate::remoting::protocol::Reply;
 use crate::remoting::protocol::registration::{
-    PartialRegistration, RegistrationHeader, RegistrationLimits, parse_part,
+    Blocks, PartialRegistration, RegistrationHeader, RegistrationLimits, parse_part,
 };
 use std::sync::Arc;
-use storage::command::{Basis, Registration};
+use storage::command::{Basis, Name, Registration};
 use storage::route_info::RegistrationCheck;
 use storage::{Position, RouteInfo};
 
-/// A registration that was parsed.
+/// The topics of one registration, as block digests, which the table is known to have contained at a group
+/// version.
+#[derive(Debug)]
+pub(super) struct KnownTopics {
+    pub(super) broker: Name,
+    pub(super) id: i64,
+    pub(super) acting_master: Option<bool>,
+    /// The group version at which the table contained all of these topics.
+    pub(super) version: Position,
+    pub(super) blocks: Blocks,
+}
+
+impl KnownTopics {
+    /// Returns whether parsing may skip any of these topics, given `table`.
+    pub(super) fn is_usable(&self, table: &RouteInfo) -> bool {
+        !table.settings().delete_topic_with_broker_registration
+            && table.topics_changed_since(&self.broker, self.version).is_some()
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct ParsedRegistration {
     part: PartialRegistration,
     known: Option<Arc<KnownTopics>>,
 }
 
-/// A registration compared with a table.
+/// The result of comparing a registration with a table.
 pub(super) struct Comparison {
     /// What apply would do.
     pub(super) check: RegistrationCheck,
-    /// The group version of that table.
+    /// The group version in that table.
     pub(super) version: Position,
     /// The topics to skip next time, if the registration changes nothing.
     pub(super) known_topics: Option<KnownTopics>,
 }
 
 impl ParsedRegistration {
-    /// Parses a registration, but skips known topics.
+    /// Parses a registration, skipping known topics.
     pub(super) fn new(
         header: &RegistrationHeader,
         body: &[u8],
@@ -47,7 +66,7 @@ impl ParsedRegistration {
         Ok(Self { part, known })
     }
 
-    /// The registration, without the skipped topics.
+    /// Returns the registration without the skipped topics.
     pub(super) fn registration(&self) -> &Registration {
         &self.part.registration
     }
@@ -56,8 +75,8 @@ impl ParsedRegistration {
         self.part.is_whole()
     }
 
-    /// Compares the registration with a table. `None` when it must be parsed whole first, since a skipped topic may
-    /// have changed.
+    /// Compares the registration with a table. Returns `None` if a skipped topic may have changed, in which
+    /// case the body must be parsed in full.
     pub(super) fn compare(&self, table: &RouteInfo) -> Option<Comparison> {
         let version = table.group_version(&self.part.registration.broker);
         let check = if self.is_whole() {
@@ -70,9 +89,10 @@ impl ParsedRegistration {
         Some(Comparison { check, version, known_topics })
     }
 
-    /// The parsed topics as a difference against a table.
+    /// Expresses the parsed topics as a difference from `table`.
     fn as_difference(&self, table: &RouteInfo, version: Position) -> Option<Registration> {
-        let (known, parsed) = (self.known.as_ref()?, &self.part.registration);
+        let known = self.known.as_ref()?;
+        let parsed = &self.part.registration;
         if (&known.broker, known.id, known.acting_master) != (&parsed.broker, parsed.id, parsed.acting_master)
             || table.settings().delete_topic_with_broker_registration
             || self.part.may_have_skipped(&table.topics_changed_since(&known.broker, known.version)?)
@@ -84,8 +104,8 @@ impl ParsedRegistration {
         Some(Registration { basis, ..parsed.clone() })
     }
 
-    /// The topics to skip next time, if the table has all parsed topics. The caller knows that the table has the
-    /// skipped topics at this version.
+    /// Returns the topics to skip next time, if the table contains all parsed topics. The caller must ensure
+    /// that it contains the skipped topics at this version.
     pub(super) fn known_topics_at(&self, table: &RouteInfo, version: Position) -> Option<KnownTopics> {
         let parsed = &self.part.registration;
         if table.group_version(&parsed.broker) != version || !table.holds_topics(parsed) {

@@ -1,28 +1,30 @@
-//! One registration, from its arrival to its reply.
+//! Drives one registration from arrival to reply.
 
-mod reply;
-
+use super::Registrar;
 use super::parsed::ParsedRegistration;
 use super::received::ReceivedRegistration;
-use super::registrar::Registrar;
 use crate::liveness::{RegistrationStatus, Strength};
-use crate::namesrv::handlers::replies;
+use crate::namesrv::event_log::describe_conflict;
+use crate::namesrv::handlers::{ReplyShape, broker, replies};
 use crate::namesrv::service::late::{is_late_registration, is_superseded};
-use crate::namesrv::service::progress::Progress;
 use crate::namesrv::service::proposer::refuse_late;
-use crate::namesrv::service::repairs;
-use crate::namesrv::service::revision::revision_of;
+use crate::namesrv::service::reader::charged;
 use crate::namesrv::service::sender::Sender;
+use crate::namesrv::service::session::Claim;
+use crate::namesrv::service::{Progress, repairs, revision_of, with_revision};
 use crate::remoting::protocol::registration::RegistrationHeader;
 use crate::remoting::protocol::{ReadOptions, Reply};
+use crate::remoting::wire::codes::{request, result};
+use crate::security::access::{self, AuditedRequest};
 use bytes::Bytes;
 use std::sync::Arc;
-use storage::command::{Basis, Change, DataVersion, Registration};
+use storage::command::{Basis, Change, DataVersion, Name, Registration};
+use storage::outcome::ConflictKind;
 use storage::route_info::RegistrationCheck;
 use storage::{ClusterVersion, Outcome, Position, RouteInfo};
 use tokio::time::Instant;
 
-/// A registration as it arrives.
+/// A newly received registration.
 pub(in crate::namesrv::service) struct Arrival {
     pub(in crate::namesrv::service) sender: Sender,
     pub(in crate::namesrv::service) header: RegistrationHeader,
@@ -31,7 +33,7 @@ pub(in crate::namesrv::service) struct Arrival {
     pub(in crate::namesrv::service) deadline: Instant,
 }
 
-/// Begins a registration.
+/// Starts processing a registration.
 pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) -> Progress {
     let Arrival { sender, header, body, options, deadline } = arrival;
     let pending = PendingRegistration {
@@ -43,8 +45,8 @@ pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Ar
         deadline,
         is_superseded: false,
     };
-    // A large body may wait, and get SYSTEM_BUSY in the end. Most brokers send no other heartbeat, and must not expire since
-    // this node is overloaded.
+    // A large body may have to wait, and may end up with SYSTEM_BUSY. Most brokers send no other heartbeat,
+    // and must not expire just because this node is overloaded.
     if pending.received.is_large()
         && registrar.table().live(pending.received.key()).is_some()
         && let Err(busy) = pending.heartbeat(Strength::Weak)
@@ -54,31 +56,31 @@ pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Ar
     Progress::Ordered(Box::pin(pending.check_digest()))
 }
 
-/// A registration without a reply yet.
+/// A registration that has not been answered yet.
 struct PendingRegistration {
     registrar: Arc<Registrar>,
     sender: Sender,
     received: ReceivedRegistration,
     options: ReadOptions,
     deadline: Instant,
-    /// UNREGISTER requests that had come over the connection before it.
+    /// The number of UNREGISTER requests that preceded it on the connection.
     unregister_count: u64,
-    /// It is late, but the table has all that it says.
+    /// The registration is late, but the table already contains all of it.
     is_superseded: bool,
 }
 
-/// How the comparison of a registration with the table ends.
+/// The result of reconciling a registration with the table.
 enum Verdict {
-    /// It changes nothing at this group version, if the leader confirms that.
+    /// It changes nothing at this group version, subject to the leader's confirmation.
     Unchanged(Position),
-    /// The leader has shown that the table matches it at this revision.
+    /// The leader has confirmed that the table matches it at this revision.
     Accepted(u64),
     /// The table refuses it.
     Refused(Outcome),
 }
 
 impl PendingRegistration {
-    /// Finds out whether this node or the leader knows that the body digest changes nothing.
+    /// Takes the fast path if this node or the leader knows the body digest to be a no-op.
     async fn check_digest(self) -> Progress {
         if let Err(reply) = self.received.check_key() {
             return self.refuse(reply);
@@ -100,7 +102,8 @@ impl PendingRegistration {
         self.parse_and_apply().await
     }
 
-    /// Whether the table may lack a change of this broker. Then a body that is known to change nothing may bring it.
+    /// Returns whether the table may be missing a change from this broker. If so, even a body with a known
+    /// digest must be parsed, because it may contain that change.
     fn needs_repair(&self) -> bool {
         self.registrar.repairs.is_pending(&self.registrar.table(), self.received.key())
     }
@@ -113,8 +116,8 @@ impl PendingRegistration {
         let parsed = if self.needs_repair() {
             self.received.parse_whole(&self.registrar).await
         } else if let Some(version) = self.received.known_at(&self.registrar) {
-            // Another node registered it while it waited for the budget.
-            self.received.give_back();
+            // Another node applied it while this copy was waiting for the budget.
+            self.received.release_charge();
             self.registrar.counters.known_digest.add_one();
             return self.unchanged(version);
         } else {
@@ -124,15 +127,15 @@ impl PendingRegistration {
             Ok(parsed) => Arc::new(parsed),
             Err(reply) => return self.refuse(reply),
         };
-        self.received.give_back_skipped(&parsed);
+        self.received.release_charge_if_mostly_skipped(&parsed);
         match self.compare_and_propose(&mut parsed).await {
             Ok(Verdict::Unchanged(version)) => {
-                self.received.give_back();
+                self.received.release_charge();
                 self.registrar.counters.unchanged.add_one();
                 self.unchanged(version)
             }
             Ok(Verdict::Accepted(revision)) => {
-                // The proposal opened its session, so this cannot fail.
+                // Proposing already opened the session, so this cannot fail.
                 let _ = self.heartbeat(Strength::Strong);
                 self.accept(revision)
             }
@@ -141,9 +144,9 @@ impl PendingRegistration {
         }
     }
 
-    /// Proposes the difference to the table, again after each conflict, until the deadline.
+    /// Proposes the difference from the table, retrying after each conflict until the deadline.
     async fn compare_and_propose(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
-        // The group version that the leader is known to have had since this registration arrived.
+        // A group version that the leader is known to have had after this registration arrived.
         let mut at_leader = None;
         loop {
             let comparison = self.received.compare(&self.registrar, parsed, self.deadline).await?;
@@ -158,7 +161,7 @@ impl PendingRegistration {
                 continue;
             }
             let difference = match comparison.check {
-                // Another copy of it was faster.
+                // Another copy was applied first.
                 RegistrationCheck::Unchanged if at_leader == Some(version) => {
                     self.registrar.counters.unchanged.add_one();
                     return Ok(Verdict::Accepted(version.index));
@@ -174,7 +177,7 @@ impl PendingRegistration {
                 }
                 RegistrationCheck::Differs(difference) => difference,
             };
-            // After the comparison: whatever is applied from here on makes the difference a conflict.
+            // Read after the comparison, so that anything applied later turns the difference into a conflict.
             let table = self.registrar.table();
             if is_late_registration(&self.sender, &table, &difference) {
                 return self.drop_late(&table, &difference).map(|()| Verdict::Unchanged(version));
@@ -196,10 +199,12 @@ impl PendingRegistration {
         }
     }
 
-    /// If this registration shows that an earlier change was lost: a command that only invalidates the table's
-    /// DataVersion. The registration then differs from it, and all its topics are compared.
+    /// If this registration proves that an earlier change was lost, returns a command that only invalidates
+    /// the table's DataVersion. The versions then differ, so all topics are compared.
     fn repair(&self, parsed: &ParsedRegistration, group_version: Position) -> Option<Box<Registration>> {
-        let (table, key, sent) = (self.registrar.table(), self.received.key(), parsed.registration());
+        let table = self.registrar.table();
+        let key = self.received.key();
+        let sent = parsed.registration();
         let live = table.live(key)?;
         let is_needed = parsed.is_whole()
             && (&live.broker, live.id, live.data_version) == (&sent.broker, sent.id, sent.data_version)
@@ -218,7 +223,7 @@ impl PendingRegistration {
         })
     }
 
-    /// Succeeds if the table has all that a late registration says.
+    /// Discards a late registration. Succeeds only if the table already contains all of it.
     fn drop_late(&mut self, table: &RouteInfo, difference: &Registration) -> Result<(), Reply> {
         let key = self.received.key();
         if is_superseded(table, key, difference) {
@@ -231,7 +236,8 @@ impl PendingRegistration {
     }
 
     async fn propose_difference(&self, difference: Box<Registration>) -> Result<(Outcome, Position), Reply> {
-        let (table, key) = (self.registrar.table(), self.received.key());
+        let table = self.registrar.table();
+        let key = self.received.key();
         if table.settings().delete_topic_with_broker_registration {
             self.registrar.flapping.check(key, &difference);
         }
@@ -252,9 +258,10 @@ impl PendingRegistration {
         proposed
     }
 
-    /// Returns once this node has applied the outcome, and so has the group version of a conflict.
+    /// Returns once this node has applied the outcome, so after a conflict the table has the new group
+    /// version.
     async fn propose(&self, change: Change) -> Result<(Outcome, Position), Reply> {
-        // The broker is alive, whatever becomes of the proposal.
+        // The broker is alive, whatever the outcome of the proposal.
         self.heartbeat(Strength::Weak)?;
         let proposed = self.registrar.proposer.propose(&self.sender, change, self.deadline).await;
         proposed.map(|done| (done.outcome, done.position)).map_err(|error| {
@@ -263,7 +270,7 @@ impl PendingRegistration {
         })
     }
 
-    /// It changes nothing: it is a heartbeat, if the leader confirms that the broker is registered.
+    /// Treats a no-op registration as a heartbeat, and has the leader confirm that the broker is registered.
     fn unchanged(self, version: Position) -> Progress {
         if let Err(busy) = self.heartbeat(Strength::Strong) {
             return self.refuse(busy);
@@ -288,7 +295,7 @@ impl PendingRegistration {
         if let Err(reply) = caught_up {
             return self.finish(reply);
         }
-        // The registration may undo a change that was applied meanwhile: the deletion of a topic, for example.
+        // The registration may need to undo a change applied in the meantime, such as a topic deletion.
         let table = self.registrar.table();
         let is_confirmed = matches!(status, RegistrationStatus::Registered { .. })
             && table.live(self.received.key()).is_some()
@@ -299,17 +306,18 @@ impl PendingRegistration {
         Progress::Ordered(Box::pin(self.start_over()))
     }
 
-    /// The table changed while the leader was asked.
+    /// Starts over because the table changed while waiting for the leader.
     async fn start_over(mut self) -> Progress {
-        // An UNREGISTER that followed it may be applied by now. A proposal would bring back a broker that has stopped.
+        // A later UNREGISTER may have been applied by now, and proposing would resurrect a stopped broker.
         if self.sender.session.unregister_count() != self.unregister_count {
-            return self.finish(Reply::error("the broker unregistered while its registration was under way"));
+            return self
+                .finish(Reply::error("the broker unregistered while its registration was in progress"));
         }
         self.is_superseded = false;
         self.parse_and_apply().await
     }
 
-    /// Waits until the table has all acknowledged writes.
+    /// Waits until the table includes all acknowledged writes.
     async fn catch_up(&self) -> Result<(), Reply> {
         self.registrar
             .node
@@ -331,5 +339,70 @@ impl PendingRegistration {
     fn heartbeat(&self, strength: Strength) -> Result<(), Reply> {
         let noted = self.registrar.liveness.heartbeat(self.sender.session.id, self.received.key(), strength);
         noted.map_err(|_| Reply::busy())
+    }
+}
+
+// Replies, and the counters and logs that go with them.
+impl PendingRegistration {
+    /// Replies with success. The table contains the registration at `revision`.
+    fn accept(self, revision: u64) -> Progress {
+        if self.registrar.addresses.check(self.received.broker(), &self.received.key().address) {
+            self.registrar.counters.implausible_addresses.add_one();
+        }
+        self.registrar.conflicts.accepted(self.received.key());
+        let table = self.registrar.table();
+        let key = self.received.key();
+        if let Some(live) = table.live(key).filter(|_| !self.is_superseded) {
+            let state_version = live.data_version.state_version;
+            let claim = Claim { number: self.sender.number, id: live.id, state_version, revision };
+            self.sender.session.record_claim(key, claim);
+        }
+        let reply = charged(broker::registered(&table, key), &self.registrar.budgets);
+        let reply = with_revision(reply, self.options, Some(revision));
+        self.finish(reply)
+    }
+
+    fn refused_by_table(self, outcome: &Outcome, parsed: &ParsedRegistration) -> Progress {
+        if *outcome == Outcome::Outdated {
+            self.registrar.counters.outdated.add_one();
+            self.log_holder(parsed.registration().id);
+            let reply = broker::registration_lost(&self.registrar.table());
+            let reply = charged(reply, &self.registrar.budgets);
+            return self.finish(reply);
+        }
+        self.refuse(replies::of_outcome(outcome, ReplyShape::Registration))
+    }
+
+    /// Logs which broker holds the id that this registration failed to claim.
+    fn log_holder(&self, id: i64) {
+        let broker = self.received.broker();
+        let claimant = &self.received.key().address;
+        let table = self.registrar.table();
+        let holder = table.group(broker).and_then(|group| group.address(id)).cloned().unwrap_or_default();
+        if self.registrar.conflicts.lost(self.received.key(), &holder) {
+            let what = describe_conflict(ConflictKind::StateVersion);
+            tracing::warn!(%broker, id, %holder, %claimant, "conflict: {what}");
+        }
+    }
+
+    fn refuse(self, reply: Reply) -> Progress {
+        self.registrar.counters.refused.add_one();
+        self.finish(reply)
+    }
+
+    /// Every registration ends here.
+    fn finish(self, reply: Reply) -> Progress {
+        self.registrar.proposer.record_answer(&self.sender);
+        Progress::Done(reply)
+    }
+
+    /// Audits a successful change, since only this code can tell it from a heartbeat. The server audits
+    /// failures.
+    fn audit_change(&self) {
+        let user = self.sender.user.as_deref().unwrap_or_default();
+        let code = request::REGISTER_BROKER.to_string();
+        let request =
+            AuditedRequest::new(user, Name::clone(&self.sender.session.peer), &code, self.received.broker());
+        self.registrar.audit.record(request, access::Verdict::Allowed, result::SUCCESS, "");
     }
 }

@@ -1,11 +1,11 @@
-//! A registration as it was received: recognised by its digest, or parsed and compared with the table.
+//! A received registration body, which is either recognized by its digest or parsed and compared with the
+//! table.
 
+use super::Registrar;
 use super::digest_cache::InProgress;
-use super::known_topics::KnownTopics;
 use super::leader_digests;
-use super::parsed::{Comparison, ParsedRegistration};
-use super::registrar::Registrar;
-use crate::namesrv::service::broker_key::is_too_long;
+use super::parsed::{Comparison, KnownTopics, ParsedRegistration};
+use crate::namesrv::service::is_key_too_long;
 use crate::remoting::protocol::registration::{RegistrationHeader, inflated_bytes};
 use crate::remoting::protocol::{Reply, remarks};
 use crate::util::budget::Charge;
@@ -18,9 +18,9 @@ use storage::limits::BROKER_KEY_BYTES_MAX;
 use storage::route_info::{BrokerKey, RegistrationCheck};
 use tokio::time::Instant;
 
-/// About as many topics as a body has that is not large.
+/// Roughly the most topics in a body that does not count as large.
 const FEW_TOPICS: usize = 200;
-/// How much a compressed body is assumed to grow when it is inflated. Topic tables are very repetitive.
+/// The assumed expansion of a compressed body. Topic tables are very repetitive.
 const COMPRESSION_RATIO: usize = 64;
 
 /// Header and body of a registration.
@@ -28,7 +28,7 @@ pub(super) struct ReceivedRegistration {
     header: Arc<RegistrationHeader>,
     body: Bytes,
     digest: OnceLock<u128>,
-    /// Held while it is parsed, compared and proposed.
+    /// Held while the registration is parsed, compared and proposed.
     charge: Option<Charge>,
 }
 
@@ -45,12 +45,12 @@ impl ReceivedRegistration {
         &self.header.broker
     }
 
-    /// Checks the length of the names. As in Java, a wrong checksum is named first.
+    /// Checks the length of the broker's key. As in Java, a bad checksum is reported first.
     ///
     /// # Errors
-    /// The reply that refuses the registration.
+    /// Returns the reply that refuses the registration.
     pub(super) fn check_key(&self) -> Result<(), Reply> {
-        if !is_too_long(self.key()) {
+        if !is_key_too_long(self.key()) {
             return Ok(());
         }
         self.check_crc()?;
@@ -62,23 +62,23 @@ impl ReceivedRegistration {
         self.header.check_crc(&self.body)
     }
 
-    /// Computed at the first call.
+    /// Returns the body digest, computing it on first use.
     pub(super) fn digest(&self) -> u128 {
         *self.digest.get_or_init(|| self.header.body_digest(&self.body))
     }
 
-    /// The group version of now, if the digest is known to change nothing at it.
+    /// Returns the current group version if the digest is known to be a no-op at that version.
     pub(super) fn known_at(&self, registrar: &Registrar) -> Option<Position> {
         registrar.digests.unchanged_by(&registrar.table(), self.key(), self.digest())
     }
 
-    /// Asks the leader, where that may save parsing a large body. Returns the group version of now if the leader knows
-    /// that the body changes nothing at it.
+    /// Asks the leader about a large body, to avoid parsing it. Returns the current group version if the
+    /// leader knows the body to be a no-op at that version.
     pub(super) async fn ask_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Position> {
         if !self.is_large() {
             return None;
         }
-        // The other half of the time is left for parsing and proposing it here.
+        // Reserve half of the remaining time for parsing and proposing locally.
         let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
         let version = leader_digests::ask(&registrar.node, self.key(), self.digest(), deadline).await?;
         registrar.node.wait_applied(version.index, deadline).await.ok()?;
@@ -87,26 +87,29 @@ impl ReceivedRegistration {
         (table.group_version(self.broker()) == version).then_some(version)
     }
 
-    /// Lets other nodes know that this one works on the body, until the result is dropped.
+    /// Reports the body as in progress to other nodes until the returned guard is dropped.
     pub(super) fn begin(&self, registrar: &Registrar) -> InProgress {
         registrar.digests.begin(self.digest())
     }
 
-    /// The topics that parsing may skip.
+    /// Returns the topics that parsing may skip.
     fn known_topics(&self, registrar: &Registrar) -> Option<Arc<KnownTopics>> {
         let known = registrar.digests.known_topics(self.key());
         known.filter(|known| !self.header.compressed && known.is_usable(&registrar.table()))
     }
 
-    /// Charges what parsing it will take, and waits for room in the budget. A small body is not charged.
+    /// Charges the memory needed for parsing, waiting for the budget if necessary. Small bodies are not
+    /// charged.
     ///
     /// # Errors
-    /// The reply that refuses it: too large, unreadable, or SYSTEM_BUSY when there is no room in time.
+    /// Returns a refusal if the body is too large or invalid, or SYSTEM_BUSY if the deadline passes first.
     pub(super) async fn charge(&mut self, registrar: &Registrar, deadline: Instant) -> Result<(), Reply> {
         if !self.is_large() || self.charge.is_some() {
             return Ok(());
         }
-        let (header, body, limits) = (Arc::clone(&self.header), self.body.clone(), registrar.limits);
+        let header = Arc::clone(&self.header);
+        let body = self.body.clone();
+        let limits = registrar.limits;
         let bytes = if header.compressed {
             compute(self.parse_cost(), move || inflated_bytes(&header, &body, limits)).await??
         } else {
@@ -117,21 +120,21 @@ impl ReceivedRegistration {
         if self.charge.is_some() { Ok(()) } else { Err(Reply::busy()) }
     }
 
-    /// Gives the charge back if next to nothing was parsed: a small change that waits for a slow disk must not keep others
-    /// from sharing its entry.
-    pub(super) fn give_back_skipped(&mut self, parsed: &ParsedRegistration) {
+    /// Releases the charge if very little was parsed. A small change that is waiting for a slow disk must not
+    /// keep others from being batched into its log entry.
+    pub(super) fn release_charge_if_mostly_skipped(&mut self, parsed: &ParsedRegistration) {
         let read = parsed.registration();
         if !parsed.is_whole() && read.topics.len() <= FEW_TOPICS && read.static_infos.is_empty() {
-            self.give_back();
+            self.release_charge();
         }
     }
 
-    /// Gives the charge back: nothing of the parsed body is left.
-    pub(super) fn give_back(&mut self) {
+    /// Releases the charge. Call this once the parsed body is no longer needed.
+    pub(super) fn release_charge(&mut self) {
         self.charge = None;
     }
 
-    /// Whether the body is, or may be once it is inflated, more than a few topics.
+    /// Returns whether the body may hold more than a few topics, allowing for compression.
     pub(super) fn is_large(&self) -> bool {
         self.parse_cost().is_high()
     }
@@ -141,14 +144,16 @@ impl ReceivedRegistration {
         Cost::parse(self.body.len().saturating_mul(ratio))
     }
 
-    /// The cost of comparing the parsed topics with the table.
+    /// Returns the cost of comparing the parsed topics with the table.
     fn compare_cost(&self, parsed: &ParsedRegistration) -> Cost {
         if parsed.is_whole() { self.parse_cost() } else { Cost::rows(parsed.registration().topics.len()) }
     }
 
-    /// Parses it, but skips the topics that the table is known to have.
+    /// Parses the body, skipping topics that the table is known to contain.
     pub(super) async fn parse(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
-        let (header, body, limits) = (Arc::clone(&self.header), self.body.clone(), registrar.limits);
+        let header = Arc::clone(&self.header);
+        let body = self.body.clone();
+        let limits = registrar.limits;
         let known = self.known_topics(registrar);
         // Known topics are only hashed.
         let cost = if known.is_some() { Cost::copy(body.len()) } else { self.parse_cost() };
@@ -157,12 +162,15 @@ impl ReceivedRegistration {
     }
 
     pub(super) async fn parse_whole(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
-        let (header, body, limits) = (Arc::clone(&self.header), self.body.clone(), registrar.limits);
+        let header = Arc::clone(&self.header);
+        let body = self.body.clone();
+        let limits = registrar.limits;
         let parse = move || ParsedRegistration::new(&header, &body, None, limits);
         compute(self.parse_cost(), parse).await?
     }
 
-    /// Compares it with the table, and remembers its digest if it changes nothing. Parses it whole if need be.
+    /// Compares the registration with the table, and caches its digest if it is a no-op. Reparses the body in
+    /// full if necessary.
     pub(super) async fn compare(
         &mut self,
         registrar: &Registrar,
@@ -179,15 +187,15 @@ impl ReceivedRegistration {
                 continue;
             };
             if comparison.check == RegistrationCheck::Unchanged {
-                let (table, topics) = (registrar.table(), comparison.known_topics.take());
-                let (key, version) = (&self.header.key, comparison.version);
-                registrar.digests.insert(&table, key, self.digest(), version, topics);
+                let table = registrar.table();
+                let topics = comparison.known_topics.take();
+                registrar.digests.insert(&table, self.key(), self.digest(), comparison.version, topics);
             }
             return Ok(comparison);
         }
     }
 
-    /// Remembers the digest of a registration that the table has since this position.
+    /// Caches the digest of a registration that was applied at `position`.
     pub(super) async fn remember(
         &self,
         registrar: &Registrar,
@@ -197,7 +205,8 @@ impl ReceivedRegistration {
         let table = registrar.table();
         let sent = Arc::clone(parsed);
         let topics = compute(self.compare_cost(parsed), move || sent.known_topics_at(&table, position)).await;
-        let (table, topics) = (registrar.table(), topics.ok().flatten());
+        let table = registrar.table();
+        let topics = topics.ok().flatten();
         registrar.digests.insert(&table, &self.header.key, self.digest(), position, topics);
     }
 }

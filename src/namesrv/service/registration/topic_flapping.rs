@@ -1,6 +1,6 @@
-//! Warns of brokers whose topics come and go with each registration. With `deleteTopicWithBrokerRegistration` a
-//! registration removes the topics that it lacks, as in Java; if a broker also sends its topics in several
-//! registrations (`enableSplitRegistration`), each of these removes the topics of the others.
+//! Warns about brokers whose topics flap between registrations. With `deleteTopicWithBrokerRegistration`, a
+//! registration deletes the topics that it omits, as in Java. If a broker also splits its topics across
+//! several registrations (`enableSplitRegistration`), each one deletes the topics of the others.
 
 use parking_lot::Mutex;
 use raft::WarnLimit;
@@ -8,9 +8,9 @@ use std::collections::{HashMap, HashSet};
 use storage::command::{Basis, Name, Registration};
 use storage::route_info::BrokerKey;
 
-/// Brokers that are remembered; beyond them all are forgotten.
+/// The most brokers remembered. At the limit, all are forgotten.
 const BROKERS_MAX: usize = 1024;
-/// Removed topics that are remembered per broker.
+/// The most removed topics remembered per broker.
 const TOPICS_MAX: usize = 64;
 
 /// The topics that the last registration of each broker removed.
@@ -33,13 +33,13 @@ impl TopicFlapping {
                 address = %broker.address,
                 %topic,
                 held_back,
-                "a broker's registrations remove and bring back the same topics: with \
-                 deleteTopicWithBrokerRegistration=true a broker must not have enableSplitRegistration=true"
+                "a broker's registrations keep removing and re-adding the same topics; with \
+                 deleteTopicWithBrokerRegistration=true, set enableSplitRegistration=false on the broker"
             );
         }
     }
 
-    /// A topic that the broker's last registration removed and this one adds again.
+    /// Returns a topic that the broker's previous registration removed and this one adds back.
     fn restored<'a>(
         &self,
         broker: &BrokerKey,
@@ -67,19 +67,19 @@ mod tests {
     }
 
     #[test]
-    fn only_topics_that_the_registration_before_removed_flap() {
-        let (flapping, broker) =
-            (TopicFlapping::default(), BrokerKey { cluster: "c".into(), address: "a".into() });
+    fn only_topics_removed_by_the_previous_registration_flap() {
+        let flapping = TopicFlapping::default();
+        let broker = BrokerKey { cluster: "c".into(), address: "a".into() };
         let other = BrokerKey { cluster: "c".into(), address: "b".into() };
         let restored = |broker, adds: &[&str], removes: &[&str]| {
             flapping.restored(broker, names(adds).iter(), &names(removes))
         };
         assert_eq!(restored(&broker, &["t1"], &[]), None, "a new topic");
-        assert_eq!(restored(&broker, &["t2"], &["t1"]), None, "a topic that goes");
-        assert_eq!(restored(&other, &["t1"], &[]), None, "of another broker");
+        assert_eq!(restored(&broker, &["t2"], &["t1"]), None, "a removed topic");
+        assert_eq!(restored(&other, &["t1"], &[]), None, "a different broker");
         assert_eq!(restored(&broker, &["t1"], &["t2"]).as_deref(), Some("t1"));
         assert_eq!(restored(&broker, &["t2"], &["t1"]).as_deref(), Some("t2"));
         assert_eq!(restored(&broker, &["t3"], &[]), None);
-        assert_eq!(restored(&broker, &["t1"], &[]), None, "not the one before");
+        assert_eq!(restored(&broker, &["t1"], &[]), None, "removed by an earlier registration");
     }
 }

@@ -9,8 +9,11 @@ mod writer;
 pub use brokers::{cluster_info, member_group};
 pub use listed_brokers::brokers_of_cluster_info;
 pub use lists::{data_version, kv_table, topic_list};
-pub(crate) use route::SYNC_MEMBERS_PREFIX;
-pub use route::{route, route_follows_from_queues};
+pub(crate) use route::{RouteEntry, RouteView};
+
+// Released paths of the route rules.
+#[doc(hidden)]
+pub use crate::namesrv::handlers::route::{route, route_follows_from_queues};
 
 /// The KV namespace that configures ordered topics. It is included in routes and in registration responses.
 pub const ORDER_TOPIC_NAMESPACE: &str = "ORDER_TOPIC_CONFIG";

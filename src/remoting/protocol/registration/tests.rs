@@ -475,5 +475,5 @@ fn static_topic_queue_count_is_limited() {
     let most = with_queues(32_768).unwrap();
     assert_eq!(most.static_infos[0].1.current_ids.as_ref().map(|ids| ids.len()), Some(32_768));
     let remark = with_queues(32_769).unwrap_err().remark.unwrap();
-    assert_eq!(remark, "the body is no registration: a static topic with more than 32768 queues");
+    assert_eq!(remark, "the body is not a valid registration: a static topic with more than 32768 queues");
 }

@@ -20,7 +20,7 @@ fn decode(mut bytes: BytesMut) -> Result<Option<RemotingCommand>, WireError> {
 const REQUEST: &str = r#"{"code":105,"opaque":3,"extFields":{"topic":"t"}}"#;
 
 #[test]
-fn lengths_out_of_bounds_are_refused_as_soon_as_they_are_read() {
+fn out_of_range_length_is_rejected_immediately() {
     let twelve = [b'{'; 12];
     for length in [0, 1, 3, 16_777_213, 0x7FFF_FFFF, 0x8000_0000, 0xFFFF_FFFF] {
         let refused = decode(frame(length, 0, &twelve));
@@ -29,7 +29,7 @@ fn lengths_out_of_bounds_are_refused_as_soon_as_they_are_read() {
             "{length}: {refused:?}"
         );
     }
-    // The largest frame: its length field counts too.
+    // The largest valid frame. The limit includes the length field.
     assert_eq!(decode(frame(16_777_212, 8, &twelve)), Ok(None));
     assert_eq!(
         decode(frame(4, 0, &twelve)),
@@ -38,7 +38,7 @@ fn lengths_out_of_bounds_are_refused_as_soon_as_they_are_read() {
 }
 
 #[test]
-fn a_header_longer_than_its_frame_is_refused_before_the_frame_is_there() {
+fn oversized_header_is_rejected_before_the_frame_arrives() {
     for claimed in [97, 4096, 0x00FF_FFFF] {
         let refused = decode(frame(100, claimed, &[b'{'; 12]));
         assert_eq!(refused, Err(WireError::HeaderLength { claimed: claimed as usize, room: 96 }));
@@ -46,12 +46,12 @@ fn a_header_longer_than_its_frame_is_refused_before_the_frame_is_there() {
 }
 
 #[test]
-fn an_unknown_serialization_is_refused() {
+fn unknown_serialization_is_rejected() {
     assert_eq!(decode(frame(27, 7 << 24 | 23, &[b' '; 23])), Err(WireError::Serialization(7)));
 }
 
 #[test]
-fn broken_headers_are_refused() {
+fn invalid_headers_are_rejected() {
     for text in [
         "",
         "hello there",
@@ -82,7 +82,7 @@ fn broken_headers_are_refused() {
 }
 
 #[test]
-fn nothing_is_looked_at_before_twelve_bytes() {
+fn decoding_starts_after_twelve_bytes() {
     let mut decoder = Decoder::new(FRAME_MAX_BYTES);
     let mut buffer = BytesMut::new();
     for byte in [0xFF; 11] {
@@ -94,7 +94,7 @@ fn nothing_is_looked_at_before_twelve_bytes() {
 }
 
 #[test]
-fn a_claimed_length_reserves_nothing() {
+fn declared_length_allocates_nothing() {
     let mut decoder = Decoder::new(FRAME_MAX_BYTES);
     let mut buffer = frame(16_777_212, 16_000_000, REQUEST.as_bytes());
     let before = buffer.capacity();
@@ -103,13 +103,13 @@ fn a_claimed_length_reserves_nothing() {
 }
 
 #[test]
-fn tls_has_an_error_of_its_own() {
+fn tls_handshake_has_a_distinct_error() {
     let mut hello = BytesMut::from(&b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\x00"[..]);
     assert_eq!(Decoder::new(FRAME_MAX_BYTES).next(&mut hello), Err(WireError::Tls));
 }
 
 #[test]
-fn a_proxy_header_comes_once_and_names_the_peer() {
+fn proxy_header_is_accepted_once_and_identifies_the_peer() {
     let line = b"PROXY TCP4 10.1.2.3 10.4.5.6 1111 9876\r\n";
     let mut decoder = Decoder::new(FRAME_MAX_BYTES);
     let mut buffer = BytesMut::from(&line[..]);
@@ -117,26 +117,23 @@ fn a_proxy_header_comes_once_and_names_the_peer() {
     assert_eq!(decoder.proxied(), Some("10.1.2.3:1111".parse().unwrap()));
     buffer.extend_from_slice(&json(REQUEST));
     assert_eq!(decoder.next(&mut buffer).unwrap().unwrap().opaque, 3);
-    // A second one is no frame.
+    // A second PROXY header is not a valid frame.
     buffer.extend_from_slice(line);
     assert!(decoder.next(&mut buffer).is_err());
 }
 
 #[test]
-fn tls_behind_a_proxy_header_is_refused_too() {
+fn tls_after_a_proxy_header_is_rejected() {
     let mut buffer = BytesMut::from(&b"PROXY UNKNOWN\r\n\x16\x03\x01"[..]);
     assert_eq!(Decoder::new(FRAME_MAX_BYTES).next(&mut buffer), Err(WireError::Tls));
 }
 
 #[test]
-fn frames_follow_each_other_and_bodies_are_the_rest() {
+fn consecutive_frames_decode_with_their_bodies() {
     let mut stream = BytesMut::new();
     for opaque in 0..3 {
-        let command = RemotingCommand::request(101, opaque).with("key", "k").with_body(vec![
-            b'x';
-            opaque.unsigned_abs()
-                as usize
-        ]);
+        let body = vec![b'x'; i32::unsigned_abs(opaque) as usize];
+        let command = RemotingCommand::request(101, opaque).with("key", "k").with_body(body);
         for serialization in [Serialization::Json, Serialization::RocketMq] {
             encode(&command.head(), &command.body, serialization, &mut stream);
         }

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn fields_keep_their_order_and_the_last_of_a_key_counts() {
+fn fields_keep_their_order_and_the_last_duplicate_wins() {
     let mut ext = ExtFields::default();
     ext.push("a", Some("1"));
     ext.push("", Some(""));
@@ -16,7 +16,7 @@ fn fields_keep_their_order_and_the_last_of_a_key_counts() {
 }
 
 #[test]
-fn a_later_null_hides_a_value() {
+fn later_null_hides_a_value() {
     let ext: ExtFields = [("a", Some("1")), ("a", None)].into_iter().collect();
     assert_eq!(ext.get("a"), None);
 }

@@ -1,4 +1,4 @@
-//! The expected values are those of Java's own decoder.
+//! The expected values come from Java's decoder.
 
 use super::*;
 
@@ -39,7 +39,7 @@ fn codes_are_cast_as_java_casts_them() {
 }
 
 #[test]
-fn headers_that_java_refuses_are_refused() {
+fn headers_that_java_rejects_are_rejected() {
     for text in [
         "",
         "  ",
@@ -72,7 +72,7 @@ fn headers_that_java_refuses_are_refused() {
 }
 
 #[test]
-fn values_of_any_kind_become_texts() {
+fn field_values_of_any_type_become_strings() {
     let text = r#"{"extFields":{"a":1.50,"b":true,"c":null,"d":"","e":-0,"f":12345678901234567890}}"#;
     let expected =
         [field("a", "1.50"), field("b", "true"), ("c".to_owned(), None), field("d", ""), field("e", "-0")];
@@ -90,7 +90,7 @@ fn escapes_are_resolved() {
 }
 
 #[test]
-fn languages_by_name_in_any_case_and_by_number() {
+fn language_is_parsed_by_name_in_any_case_or_by_number() {
     for (text, name) in [
         ("\"GO\"", "GO"),
         ("\"go\"", "GO"),
@@ -105,13 +105,13 @@ fn languages_by_name_in_any_case_and_by_number() {
 }
 
 #[test]
-fn bytes_that_are_no_text_are_replaced() {
+fn invalid_utf8_is_replaced() {
     let command = decode(b"{\"remark\":\"\xff\"}").unwrap();
     assert_eq!(command.remark.as_deref(), Some("\u{fffd}"));
 }
 
 #[test]
-fn keys_are_written_in_javas_order_and_nulls_are_left_out() {
+fn keys_are_written_in_java_order_without_nulls() {
     let mut out = BytesMut::new();
     let command = RemotingCommand::request(105, -7).with("topic", "a\"b").with("z", "");
     encode(&command.head(), &mut out);

@@ -40,7 +40,7 @@ fn json(text: &str) -> BytesMut {
 }
 
 #[test]
-fn the_same_but_for_the_opaque() {
+fn frame_that_differs_only_in_its_opaque_is_a_repeat() {
     for serialization in [Serialization::Json, Serialization::RocketMq] {
         let first = frame(&command(1_234, "10.0.0.1:10911"), serialization);
         let repeat = kept(&first).unwrap();
@@ -49,14 +49,14 @@ fn the_same_but_for_the_opaque() {
         assert_eq!(repeat.bytes(), next.len());
         next.extend_from_slice(b"what follows");
         assert!(repeat.is_at_front(&next));
-        assert!(!repeat.is_at_front(&next[..repeat.bytes() - 1]), "not all of it is there");
+        assert!(!repeat.is_at_front(&next[..repeat.bytes() - 1]), "the frame is incomplete");
         assert!(!repeat.is_at_front(&frame(&command(1_234, "10.0.0.2:10911"), serialization)));
     }
 }
 
-/// Whichever byte differs, a frame that is recognised decodes to the same command.
+/// Tries every single-byte change.
 #[test]
-fn a_recognised_frame_decodes_to_the_same_command() {
+fn recognized_frame_decodes_to_the_same_command() {
     let frames = [
         frame(&command(1_234, "10.0.0.1:10911"), Serialization::Json),
         frame(&command(1_234, "10.0.0.1:10911"), Serialization::RocketMq),
@@ -66,25 +66,26 @@ fn a_recognised_frame_decodes_to_the_same_command() {
         json(r#"{"opaque":0}"#),
     ];
     for first in frames {
-        let (repeat, original) = (kept(&first).unwrap(), read(&first).unwrap());
-        let mut recognised = 0;
-        for place in 0..first.len() {
+        let repeat = kept(&first).unwrap();
+        let original = read(&first).unwrap();
+        let mut recognized = 0;
+        for offset in 0..first.len() {
             for byte in 0..=u8::MAX {
                 let mut other = first.clone();
-                other[place] = byte;
+                other[offset] = byte;
                 if repeat.is_at_front(&other) {
-                    recognised += usize::from(byte != first[place]);
+                    recognized += usize::from(byte != first[offset]);
                     let read = read(&other).unwrap();
                     assert_eq!(RemotingCommand { opaque: original.opaque, ..read }, original);
                 }
             }
         }
-        assert!(recognised > 0, "another opaque is the same");
+        assert!(recognized > 0, "a different opaque should still match");
     }
 }
 
 #[test]
-fn not_kept_unless_it_is_certain_where_the_opaque_is() {
+fn frame_with_an_ambiguous_opaque_is_not_remembered() {
     for header in [
         r#"{"code":904,"flag":2}"#,
         r#"{"code":904,"opaque":-1}"#,

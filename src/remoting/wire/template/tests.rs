@@ -3,7 +3,7 @@ use crate::remoting::wire::{Decoder, RemotingCommand};
 use bytes::BytesMut;
 use proptest::prelude::*;
 
-/// Look-ups with `@` for the topic and `#` for the opaque: as Java's client writes them, and as Go's.
+/// Lookups as the Java and Go clients write them, with `@` for the topic and `#` for the opaque.
 pub(crate) const HEADERS: [&str; 2] = [
     r#"{"code":105,"extFields":{"topic":@},"flag":0,"language":"JAVA","opaque":#,"version":475}"#,
     r#"{"code":105,"language":"GO","version":317,"opaque":#,"flag":0,"remark":"","extFields":{"topic":@}}"#,
@@ -36,10 +36,12 @@ fn any_plain_topic_and_any_opaque_fill_the_holes() {
 }
 
 #[test]
-fn a_frame_that_differs_outside_of_the_holes_is_left_to_the_decoder() {
-    let (header, template) = (HEADERS[0], template(HEADERS[0]).unwrap());
+fn frame_that_differs_outside_the_holes_does_not_match() {
+    let header = HEADERS[0];
+    let template = template(header).unwrap();
     let like = |header: &str| frame(header, b"\"t\"", "8");
-    let (with_body, mut binary) = ([like(header), b"}".to_vec()].concat(), like(header));
+    let with_body = [like(header), b"}".to_vec()].concat();
+    let mut binary = like(header);
     binary[4] = Serialization::RocketMq.byte();
     for other in [
         like(&header.replace("105", "216")),
@@ -59,7 +61,7 @@ fn a_frame_that_differs_outside_of_the_holes_is_left_to_the_decoder() {
 }
 
 #[test]
-fn a_place_that_the_decoder_does_not_read_is_no_hole() {
+fn value_that_the_decoder_ignores_cannot_be_a_hole() {
     for header in [
         r#"{"code":105,"opaque":#,"extFields":{"topic":@,"topic":"first"}}"#,
         r#"{"code":105,"opaque":#,"extFields":{"topic":@,"\u0074opic":"a"}}"#,
@@ -79,7 +81,7 @@ fn a_place_that_the_decoder_does_not_read_is_no_hole() {
 
 proptest! {
     #[test]
-    fn what_a_template_reads_is_what_the_decoder_reads(
+    fn template_agrees_with_the_decoder(
         header in prop::sample::select(&HEADERS[..]),
         topic in r#""[a\\"':,} \x00\x7fé]{0,4}""#,
         opaque in "-?[0-9]{0,11}[ ,.e]?",

@@ -1,4 +1,4 @@
-//! Parsing with skipped topics agrees with parsing the whole, over any history.
+//! Checks that skipping topics gives the same result as a full parse, over any history.
 
 use super::*;
 use crate::remoting::protocol::registration::parse_registration;
@@ -20,9 +20,9 @@ struct SentRegistration {
     broker: u8,
     id: i64,
     acting: Option<bool>,
-    /// Topics that the broker changes from now on, or sends no more.
+    /// Topics that the broker changes or stops sending.
     topics: BTreeMap<u8, Option<u8>>,
-    /// In another order, with blanks, or with a name twice.
+    /// Selects a variation: reordered, with whitespace, or with a duplicate name.
     style: u8,
     new_version: bool,
     /// Age of the table that the parser uses, in entries.
@@ -80,7 +80,8 @@ fn body(topics: &BTreeMap<u8, u8>, counter: u64, style: u8) -> String {
         5 => table.extend(table.get(3).map(|topic| topic.replace("\"perm\":6", "\"perm\":4"))),
         _ => {}
     }
-    let (version, table) = (format!("{{\"counter\":{counter}}}"), table.join(","));
+    let version = format!("{{\"counter\":{counter}}}");
+    let table = table.join(",");
     format!(
         "{{\"topicConfigSerializeWrapper\":{{\"topicConfigTable\":{{{table}}},\"dataVersion\":{version}}},\"filterServerList\":[]}}"
     )
@@ -137,7 +138,8 @@ impl Run {
         };
         let parsed = parse(known);
         self.skipped += usize::from(!parsed.is_whole());
-        let (table, expected) = (self.table(), self.table().check_registration(&whole));
+        let table = self.table();
+        let expected = table.check_registration(&whole);
         let parsed = match parsed.compare(&table) {
             Some(comparison) => {
                 prop_assert_eq!(&comparison.check, &expected);
@@ -201,9 +203,8 @@ impl Run {
 proptest! {
     #![proptest_config(ProptestConfig::default())]
 
-    /// Whatever is skipped, the comparison gives what it gives for the whole registration.
     #[test]
-    fn skipped_topics_make_no_difference(steps in vec(step(), 1..50)) {
+    fn skipping_topics_does_not_affect_the_comparison(steps in vec(step(), 1..50)) {
         let mut run = Run::default();
         for step in steps {
             run.step(step)?;
@@ -212,7 +213,7 @@ proptest! {
 }
 
 #[test]
-fn one_changed_topic_is_read_with_its_block_only() {
+fn changing_one_topic_parses_only_its_block() {
     let mut run = Run::default();
     let send = |topic: u8, read: u8| SentRegistration {
         broker: 0,
@@ -229,5 +230,5 @@ fn one_changed_topic_is_read_with_its_block_only() {
         run.send(&send(topic, 5)).unwrap();
     }
     assert_eq!(run.skipped, usize::from(TOPICS));
-    assert_eq!(run.history.len(), usize::from(TOPICS) + 1, "each was a change");
+    assert_eq!(run.history.len(), usize::from(TOPICS) + 1, "every registration should be a change");
 }

@@ -1,20 +1,20 @@
 //! Consensus for raft-namesrv: one Raft group over the log and the tables of `storage`.
 //!
-//! The only crate that names openraft, and its API hides it: [`Node`] is the handle of a running node.
-//! It is not a general Raft library: its state machine is `storage::RouteInfo`, and its errors and alerts
-//! mention brokers and `raft-namesrv` commands. It does not parse the RocketMQ protocol.
+//! This is the only crate that depends on openraft, and its API hides it: [`Node`] is the handle to a running
+//! node. It is not a general Raft library: its state machine is `storage::RouteInfo`, and its errors and
+//! alerts mention brokers and `raft-namesrv` commands. It does not parse the RocketMQ protocol.
 //!
 //! Each module depends only on those below it:
 //!
 //! | module | responsibility |
 //! | --- | --- |
 //! | [`node`] | the public handle; builds the components and starts their tasks |
-//! | [`offline`] | the state in the files of a stopped node; the first state of a restored cluster |
+//! | [`offline`] | reads a stopped node's state; writes the initial state of a restored cluster |
 //! | [`rpc_handlers`] | requests from other nodes |
 //! | [`health`] | status, disk watch, state check, truncated tail |
-//! | [`membership`] | bootstrap, changes of the members, leadership transfer |
-//! | [`proposals`] | a command's way into the log, the request to the leader, read barriers |
-//! | [`snapshots`] | when snapshots are made and installed, and the log is purged |
+//! | [`membership`] | bootstrap, membership changes, leadership transfer |
+//! | [`proposals`] | the write path, forwarding to the leader, read barriers |
+//! | [`snapshots`] | snapshot scheduling and installation, log purging |
 //! | [`monitor`] | the node's state: leader, lease, contact, catch-up and lag |
 //! | [`consensus`] | the adapters between openraft and this project |
 //! | [`peer`] | the peer protocol: streams, handshake, frames, messages, channels, the peer port |

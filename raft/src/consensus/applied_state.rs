@@ -1,4 +1,4 @@
-//! The applied state and its publisher: the tables as of the last applied entry, and the events of each entry.
+//! Publishes the tables as of the last applied entry, and the events of each entry.
 
 use super::types::StoredMembership;
 use crate::api::{AppliedEntry, ReadError};
@@ -17,7 +17,6 @@ use tokio_util::sync::CancellationToken;
 /// A consistent state: tables and the membership at the same entry.
 #[derive(Clone, Default)]
 pub(crate) struct AppliedState {
-    /// The tables.
     pub(crate) table: Arc<RouteInfo>,
     /// The last membership at or before the tables' revision.
     pub(crate) membership: Arc<StoredMembership>,
@@ -28,15 +27,14 @@ pub(crate) struct AppliedStatePublisher {
     state: ArcSwap<AppliedState>,
     applied: watch::Sender<Option<LogId>>,
     events: broadcast::Sender<Arc<AppliedEntry>>,
-    /// The node applies what was committed before this start.
+    /// Whether the node is still replaying entries committed before this boot.
     replaying: AtomicBool,
-    /// An entry of commands has been applied: the first one of a cluster holds its initial commands, perhaps none.
+    /// Whether any command entry has been applied. A cluster's first one holds its initial commands, if any.
     commands_applied: AtomicBool,
-    /// A request for the tables at exactly one index.
     capture: Mutex<Option<Capture>>,
 }
 
-/// A request for the tables at exactly one index.
+/// A request to capture the tables at an exact index.
 struct Capture {
     index: u64,
     /// Set once the node has applied that index.
@@ -57,27 +55,27 @@ impl Default for AppliedStatePublisher {
 }
 
 impl AppliedStatePublisher {
-    /// The state as of the last applied entry.
+    /// Returns the state as of the last applied entry.
     pub(crate) fn state(&self) -> Arc<AppliedState> {
         self.state.load_full()
     }
 
-    /// The tables as of the last applied entry.
+    /// Returns the tables as of the last applied entry.
     pub(crate) fn table(&self) -> Arc<RouteInfo> {
         Arc::clone(&self.state.load().table)
     }
 
-    /// Last applied entry.
+    /// Returns the ID of the last applied entry.
     pub(crate) fn applied(&self) -> Option<LogId> {
         *self.applied.borrow()
     }
 
-    /// Last applied entry, as it moves.
+    /// Subscribes to the ID of the last applied entry.
     pub(crate) fn watch_applied(&self) -> watch::Receiver<Option<LogId>> {
         self.applied.subscribe()
     }
 
-    /// Waits until this node has applied an index, or `stop`.
+    /// Waits until this node has applied `index`, the deadline passes or `stop` is cancelled.
     pub(crate) async fn wait_for(
         &self,
         index: u64,
@@ -100,7 +98,7 @@ impl AppliedStatePublisher {
         }
     }
 
-    /// The events of entries, from now on.
+    /// Subscribes to the events of entries applied after this call.
     pub(crate) fn subscribe_events(&self) -> broadcast::Receiver<Arc<AppliedEntry>> {
         self.events.subscribe()
     }
@@ -110,7 +108,7 @@ impl AppliedStatePublisher {
         self.commands_applied.load(Ordering::Acquire)
     }
 
-    /// Entries applied from now on are no replay.
+    /// Marks the end of the startup replay.
     pub(crate) fn end_replay(&self) {
         self.replaying.store(false, Ordering::Release);
     }
@@ -122,38 +120,39 @@ impl AppliedStatePublisher {
         id: LogId,
         events: Vec<Event>,
         origins: Vec<Origin>,
-        is_of_commands: bool,
+        has_commands: bool,
     ) {
         let replay = self.replaying.load(Ordering::Acquire);
-        self.publish(state, id, is_of_commands);
+        self.publish(state, id, has_commands);
         // An error means that there is no subscriber.
         let _ = self.events.send(Arc::new(AppliedEntry { id, events, origins, replay, replaced: false }));
     }
 
     /// Publishes the state of a snapshot, then the event that the tables were replaced.
     pub(crate) fn publish_snapshot(&self, state: AppliedState, id: LogId) {
-        // No snapshot is made before an entry of commands.
+        // Snapshots are never taken before the first command entry.
         self.publish(state, id, true);
         let entry =
             AppliedEntry { id, events: Vec::new(), origins: Vec::new(), replay: true, replaced: true };
         let _ = self.events.send(Arc::new(entry));
     }
 
-    fn publish(&self, state: AppliedState, id: LogId, is_of_commands: bool) {
+    fn publish(&self, state: AppliedState, id: LogId, has_commands: bool) {
         if let Some(capture) = self.capture().as_mut()
             && capture.index == id.index
         {
             capture.table = Some(Arc::clone(&state.table));
         }
         self.state.store(Arc::new(state));
-        // Between the two: a reader that sees the flag finds the commands, and a waiter that wakes sees the flag.
-        if is_of_commands {
+        // Order matters: a reader that sees the flag must see the commands, and a woken waiter must see the
+        // flag.
+        if has_commands {
             self.commands_applied.store(true, Ordering::Release);
         }
         self.applied.send_replace(Some(id));
     }
 
-    /// Keeps the tables at exactly one index, for [`AppliedStatePublisher::take_captured`].
+    /// Captures the tables at exactly `index`, for [`AppliedStatePublisher::take_captured`].
     pub(crate) fn capture_at(&self, index: u64) {
         let mut capture = self.capture();
         let table = self.table();
@@ -161,7 +160,7 @@ impl AppliedStatePublisher {
         *capture = Some(Capture { index, table: now });
     }
 
-    /// The tables at the index that was to be captured, if the node was at that index.
+    /// Returns the tables captured at `index`, or `None` if the node missed that index.
     pub(crate) fn take_captured(&self, index: u64) -> Option<Arc<RouteInfo>> {
         match self.capture().take() {
             Some(capture) if capture.index == index => capture.table,

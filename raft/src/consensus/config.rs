@@ -1,4 +1,4 @@
-//! openraft's configuration, from this node's options.
+//! Derives openraft's configuration from this node's options.
 
 use crate::api::{OpenError, Options};
 use crate::limits::APPEND_ENTRIES_MAX;
@@ -6,21 +6,21 @@ use openraft::{Config, SnapshotPolicy};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Waits before asking an unreachable peer again.
+/// Delays between retries to an unreachable peer.
 const BACKOFF: &str = "50ms 100ms 200ms ...500ms";
-/// openraft's limit for a snapshot. The limit that counts is the network's, on progress.
-const SNAPSHOT_MAX_MS: u64 = 3_600_000;
-/// A follower is current for this long after a message of its leader.
+/// Only a backstop: the network layer enforces its own timeout on a transfer's progress.
+const SNAPSHOT_TIMEOUT_MS: u64 = 3_600_000;
+/// How long a follower considers itself current after a message from its leader.
 const SILENCE_MIN_MS: u64 = 1_000;
 
-/// Checks the options, and gives openraft's configuration.
+/// Validates the options and returns openraft's configuration.
 pub(crate) fn check(options: &Options) -> Result<Arc<Config>, OpenError> {
     let ids: BTreeSet<u64> = options.members.iter().map(|m| m.id).collect();
     if ids.len() != options.members.len() {
-        return Err(OpenError::Refused("--members names a node id twice".into()));
+        return Err(OpenError::Refused("--members lists a node id twice".into()));
     }
     if let Some(member) = options.members.iter().find(|m| m.address.is_empty()) {
-        return Err(OpenError::Refused(format!("--members gives no address for node {}", member.id)));
+        return Err(OpenError::Refused(format!("--members has no address for node {}", member.id)));
     }
     let timing = options.timing;
     let config = Config {
@@ -29,15 +29,15 @@ pub(crate) fn check(options: &Options) -> Result<Arc<Config>, OpenError> {
         election_timeout_min: timing.election_min_ms,
         election_timeout_max: timing.election_max_ms,
         max_payload_entries: APPEND_ENTRIES_MAX,
-        install_snapshot_timeout: SNAPSHOT_MAX_MS,
+        install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
         backoff: BACKOFF.into(),
         // Snapshots and purges are triggered by the snapshot driver only.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A node that was cut off must not move the term when it returns.
+        // A node that rejoins after a partition must not bump the term.
         enable_pre_vote: Some(true),
-        // A leader that gets no replies must not keep quiet the followers that get its heartbeats.
-        // Its silence must last long enough to break their contact, or they would count as current.
+        // A leader that receives no replies must stop its heartbeats, or they would suppress elections. The
+        // pause must be long enough for followers to lose contact and stop considering themselves current.
         quorum_loss_probe_interval: Some((2 * timing.election_max_ms).max(SILENCE_MIN_MS)),
         // A restarted leader has no lease, and has not applied its log yet.
         enable_leader_restore: Some(false),

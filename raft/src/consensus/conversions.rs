@@ -1,4 +1,4 @@
-//! Log entries and Raft's messages: this project's structs ⇄ openraft's.
+//! Converts log entries and Raft messages to and from openraft's types.
 
 use super::membership_codec;
 use super::types::{Batch, RaftEntry, Types, log_id, raft_log_id, raft_vote, vote};
@@ -10,7 +10,7 @@ use openraft::raft::{
 use std::io;
 use storage::log::{Entry, Payload};
 
-/// This project's entry.
+/// Converts an entry from openraft's type.
 pub(crate) fn entry(entry: RaftEntry) -> io::Result<Entry> {
     let payload = match entry.payload {
         EntryPayload::Blank => Payload::Blank,
@@ -20,7 +20,7 @@ pub(crate) fn entry(entry: RaftEntry) -> io::Result<Entry> {
     Ok(Entry { id: log_id(&entry.log_id), payload })
 }
 
-/// openraft's entry.
+/// Converts an entry to openraft's type.
 pub(crate) fn raft_entry(entry: Entry) -> io::Result<RaftEntry> {
     let payload = match entry.payload {
         Payload::Blank => EntryPayload::Blank,
@@ -30,7 +30,7 @@ pub(crate) fn raft_entry(entry: Entry) -> io::Result<RaftEntry> {
     Ok(RaftEntry { log_id: raft_log_id(entry.id), payload })
 }
 
-/// The append that is sent to a peer.
+/// Converts openraft's append request to a peer message.
 pub(crate) fn append(request: AppendEntriesRequest<Types>) -> io::Result<Append> {
     let entries = request.entries.into_iter().map(|raft| entry(raft).map(Into::into));
     Ok(Append {
@@ -41,7 +41,7 @@ pub(crate) fn append(request: AppendEntriesRequest<Types>) -> io::Result<Append>
     })
 }
 
-/// openraft's append.
+/// Converts a peer message to openraft's append request.
 pub(crate) fn raft_append(append: Append) -> io::Result<AppendEntriesRequest<Types>> {
     let entries = append.entries.into_iter().map(|entry| raft_entry(entry.into()));
     Ok(AppendEntriesRequest {
@@ -103,7 +103,7 @@ impl From<VoteResponse<Types>> for Reply {
     }
 }
 
-/// The request that a leader sends to its successor.
+/// Builds the request that a leader sends to its successor.
 pub(crate) fn timeout_now(request: &TransferLeaderRequest<Types>) -> Request {
     Request::TimeoutNow {
         from: vote(request.from_leader()),

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 static WRITES: SlowLog = SlowLog::new("log write");
 
-/// The log, as openraft calls it. Clones are the same log.
+/// Adapts [`Log`] to openraft. Clones share the same log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     log: Arc<dyn Log>,
@@ -30,18 +30,17 @@ pub(crate) struct LogStore {
 }
 
 impl LogStore {
-    /// Adapts a log.
     pub(crate) fn new(log: Arc<dyn Log>, metrics: Arc<Metrics>, vote_sync: Arc<VoteLatency>) -> Self {
         let appended_bytes = Arc::new(AtomicU64::new(log.state().bytes));
         Self { log, appended_bytes, metrics, vote_sync }
     }
 
-    /// Payload bytes appended so far, with those of the log at the start.
+    /// Returns the payload bytes appended so far, including those in the log at startup.
     pub(crate) fn appended_bytes(&self) -> u64 {
         self.appended_bytes.load(Ordering::Relaxed)
     }
 
-    /// The part of a range that is in the log.
+    /// Clamps `range` to the entries in the log.
     fn available(&self, range: &impl RangeBounds<u64>) -> Range<u64> {
         let state = self.log.state();
         let first = state.purged.map_or(0, |id| id.index + 1);
@@ -59,7 +58,7 @@ impl LogStore {
         from.max(first)..to.min(end)
     }
 
-    /// Reads from the start of the range, as much as `max_bytes` allows. From memory when the log has it there.
+    /// Reads up to `max_bytes` from the start of `range`, from the cache if possible.
     async fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<RaftEntry>> {
         if range.is_empty() {
             return Ok(Vec::new());
@@ -96,9 +95,9 @@ impl RaftLogReader<Types> for LogStore {
     where
         R: RangeBounds<u64> + Clone + Debug + Send,
     {
-        // In parts: a node that catches up must not have its whole log in memory.
+        // Read in chunks, so that a node that is catching up does not load its whole log into memory.
         let whole = self.available(&range);
-        let read_on = |(store, mut range): (Self, Range<u64>)| async move {
+        let read_next = |(store, mut range): (Self, Range<u64>)| async move {
             if range.is_empty() {
                 return None;
             }
@@ -112,7 +111,7 @@ impl RaftLogReader<Types> for LogStore {
             }
             Some((part.into_iter().map(Ok).collect(), (store, range)))
         };
-        let parts = stream::unfold((self.clone(), whole), read_on);
+        let parts = stream::unfold((self.clone(), whole), read_next);
         Box::pin(futures_util::StreamExt::flat_map(parts, stream::iter))
     }
 
@@ -137,7 +136,8 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, new: &RaftVote) -> io::Result<()> {
-        let ((done, durable), started) = (completion(), Instant::now());
+        let (done, durable) = completion();
+        let started = Instant::now();
         self.log.save_vote(vote(new), done);
         let saved = durable.await.map_err(io::Error::other)?;
         self.vote_sync.record(started);
@@ -161,7 +161,8 @@ impl RaftLogStorage<Types> for LogStore {
         let entries = entries.into_iter().map(entry).collect::<io::Result<Vec<_>>>()?;
         let bytes: usize = entries.iter().map(payload_bytes).sum();
         self.appended_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        let (metrics, begun) = (Arc::clone(&self.metrics), Instant::now());
+        let metrics = Arc::clone(&self.metrics);
+        let begun = Instant::now();
         let done: Done = Box::new(move |result| {
             metrics.log_sync.record(begun.elapsed());
             callback.io_completed(result);
@@ -172,15 +173,15 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<RaftLogId>) -> io::Result<()> {
-        // Awaited, though the log is ordered: a snapshot that openraft installs next goes to another store, and after
-        // a crash that store must not be ahead of a conflicting tail here.
+        // Wait even though log writes are ordered. openraft may install a snapshot next, which goes to a
+        // different store, and a crash must not leave that snapshot alongside a conflicting log tail.
         let (done, durable) = completion();
         self.log.truncate_after(last.as_ref().map(log_id), done);
         durable.await.map_err(io::Error::other)?
     }
 
     async fn purge(&mut self, upto: RaftLogId) -> io::Result<()> {
-        // Not awaited: entries behind a snapshot may be purged twice. A failed write fails all later ones, so the next
+        // No need to wait, since purging is idempotent. A failed write fails all later ones, so the next
         // append reports it.
         let done: Done = Box::new(|result| {
             if let Err(e) = result {
@@ -199,23 +200,23 @@ fn payload_bytes(entry: &Entry) -> usize {
     }
 }
 
-/// A callback, and the receiver of its result.
+/// Returns a completion callback and a receiver for its result.
 fn completion() -> (Done, oneshot::Receiver<io::Result<()>>) {
     let (tx, rx) = oneshot::channel();
     let done: Done = Box::new(move |result| {
-        // The receiver is gone only after openraft's core.
+        // The receiver is dropped only if openraft's core has shut down.
         let _ = tx.send(result);
     });
     (done, rx)
 }
 
-/// How many entries were read. No entry, or another first one than asked for, is an error of the log, never its end.
+/// Returns the number of entries read. An empty or misaligned read is an error, never the end of the log.
 fn advance(part: &[RaftEntry], range: &Range<u64>) -> io::Result<u64> {
     let first = part.first().map(|entry| entry.log_id.index());
     if first == Some(range.start) {
         return u64::try_from(part.len()).map_err(io::Error::other);
     }
-    let wrong = format!("the log did not give entry {} when asked for it", range.start);
+    let wrong = format!("the log did not return the requested entry {}", range.start);
     Err(io::Error::new(io::ErrorKind::InvalidData, wrong))
 }
 

@@ -1,4 +1,4 @@
-//! Memberships as bytes, for the log, the snapshots and the peers.
+//! Encodes memberships for the log, snapshots and peer messages.
 
 use super::types::{Membership, StoredMembership, log_id, raft_log_id};
 use crate::local::Contact;
@@ -11,11 +11,11 @@ use storage::{LogId, format};
 /// A membership as it is stored and sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct EncodedMembership {
-    /// Its entry; `None` when it travels inside that entry.
+    /// The ID of the membership's entry, or `None` when encoded as that entry's payload.
     at: Option<LogId>,
-    /// Sets of voters: one, or two while a change is under way.
+    /// One voter set, or two in a joint configuration.
     voters: Vec<Vec<u64>>,
-    /// All members, learners too.
+    /// All members, including learners.
     nodes: Vec<EncodedNode>,
 }
 
@@ -67,12 +67,12 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<Membership> {
     Ok(decode_at(bytes)?.1)
 }
 
-/// Encodes a membership with its place in the log.
+/// Encodes a membership with its log ID.
 pub(crate) fn encode_stored(stored: &StoredMembership) -> io::Result<Bytes> {
     encode_at(stored.log_id().as_ref().map(log_id), stored.membership())
 }
 
-/// Decodes a membership with its place in the log.
+/// Decodes a membership with its log ID.
 pub(crate) fn decode_stored(bytes: &[u8]) -> io::Result<StoredMembership> {
     let (at, membership) = decode_at(bytes)?;
     Ok(StoredMembership::new(at.map(raft_log_id), membership))
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn stored_bytes_stay_what_they_are() {
+    fn encoding_matches_golden_bytes() {
         let stored = StoredMembership::new(Some(raft_log_id(LogId { term: 3, index: 7 })), joint());
         let bytes = encode_stored(&stored).unwrap();
         let golden = [

@@ -1,12 +1,12 @@
-//! Adapters between openraft and this project: openraft calls them, and the other rooms call openraft by [`raft::Raft`].
+//! Adapters between openraft and this project. Other modules call openraft through [`raft::Raft`].
 //!
-//! - [`types`]: the types that openraft works with, log ids and votes; [`config`], [`runtime`].
-//! - [`conversions`], [`membership_codec`]: entries, messages and memberships ⇄ openraft's.
-//! - [`log_store`]: openraft's log over `storage`'s.
-//! - [`state_machine`]: openraft's state machine over the tables; [`applied_state`] publishes what it applied.
-//! - [`snapshot`]: snapshots made from the applied state, and read back.
-//! - [`network`]: openraft's network over the channels to peers; [`pipeline`]: its appends to one follower.
-//! - [`own_entries`]: what this node has proposed, decoded.
+//! - [`types`], [`config`], [`runtime`]: openraft's types, configuration and async runtime.
+//! - [`conversions`], [`membership_codec`]: convert entries, messages and memberships.
+//! - [`log_store`]: openraft's log storage over `storage`'s log.
+//! - [`state_machine`]: openraft's state machine over the tables; [`applied_state`] publishes the result.
+//! - [`snapshot`]: builds and loads snapshots.
+//! - [`network`]: openraft's network over the peer channels; [`pipeline`] pipelines its appends.
+//! - [`own_entries`]: caches the decoded commands that this node proposed.
 
 pub(crate) mod applied_state;
 pub(crate) mod config;

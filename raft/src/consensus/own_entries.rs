@@ -1,11 +1,11 @@
-//! The commands of the entries that this node has proposed, so that it applies them without decoding them again.
+//! Caches the commands of entries proposed by this node, so that it can apply them without decoding.
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use std::sync::{Arc, Weak};
 use storage::Command;
 
-/// The bytes of an entry, and what they decode to.
+/// An entry's bytes and its decoded commands.
 #[derive(Default)]
 pub(crate) struct OwnEntry {
     bytes: Bytes,
@@ -13,26 +13,27 @@ pub(crate) struct OwnEntry {
 }
 
 impl OwnEntry {
-    /// Its size, encoded.
+    /// Returns the encoded size.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.len()
     }
 }
 
-/// Finds an entry as long as its proposer holds it.
+/// A weak cache: an entry can be found for as long as its proposer holds it.
 #[derive(Default)]
 pub(crate) struct OwnEntries(Mutex<Vec<Weak<OwnEntry>>>);
 
 impl OwnEntries {
-    /// Adds an entry until the result is dropped.
+    /// Caches an entry until the returned value is dropped.
     pub(crate) fn add(&self, bytes: Bytes, commands: Vec<Command>) -> Arc<OwnEntry> {
-        let (entry, mut entries) = (Arc::new(OwnEntry { bytes, commands: Arc::new(commands) }), self.lock());
+        let entry = Arc::new(OwnEntry { bytes, commands: Arc::new(commands) });
+        let mut entries = self.lock();
         entries.retain(|entry| entry.strong_count() > 0);
         entries.push(Arc::downgrade(&entry));
         entry
     }
 
-    /// By the bytes and not by the index: another leader may have put another entry there.
+    /// Looks up by content rather than index, because another leader may have overwritten that index.
     pub(super) fn commands_of(&self, bytes: &Bytes) -> Option<Arc<Vec<Command>>> {
         let found = self.lock().iter().filter_map(Weak::upgrade).find(|entry| entry.bytes == *bytes)?;
         Some(Arc::clone(&found.commands))
@@ -48,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_same_bytes_find_an_entry_and_only_while_it_is_held() {
+    fn entry_is_found_by_content_while_it_is_held() {
         let own = OwnEntries::default();
         let entry = own.add("entry".into(), Vec::new());
         assert!(Arc::ptr_eq(&own.commands_of(&"entry".into()).unwrap(), &entry.commands));

@@ -1,8 +1,8 @@
-//! Pipelined appends to one follower: the next request leaves before the last one is answered.
+//! Pipelines appends to one follower: the next request is sent before the previous one is answered.
 //!
-//! To ensure correctness: openraft takes the acknowledgement of an entry for that of every request that ends with this
-//! entry, and counts its lease and its read barriers from the newest of them. A request without entries ends where the one
-//! before it ends. So while such a request has no answer, the acknowledgement before it is not passed on.
+//! openraft treats the acknowledgement of an entry as acknowledging every request that ends at that entry,
+//! and bases its lease and read barriers on the newest of them. An empty request ends at the same entry as
+//! its predecessor, so the predecessor's acknowledgement is withheld while the empty request is unanswered.
 
 use super::types::{RaftLogId, Types, command_bytes};
 use futures_util::stream::{self, Fuse, FuturesOrdered};
@@ -11,19 +11,19 @@ use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
 use std::collections::VecDeque;
 
-/// Requests without an answer: two entries in flight, and the commit index of each.
+/// The maximum number of unanswered requests: two entries in flight, and a commit index update for each.
 const DEPTH: usize = 4;
-/// A larger request waits until all before it are answered. A follower reads nothing while it syncs, and a connection whose
-/// buffers stay full counts as broken.
+/// A larger request waits until all earlier ones are answered. A follower does not read while it syncs, and a
+/// connection whose buffers stay full is considered broken.
 const PIPELINED_BYTES_MAX: usize = 32 << 10;
 
 type Request = AppendEntriesRequest<Types>;
 type Response = Result<AppendEntriesResponse<Types>, RPCError<Types>>;
-/// What openraft learns of a follower.
+/// A follower's response, in the form that openraft expects.
 pub(super) type Acknowledgement = Result<StreamAppendResult<Types>, RPCError<Types>>;
 
-/// Sends the requests, and gives their acknowledgements in order, up to the first that is no full success. The futures of
-/// `send` must write their requests in the order in which they are first polled.
+/// Sends the requests and yields their acknowledgements in order, ending after the first that is not a full
+/// success. The futures returned by `send` must write their requests in the order they are first polled.
 pub(super) fn pipelined<F: Future<Output = Response>>(
     requests: impl Stream<Item = Request> + Unpin,
     send: impl FnMut(Request) -> F,
@@ -37,8 +37,8 @@ pub(super) fn pipelined<F: Future<Output = Response>>(
     };
     stream::unfold(Some(pipeline), |pipeline| async {
         let mut pipeline = pipeline?;
-        let (acknowledgement, goes_on) = pipeline.next().await?;
-        Some((acknowledgement, goes_on.then_some(pipeline)))
+        let (acknowledgement, keep_going) = pipeline.next().await?;
+        Some((acknowledgement, keep_going.then_some(pipeline)))
     })
 }
 
@@ -46,13 +46,13 @@ struct Pipeline<R, S, F: Future> {
     requests: Fuse<R>,
     send: S,
     responses: FuturesOrdered<F>,
-    /// One for each response.
+    /// One element per pending response.
     sent: VecDeque<Sent>,
-    /// The next request, while it waits.
+    /// A large request waiting for the pipeline to drain.
     large: Option<Request>,
 }
 
-/// The entry before a request, and the last one with it.
+/// The log range of a request: the entry before it and its last entry.
 struct Sent {
     previous: Option<RaftLogId>,
     last: Option<RaftLogId>,
@@ -64,7 +64,7 @@ where
     S: FnMut(Request) -> F,
     F: Future<Output = Response>,
 {
-    /// The next acknowledgement, and whether it is a full success.
+    /// Returns the next acknowledgement and whether it is a full success.
     async fn next(&mut self) -> Option<(Acknowledgement, bool)> {
         loop {
             if let Some(request) = self.large.take_if(|_| self.sent.is_empty()) {
@@ -94,8 +94,8 @@ where
             self.large = Some(request);
             return;
         }
-        // A request without entries only carries the commit index. Under load the commit releases the next entry, and
-        // that takes the index along.
+        // An empty request only carries the commit index. Under load the commit releases the next entry,
+        // whose request can carry the index instead.
         if request.entries.is_empty() && self.sent.is_empty() {
             tokio::task::yield_now().await;
             request = self.requests.next().now_or_never().flatten().unwrap_or(request);

@@ -1,4 +1,4 @@
-//! openraft's handle, and what the other rooms read from its metrics.
+//! The openraft handle, and accessors for its metrics.
 
 use super::state_machine::StateMachine;
 use super::types::{Types, log_id};
@@ -11,7 +11,7 @@ use storage::LogId;
 /// openraft's handle.
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
 
-/// On the leader: the last entry known to be in the log of each other member, which openraft calls matched.
+/// Returns the last entry known to be replicated to each member. Leader only.
 pub(crate) fn matched(raft: &Raft) -> Vec<(NodeId, Option<LogId>)> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -19,7 +19,7 @@ pub(crate) fn matched(raft: &Raft) -> Vec<(NodeId, Option<LogId>)> {
     replication.map(|(id, matched)| (*id, matched.as_ref().map(log_id))).collect()
 }
 
-/// On the leader: for each other member, the time since it last answered a heartbeat or an append.
+/// Returns the time since each other member last acknowledged a heartbeat or an append. Leader only.
 pub(crate) fn answered(raft: &Raft) -> BTreeMap<NodeId, Duration> {
     use openraft::Instant as _;
     let metrics = raft.metrics();
@@ -28,13 +28,13 @@ pub(crate) fn answered(raft: &Raft) -> BTreeMap<NodeId, Duration> {
     members.filter_map(|(id, at)| Some((*id, at.as_ref()?.elapsed()))).collect()
 }
 
-/// On the leader: the other members that have answered within this time. An open connection proves nothing: the process
-/// behind it may hang.
+/// Returns the other members that have responded within `within`. An open connection is not enough, since the
+/// process may be hung. Leader only.
 pub(crate) fn answering(raft: &Raft, within: Duration) -> BTreeSet<NodeId> {
     answered(raft).into_iter().filter(|(_, since)| *since < within).map(|(id, _)| id).collect()
 }
 
-/// Whether these nodes are a majority of the voters, and of both sets of voters while they change.
+/// Returns whether `nodes` are a majority of the voters, or of both voter sets in a joint configuration.
 pub(crate) fn is_quorum(raft: &Raft, nodes: [NodeId; 2]) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -42,7 +42,7 @@ pub(crate) fn is_quorum(raft: &Raft, nodes: [NodeId; 2]) -> bool {
     sets.all(|voters| 2 * voters.iter().filter(|id| nodes.contains(id)).count() > voters.len())
 }
 
-/// The entry that holds the newest membership of the log; `None` when openraft has ended.
+/// Returns the ID of the latest membership entry, or `None` if openraft has shut down.
 pub(crate) async fn newest_membership(raft: &Raft) -> Option<LogId> {
     let newest = raft.with_raft_state(|state| {
         let effective = state.membership_state.effective();
@@ -51,7 +51,7 @@ pub(crate) async fn newest_membership(raft: &Raft) -> Option<LogId> {
     newest.await.ok().flatten()
 }
 
-/// Last entry known to be committed.
+/// Returns the last entry known to be committed.
 pub(crate) fn committed(raft: &Raft) -> Option<LogId> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();

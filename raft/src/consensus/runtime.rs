@@ -1,4 +1,4 @@
-//! openraft's runtime: tokio's tasks and timers, with random numbers of the node's [`Runtime`].
+//! openraft's async runtime: tokio's tasks and timers, with randomness from the node's [`Runtime`].
 
 use crate::local::VOTE_TIMEOUT;
 use crate::util::blocking;
@@ -12,16 +12,16 @@ use std::time::Duration;
 use storage::runtime::{Runtime, SystemRuntime};
 
 tokio::task_local! {
-    /// Source of the random numbers of a node's tasks. openraft calls its runtime by type, not by value.
+    /// The source of randomness for a node's tasks. Task-local because openraft's runtime API has no `self`.
     static RANDOMNESS: Arc<dyn Runtime>;
 }
 
-/// openraft takes its random numbers from `runtime`, within `work` and in all tasks that it spawns there.
+/// Runs `work` so that openraft draws random numbers from `runtime`, including in the tasks it spawns.
 pub(crate) async fn with_randomness<T>(runtime: Arc<dyn Runtime>, work: impl Future<Output = T>) -> T {
     RANDOMNESS.scope(runtime, work).await
 }
 
-/// The runtime type.
+/// Tokio with per-node randomness.
 #[derive(Debug)]
 pub(crate) struct RaftRuntime(TokioRuntime);
 
@@ -61,8 +61,9 @@ impl AsyncRuntime for RaftRuntime {
         duration: Duration,
         future: F,
     ) -> Self::Timeout<R, F> {
-        // openraft limits its RPCs with this, a vote to the shortest election timeout, which a slow disk always misses.
-        // The network sets the deadline of each RPC itself, so this one is only a backstop.
+        // openraft uses this for its RPCs and limits a vote to the minimum election timeout, which a slow
+        // disk always exceeds. The network layer sets its own deadline on each RPC, so this is only a
+        // backstop.
         TokioRuntime::timeout(duration.max(VOTE_TIMEOUT), future)
     }
 
@@ -101,7 +102,7 @@ impl AsyncRuntime for RaftRuntime {
     }
 }
 
-/// The node's random numbers, as openraft calls them.
+/// Adapts the node's randomness to the trait that openraft expects.
 pub(crate) struct Random(Arc<dyn Runtime>);
 
 impl rand::TryRng for Random {
@@ -118,7 +119,9 @@ impl rand::TryRng for Random {
     fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
         for part in bytes.chunks_mut(8) {
             let random = self.0.random_u64().to_le_bytes();
-            part.iter_mut().zip(random).for_each(|(byte, random)| *byte = random);
+            for (byte, random) in part.iter_mut().zip(random) {
+                *byte = random;
+            }
         }
         Ok(())
     }

@@ -1,5 +1,4 @@
-//! Snapshots: made from the applied state, read back, and as openraft passes them on. All of it blocks: call it on a
-//! blocking thread.
+//! Builds and loads snapshots. Everything here blocks, so call it on a blocking thread.
 
 use super::applied_state::AppliedState;
 use super::membership_codec;
@@ -11,25 +10,23 @@ use storage::route_info::Loader;
 use storage::snapshots::{SnapshotMeta, SnapshotReader, SnapshotWriter, Snapshots};
 use storage::{ClusterVersion, RouteInfo};
 
-/// A snapshot as openraft passes it on.
+/// The snapshot handle that is passed through openraft.
 pub(crate) enum SnapshotData {
-    /// Complete in a store, to be read from there.
+    /// A complete snapshot in a store.
     Stored(SnapshotMeta, Arc<dyn Snapshots>),
-    /// Received from the leader; it does not count in this node's store yet.
+    /// Received from the leader but not yet committed to this node's store.
     Staged(Box<Staged>),
-    /// Of a state in which nothing has happened; stored nowhere.
+    /// The initial state, which is not stored.
     Empty,
 }
 
-/// A received snapshot: all chunks are written, and none counts before the writer commits.
+/// A received snapshot whose chunks are all written, but are invisible until the writer commits.
 pub(crate) struct Staged {
-    /// Makes it count.
     pub(crate) writer: Box<dyn SnapshotWriter>,
-    /// Its tables.
     pub(crate) table: RouteInfo,
 }
 
-/// openraft's description of a snapshot.
+/// Converts snapshot metadata to openraft's type.
 pub(crate) fn raft_meta(meta: &SnapshotMeta) -> io::Result<RaftSnapshotMeta> {
     Ok(RaftSnapshotMeta {
         last_log_id: Some(raft_log_id(meta.last)),
@@ -37,7 +34,7 @@ pub(crate) fn raft_meta(meta: &SnapshotMeta) -> io::Result<RaftSnapshotMeta> {
     })
 }
 
-/// Writes a state as the newest snapshot. Gives its description, and its size; 0 if there is one already.
+/// Writes `state` as the newest snapshot. Returns its metadata and size, which is 0 if it already exists.
 pub(crate) fn build(
     state: &AppliedState,
     snapshots: &Arc<dyn Snapshots>,
@@ -68,7 +65,7 @@ pub(crate) fn build(
     Ok((meta, bytes))
 }
 
-/// Reads the tables of a complete snapshot, and checks them.
+/// Loads and verifies the tables of a complete snapshot.
 pub(crate) fn load(
     meta: &SnapshotMeta,
     stored: &dyn SnapshotReader,
@@ -83,7 +80,7 @@ pub(crate) fn load(
     reader.finish(meta)
 }
 
-/// Whether openraft's description is of the snapshot with these tables.
+/// Returns whether `meta` has the same revision as `table`.
 pub(crate) fn describes(meta: &RaftSnapshotMeta, table: &RouteInfo) -> bool {
     meta.last_log_id.as_ref().map(log_id) == table.revision()
 }
@@ -94,18 +91,18 @@ pub(crate) struct TableReader {
 }
 
 impl TableReader {
-    /// For a node that knows the cluster versions up to `known`.
+    /// Creates a reader that supports cluster versions up to `known`.
     pub(crate) fn knowing(known: ClusterVersion) -> Self {
         Self { loader: Loader::knowing(known) }
     }
 
-    /// Takes the next chunk.
+    /// Decodes the next chunk.
     pub(crate) fn chunk(&mut self, bytes: &Bytes) -> io::Result<()> {
         self.loader.chunk(bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
     }
 
-    /// The tables, after the last chunk. The loader has checked that they are whole and have the hash that the chunks
-    /// state; this checks that they are those of the description.
+    /// Returns the tables after the last chunk. The loader verifies their completeness and hash; this also
+    /// verifies that they match `meta`.
     pub(crate) fn finish(self, meta: &SnapshotMeta) -> io::Result<RouteInfo> {
         let invalid = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
         let table = self.loader.finish().map_err(|e| invalid(e.to_string()))?;

@@ -1,4 +1,4 @@
-//! openraft's state machine over [`RouteInfo`]. Only it changes the tables.
+//! openraft's state machine over [`RouteInfo`]. Nothing else modifies the tables.
 
 use super::applied_state::{AppliedState, AppliedStatePublisher};
 use super::own_entries::OwnEntries;
@@ -19,9 +19,9 @@ use storage::snapshots::{SnapshotMeta, Snapshots};
 use storage::{ClusterVersion, Command, LogId, RouteInfo, entry};
 use tokio::time::Instant;
 
-/// Entries are applied in slices of about so many bytes.
+/// Entries are applied in slices of roughly this many bytes.
 const SLICE_BYTES: usize = 256 << 10;
-/// And of at most so many entries.
+/// The maximum number of entries in a slice.
 const SLICE_ENTRIES: usize = 512;
 
 static APPLIES: SlowLog = SlowLog::new("apply");
@@ -29,20 +29,20 @@ static APPLIES: SlowLog = SlowLog::new("apply");
 /// openraft's snapshot.
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<Types, SnapshotData>;
 
-/// The state machine.
+/// Applies committed entries and snapshots to the tables.
 pub(crate) struct StateMachine {
     tables: Tables,
     publisher: Arc<AppliedStatePublisher>,
     snapshots: Arc<dyn Snapshots>,
     runtime: Arc<dyn Runtime>,
-    /// The newest cluster version that this node knows.
+    /// The newest cluster version that this node supports.
     known: ClusterVersion,
     metrics: Arc<Metrics>,
-    /// The batcher fills it.
+    /// Filled by the batcher.
     pub(crate) own_entries: Arc<OwnEntries>,
 }
 
-/// What entries change.
+/// The replicated state.
 #[derive(Default)]
 struct Tables {
     table: RouteInfo,
@@ -50,7 +50,7 @@ struct Tables {
 }
 
 impl StateMachine {
-    /// An empty one; openraft installs the newest snapshot.
+    /// Creates an empty state machine. openraft then installs the newest snapshot.
     pub(crate) fn new(
         publisher: Arc<AppliedStatePublisher>,
         snapshots: Arc<dyn Snapshots>,
@@ -69,22 +69,27 @@ impl StateMachine {
         }
     }
 
-    /// Applies entries in order. What takes long runs on a thread that may block: openraft's core and its heartbeats share
-    /// the thread of this call.
+    /// Applies entries in order. Expensive work is offloaded, because openraft's core and heartbeats share
+    /// this thread.
     async fn apply_slice(&mut self, slice: Slice) -> io::Result<()> {
         let begun = Instant::now();
-        let (bytes, known, publisher) = (slice.bytes, self.known, Arc::clone(&self.publisher));
+        let bytes = slice.bytes;
+        let known = self.known;
+        let publisher = Arc::clone(&self.publisher);
         let own = Arc::clone(&self.own_entries);
         let decode = move || -> io::Result<Vec<Decoded>> {
             slice.entries.into_iter().map(|entry| Decoded::new(entry, known, &own)).collect()
         };
         let entries = offload(Cost::parse(bytes), Priority::Normal, decode).await??;
-        let (table, decoded) = (&self.tables.table, Instant::now());
+        let table = &self.tables.table;
+        let decoded = Instant::now();
         let commands = entries.iter().flat_map(|entry| entry.commands.iter());
         let rows: usize = commands.map(|command| table.rows_touched(&command.change)).sum();
         let mut tables = std::mem::take(&mut self.tables);
         let apply = move || {
-            entries.into_iter().for_each(|entry| tables.apply(entry, &publisher));
+            for entry in entries {
+                tables.apply(entry, &publisher);
+            }
             tables
         };
         self.tables = offload(Cost::parse(bytes) + Cost::rows(rows), Priority::Normal, apply).await?;
@@ -110,29 +115,29 @@ impl Slice {
 
 impl Tables {
     fn state(&self) -> AppliedState {
-        // Cheap: the maps share what did not change.
+        // Cheap: the maps are persistent and share unchanged nodes.
         AppliedState { table: Arc::new(self.table.clone()), membership: Arc::clone(&self.membership) }
     }
 
     fn apply(&mut self, entry: Decoded, publisher: &AppliedStatePublisher) {
-        let Decoded { raft_id, membership, is_of_commands, commands, responder } = entry;
+        let Decoded { raft_id, membership, has_commands, commands, responder } = entry;
         if let Some(membership) = membership {
             self.membership = Arc::new(StoredMembership::new(Some(raft_id), membership));
         }
         let id = log_id(&raft_id);
         let applied = self.table.apply_entry(id, &commands);
-        publisher.publish_entry(self.state(), id, applied.events, applied.origins, is_of_commands);
+        publisher.publish_entry(self.state(), id, applied.events, applied.origins, has_commands);
         if let Some(responder) = responder {
             responder.send(EntryOutcomes(applied.outcomes));
         }
     }
 }
 
-/// An entry with its commands.
+/// An entry with its commands decoded.
 struct Decoded {
     raft_id: RaftLogId,
     membership: Option<Membership>,
-    is_of_commands: bool,
+    has_commands: bool,
     commands: Arc<Vec<Command>>,
     responder: Option<ApplyResponder<Types>>,
 }
@@ -144,7 +149,7 @@ impl Decoded {
         own: &OwnEntries,
     ) -> io::Result<Self> {
         let raft_id = entry.log_id;
-        let (membership, is_of_commands, commands) = match entry.payload {
+        let (membership, has_commands, commands) = match entry.payload {
             EntryPayload::Blank => (None, false, Arc::default()),
             EntryPayload::Normal(batch) => match own.commands_of(&batch.0) {
                 Some(commands) => (None, true, commands),
@@ -152,12 +157,12 @@ impl Decoded {
             },
             EntryPayload::Membership(membership) => (Some(membership), false, Arc::default()),
         };
-        Ok(Self { raft_id, membership, is_of_commands, commands, responder })
+        Ok(Self { raft_id, membership, has_commands, commands, responder })
     }
 }
 
-/// The commands of an entry. One that does not decode is of a later version, or damaged: skipping it would let this node's
-/// tables differ from the others'.
+/// Decodes an entry's commands. An undecodable entry is corrupt or from a newer version, and skipping it
+/// would make this node's tables diverge.
 pub(crate) fn commands(id: LogId, bytes: &[u8], known: ClusterVersion) -> io::Result<Vec<Command>> {
     let invalid = |reason| io::Error::new(io::ErrorKind::InvalidData, reason);
     let needed = entry::needed_version(bytes);
@@ -190,8 +195,8 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
-        // The snapshot driver makes snapshots beside openraft, so that a full disk is not the end of the core;
-        // openraft only gets the one that is stored.
+        // The snapshot driver writes snapshots outside openraft, so that a full disk does not shut down the
+        // core. openraft only receives the stored result.
         let ready = if force { None } else { Some(self.snapshots.latest()?) };
         let snapshots = Arc::clone(&self.snapshots);
         Some(SnapshotBuilder {
@@ -214,11 +219,12 @@ impl RaftStateMachine<Types> for StateMachine {
 
     async fn install_snapshot(&mut self, meta: &RaftSnapshotMeta, data: SnapshotData) -> io::Result<()> {
         let snapshots = Arc::clone(&self.snapshots);
-        let (membership, known) = (Arc::new(meta.last_membership.clone()), self.known);
+        let membership = Arc::new(meta.last_membership.clone());
+        let known = self.known;
         let table = blocking(move || match data {
             SnapshotData::Stored(stored, source) => {
                 let table = Arc::new(snapshot::load(&stored, &*source.open(stored.last)?, known)?);
-                // Does nothing when it is this node's own store. Only openraft's suite has another one.
+                // A no-op for this node's own store. Only openraft's test suite passes a different one.
                 let state = AppliedState { table: Arc::clone(&table), membership };
                 snapshot::build(&state, &snapshots, stored.unix_ms)?;
                 Ok(Arc::unwrap_or_clone(table))
@@ -240,11 +246,11 @@ impl RaftStateMachine<Types> for StateMachine {
         let Some(id) = table.revision() else {
             return Err(io::Error::other("snapshot of an empty state"));
         };
-        // Both together, and only now that the whole snapshot is there.
+        // Replace the tables and membership together, and only once the snapshot is complete.
         let tables = Tables { table, membership: Arc::new(meta.last_membership.clone()) };
         let replaced = std::mem::replace(&mut self.tables, tables);
         self.publisher.publish_snapshot(self.tables.state(), id);
-        // The last user of a whole state takes long to drop it.
+        // Dropping the last reference to a large state is slow.
         background(move || drop(replaced)).await
     }
 
@@ -253,7 +259,7 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 }
 
-/// Gives openraft a snapshot.
+/// Supplies a snapshot to openraft.
 pub(crate) struct SnapshotBuilder {
     state: AppliedState,
     ready: Option<SnapshotMeta>,
@@ -271,7 +277,9 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
         if self.state.table.revision().is_none() {
             return Ok(RaftSnapshot { meta: RaftSnapshotMeta::default(), snapshot: SnapshotData::Empty });
         }
-        let (state, snapshots, unix_ms) = (self.state.clone(), Arc::clone(&self.snapshots), self.unix_ms);
+        let state = self.state.clone();
+        let snapshots = Arc::clone(&self.snapshots);
+        let unix_ms = self.unix_ms;
         let (meta, _) = blocking(move || snapshot::build(&state, &snapshots, unix_ms)).await?;
         stored(meta, &self.snapshots)
     }

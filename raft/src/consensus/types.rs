@@ -1,11 +1,11 @@
-//! The types that openraft works with here, and log ids and votes ⇄ this project's.
+//! openraft's type configuration, and conversions for log IDs and votes.
 
 use crate::local::{Contact, MemberSet};
 use bytes::Bytes;
 use std::fmt;
 use storage::{LogId, Outcome, Vote};
 
-/// The types of this project's Raft. Log ids are (term, index): one leader per term, as in the Raft paper.
+/// The type configuration. Log IDs are (term, index), with one leader per term as in the Raft paper.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Types;
 
@@ -41,10 +41,10 @@ pub(crate) type RaftEntry = openraft::type_config::alias::EntryOf<Types>;
 pub(crate) type Membership = openraft::Membership<u64, Contact>;
 /// A membership with the id of its entry.
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Types>;
-/// openraft's description of a snapshot.
+/// openraft's snapshot metadata.
 pub(crate) type RaftSnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
 
-/// What a log entry carries: an encoded batch of commands, the bytes that go to disk and to peers.
+/// An entry's payload: an encoded batch of commands, exactly as it is stored and replicated.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Batch(pub(crate) Bytes);
 
@@ -64,22 +64,22 @@ impl fmt::Display for Batch {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct EntryOutcomes(pub(crate) Vec<Outcome>);
 
-/// This project's log id.
+/// Converts a log ID from openraft's type.
 pub(crate) fn log_id(id: &RaftLogId) -> LogId {
     LogId { term: id.committed_leader_id().term, index: id.index() }
 }
 
-/// openraft's log id.
+/// Converts a log ID to openraft's type.
 pub(crate) fn raft_log_id(id: LogId) -> RaftLogId {
     RaftLogId::new_term_index(id.term, id.index)
 }
 
-/// This project's vote.
+/// Converts a vote from openraft's type.
 pub(crate) fn vote(vote: &RaftVote) -> Vote {
     Vote { term: vote.leader_id.term, node: vote.leader_id.voted_for, committed: vote.committed }
 }
 
-/// openraft's vote.
+/// Converts a vote to openraft's type.
 pub(crate) fn raft_vote(vote: Vote) -> RaftVote {
     if vote.committed {
         RaftVote::new_committed(vote.term, vote.node)
@@ -88,7 +88,7 @@ pub(crate) fn raft_vote(vote: Vote) -> RaftVote {
     }
 }
 
-/// This project's form of a membership.
+/// Converts a membership from openraft's type.
 pub(crate) fn member_set(stored: &StoredMembership) -> MemberSet {
     MemberSet {
         at: stored.log_id().as_ref().map(log_id),
@@ -97,7 +97,7 @@ pub(crate) fn member_set(stored: &StoredMembership) -> MemberSet {
     }
 }
 
-/// Size of the commands of an entry.
+/// Returns the encoded size of an entry's commands.
 pub(crate) fn command_bytes(entry: &RaftEntry) -> usize {
     if let openraft::EntryPayload::Normal(batch) = &entry.payload { batch.0.len() } else { 0 }
 }

@@ -1,4 +1,5 @@
-//! A disk that hangs or fills up: this node refuses commands, transfers leadership, and in the end exits.
+//! Reacts to a hung or full disk: the node refuses commands, transfers leadership and, as a last resort,
+//! exits.
 
 use crate::api::AlertKey;
 use crate::consensus::raft::{Raft, committed, matched};
@@ -13,30 +14,30 @@ use storage::LogId;
 use storage::disk::{SpaceLevel, Watchdog, WriteLevel, WriteLimits};
 use tokio::time::{Instant, sleep};
 
-/// Between two looks at the space on the disk.
-const LOOK_PAUSE: Duration = Duration::from_millis(500);
-/// Between two looks while the disk is slow.
-const SLOW_LOOK_PAUSE: Duration = Duration::from_millis(100);
-/// A majority is faster than a slow disk when it is ahead for so long. Disks that nodes share are slow together.
+/// How often to check free space.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The poll interval while the disk is slow.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a majority must be ahead before it counts as faster. A shared disk stalls all its nodes at once.
 const BEHIND_MIN: Duration = Duration::from_millis(500);
-/// The same when that majority is slow itself: slow disks take turns at being ahead, by several syncs at a new segment.
+/// Replaces [`BEHIND_MIN`] if the majority is slow too. Slow disks overtake each other, by several syncs when
+/// starting a new segment.
 const BEHIND_SLOW_MIN: Duration = Duration::from_secs(15);
-/// A leader that could not transfer leadership for so many of the longest election timeouts stops its heartbeats, so that
-/// the others elect a leader.
+/// A leader that fails to transfer leadership for this many maximum election timeouts stops sending
+/// heartbeats, to force an election.
 const SILENT_TIMEOUTS: u32 = 3;
-/// To transfer leadership.
-const TRANSFER_MAX: Duration = Duration::from_secs(1);
-/// Between two attempts to transfer leadership since the disk is nearly full.
-const LOW_PAUSE: Duration = Duration::from_secs(10);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Delay between attempts to transfer leadership while the disk is nearly full.
+const TRANSFER_RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Starts the watchdog on a thread of its own: a disk that hangs may hold up the whole runtime.
+/// Starts the watchdog on its own thread, because a hung disk can stall the whole runtime.
 pub(crate) fn watchdog(local: &LocalNode) -> io::Result<Watchdog> {
     let timeout = Duration::from_millis(local.options.timing.election_max_ms);
     let log = Arc::clone(&local.log);
     Watchdog::start(WriteLimits::for_election_timeout(timeout), move || log.oldest_wait())
 }
 
-/// Acts on the watchdog's levels and on the space on the disk.
+/// Acts on the watchdog's levels and on free disk space.
 pub(crate) struct DiskWatch {
     local: Arc<LocalNode>,
     raft: Raft,
@@ -44,17 +45,16 @@ pub(crate) struct DiskWatch {
     transfer: Arc<LeadershipTransfer>,
     peers: Arc<Peers>,
     slow: bool,
-    /// The last entry that this node's disk has, while a majority has more, and since when.
+    /// While a majority is ahead: the last entry on this node's disk, and how long it has been stuck there.
     behind: Option<(Option<LogId>, Instant)>,
-    /// Since when the disk is slower than those of a majority.
+    /// When this disk was found to be slower than a majority's.
     hung_since: Option<Instant>,
-    /// Heartbeats are off.
+    /// Whether heartbeats are disabled.
     silent: bool,
     low_since: Option<Instant>,
 }
 
 impl DiskWatch {
-    /// A watch over a disk that answers.
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
@@ -82,7 +82,7 @@ impl DiskWatch {
         loop {
             let level = *levels.borrow_and_update();
             if level == WriteLevel::Dead {
-                self.local.lifecycle.fail("the disk does not answer any more".into());
+                self.local.lifecycle.fail("the disk has stopped responding".into());
                 return;
             }
             self.watch_writes(level).await;
@@ -90,7 +90,7 @@ impl DiskWatch {
             tokio::select! {
                 biased;
                 changed = levels.changed() => if changed.is_err() { return },
-                () = sleep(if self.slow { SLOW_LOOK_PAUSE } else { LOOK_PAUSE }) => {}
+                () = sleep(if self.slow { SLOW_POLL_INTERVAL } else { POLL_INTERVAL }) => {}
                 () = self.local.lifecycle.stop.cancelled() => return,
             }
         }
@@ -100,22 +100,22 @@ impl DiskWatch {
         let slow = level != WriteLevel::Ok;
         if self.slow != slow {
             self.slow = slow;
-            // This node could not write its own vote: a candidacy would only disturb the others.
+            // A node that cannot persist its own vote would only disrupt the others by campaigning.
             self.raft.runtime_config().elect(!slow);
             if !slow {
-                tracing::info!("the disk answers again");
+                tracing::info!("the disk is responding again");
             }
         }
         match slow {
             true => {
                 let text =
-                    "this node's disk does not answer a write: commands that need it wait or are refused";
+                    "this node's disk is not completing writes: commands that need it wait or are refused";
                 self.local.alerts.raise(AlertKey::Disk, text.into());
             }
             false => self.local.alerts.clear(&AlertKey::Disk),
         }
         let leads = self.monitor.leadership().leader == Some(self.local.id());
-        let should_yield = self.others_write_on() && slow;
+        let should_yield = self.majority_is_ahead() && slow;
         let was_hung = self.local.disk.set_hung(should_yield);
         if should_yield && !was_hung {
             self.hung_since = Some(Instant::now());
@@ -126,9 +126,9 @@ impl DiskWatch {
         self.stop_heartbeats_if(should_yield && leads);
     }
 
-    /// Whether a majority has on disk for a while what this node's disk has not. Without such a majority another leader
-    /// would commit no more than this one, and its election would wait for the same slow disks.
-    fn others_write_on(&mut self) -> bool {
+    /// Returns whether a majority has been ahead of this node's disk for a while. If not, another leader
+    /// would commit no faster, and its election would wait for the same slow disks.
+    fn majority_is_ahead(&mut self) -> bool {
         let own = matched(&self.raft).into_iter().find(|(id, _)| *id == self.local.id());
         let own = own.and_then(|(_, last)| last);
         if committed(&self.raft) <= own {
@@ -143,7 +143,7 @@ impl DiskWatch {
         since.elapsed() >= if self.fast_majority_is_beyond(own) { BEHIND_MIN } else { BEHIND_SLOW_MIN }
     }
 
-    /// Whether a majority has more than this entry, and syncs fast enough for an election: a vote is synced too.
+    /// Returns whether a majority is past `own` and syncs fast enough to persist votes in an election.
     fn fast_majority_is_beyond(&self, own: Option<LogId>) -> bool {
         let matched = matched(&self.raft);
         self.local.members.load().effective.is_majority(|id| {
@@ -157,7 +157,7 @@ impl DiskWatch {
         let silent_after = SILENT_TIMEOUTS * self.monitor.election_timeout_max();
         let is_due = should_yield && self.hung_since.is_some_and(|at| at.elapsed() > silent_after);
         if is_due && !self.silent {
-            tracing::warn!("the disk hangs and no other node leads: this leader stops its heartbeats");
+            tracing::warn!("the disk is hung and no other node took over: stopping heartbeats");
             self.raft.runtime_config().heartbeat(false);
             self.silent = true;
         }
@@ -178,12 +178,12 @@ impl DiskWatch {
                 "this node's disk is nearly full: while it leads, commands are refused; free space on it"
             }
             SpaceLevel::Min => {
-                "this node's disk is nearly full: it takes no more entries, and refuses commands while it leads; free \
-                 space on it"
+                "this node's disk is nearly full: it accepts no more entries, and refuses commands while it \
+                 leads; free space on it"
             }
         };
         self.local.alerts.raise(AlertKey::DiskSpace, text.into());
-        if self.low_since.is_some_and(|since| since.elapsed() < LOW_PAUSE) {
+        if self.low_since.is_some_and(|since| since.elapsed() < TRANSFER_RETRY_DELAY) {
             return;
         }
         self.low_since = Some(Instant::now());
@@ -193,14 +193,12 @@ impl DiskWatch {
     }
 
     async fn transfer_leadership(&self) {
-        match self.transfer.transfer(None, Instant::now() + TRANSFER_MAX).await {
+        match self.transfer.transfer(None, Instant::now() + TRANSFER_TIMEOUT).await {
             Ok(leader) => {
-                tracing::warn!("leadership went to node {leader}, since this node's disk is in trouble")
+                tracing::warn!("transferred leadership to node {leader} because of a disk problem")
             }
             Err(e) => {
-                tracing::warn!(
-                    "leadership cannot be transferred, although this node's disk is in trouble: {e}"
-                );
+                tracing::warn!("failed to transfer leadership after a disk problem: {e}");
             }
         }
     }

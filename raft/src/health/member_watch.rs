@@ -1,5 +1,5 @@
-//! Which members the leader does not reach: one line of the log when a member is lost, one when it is back, and an alert
-//! between them. The other nodes need no connection to each other, so they report nothing of this.
+//! Tracks members that the leader cannot reach. Logs once when a member is lost and once when it returns,
+//! with an alert in between. Followers need no connections to each other, so they report nothing.
 
 use crate::api::{Member, MemberStatus, NodeId};
 use crate::consensus::raft::{Raft, answered};
@@ -11,12 +11,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Between two looks.
-const LOOK_PAUSE: Duration = Duration::from_millis(500);
-/// A member that is back sooner is not reported: a new leader is still connecting.
-const UNREACHED_MIN: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Shorter outages are not reported, because a new leader may still be connecting.
+const REPORT_DELAY: Duration = Duration::from_secs(2);
 
-/// Watches, on the leader, which members answer it.
+/// Tracks which members respond to the leader.
 pub(crate) struct MemberWatch {
     local: Arc<LocalNode>,
     raft: Raft,
@@ -25,12 +24,11 @@ pub(crate) struct MemberWatch {
 }
 
 impl MemberWatch {
-    /// All members are reached.
     pub(crate) fn new(local: Arc<LocalNode>, raft: Raft, monitor: Arc<Monitor>) -> Self {
         Self { local, raft, monitor, unreached: Mutex::default() }
     }
 
-    /// The alert about members that this node, the leader, has not reached for a while.
+    /// Returns an alert naming the members that this leader has been unable to reach for a while.
     pub(crate) fn alert(&self, members: &[MemberStatus]) -> Option<String> {
         let unreached = self.unreached.lock();
         alert(members, |id| unreached.lost_for(id, Instant::now()))
@@ -42,22 +40,24 @@ impl MemberWatch {
             tokio::select! {
                 biased;
                 () = self.local.lifecycle.stop.cancelled() => return,
-                () = sleep(LOOK_PAUSE) => {}
+                () = sleep(POLL_INTERVAL) => {}
             }
             let mut unreached = self.unreached.lock();
-            // A leader whose disk hangs sends no heartbeats in the end, and cannot blame the others for it.
+            // A leader with a hung disk eventually stops its heartbeats, so the silence is not the members'
+            // fault.
             if !self.monitor.leadership().leading || self.local.disk.is_hung() {
                 *unreached = Unreached::default();
                 continue;
             }
-            // A connection may be open to a process that hangs, so only an answer counts.
-            let (answered, recent) = (answered(&self.raft), self.monitor.peer_timeout());
+            // A hung process keeps its connections open, so only a reply counts.
+            let answered = answered(&self.raft);
+            let recent = self.monitor.peer_timeout();
             let is_reached = |id| answered.get(&id).is_some_and(|since| *since < recent);
             let members = self.local.members.snapshot();
             let others = members.effective.nodes.iter().filter(|(id, _)| **id != self.local.id());
-            let looked = others
+            let observed = others
                 .map(|(id, contact)| (is_reached(*id), Member { id: *id, address: contact.address.clone() }));
-            for change in unreached.look(looked.collect(), Instant::now()) {
+            for change in unreached.observe(observed.collect(), Instant::now()) {
                 match change {
                     Change::Lost(Member { id, address }) => {
                         tracing::warn!("node {id} at {address} cannot be reached");
@@ -71,24 +71,24 @@ impl MemberWatch {
     }
 }
 
-/// The members that are not reached now.
+/// The members that are currently unreachable.
 #[derive(Default)]
 struct Unreached(BTreeMap<NodeId, Since>);
 
-/// Since when a member is not reached.
+/// When a member became unreachable.
 struct Since {
     at: Instant,
     logged: bool,
 }
 
-/// What to log.
+/// A change in reachability that should be logged.
 #[derive(Debug, PartialEq)]
 enum Change {
     Lost(Member),
     Back(Member, Duration),
 }
 
-/// The alert: which members, for how long, and how many voters may still be lost.
+/// Formats the alert: which members are unreachable, for how long, and how many more voters may fail.
 fn alert(members: &[MemberStatus], lost_for: impl Fn(NodeId) -> Option<Duration>) -> Option<String> {
     let lost = members.iter().filter_map(|status| Some((status, lost_for(status.member.id)?)));
     let texts: Vec<String> = lost
@@ -111,14 +111,14 @@ fn alert(members: &[MemberStatus], lost_for: impl Fn(NodeId) -> Option<Duration>
 }
 
 impl Unreached {
-    /// For how long a member has not been reached, if that is reported.
+    /// Returns how long a member has been unreachable, once that has been logged.
     fn lost_for(&self, id: NodeId, now: Instant) -> Option<Duration> {
         self.0.get(&id).filter(|since| since.logged).map(|since| now - since.at)
     }
 
-    /// Takes for each member whether it is reached.
-    fn look(&mut self, members: Vec<(bool, Member)>, now: Instant) -> Vec<Change> {
-        // A removed member does not come back.
+    /// Records whether each member is reachable, and returns the changes to log.
+    fn observe(&mut self, members: Vec<(bool, Member)>, now: Instant) -> Vec<Change> {
+        // Forget removed members.
         self.0.retain(|id, _| members.iter().any(|(_, member)| member.id == *id));
         let mut changes = Vec::new();
         for (reached, member) in members {
@@ -128,7 +128,7 @@ impl Unreached {
                 continue;
             }
             let since = self.0.entry(member.id).or_insert(Since { at: now, logged: false });
-            if !since.logged && now - since.at >= UNREACHED_MIN {
+            if !since.logged && now - since.at >= REPORT_DELAY {
                 since.logged = true;
                 changes.push(Change::Lost(member));
             }
@@ -146,23 +146,24 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_logged_once_when_it_is_lost_and_once_when_it_is_back() {
-        let (mut unreached, begun) = (Unreached::default(), Instant::now());
-        let mut look = |ms: u64, reached: [bool; 2]| {
+    fn loss_and_return_of_a_member_are_each_logged_once() {
+        let mut unreached = Unreached::default();
+        let begun = Instant::now();
+        let mut observe = |ms: u64, reached: [bool; 2]| {
             let members = vec![(reached[0], member(2)), (reached[1], member(3))];
-            unreached.look(members, begun + Duration::from_millis(ms))
+            unreached.observe(members, begun + Duration::from_millis(ms))
         };
-        assert_eq!(look(0, [true, false]), []);
-        assert_eq!(look(1_900, [true, true]), [], "it was only connecting");
-        assert_eq!(look(2_000, [true, false]), []);
-        assert_eq!(look(4_000, [true, false]), [Change::Lost(member(3))]);
-        assert_eq!(look(60_000, [false, false]), [], "once");
-        assert_eq!(look(62_000, [true, true]), [Change::Back(member(3), Duration::from_secs(60))]);
-        assert_eq!(look(63_000, [true, true]), []);
+        assert_eq!(observe(0, [true, false]), []);
+        assert_eq!(observe(1_900, [true, true]), [], "it was only connecting");
+        assert_eq!(observe(2_000, [true, false]), []);
+        assert_eq!(observe(4_000, [true, false]), [Change::Lost(member(3))]);
+        assert_eq!(observe(60_000, [false, false]), [], "once");
+        assert_eq!(observe(62_000, [true, true]), [Change::Back(member(3), Duration::from_secs(60))]);
+        assert_eq!(observe(63_000, [true, true]), []);
     }
 
     #[test]
-    fn the_alert_says_for_how_long_and_what_is_tolerated() {
+    fn alert_reports_duration_and_remaining_fault_tolerance() {
         let status = |id: NodeId| MemberStatus {
             member: member(id),
             directory_id: 0,
@@ -189,11 +190,12 @@ mod tests {
 
     #[test]
     fn a_removed_member_is_forgotten() {
-        let (mut unreached, begun) = (Unreached::default(), Instant::now());
-        assert_eq!(unreached.look(vec![(false, member(2))], begun), []);
-        let later = begun + UNREACHED_MIN;
-        assert_eq!(unreached.look(vec![(false, member(2))], later), [Change::Lost(member(2))]);
-        assert_eq!(unreached.look(vec![], later), []);
-        assert_eq!(unreached.look(vec![(true, member(2))], later), []);
+        let mut unreached = Unreached::default();
+        let begun = Instant::now();
+        assert_eq!(unreached.observe(vec![(false, member(2))], begun), []);
+        let later = begun + REPORT_DELAY;
+        assert_eq!(unreached.observe(vec![(false, member(2))], later), [Change::Lost(member(2))]);
+        assert_eq!(unreached.observe(vec![], later), []);
+        assert_eq!(unreached.observe(vec![(true, member(2))], later), []);
     }
 }

@@ -1,10 +1,10 @@
-//! What an operator learns of this node, and what it does about a disk in trouble.
+//! Status reporting and health checks.
 //!
-//! - [`status`]: the report of this node.
-//! - [`disk_watch`]: a disk that hangs or fills up.
-//! - [`member_watch`]: members that the leader does not reach.
-//! - [`state_check`]: equal logs must give equal tables.
-//! - [`truncated_tail`]: an unfinished write at the end of the log.
+//! - [`status`]: this node's status and alerts.
+//! - [`disk_watch`]: reacts to a hung or full disk.
+//! - [`member_watch`]: tracks members that the leader cannot reach.
+//! - [`state_check`]: verifies that equal logs produce equal tables.
+//! - [`truncated_tail`]: reports a torn write at the end of the log.
 
 pub(crate) mod disk_watch;
 pub(crate) mod member_watch;

@@ -19,15 +19,15 @@ use std::time::Duration;
 use storage::LogId;
 use tokio::time::{Instant, sleep};
 
-/// Between two polls for members that are due.
+/// How often to check whether a comparison is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// After this, a member is compared again although nothing has happened.
+/// How often to compare a member when nothing else triggers a comparison.
 const CHECK_INTERVAL: Duration = Duration::from_secs(600);
-/// For a reply, with hashing.
-const REPLY_MAX: Duration = Duration::from_secs(20);
-/// To reach the index of the comparison, or to transfer leadership.
-const REACH_MAX: Duration = Duration::from_secs(5);
-/// While entries keep coming, the index of the comparison is so far ahead of the leader's.
+/// Includes the time to hash the tables.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout for reaching the comparison index, and for transferring leadership.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Under write load, compare this many entries ahead of the leader's applied index.
 const AHEAD_ENTRIES: u64 = 200;
 
 /// Compares the states of the members.
@@ -47,7 +47,6 @@ struct Compared {
     at: Instant,
 }
 
-/// Alert key.
 impl StateCheck {
     /// Runs until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
@@ -61,16 +60,17 @@ impl StateCheck {
             sleep(POLL_INTERVAL).await;
             match self.monitor.lease() {
                 None => compared.clear(),
-                // It would send its tables to others as a snapshot. A failed transfer is tried again.
+                // A diverged leader would spread its tables through snapshots. The next poll retries a failed
+                // transfer.
                 Some(_) if self.local.is_diverged() => {
-                    let _ = self.transfer.transfer(None, Instant::now() + REACH_MAX).await;
+                    let _ = self.transfer.transfer(None, Instant::now() + WAIT_TIMEOUT).await;
                 }
                 Some(term) => self.compare_if_due(term, &self.members_at(applied), &mut compared).await,
             }
         }
     }
 
-    /// The other members that answer and have this entry, each with its process.
+    /// Returns the responsive peers that have replicated `entry`, each with the ID of its process.
     fn members_at(&self, entry: Option<LogId>) -> BTreeMap<NodeId, Option<u64>> {
         let answering = answering(&self.raft, self.monitor.peer_timeout());
         let is_ready = |(id, last): &(NodeId, Option<LogId>)| {
@@ -80,7 +80,7 @@ impl StateCheck {
         ready.map(|(id, _)| (id, self.peers.peer(id).process())).collect()
     }
 
-    /// Compares all these members if one is due: it takes a majority to tell which node is wrong.
+    /// Compares all `members` if any is due, because it takes a majority to tell which node is wrong.
     async fn compare_if_due(
         &self,
         term: u64,
@@ -92,7 +92,7 @@ impl StateCheck {
                 && members.get(id).is_none_or(|now| *now == last.process)
                 && last.at.elapsed() < CHECK_INTERVAL
         });
-        // At the index of now, or, while entries keep coming, at one a little ahead.
+        // Try the current index first. Under write load that fails, so try one slightly ahead.
         for ahead in [0, AHEAD_ENTRIES] {
             if members.keys().all(|id| compared.contains_key(id)) {
                 return;
@@ -107,7 +107,7 @@ impl StateCheck {
         }
     }
 
-    /// The hashes of this node and the others, as far as they were at exactly that index.
+    /// Collects the hashes at exactly `index` from this node and `others`, omitting nodes that missed it.
     async fn hashes_at(&self, index: u64, others: impl Iterator<Item = NodeId>) -> BTreeMap<NodeId, u128> {
         let theirs = others.map(|id| async move {
             match self.call(id, Request::StateHash { index }).await {
@@ -119,7 +119,7 @@ impl StateCheck {
         theirs.into_iter().flatten().chain(mine.map(|hash| (self.local.id(), hash))).collect()
     }
 
-    /// Raises the alarm about nodes that differ from this one, and fences those that differ from a majority.
+    /// Raises alerts for nodes that differ from this one, and fences those that differ from a majority.
     async fn report(&self, index: u64, mine: u128, hashes: &BTreeMap<NodeId, u128>) {
         let members = self.local.members.snapshot();
         let is_agreed = |hash: &&u128| members.effective.is_majority(|id| hashes.get(&id) == Some(hash));
@@ -141,16 +141,16 @@ impl StateCheck {
     }
 
     async fn call(&self, id: NodeId, request: Request) -> Option<Reply> {
-        let limit = Limit::Deadline(Instant::now() + REPLY_MAX);
+        let limit = Limit::Deadline(Instant::now() + REPLY_TIMEOUT);
         self.peers.peer(id).call(ChannelKind::Call, &request, limit).await.ok()
     }
 
-    /// A majority of the voters has other tables than this node.
+    /// Marks this node as diverged because a majority of the voters disagrees with it.
     pub(crate) fn outvoted(&self, index: u64) {
         self.local.mark_diverged(&format!("its tables differ from the majority's at revision {index}"));
     }
 
-    /// An alarm: the tables of another node differ from this node's.
+    /// Raises an alert that another node's tables differ from this node's.
     pub(crate) fn record_divergence(&self, id: NodeId, index: u64) {
         tracing::error!("the tables of node {id} and node {} differ at index {index}", self.local.id());
         self.local.alerts.raise(
@@ -163,31 +163,32 @@ impl StateCheck {
         self.local.differing().insert(id);
     }
 
-    /// Ends the alarm about a node that agrees again, or is no member any more.
+    /// Clears the alert for a node that agrees again or has left the cluster.
     pub(crate) fn forget(&self, id: NodeId) {
         self.local.differing().remove(&id);
         self.local.alerts.clear(&AlertKey::StateOf(id));
     }
 
-    /// The same for the leader, which compares the states anew, and tells again which differ.
+    /// Like [`Self::hash_at`], but also clears the recorded divergences. The leader reports any that remain.
     pub(crate) async fn hash_for_leader(&self, index: u64) -> Option<u128> {
         let hash = self.hash_at(index).await;
-        let diverged = self.diverged();
-        diverged.into_iter().for_each(|id| self.forget(id));
+        for id in self.diverged() {
+            self.forget(id);
+        }
         hash
     }
 
-    /// Nodes whose state differed from this node's.
+    /// Returns the nodes whose state differed from this node's.
     pub(crate) fn diverged(&self) -> Vec<NodeId> {
         self.local.differing().iter().copied().collect()
     }
 
-    /// The hash of the state at exactly an index; `None` when this node was not at that index.
+    /// Returns the state hash at exactly `index`, or `None` if this node missed that index.
     pub(crate) async fn hash_at(&self, index: u64) -> Option<u128> {
         self.applied.capture_at(index);
         let stop = &self.local.lifecycle.stop;
         // If the index is not reached, there is nothing to compare this time.
-        self.applied.wait_for(index, Instant::now() + REACH_MAX, stop).await.ok()?;
+        self.applied.wait_for(index, Instant::now() + WAIT_TIMEOUT, stop).await.ok()?;
         let table = self.applied.take_captured(index)?;
         blocking(move || Ok(table.state_hash().total)).await.ok()
     }

@@ -1,4 +1,4 @@
-//! The report of this node.
+//! Builds this node's status and alerts.
 
 use super::member_watch::MemberWatch;
 use super::state_check::StateCheck;
@@ -14,10 +14,10 @@ use std::time::Duration;
 use storage::LogId;
 use storage::snapshots::Snapshots;
 
-/// An operator learns that the tables near their limit from so many percent on.
+/// Alert once the tables reach this percentage of their size limit.
 const ALERT_STATE_PERCENT: usize = 80;
 
-/// Reports on this node.
+/// Builds this node's status and alerts.
 pub(crate) struct StatusReporter {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) raft: Raft,
@@ -30,14 +30,14 @@ pub(crate) struct StatusReporter {
 }
 
 impl StatusReporter {
-    /// The node as of now.
+    /// Returns the node's current status.
     pub(crate) fn status(&self) -> Status {
         let me = self.local.id();
         let log = self.local.log.state();
         let snapshot = self.snapshots.latest();
         let since_leader_contact = self.monitor.since_contact();
         let state = self.monitor.leadership();
-        // As an operator understands it: of recent contact, and with its majority.
+        // Report a leader only if it is in recent contact and has its majority, as an operator would expect.
         let is_recent = since_leader_contact.is_some_and(|since| since < self.monitor.peer_timeout());
         let leader = state.leader.filter(|_| is_recent);
         let NodeState { phase, lag, .. } = self.monitor.state();
@@ -90,7 +90,7 @@ impl StatusReporter {
         alerts
     }
 
-    /// The alert about nodes whose last vote took longer than an election timeout.
+    /// Returns an alert naming the nodes whose last vote took longer than an election timeout.
     fn slow_disks(&self, members: &[MemberStatus]) -> Option<String> {
         let limit = Duration::from_millis(self.local.options.timing.election_min_ms);
         let slow = members.iter().filter_map(|status| {
@@ -153,7 +153,7 @@ fn no_leader_alert(leaderless_for: Duration, members: &[MemberStatus]) -> String
     )
 }
 
-/// The alert about tables that are too large, or soon will be.
+/// Returns an alert if the tables are near or over their size limit.
 fn size_alert(bytes: usize, bytes_max: usize) -> Option<String> {
     let consequence = if bytes >= bytes_max {
         "nothing is added to them"
@@ -163,8 +163,8 @@ fn size_alert(bytes: usize, bytes_max: usize) -> Option<String> {
         return None;
     };
     Some(format!(
-        "the tables take {bytes} of {bytes_max} bytes (stateBytesMax), {consequence}: delete topics or KV entries that \
-         nobody needs, or raise the limit at all nodes"
+        "the tables use {bytes} of {bytes_max} bytes (stateBytesMax), {consequence}: delete topics or KV \
+         entries that nobody needs, or raise the limit at all nodes"
     ))
 }
 
@@ -173,7 +173,7 @@ mod tests {
     use super::size_alert;
 
     #[test]
-    fn tables_near_their_limit_and_beyond_are_an_alert() {
+    fn tables_near_or_over_their_limit_raise_an_alert() {
         assert_eq!(size_alert(79_900, 100_000), None);
         assert!(
             size_alert(80_000, 100_000)

@@ -1,26 +1,27 @@
-//! A log whose unfinished tail was truncated at the start of this node: an alert until the node has caught up with the
-//! leader. The other nodes learn of it in handshakes.
+//! If a torn write was truncated from the log at startup, an alert stays raised until the node has caught up
+//! with the leader. Other nodes learn of it through handshakes.
 
 use crate::api::AlertKey;
 use crate::local::LocalNode;
 use crate::util::blocking;
 use std::sync::Arc;
 
-/// Raises the alert, when the tail was truncated now, or earlier and the node has not caught up since.
+/// Raises the alert if the tail was truncated, on this boot or an earlier one, and the node has not caught up
+/// since.
 pub(crate) fn report(local: &LocalNode) {
     let Some(tail) = local.directory.truncated_tail() else { return };
     let last = tail.last.map_or_else(|| "the beginning".to_owned(), |last| format!("entry {last}"));
     local.alerts.raise(
         AlertKey::TruncatedTail,
         format!(
-            "the log ended in a write that was never finished: {} bytes after {last} were cut off (copy: {}); this \
+            "the log ended in an incomplete write: {} bytes after {last} were cut off (copy: {}); this \
              node catches up with the leader",
             tail.bytes, tail.copy
         ),
     );
 }
 
-/// The node has caught up: ends the alert, here and for the other nodes.
+/// Clears the alert, locally and for other nodes, once this node has caught up.
 pub(crate) fn forget(local: &Arc<LocalNode>) {
     if local.directory.truncated_tail().is_none() {
         return;
@@ -31,8 +32,8 @@ pub(crate) fn forget(local: &Arc<LocalNode>) {
         match blocking(move || directory.forget_truncated_tail()).await {
             Ok(()) => tracing::info!("caught up after the tail of the log was truncated"),
             Err(e) => tracing::warn!(
-                "caught up after the tail of the log was truncated; the next start will report it again, since the marker \
-                 file cannot be written: {e}"
+                "caught up after the tail of the log was truncated; the next start will report it again, because \
+             the marker file could not be written: {e}"
             ),
         }
         node.alerts.clear(&AlertKey::TruncatedTail);

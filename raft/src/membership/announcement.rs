@@ -1,5 +1,5 @@
-//! A node that was started with another peer address asks the leader to record it. A node that has moved may have no
-//! contact with the leader before that: then it asks all nodes that it knows.
+//! A node that starts with a new peer address asks the leader to record it. Until then it may not hear from
+//! the leader, so it falls back to asking every node it knows.
 
 use super::addresses::AddressProof;
 use super::changes::MemberChanges;
@@ -15,14 +15,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Between two looks at whether the membership has this node's address.
-const LOOK_PAUSE: Duration = Duration::from_millis(500);
-/// After the leader has refused it: the way to this node may be open later.
-const REFUSED_PAUSE: Duration = Duration::from_secs(5);
-/// For a node's answer.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+/// How often to check whether the membership has this node's address.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Delay after a refusal. This node may become reachable later.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Announces this node's address once after its start.
+/// Announces this node's address once after startup.
 pub(crate) struct AddressAnnouncement {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) monitor: Arc<Monitor>,
@@ -32,8 +31,8 @@ pub(crate) struct AddressAnnouncement {
 }
 
 impl AddressAnnouncement {
-    /// Runs until the membership has had this node's address, or the node stops. Not longer: after it an operator may
-    /// record another one.
+    /// Runs until the membership has this node's address or the node stops. It does not keep watching,
+    /// because an operator may record a different address later.
     pub(crate) async fn run(self) {
         let stop = self.local.lifecycle.stop.clone();
         stop.run_until_cancelled(self.announce()).await;
@@ -43,8 +42,8 @@ impl AddressAnnouncement {
         let Some((address, listed)) = self.local.own_address() else { return };
         let me = self.local.id();
         loop {
-            sleep(LOOK_PAUSE).await;
-            // Only a hint: some networks lead no node back to itself, so the other nodes decide.
+            sleep(POLL_INTERVAL).await;
+            // Only a hint: on some networks a node cannot reach itself, so the other nodes decide.
             let wrong_port = self.wrong_port(&address).await;
             if let Some(text) = wrong_port.clone().filter(|_| self.monitor.state().phase != Phase::Recovered)
             {
@@ -55,7 +54,8 @@ impl AddressAnnouncement {
                 continue;
             };
             let recorded = Dial { id: me, address: contact.address, directory_id: contact.directory_id };
-            // Where it listens is a guess, and often an IP address: it replaces no name that works.
+            // The listen address is only a guess, and often an IP address. It must not replace a working
+            // name.
             if recorded.address == address || (!listed && self.addresses.dial(&recorded).await.is_ok()) {
                 if self.monitor.state().phase == Phase::Recovered {
                     self.local.alerts.clear(&AlertKey::OwnAddress);
@@ -74,32 +74,34 @@ impl AddressAnnouncement {
                         format!("cannot record this node's address: {reason}. Correct its --members, or the network")
                     }),
                 ),
-                Err(Some(reason)) => tracing::debug!("the leader does not record {address}: {reason}"),
+                Err(Some(reason)) => tracing::debug!("the leader refused to record {address}: {reason}"),
                 Err(None) => continue,
             }
-            sleep(REFUSED_PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
-    /// Describes a listed address that does not lead to this node because it listens on another port.
+    /// Returns an alert if the listed address fails to reach this node because it listens on another port.
     async fn wrong_port(&self, listed: &str) -> Option<String> {
         let (_, listens) = self.local.options.listen_address.as_ref()?.rsplit_once(':')?;
         let (_, port) = listed.rsplit_once(':').filter(|(_, port)| *port != listens)?;
         // A proxy or NAT may forward that port.
-        let (id, directory_id) = (self.local.id(), self.local.directory_id);
+        let id = self.local.id();
+        let directory_id = self.local.directory_id;
         self.addresses.dial(&Dial { id, address: listed.to_owned(), directory_id }).await.err()?;
         Some(format!(
             "node {id} listens on port {listens}, but --members says {port}. Set --peer-listen, or correct --members"
         ))
     }
 
-    /// Asks the leader. `None`: it was not found.
+    /// Asks the leader to record `address`. `Err(None)` means that no leader was found.
     async fn ask(&self, address: &str) -> Result<(), Option<String>> {
         let me = Member { id: self.local.id(), address: address.to_owned() };
         if self.monitor.leader().is_none() {
             return self.ask_all(me).await;
         }
-        let changed = self.changes.change(MemberChange::UpdateAddress(me), Instant::now() + ANSWER_MAX).await;
+        let changed =
+            self.changes.change(MemberChange::UpdateAddress(me), Instant::now() + REPLY_TIMEOUT).await;
         changed.map_err(|e| match e {
             ProposeError::Refused(reason) | ProposeError::Unknown(reason) => {
                 self.monitor.leader().map(|_| reason)
@@ -107,15 +109,15 @@ impl AddressAnnouncement {
         })
     }
 
-    /// A learner whose recorded address leads nowhere hears no leader: one of the nodes that it knows may lead.
+    /// Tries every known node: a learner whose recorded address is unreachable never hears who the leader is.
     async fn ask_all(&self, me: Member) -> Result<(), Option<String>> {
         let request = Request::ChangeMembers {
             change: WireMemberChange::UpdateAddress { id: me.id, address: me.address },
-            time_left_ms: u64::try_from(ANSWER_MAX.as_millis()).unwrap_or(u64::MAX),
+            time_left_ms: u64::try_from(REPLY_TIMEOUT.as_millis()).unwrap_or(u64::MAX),
         };
         for other in self.local.other_nodes() {
             let peer = self.peers.peer(other.id);
-            let limit = Limit::Deadline(Instant::now() + ANSWER_MAX);
+            let limit = Limit::Deadline(Instant::now() + REPLY_TIMEOUT);
             match peer.call(ChannelKind::Call, &request, limit).await {
                 Ok(Reply::MembersChanged) => return Ok(()),
                 Ok(Reply::Refused(reason) | Reply::Unknown(reason)) => return Err(Some(reason)),

@@ -1,10 +1,11 @@
-//! How empty nodes form a cluster, and what an empty node waits for.
+//! Forms a cluster from empty nodes.
 //!
-//! A cluster is bootstrapped once: when every node of `--members` replies that it is empty and has the same list and the
-//! same initial commands, and all reach each other at the addresses of that list, the one with the lowest id draws the cluster's id and writes the first membership, with the data
-//! directory of each. An empty node that learns of an existing cluster writes nothing: a member must add it.
+//! A cluster is bootstrapped once. Every node in `--members` must report that it is empty and has the same
+//! member list and initial commands, and all must reach each other at the listed addresses. The node with the
+//! lowest ID then generates the cluster ID and writes the first membership, which includes each node's data
+//! directory ID. An empty node that finds an existing cluster writes nothing and waits to be added.
 
-use super::addresses::{AddressProof, at_address};
+use super::addresses::{AddressProof, prefix_with_address};
 use crate::api::{AlertKey, Member, NodeId};
 use crate::consensus::raft::Raft;
 use crate::local::{Contact, LocalNode};
@@ -20,17 +21,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Between two rounds of requests.
-const ROUND_PAUSE: Duration = Duration::from_millis(200);
-/// For one reply.
-const REPLY_MAX: Duration = Duration::from_secs(1);
-/// Between two looks at whether this node has contact with a leader.
-const CONTACT_PAUSE: Duration = Duration::from_secs(2);
-/// Between two handshakes with a member that has an alert.
-const RECHECK_PAUSE: Duration = Duration::from_millis(500);
-/// An obstacle becomes an alert when it has lasted this long: nodes start one after the other, and for a moment those
-/// that are members already meet those that do not know it yet.
-const ALERT_AFTER: Duration = Duration::from_secs(2);
+/// Delay between rounds of requests.
+const ROUND_INTERVAL: Duration = Duration::from_millis(200);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often to check whether this node is in contact with a leader.
+const CONTACT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// How often to repeat the handshake with a member that has an alert.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a problem must last before it raises an alert. Nodes start one at a time, and some briefly do not
+/// know that they are already members.
+const ALERT_DELAY: Duration = Duration::from_secs(2);
 
 /// Bootstraps the cluster.
 pub(crate) struct Bootstrap {
@@ -43,15 +43,14 @@ pub(crate) struct Bootstrap {
     fingerprint: u128,
 }
 
-/// Another node's reply.
-struct Answer {
+/// Another node's reply to a bootstrap request.
+struct PeerInfo {
     member: Member,
     directory_id: u128,
     info: BootstrapInfo,
 }
 
 impl Bootstrap {
-    /// The bootstrap at this node.
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
@@ -63,7 +62,7 @@ impl Bootstrap {
         Self { local, raft, monitor, peers, addresses, fingerprint }
     }
 
-    /// Waits for the bootstrap, or carries it out; then, until the node stops, looks for a lost cluster.
+    /// Performs or awaits the bootstrap, then diagnoses lost contact with the cluster until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
         let stop = self.local.lifecycle.stop.clone();
         tokio::select! {
@@ -74,13 +73,13 @@ impl Bootstrap {
         self.local.alerts.clear(&AlertKey::Bootstrap);
         tokio::select! {
             biased;
-            () = self.ask_when_lost() => {}
+            () = self.probe_while_leaderless() => {}
             () = self.recheck_members() => {}
             () = stop.cancelled() => {}
         }
     }
 
-    /// What this node tells others before the bootstrap.
+    /// Returns this node's reply to a bootstrap request.
     pub(crate) fn info(&self) -> BootstrapInfo {
         let listed = self.local.options.members.iter();
         let mut members: Vec<(u64, String)> = listed.map(|m| (m.id, m.address.clone())).collect();
@@ -115,26 +114,26 @@ impl Bootstrap {
                     obstacle_since = None;
                     self.initialize(members).await;
                 }
-                // The cluster exists, and that alert says what to do.
+                // The cluster already exists, and the other alert says what to do.
                 Err(_) if self.local.alerts.is_raised(&AlertKey::OwnDirectory) => {
                     self.local.alerts.clear(&AlertKey::Bootstrap)
                 }
                 Err(why) => {
                     let since = *obstacle_since.get_or_insert_with(Instant::now);
-                    if since.elapsed() >= ALERT_AFTER {
+                    if since.elapsed() >= ALERT_DELAY {
                         self.local.alerts.raise(AlertKey::Bootstrap, why);
                     }
                 }
             }
-            sleep(ROUND_PAUSE).await;
+            sleep(ROUND_INTERVAL).await;
         }
     }
 
-    /// One round of requests. Gives the first membership if this node is the one to write it.
+    /// Runs one round of requests. Returns the first membership if this node should write it.
     async fn round(&self) -> Result<Option<BTreeMap<NodeId, Contact>>, String> {
         let mine = self.info();
         let me = self.local.id();
-        // Also where the replies do not matter: the handshakes raise alerts about what is wrong.
+        // Ask even if the replies are not needed: the handshakes raise alerts about misconfiguration.
         let answers = self.ask_all().await;
         if !mine.members.iter().any(|(id, _)| *id == me) {
             return Ok(None);
@@ -147,9 +146,11 @@ impl Bootstrap {
                     let directory_id = check_agreement(&mine, &answer, &self.local)?;
                     members.insert(member.id, Contact { address: member.address, directory_id });
                 }
-                Err(reason) => {
-                    missing.push(format!("node {} at {}", member.id, at_address(&member.address, &reason)))
-                }
+                Err(reason) => missing.push(format!(
+                    "node {} at {}",
+                    member.id,
+                    prefix_with_address(&member.address, &reason)
+                )),
             }
         }
         if !missing.is_empty() {
@@ -168,12 +169,13 @@ impl Bootstrap {
         Ok(Some(members))
     }
 
-    /// This node has reached all others; the others reach it and each other too.
+    /// Checks that the other nodes can reach this node and each other. This node has already reached them.
     async fn all_reach_each_other(&self, members: &BTreeMap<NodeId, Contact>) -> Result<(), String> {
         let others = members.keys().filter(|id| **id != self.local.id());
         let pairs = others.flat_map(|asked| members.iter().map(move |(id, contact)| (*asked, *id, contact)));
         let dialed = pairs.filter(|(asked, id, _)| asked != id).map(|(asked, id, contact)| async move {
-            let (address, directory_id) = (contact.address.clone(), contact.directory_id);
+            let address = contact.address.clone();
+            let directory_id = contact.directory_id;
             self.addresses.dialed_by(asked, &Dial { id, address, directory_id }).await
         });
         let failures: Vec<String> = join_all(dialed).await.into_iter().filter_map(Result::err).collect();
@@ -181,12 +183,12 @@ impl Bootstrap {
             return Ok(());
         }
         Err(format!(
-            "the cluster is not bootstrapped yet: {}. Correct --members, the same on all nodes, or the network between them",
+            "the cluster is not bootstrapped yet: {}. Correct --members on all nodes, or fix the network",
             failures.join("; ")
         ))
     }
 
-    async fn ask_all(&self) -> Vec<(Member, Result<Answer, String>)> {
+    async fn ask_all(&self) -> Vec<(Member, Result<PeerInfo, String>)> {
         let me = self.local.id();
         let listed = self.local.options.members.iter().filter(|m| m.id != me).cloned();
         join_all(listed.map(|member| async move {
@@ -196,15 +198,15 @@ impl Bootstrap {
         .await
     }
 
-    async fn ask(&self, member: &Member) -> Result<Answer, String> {
+    async fn ask(&self, member: &Member) -> Result<PeerInfo, String> {
         let peer = self.peers.peer(member.id);
-        let limit = Limit::Deadline(Instant::now() + REPLY_MAX);
+        let limit = Limit::Deadline(Instant::now() + REPLY_TIMEOUT);
         match peer.call(ChannelKind::Call, &Request::BootstrapInfo, limit).await {
             Ok(Reply::BootstrapInfo(info)) => match peer.info() {
-                Some(node) => Ok(Answer { member: member.clone(), directory_id: node.directory_id, info }),
+                Some(node) => Ok(PeerInfo { member: member.clone(), directory_id: node.directory_id, info }),
                 None => Err("the connection broke".into()),
             },
-            Ok(_) => Err("a reply to something else".into()),
+            Ok(_) => Err("unexpected reply".into()),
             Err(e) => Err(e.to_string()),
         }
     }
@@ -213,9 +215,7 @@ impl Bootstrap {
         let cluster_id = match self.cluster_id().await {
             Ok(cluster_id) => cluster_id,
             Err(e) => {
-                self.local
-                    .alerts
-                    .raise(AlertKey::Bootstrap, format!("the cluster's id cannot be saved: {e}"));
+                self.local.alerts.raise(AlertKey::Bootstrap, format!("failed to save the cluster id: {e}"));
                 return;
             }
         };
@@ -226,28 +226,29 @@ impl Bootstrap {
             Err(e) => {
                 self.local
                     .alerts
-                    .raise(AlertKey::Bootstrap, format!("the first membership cannot be written: {e}"));
+                    .raise(AlertKey::Bootstrap, format!("failed to write the first membership: {e}"));
             }
         }
     }
 
-    /// The cluster's id: drawn now and saved, or saved by an attempt before.
+    /// Returns the cluster ID saved by an earlier attempt, or generates and saves one.
     async fn cluster_id(&self) -> std::io::Result<u128> {
         if let Some(saved) = self.local.directory.cluster_id() {
             return Ok(saved);
         }
-        let drawn = self.local.runtime.random_id();
+        let generated = self.local.runtime.random_id();
         let directory = Arc::clone(&self.local.directory);
-        blocking(move || directory.save_cluster_id(drawn)).await?;
-        Ok(drawn)
+        blocking(move || directory.save_cluster_id(generated)).await?;
+        Ok(generated)
     }
 
-    /// Open connections outlive a change of credentials, and followers do not talk to each other. So only a new handshake
-    /// shows that the members reject reloaded credentials, or that a refused member is back with the right data.
+    /// Repeats handshakes. Open connections outlive a credential change, and followers do not talk to each
+    /// other, so only a new handshake reveals that members reject reloaded credentials, or that a refused
+    /// member is back with the right data.
     async fn recheck_members(&self) {
         let mut checked = self.local.options.credentials.load_full();
         loop {
-            sleep(RECHECK_PAUSE).await;
+            sleep(RECHECK_INTERVAL).await;
             let previous = std::mem::replace(&mut checked, self.local.options.credentials.load_full());
             let has_alert = |id| {
                 AlertKey::identity_of(id)
@@ -262,17 +263,19 @@ impl Bootstrap {
         }
     }
 
-    /// A node without a leader for a while connects to the others: the handshakes raise alerts about what is wrong.
-    async fn ask_when_lost(&self) {
+    /// Contacts the other nodes while there is no leader, so that the handshakes raise alerts about the
+    /// cause.
+    async fn probe_while_leaderless(&self) {
         loop {
-            sleep(CONTACT_PAUSE).await;
-            if self.monitor.since_contact().is_some_and(|since| since < CONTACT_PAUSE) {
+            sleep(CONTACT_CHECK_INTERVAL).await;
+            if self.monitor.since_contact().is_some_and(|since| since < CONTACT_CHECK_INTERVAL) {
                 continue;
             }
             for other in self.local.other_nodes() {
-                let limit = Limit::Deadline(Instant::now() + REPLY_MAX);
+                let limit = Limit::Deadline(Instant::now() + REPLY_TIMEOUT);
                 let peer = self.peers.peer(other.id);
-                // Only the handshake matters, and that of an open connection may be older than this node's removal.
+                // Only the handshake matters, and an open connection's handshake may predate this node's
+                // removal.
                 if peer.call(ChannelKind::Call, &Request::BootstrapInfo, limit).await.is_ok() {
                     self.peers.shake_hands(other.id).await;
                 }
@@ -281,41 +284,42 @@ impl Bootstrap {
     }
 }
 
-/// What makes this node, which is empty and no member, a voter.
+/// Returns instructions for making this empty non-member a voter.
 fn how_to_join(local: &LocalNode) -> String {
-    let (me, address) = (local.id(), local.address_to_show());
+    let me = local.id();
+    let address = local.address_to_show();
     format!(
-        "on a member run `raft-namesrv members add {me}={address}` and then `raft-namesrv members promote {me}`; or, if \
-         it takes the place of a node that is gone, `raft-namesrv members replace OLD_ID {me}={address}`"
+        "on a member run `raft-namesrv members add {me}={address}` and then `raft-namesrv members promote \
+         {me}`; or, if it replaces a node that is gone, `raft-namesrv members replace OLD_ID {me}={address}`"
     )
 }
 
-/// Whether another node agrees with this one on the new cluster. Gives its data directory.
-fn check_agreement(mine: &BootstrapInfo, answer: &Answer, local: &LocalNode) -> Result<u128, String> {
-    let Answer { member, directory_id, info } = answer;
+/// Checks that another node agrees on the new cluster's configuration. Returns its data directory ID.
+fn check_agreement(mine: &BootstrapInfo, answer: &PeerInfo, local: &LocalNode) -> Result<u128, String> {
+    let PeerInfo { member, directory_id, info } = answer;
     let other = member.id;
     if info.initialized || (info.cluster_id.is_some() && info.cluster_id != mine.cluster_id) {
         return Err(format!(
-            "node {other} belongs to a cluster already, and this node is empty, so no cluster is bootstrapped here: {}",
+            "node {other} already belongs to a cluster, so this empty node will not bootstrap one: {}",
             how_to_join(local)
         ));
     }
     if info.members != mine.members {
         return Err(format!(
-            "node {other} was given other --members than this node ({} there, {} here): give all nodes the same",
+            "node {other} has different --members ({} there, {} here): use the same list on all nodes",
             listed(info),
             listed(mine)
         ));
     }
     if info.fingerprint != mine.fingerprint {
         return Err(format!(
-            "node {other} has other settings for a new cluster than this node: give all nodes the same"
+            "node {other} has different settings for a new cluster: use the same settings on all nodes"
         ));
     }
     Ok(*directory_id)
 }
 
-/// The members as `--members` takes them.
+/// Formats the members in `--members` syntax.
 fn listed(info: &BootstrapInfo) -> String {
     info.members.iter().map(|(id, address)| format!("{id}={address}")).collect::<Vec<_>>().join(",")
 }

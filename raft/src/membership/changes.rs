@@ -1,10 +1,10 @@
-//! Changes of the membership: learners join, voters are promoted, members are removed, addresses change.
+//! Membership changes: adding learners, promoting, removing and replacing members, and updating addresses.
 
 mod preconditions;
 mod removal;
 
 use super::addresses::AddressProof;
-use super::to_its_end;
+use super::run_to_completion;
 use crate::api::{MemberChange, NodeId, ProposeError, check_peer_address};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::{Raft, newest_membership};
@@ -27,12 +27,12 @@ use std::time::Duration;
 use tokio::sync::MutexGuard;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Between two looks at whether a learner has caught up, or whether a change is visible here.
-const LOOK_PAUSE: Duration = Duration::from_millis(50);
-/// How long a change that is in the log may take until it is visible here.
-const VISIBLE_MAX: Duration = Duration::from_secs(1);
+/// How often to check whether a learner has caught up or a change is visible locally.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long to wait for a logged change to become visible locally.
+const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// openraft's result of a change.
+/// openraft's result for a membership change.
 type ChangeResult = Result<ClientWriteResponse<Types>, RaftError<Types, ClientWriteError<Types>>>;
 
 impl From<MemberChange> for WireMemberChange {
@@ -65,14 +65,14 @@ impl fmt::Display for WireMemberChange {
     }
 }
 
-/// Whether a leader that was lost may have carried a change out, or a part of it.
+/// Whether the request was retried, in which case an earlier leader may have executed some or all of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Asked {
     Once,
     Again,
 }
 
-/// Changes the membership.
+/// Executes membership changes.
 pub(crate) struct MemberChanges {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) raft: Raft,
@@ -83,29 +83,30 @@ pub(crate) struct MemberChanges {
     pub(crate) applied: Arc<AppliedStatePublisher>,
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) read_barrier: Arc<ReadBarrier>,
-    /// One change after the other: a change that is repeated finds the first one done, not half done.
+    /// Serializes changes, so that a retry never sees the first attempt half done.
     pub(crate) turn: tokio::sync::Mutex<()>,
 }
 
 impl MemberChanges {
-    /// While it is held, this node changes no members.
+    /// Blocks membership changes on this node while the guard is held.
     pub(super) async fn turn(&self) -> MutexGuard<'_, ()> {
         self.turn.lock().await
     }
 
-    /// Changes the membership through the leader, and waits until the change is visible here. Goes on when the caller stops
-    /// waiting: a replacement has several steps.
+    /// Changes the membership through the leader and waits until the change is visible locally. The work
+    /// continues if the caller is cancelled, because a replacement has several steps.
     pub(crate) async fn change(
         self: &Arc<Self>,
         change: MemberChange,
         deadline: Instant,
     ) -> Result<(), ProposeError> {
-        let (this, change) = (Arc::clone(self), WireMemberChange::from(change));
+        let this = Arc::clone(self);
+        let change = WireMemberChange::from(change);
         let changed = async move {
             let outcome = this.ask_until_decided(&change, deadline).await;
             let is_visible = this.wait_until_visible(&change, &outcome, deadline).await;
             match outcome {
-                // A leader that was lost had removed the node: the next one does not know it.
+                // An earlier leader already removed the node, so the current one does not know it.
                 (ProposalOutcome::Refused(_), Asked::Again)
                     if is_visible && matches!(change, WireMemberChange::Remove { .. }) =>
                 {
@@ -114,10 +115,10 @@ impl MemberChanges {
                 (outcome, _) => outcome,
             }
         };
-        to_its_end(&self.local, changed).await.into_result()
+        run_to_completion(&self.local, changed).await.into_result()
     }
 
-    /// Asks the next leader too when one is lost: it finishes what the other one has begun.
+    /// Retries on the next leader if one is lost. The new leader finishes what the old one started.
     async fn ask_until_decided(
         self: &Arc<Self>,
         change: &WireMemberChange,
@@ -127,7 +128,7 @@ impl MemberChanges {
         loop {
             let outcome = self.ask(change, deadline).await;
             let outcome = match outcome {
-                // An election takes long: what the lost leader has begun is not refused by that.
+                // A slow election does not mean that the change started by the lost leader was refused.
                 ProposalOutcome::Refused(why) if asked == Asked::Again && self.monitor.leader().is_none() => {
                     ProposalOutcome::Unknown(why)
                 }
@@ -152,8 +153,8 @@ impl MemberChanges {
         self.leader.ask(deadline, here, request, done).await
     }
 
-    /// The caller reads its own change here. The change is committed: a node that does not learn of it in time (say,
-    /// since it was removed itself) does not undo it.
+    /// Waits briefly so that the caller can read its own change. A committed change stands even if this node
+    /// does not learn of it in time, for example because it was removed itself.
     async fn wait_until_visible(
         &self,
         change: &WireMemberChange,
@@ -161,7 +162,8 @@ impl MemberChanges {
         deadline: Instant,
     ) -> bool {
         let may_be_done = matches!(outcome, ProposalOutcome::Done(())) || *asked == Asked::Again;
-        let until = if may_be_done { deadline.min(Instant::now() + VISIBLE_MAX) } else { Instant::now() };
+        let until =
+            if may_be_done { deadline.min(Instant::now() + VISIBILITY_TIMEOUT) } else { Instant::now() };
         let is_visible = || {
             let members = self.local.members.load();
             match change {
@@ -177,21 +179,21 @@ impl MemberChanges {
             }
         };
         while !is_visible() && Instant::now() < until {
-            sleep(LOOK_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         is_visible()
     }
 
-    /// What this node knows of the members lags behind its log: a change that it has just carried out may not be seen yet.
+    /// Waits for the local view of the members to catch up with the log, which may hold a newer change.
     async fn wait_until_seen(&self, until: Instant) {
         let newest = newest_membership(&self.raft).await;
         while self.local.members.load().committed.at < newest && Instant::now() < until {
-            sleep(LOOK_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// The leader's part. `asked_at`: the node that the caller asked. Goes on when the caller stops waiting, and can be
-    /// asked for again.
+    /// Executes a change on the leader. `asked_at` is the node that received the request. This is idempotent,
+    /// and continues if the caller is cancelled.
     pub(crate) async fn change_here(
         self: &Arc<Self>,
         asked_at: NodeId,
@@ -199,26 +201,26 @@ impl MemberChanges {
         deadline: Instant,
     ) -> ProposalOutcome<()> {
         let this = Arc::clone(self);
-        to_its_end(&self.local, async move { this.carry_out(asked_at, change, deadline).await }).await
+        run_to_completion(&self.local, async move { this.execute(asked_at, change, deadline).await }).await
     }
 
-    async fn carry_out(
+    async fn execute(
         &self,
         asked_at: NodeId,
         change: WireMemberChange,
         deadline: Instant,
     ) -> ProposalOutcome<()> {
-        let not_leader = || ProposalOutcome::NotLeader("this node does not lead".into());
+        let not_leader = || ProposalOutcome::NotLeader("this node is not the leader".into());
         if !self.monitor.leadership().leading {
             return not_leader();
         }
         let Ok(_turn) = timeout_at(deadline, self.turn.lock()).await else {
-            return ProposalOutcome::Refused("another change of members takes its time".into());
+            return ProposalOutcome::Refused("another membership change is still in progress".into());
         };
         if !self.monitor.leadership().leading {
             return not_leader();
         }
-        self.wait_until_seen(deadline.min(Instant::now() + VISIBLE_MAX)).await;
+        self.wait_until_seen(deadline.min(Instant::now() + VISIBILITY_TIMEOUT)).await;
         let what = change.to_string();
         let outcome = match change {
             WireMemberChange::AddLearner { id, address } => self.add_learner(id, address, deadline).await,
@@ -229,7 +231,7 @@ impl MemberChanges {
             }
             WireMemberChange::Replace { old, id, address } => self.replace(old, id, address, deadline).await,
         };
-        // A change that was in effect already wrote no entry, so nothing has shown yet that this node still leads.
+        // A no-op change writes no entry, so nothing has proven yet that this node is still the leader.
         if outcome == ProposalOutcome::Done(())
             && self.read_barrier.confirm_leadership(deadline).await.is_none()
         {
@@ -242,7 +244,7 @@ impl MemberChanges {
                 tracing::info!("members not changed, asked at node {asked_at}: {what}: {reason}");
             }
             ProposalOutcome::Unknown(reason) => {
-                tracing::info!("members perhaps changed, asked at node {asked_at}: {what}: {reason}");
+                tracing::info!("members may have changed, asked at node {asked_at}: {what}: {reason}");
             }
         }
         outcome
@@ -255,7 +257,7 @@ impl MemberChanges {
         let contact = match timeout_at(deadline, self.check_new(id, &address)).await {
             Ok(Ok(contact)) => contact,
             Ok(Err(reason)) => return ProposalOutcome::Refused(reason),
-            Err(_) => return not_proven(id, &address),
+            Err(_) => return verification_timed_out(id, &address),
         };
         outcome(timeout_at(deadline, self.raft.add_learner(id, contact, false)).await)
     }
@@ -275,9 +277,9 @@ impl MemberChanges {
         match timeout_at(deadline, self.addresses.reached_by_voters(&dial, &self.answering())).await {
             Ok(Ok(())) => {}
             Ok(Err(reason)) => return ProposalOutcome::Refused(reason),
-            Err(_) => return not_proven(id, &address),
+            Err(_) => return verification_timed_out(id, &address),
         }
-        // The data directory stays: the address alone is new.
+        // Only the address changes; the data directory stays the same.
         let contact = Contact { address, directory_id: known.directory_id };
         let change = ChangeMembers::SetNodes(BTreeMap::from([(id, contact)]));
         outcome(timeout_at(deadline, self.raft.change_membership(change, true)).await)
@@ -295,7 +297,7 @@ impl MemberChanges {
             Ok(Err(reason)) => return ProposalOutcome::Refused(reason),
             Err(_) => {
                 return ProposalOutcome::Refused(format!(
-                    "it takes too long to learn whether the voters and node {id} reach each other"
+                    "timed out checking connectivity between node {id} and the voters"
                 ));
             }
         }
@@ -304,18 +306,18 @@ impl MemberChanges {
     }
 }
 
-fn not_proven(id: NodeId, address: &str) -> ProposalOutcome<()> {
-    ProposalOutcome::Refused(format!("node {id} is not reached at {address} in time"))
+fn verification_timed_out(id: NodeId, address: &str) -> ProposalOutcome<()> {
+    ProposalOutcome::Refused(format!("timed out connecting to node {id} at {address}"))
 }
 
 fn outcome(result: Result<ChangeResult, tokio::time::error::Elapsed>) -> ProposalOutcome<()> {
     match result {
         Ok(Ok(_)) => ProposalOutcome::Done(()),
         Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
-            ProposalOutcome::NotLeader("this node does not lead".into())
+            ProposalOutcome::NotLeader("this node is not the leader".into())
         }
         Ok(Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)))) => {
-            ProposalOutcome::Unknown("leadership changed while it was under way".into())
+            ProposalOutcome::Unknown("leadership changed while the request was in flight".into())
         }
         Ok(Err(RaftError::APIError(e))) => ProposalOutcome::Refused(e.to_string()),
         Ok(Err(RaftError::Fatal(e))) => ProposalOutcome::Unknown(e.to_string()),

@@ -1,5 +1,8 @@
-//! A change of voters has two steps: a joint configuration, then the new one. When the leader dies or its time is over
-//! between them, no change follows that would end the joint configuration, and a majority of both sets is needed for ever.
+//! Completes abandoned joint configurations.
+//!
+//! Changing the voters takes two steps: a joint configuration, then the new one. If the leader dies or times
+//! out in between, nothing else would complete the change, and a majority of both sets would be required
+//! forever.
 
 use crate::api::AlertKey;
 use crate::consensus::raft::Raft;
@@ -12,12 +15,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Between two looks. A change that takes longer between its steps was left there.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// For the second step.
-const STEP_MAX: Duration = Duration::from_secs(5);
+/// A joint configuration that is seen on two consecutive polls counts as abandoned.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout for the second step.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Ends joint configurations while this node leads, and alerts while there is one.
+/// Alerts on an abandoned joint configuration, and completes it if this node is the leader.
 pub(crate) struct JointEnd {
     local: Arc<LocalNode>,
     raft: Raft,
@@ -25,12 +28,11 @@ pub(crate) struct JointEnd {
 }
 
 impl JointEnd {
-    /// For this node.
     pub(crate) fn new(local: Arc<LocalNode>, raft: Raft, monitor: Arc<Monitor>) -> Self {
         Self { local, raft, monitor }
     }
 
-    /// Looks until the node stops.
+    /// Runs until the node stops.
     pub(crate) async fn run(self) {
         let stop = self.local.lifecycle.stop.clone();
         stop.run_until_cancelled(self.follow()).await;
@@ -39,21 +41,21 @@ impl JointEnd {
     async fn follow(&self) {
         let mut seen = None;
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             let joint = self.joint();
             match joint.filter(|_| joint == seen) {
-                Some(index) => self.left_at(index).await,
+                Some(index) => self.handle_abandoned(index).await,
                 None => self.local.alerts.clear(&AlertKey::Joint),
             }
             seen = joint;
         }
     }
 
-    /// The joint configuration of this entry was left.
-    async fn left_at(&self, index: u64) {
+    /// Handles the abandoned joint configuration at `index`.
+    async fn handle_abandoned(&self, index: u64) {
         let text = format!(
-            "a change of voters (entry {index}) is half done: until the leader ends it, a majority of the old voters and one \
-             of the new ones are needed. Start the voters that are down"
+            "a change of voters (entry {index}) is half done: until the leader completes it, majorities of \
+             both the old and the new voters are required. Start the voters that are down"
         );
         self.local.alerts.raise(AlertKey::Joint, text);
         if self.monitor.lease().is_some() {
@@ -61,7 +63,7 @@ impl JointEnd {
         }
     }
 
-    /// The index of the joint configuration, if the newest one is joint.
+    /// Returns the log index of the latest configuration, if it is joint.
     fn joint(&self) -> Option<u64> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -71,13 +73,13 @@ impl JointEnd {
     }
 
     async fn end(&self) {
-        // A change that adds nothing to the newer of the two sets leads out of both.
+        // An empty change moves from the joint configuration to the newer voter set.
         let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
-        match timeout(STEP_MAX, self.raft.change_membership(nothing, false)).await {
-            Ok(Ok(_)) => tracing::info!("ended the joint configuration that a change of members had left"),
-            Ok(Err(error)) => tracing::warn!(%error, "a joint configuration remains; this node tries again"),
+        match timeout(STEP_TIMEOUT, self.raft.change_membership(nothing, false)).await {
+            Ok(Ok(_)) => tracing::info!("completed an abandoned joint configuration"),
+            Ok(Err(error)) => tracing::warn!(%error, "failed to complete the joint configuration; retrying"),
             Err(_) => {
-                tracing::warn!("a joint configuration remains: no majority answers; this node tries again")
+                tracing::warn!("timed out completing the joint configuration; retrying")
             }
         }
     }

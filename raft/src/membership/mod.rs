@@ -1,12 +1,12 @@
-//! Which nodes belong to the cluster, and which of them leads.
+//! Cluster membership and leadership transfer.
 //!
-//! - [`addresses`]: nodes dial each other at an address before the membership names it.
+//! - [`addresses`]: verifies that an address is reachable before it enters the membership.
 //! - [`announcement`]: a node that has moved asks the leader to record its address.
-//! - [`bootstrap`]: how empty nodes form a cluster.
-//! - [`changes`]: learners join, voters are promoted, members are removed, addresses change.
-//! - [`joint`]: a leader ends a joint configuration that it finds.
-//! - [`transfer`]: the leader transfers its leadership to another voter.
-//! - [`version_raise`]: the leader raises the cluster version to what all members know.
+//! - [`bootstrap`]: forms a cluster from empty nodes.
+//! - [`changes`]: adds, promotes, removes and replaces members, and updates addresses.
+//! - [`joint`]: completes abandoned joint configurations.
+//! - [`transfer`]: transfers leadership to another voter.
+//! - [`version_raise`]: raises the cluster version to the highest that all members support.
 
 pub(crate) mod addresses;
 pub(crate) mod announcement;
@@ -20,9 +20,9 @@ use crate::local::LocalNode;
 use crate::proposals::outcome::ProposalOutcome;
 use std::future::Future;
 
-/// Does `work` in a task of its own: what changes state runs to its end, whether or not its caller still waits. A caller
-/// that leaves between two steps would leave the cluster between them.
-async fn to_its_end<T: Send + 'static>(
+/// Runs `work` in its own task, so that a cancelled caller cannot leave the cluster between two steps of a
+/// change.
+async fn run_to_completion<T: Send + 'static>(
     local: &LocalNode,
     work: impl Future<Output = ProposalOutcome<T>> + Send + 'static,
 ) -> ProposalOutcome<T> {

@@ -1,6 +1,6 @@
 //! Leadership transfer.
 
-use super::to_its_end;
+use super::run_to_completion;
 use crate::api::{NodeId, ProposeError};
 use crate::consensus::raft::{Raft, matched};
 use crate::local::LocalNode;
@@ -13,10 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Longest wait until the successor's log equals the leader's. The leader proposes nothing meanwhile.
-const EQUAL_MAX: Duration = Duration::from_millis(1000);
-/// Between two looks at it.
-const EQUAL_PAUSE: Duration = Duration::from_millis(5);
+/// How long to wait for the successor's log to match the leader's. Proposals are paused meanwhile.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(1000);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Transfers leadership.
 pub(crate) struct LeadershipTransfer {
@@ -28,7 +27,6 @@ pub(crate) struct LeadershipTransfer {
 }
 
 impl LeadershipTransfer {
-    /// The transfers of this node.
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
@@ -39,8 +37,8 @@ impl LeadershipTransfer {
         Self { local, raft, monitor, peers, leader }
     }
 
-    /// Transfers leadership to a voter, through the leader wherever it is, and waits until the voter leads. `to`: `None`
-    /// for the voter with the longest log. Gives the new leader.
+    /// Asks the leader to transfer leadership to `to`, or to the voter with the longest log if `None`. Waits
+    /// for the election and returns the new leader.
     pub(crate) async fn transfer(
         self: &Arc<Self>,
         to: Option<NodeId>,
@@ -55,36 +53,36 @@ impl LeadershipTransfer {
         self.leader.ask(deadline, here, request, done).await.into_result()
     }
 
-    /// The leader's part: transfers this node's leadership. Goes on when the caller stops waiting.
+    /// Transfers this node's own leadership. Continues if the caller is cancelled.
     pub(crate) async fn transfer_own(
         self: &Arc<Self>,
         to: Option<NodeId>,
         deadline: Instant,
     ) -> ProposalOutcome<NodeId> {
         let this = Arc::clone(self);
-        to_its_end(&self.local, async move { this.carry_out(to, deadline).await }).await
+        run_to_completion(&self.local, async move { this.execute(to, deadline).await }).await
     }
 
-    async fn carry_out(&self, to: Option<NodeId>, deadline: Instant) -> ProposalOutcome<NodeId> {
+    async fn execute(&self, to: Option<NodeId>, deadline: Instant) -> ProposalOutcome<NodeId> {
         let me = self.local.id();
         let before = self.monitor.leadership();
         if before.leader != Some(me) {
-            return ProposalOutcome::NotLeader("this node does not lead".into());
+            return ProposalOutcome::NotLeader("this node is not the leader".into());
         }
         if to == Some(me) {
             return ProposalOutcome::Done(me);
         }
         let Some(successor) = self.successor(to) else {
             return ProposalOutcome::Refused(match to {
-                Some(id) => format!("node {id} is not a voter that is reached"),
-                None => "there is no other voter that is reached".into(),
+                Some(id) => format!("node {id} is not a reachable voter"),
+                None => "no other voter is reachable".into(),
             });
         };
         self.monitor.begin_transfer(before.term);
-        let by = deadline.min(Instant::now() + EQUAL_MAX);
-        if !self.wait_until_equal(successor, by).await {
+        let by = deadline.min(Instant::now() + CATCH_UP_TIMEOUT);
+        if !self.wait_until_caught_up(successor, by).await {
             self.monitor.cancel_transfer();
-            return ProposalOutcome::Refused(format!("the log of node {successor} does not catch up"));
+            return ProposalOutcome::Refused(format!("node {successor} did not catch up in time"));
         }
         if let Err(e) = self.raft.trigger().transfer_leader(successor).await {
             return ProposalOutcome::Refused(e.to_string());
@@ -101,8 +99,8 @@ impl LeadershipTransfer {
         }
     }
 
-    /// A reachable voter to transfer to: the wanted one, or the one with the longest log. One that has diverged would
-    /// refuse.
+    /// Picks a reachable voter: `wanted`, or else the one with the longest log. Skips diverged nodes, which
+    /// would refuse.
     fn successor(&self, wanted: Option<NodeId>) -> Option<NodeId> {
         let members = self.local.members.load();
         let mut candidates = matched(&self.raft);
@@ -116,7 +114,7 @@ impl LeadershipTransfer {
         candidates.into_iter().max_by_key(|(_, last)| *last).map(|(id, _)| id)
     }
 
-    async fn wait_until_equal(&self, successor: NodeId, by: Instant) -> bool {
+    async fn wait_until_caught_up(&self, successor: NodeId, by: Instant) -> bool {
         loop {
             let last = self.local.log.state().last;
             if matched(&self.raft).contains(&(successor, last)) {
@@ -125,7 +123,7 @@ impl LeadershipTransfer {
             if Instant::now() >= by {
                 return false;
             }
-            sleep(EQUAL_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

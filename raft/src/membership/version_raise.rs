@@ -1,4 +1,4 @@
-//! The leader raises the cluster version once all members know a later one.
+//! The leader raises the cluster version once all members support a newer one.
 
 use super::changes::MemberChanges;
 use crate::consensus::applied_state::AppliedStatePublisher;
@@ -16,10 +16,10 @@ use storage::command::Origin;
 use storage::{Change, ClusterVersion, Command};
 use tokio::time::sleep;
 
-/// Between two looks. Short, since a new cluster begins with the first version too.
-const LOOK_PAUSE: Duration = Duration::from_millis(25);
+/// Short, because a new cluster also starts at the first version.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Raises the cluster version while this node leads.
+/// Raises the cluster version while this node is the leader.
 pub(crate) struct VersionRaise {
     pub(crate) local: Arc<LocalNode>,
     pub(crate) raft: Raft,
@@ -30,7 +30,7 @@ pub(crate) struct VersionRaise {
 }
 
 impl VersionRaise {
-    /// Looks until the cluster has the version that this node knows, or the node stops.
+    /// Runs until the cluster reaches the newest version this node supports, or the node stops.
     pub(crate) async fn run(self) {
         let stop = self.local.lifecycle.stop.clone();
         stop.run_until_cancelled(self.follow()).await;
@@ -38,9 +38,9 @@ impl VersionRaise {
 
     async fn follow(&self) {
         while self.applied.table().cluster_version() < self.local.options.known_version {
-            sleep(LOOK_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
             if self.due().is_some() {
-                // No node that knows less may join before the entry is applied: from then on that is refused.
+                // Keep older nodes from joining until the entry is applied. After that, they are refused.
                 let _turn = self.changes.turn().await;
                 if let Some((term, to)) = self.due() {
                     self.raise(term, to).await;
@@ -49,17 +49,18 @@ impl VersionRaise {
         }
     }
 
-    /// The term in which this node leads, and the version that all members know now, if it is later than the cluster's.
+    /// Returns this leader's term and the newest version that all members support, if it exceeds the
+    /// cluster's.
     fn due(&self) -> Option<(u64, ClusterVersion)> {
         let term = self.monitor.term_to_propose_in()?;
-        // The first entry of commands of a cluster holds its initial commands.
+        // A cluster's first command entry must hold its initial commands.
         if !self.applied.has_initial_commands() || self.local.disk.refuses_appends().is_some() {
             return None;
         }
         let me = self.local.id();
         let known = self.local.members.load().ids().into_iter().map(|id| match id == me {
             true => Some(self.local.options.known_version),
-            // One that is not reached may come back as an older build.
+            // An unreachable member may come back running an older version.
             false => self.peers.known_version(id),
         });
         self.applied.table().cluster_version().raised(known).map(|to| (term, to))
@@ -70,30 +71,32 @@ impl VersionRaise {
         let command = Command { origin, change: Change::RaiseClusterVersion(to) };
         let bytes = match entry::encode(&[command]) {
             Ok(bytes) => bytes,
-            Err(e) => return tracing::error!("the cluster version is not raised: {e}"),
+            Err(e) => return tracing::error!("failed to raise the cluster version: {e}"),
         };
-        // Not through the batcher, which refuses what the cluster's version does not know yet.
+        // Bypass the batcher, which refuses commands that the current cluster version does not support.
         let (responder, done) = OneshotResponder::new_pair();
         let write = self.raft.write(Batch(bytes)).responder(responder);
         if let Err(e) = write.with_leader(CommittedLeaderId::new(term)).await {
-            return tracing::debug!("the cluster version is not raised to {to}: {e}");
+            return tracing::debug!("failed to raise the cluster version to {to}: {e}");
         }
-        // Until it is decided, changes of members wait for the turn: a node that knows less must not join before it. A later
-        // leader that finds the entry in its log has applied it before it changes members.
+        // Membership changes stay blocked until the entry is decided, so that no older node joins first. A
+        // later leader that has the entry in its log applies it before it changes the membership.
         let mut leadership = self.monitor.subscribe_leadership();
         let done = tokio::select! {
             biased;
             done = done => done,
             _ = leadership.wait_for(|state| !state.leading || state.term != term) => {
-                return tracing::debug!("the cluster version is perhaps not raised to {to}: another node leads");
+                return tracing::debug!("the cluster version may not have been raised to {to}: lost leadership");
             }
         };
         match done {
             Ok(Ok(_)) => tracing::info!(
                 "cluster version raised to {to}; older builds can no longer run in this cluster"
             ),
-            Ok(Err(e)) => tracing::debug!("the cluster version is perhaps not raised to {to}: {e}"),
-            Err(_) => tracing::debug!("the cluster version is perhaps not raised to {to}: the node stops"),
+            Ok(Err(e)) => tracing::debug!("the cluster version may not have been raised to {to}: {e}"),
+            Err(_) => {
+                tracing::debug!("the cluster version may not have been raised to {to}: the node is stopping")
+            }
         }
     }
 }

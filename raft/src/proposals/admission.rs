@@ -1,14 +1,14 @@
-//! How many bytes of commands may be on their way, from their arrival at this node until it has applied them.
+//! Limits the bytes of outstanding commands, from their arrival at this node until it has applied them.
 //!
-//! Large commands have room of their own: behind a thousand large registrations a small command would wait for all of
-//! them, and its client for none.
+//! Large and small commands have separate capacity. Otherwise a small command could queue behind a thousand
+//! large registrations, long after its client has timed out.
 
 use std::sync::Arc;
 use storage::limits::{ALONE_BYTES, PROPOSED_BYTES_MAX};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-/// Room for commands.
+/// The capacity for outstanding commands, one permit per byte.
 pub(super) struct Admission {
     small: Arc<Semaphore>,
     large: Arc<Semaphore>,
@@ -16,35 +16,34 @@ pub(super) struct Admission {
 
 impl Default for Admission {
     fn default() -> Self {
-        let room = || Arc::new(Semaphore::new(PROPOSED_BYTES_MAX));
-        Self { small: room(), large: room() }
+        let capacity = || Arc::new(Semaphore::new(PROPOSED_BYTES_MAX));
+        Self { small: capacity(), large: capacity() }
     }
 }
 
 impl Admission {
-    /// Waits for room, in order. The room is given back with the permit. A command that is larger than all of the room
-    /// takes all of it.
+    /// Waits for capacity in FIFO order. Dropping the permit releases it. A command larger than the total
+    /// capacity reserves all of it.
     ///
     /// # Errors
-    /// The reason to refuse it: there was no room in time.
+    /// No capacity became available before the deadline.
     pub(super) async fn admit(
         &self,
         bytes: usize,
         deadline: Instant,
     ) -> Result<OwnedSemaphorePermit, String> {
-        let room = if bytes > ALONE_BYTES { &self.large } else { &self.small };
+        let capacity = if bytes > ALONE_BYTES { &self.large } else { &self.small };
         let permits = u32::try_from(bytes.min(PROPOSED_BYTES_MAX)).unwrap_or(u32::MAX);
-        // While others wait, they have all the room that is free: this does not pass them.
-        if let Ok(permit) = Arc::clone(room).try_acquire_many_owned(permits) {
+        // Free permits are assigned to waiters first, so this cannot jump the queue.
+        if let Ok(permit) = Arc::clone(capacity).try_acquire_many_owned(permits) {
             return Ok(permit);
         }
-        match timeout_at(deadline, Arc::clone(room).acquire_many_owned(permits)).await {
+        match timeout_at(deadline, Arc::clone(capacity).acquire_many_owned(permits)).await {
             Ok(Ok(permit)) => Ok(permit),
-            // The room is never closed.
+            // The semaphore is never closed.
             Ok(Err(e)) => Err(e.to_string()),
             Err(_) => Err(format!(
-                "more commands wait than fit in {PROPOSED_BYTES_MAX} bytes: try again, or let fewer brokers register \
-                 at once"
+                "pending commands exceed {PROPOSED_BYTES_MAX} bytes: try again, or register fewer brokers at once"
             )),
         }
     }
@@ -70,14 +69,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn room_is_given_in_order() {
+    async fn capacity_is_granted_in_fifo_order() {
         let admission = Admission::default();
         let first = admission.admit(PROPOSED_BYTES_MAX - ALONE_BYTES, soon()).await.unwrap();
-        let (second, third) =
-            (admission.admit(PROPOSED_BYTES_MAX, soon()), admission.admit(ALONE_BYTES + 1, soon()));
+        let second = admission.admit(PROPOSED_BYTES_MAX, soon());
+        let third = admission.admit(ALONE_BYTES + 1, soon());
         tokio::pin!(second);
         assert!(futures_util::poll!(second.as_mut()).is_pending());
-        assert!(third.await.is_err(), "it fits, but another one came before");
+        assert!(third.await.is_err(), "must queue behind the earlier waiter");
         drop(first);
         assert!(second.await.is_ok());
     }

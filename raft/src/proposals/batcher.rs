@@ -1,20 +1,21 @@
-//! One task that collects queued commands into log entries.
+//! The task that batches queued commands into log entries.
 //!
-//! - Each command keeps its own outcome, although many share an entry.
-//! - A change that is in flight already is not proposed again: its caller waits with the first.
-//! - A change that would change nothing is answered from the leader's table.
-//! - Both shortcuts need a read index from after the command arrived: without one, a newer write may be committed that
-//!   neither the table nor the changes in flight show. The proposer fetches it, and queues the command again.
-//! - A change that registers a broker which a removal in flight removes is proposed in any case, behind the removal: the
-//!   table of now does not show the removal, and its caller would take a broker for registered that the removal takes
-//!   out. `storage` knows which changes those are.
-//! - A command that would make a part of the tables too large is refused, with those in flight taken into account.
-//! - A command whose deadline has passed is dropped before anything is appended.
+//! - Commands share an entry, but each has its own outcome.
+//! - A change that is already in flight is not proposed again: its caller shares the first outcome.
+//! - A no-op is answered from the leader's table.
+//! - Both shortcuts need a read index obtained after the command arrived. Without one, a newer write may have
+//!   committed that neither the table nor the changes in flight reflect. The proposer fetches the index and
+//!   queues the command again.
+//! - A change that registers a broker whose removal is in flight is always proposed, after the removal. The
+//!   table does not reflect the removal yet, so a shortcut would report success for a broker that is about to
+//!   be removed. `storage` identifies these changes.
+//! - A command is refused if, together with those in flight, it would push part of the tables over its size
+//!   limit.
+//! - An expired command is dropped before anything is appended.
 
 use super::draft::{Draft, Drafter};
 use super::entry;
 use super::in_flight::{InFlight, ProposedEntry, finish_in_order, not_leader, notify};
-use super::linger::linger;
 use super::outcome::ProposalOutcome;
 use super::queue::{Queue, QueuedCommand};
 use crate::api::{AlertKey, Proposed};
@@ -33,12 +34,17 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
-/// Before the initial commands of a cluster are proposed again.
-const INITIAL_COMMANDS_PAUSE: Duration = Duration::from_millis(100);
+/// Delay before retrying a new cluster's initial commands.
+const INITIAL_COMMANDS_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// A batch is delayed only while fewer commands than this are queued.
+const DELAY_BELOW_COMMANDS: usize = 64;
+const DELAY_STEP: Duration = Duration::from_millis(1);
+/// The longest delay, in steps, if a majority has low latency. Otherwise it is one step.
+const DELAY_STEPS_MAX: usize = 5;
 
-/// Collects queued commands into log entries.
+/// Batches queued commands into log entries.
 pub(crate) struct Batcher {
     local: Arc<LocalNode>,
     raft: Raft,
@@ -53,7 +59,6 @@ pub(crate) struct Batcher {
 }
 
 impl Batcher {
-    /// A batcher behind a queue.
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
@@ -78,7 +83,7 @@ impl Batcher {
         }
     }
 
-    /// Runs until the node stops or the queue ends.
+    /// Runs until the node stops or the queue is closed.
     pub(crate) async fn run(mut self) {
         let lifecycle = &self.local.lifecycle;
         let stop = lifecycle.stop.clone();
@@ -91,13 +96,13 @@ impl Batcher {
         }
     }
 
-    /// `proposed`: gets the entries, in the order of the log.
+    /// Proposes batches and sends the resulting entries to `proposed` in log order.
     async fn propose_queued(&mut self, proposed: &mpsc::UnboundedSender<ProposedEntry>) {
         let mut leadership = self.monitor.subscribe_leadership();
         loop {
             let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else { return };
             self.propose_initial_commands().await;
-            linger(&self.permits, || self.queue.len(), || self.peers.is_majority_near()).await;
+            batch_delay(&self.permits, || self.queue.len(), || self.peers.is_majority_near()).await;
             tokio::select! {
                 biased;
                 batch = self.queue.next() => match batch {
@@ -109,8 +114,8 @@ impl Batcher {
         }
     }
 
-    /// The initial commands of a new cluster, until they are applied. Also when there are none: a later leader, with other
-    /// ones in its options, must find that this cluster has had its own.
+    /// Proposes a new cluster's initial commands until they are applied. The entry is written even if it is
+    /// empty, so that a later leader with different options does not propose its own.
     async fn propose_initial_commands(&self) {
         loop {
             let leadership = self.monitor.leadership();
@@ -118,9 +123,9 @@ impl Batcher {
                 return;
             }
             if let Err(reason) = self.write_initial_commands(leadership.term).await {
-                let text = format!("the new cluster's initial commands are not written yet: {reason}");
+                let text = format!("failed to write the new cluster's initial commands: {reason}");
                 self.local.alerts.raise_expiring(AlertKey::InitialCommands, text);
-                sleep(INITIAL_COMMANDS_PAUSE).await;
+                sleep(INITIAL_COMMANDS_RETRY_DELAY).await;
             }
         }
     }
@@ -135,12 +140,12 @@ impl Batcher {
         let written = tokio::select! {
             biased;
             written = done => written,
-            // A later leader decides what becomes of the entry.
+            // The next leader decides the entry's fate.
             _ = leadership.wait_for(|state| !state.leading || state.term != term) => return Ok(()),
         };
         let result: ClientWriteResult<Types> = written.map_err(|_| "the node is stopping".to_owned())?;
         result.map_err(|e| e.to_string())?;
-        tracing::info!("the new cluster begins with {} commands", commands.len());
+        tracing::info!("wrote the new cluster's {} initial commands", commands.len());
         Ok(())
     }
 
@@ -151,11 +156,17 @@ impl Batcher {
         proposed: &mpsc::UnboundedSender<ProposedEntry>,
     ) {
         let Some(term) = self.monitor.term_to_propose_in() else {
-            return batch.into_iter().for_each(|queued| notify(queued.waiter, not_leader()));
+            for queued in batch {
+                notify(queued.waiter, not_leader());
+            }
+            return;
         };
         if let Some(reason) = self.local.disk.refuses_appends() {
             let refused = ProposalOutcome::Refused(reason);
-            return batch.into_iter().for_each(|queued| notify(queued.waiter, refused.clone()));
+            for queued in batch {
+                notify(queued.waiter, refused.clone());
+            }
+            return;
         }
         let Some(Draft { commands, changes, hashes }) = self.draft(batch, term).await else { return };
         let (bytes, own) = match entry::join(commands, changes).await {
@@ -164,18 +175,18 @@ impl Batcher {
         };
         let (responder, done) = OneshotResponder::new_pair();
         let write = self.raft.write(Batch(bytes)).responder(responder);
-        // Only in the term that the draft was made for: the table that it was checked against may differ in another.
+        // Propose only in the draft's term: in another, the table it was checked against may have changed.
         if let Err(e) = write.with_leader(CommittedLeaderId::new(term)).await {
             return self.finish(&hashes, &ProposalOutcome::Refused(e.to_string()));
         }
         let entry = ProposedEntry { done, hashes, own, permit, begun: Instant::now() };
         if let Err(mpsc::error::SendError(entry)) = proposed.send(entry) {
-            let unknown = ProposalOutcome::Unknown("the node stopped while it was under way".into());
+            let unknown = ProposalOutcome::Unknown("the node stopped while the request was in flight".into());
             self.finish(&entry.hashes, &unknown);
         }
     }
 
-    /// An entry of what must go into one; what takes long is compared with the tables beside this thread.
+    /// Drafts an entry from `batch`, on another thread if the checks are expensive.
     async fn draft(&self, batch: Vec<QueuedCommand>, term: u64) -> Option<Draft> {
         let table = self.applied.table();
         let cost = |QueuedCommand { encoded, .. }: &QueuedCommand| {
@@ -184,11 +195,45 @@ impl Batcher {
         let cost = batch.iter().map(cost).sum();
         let drafter = Arc::clone(&self.drafter);
         let draft = offload(cost, Priority::Normal, move || drafter.draft(batch, term)).await;
-        // The waiters of a draft that was given up see their ends.
-        draft.inspect_err(|e| tracing::error!("commands cannot be proposed: {e}")).ok()?
+        // On failure the waiters are dropped, which wakes their callers.
+        draft.inspect_err(|e| tracing::error!("failed to propose commands: {e}")).ok()?
     }
 
     fn finish(&self, hashes: &[u128], outcome: &ProposalOutcome<Proposed>) {
         self.in_flight.finish(hashes.iter().map(|hash| (*hash, outcome.clone())));
+    }
+}
+
+/// Briefly delays a small batch while another entry is in flight, so that more commands can join it.
+///
+/// An entry costs the cluster many times more than a command in it. Overlapping entries saves only network
+/// time, because a follower syncs appends one at a time. The caller holds one of the `permits`, so the delay
+/// ends as soon as a second one is free.
+async fn batch_delay(permits: &Semaphore, queued: impl Fn() -> usize, is_majority_near: impl Fn() -> bool) {
+    for step in 0..DELAY_STEPS_MAX {
+        if queued() >= DELAY_BELOW_COMMANDS
+            || (step == 1 && !is_majority_near())
+            || timeout(DELAY_STEP, permits.acquire()).await.is_ok()
+        {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_small_batches_behind_an_entry_in_flight_are_delayed() {
+        let waited_ms = async |free_permits, queued, is_near| {
+            let begun = Instant::now();
+            batch_delay(&Semaphore::new(free_permits), || queued, || is_near).await;
+            begun.elapsed().as_millis()
+        };
+        assert_eq!(waited_ms(1, 1, true).await, 0, "no entry is in flight");
+        assert_eq!(waited_ms(0, DELAY_BELOW_COMMANDS, true).await, 0);
+        assert_eq!(waited_ms(0, DELAY_BELOW_COMMANDS - 1, false).await, 1);
+        assert_eq!(waited_ms(0, DELAY_BELOW_COMMANDS - 1, true).await, 5);
     }
 }

@@ -1,4 +1,4 @@
-//! What of a batch goes into an entry.
+//! Selects the commands of a batch that need to go into a log entry.
 
 use super::encoded::EncodedCommand;
 use super::in_flight::{InFlight, notify, request_read_index};
@@ -14,15 +14,15 @@ use storage::route_info::Prepared;
 use storage::{Command, Position};
 use tokio::time::Instant;
 
-/// An entry in the making.
+/// A log entry under construction.
 pub(super) struct Draft {
     pub(super) commands: Vec<Command>,
-    /// Their changes, encoded.
+    /// The encoded change of each command.
     pub(super) changes: Vec<Bytes>,
     pub(super) hashes: Vec<u128>,
 }
 
-/// Compares commands with the tables and with what is in flight.
+/// Checks commands against the tables and the changes in flight.
 pub(super) struct Drafter {
     applied: Arc<AppliedStatePublisher>,
     in_flight: InFlight,
@@ -34,7 +34,7 @@ impl Drafter {
         Self { applied, in_flight, state_bytes_max: local.options.state_bytes_max }
     }
 
-    /// Sorts out what need not, or must not, go into the entry. None if nothing is left.
+    /// Drops the commands that are redundant or not allowed. Returns `None` if none are left.
     pub(super) fn draft(&self, batch: Vec<QueuedCommand>, term: u64) -> Option<Draft> {
         let now = Instant::now();
         let count = batch.len();
@@ -44,16 +44,16 @@ impl Drafter {
             hashes: Vec::with_capacity(count),
         };
         let mut in_flight = self.in_flight.lock();
-        // Behind the lock: what is not in flight any more is in this table.
+        // Load the table under the lock, so that it includes every change that is no longer in flight.
         let table = self.applied.table();
         for QueuedCommand { encoded, hash, term: only_in, deadline, read_index, waiter } in batch {
             let EncodedCommand { command, change } = encoded;
             if deadline <= now {
-                notify(waiter, ProposalOutcome::Refused("its time was over before it was proposed".into()));
+                notify(waiter, ProposalOutcome::Refused("deadline exceeded before proposing".into()));
                 continue;
             }
             if only_in.is_some_and(|only| only != term) {
-                let reason = format!("decided in another term than {term}");
+                let reason = format!("the command was issued for a term other than {term}");
                 notify(waiter, ProposalOutcome::Refused(reason));
                 continue;
             }
@@ -61,7 +61,7 @@ impl Drafter {
                 notify(waiter, ProposalOutcome::Refused(reason));
                 continue;
             }
-            let (prepared, waiter) = if in_flight.remove_what_it_registers(&command.change) {
+            let (prepared, waiter) = if in_flight.conflicts_with_removal(&command.change) {
                 (Prepared::Propose(command), waiter)
             } else {
                 let Some(waiter) = in_flight.join(hash, read_index, waiter) else { continue };
@@ -81,8 +81,10 @@ impl Drafter {
                 }
             };
             let fitting = encoded.and_then(|encoded| {
-                let beside = in_flight.kv_growth_beside(&encoded.command.change);
-                table.check_growth(&encoded.command.change, beside, self.state_bytes_max).map(|()| encoded)
+                let pending_bytes = in_flight.pending_kv_growth(&encoded.command.change);
+                table
+                    .check_growth(&encoded.command.change, pending_bytes, self.state_bytes_max)
+                    .map(|()| encoded)
             });
             match fitting {
                 Ok(EncodedCommand { command, change }) => {

@@ -1,4 +1,5 @@
-//! A command is encoded once, at the node that was asked. These bytes are measured, hashed, forwarded and put into the entry.
+//! A command is encoded once, on the node that received it. The same bytes are then measured, hashed,
+//! forwarded and appended.
 
 use crate::util::{Cost, Priority, offload};
 use bytes::Bytes;
@@ -8,10 +9,10 @@ use storage::format::{self, FormatError};
 use storage::limits::COMMAND_BYTES_MAX;
 use twox_hash::XxHash3_128;
 
-/// A command's origin without the address of the peer, encoded, bytes.
+/// Encoded size of a command's origin, excluding the peer address.
 const ORIGIN_BYTES: usize = 32;
 
-/// A command with the bytes of its change. Errors are reasons to refuse it.
+/// A command and its encoded change. Errors are reasons for refusing the command.
 #[derive(Clone)]
 pub(crate) struct EncodedCommand {
     pub(super) command: Command,
@@ -29,13 +30,13 @@ impl EncodedCommand {
         }
     }
 
-    /// The same; a large command is encoded beside the caller's thread.
+    /// Like [`Self::new`], but offloads large commands.
     pub(crate) async fn encode(command: Command) -> Result<Self, String> {
         let cost = Cost::rows(command.change.parts());
         offload(cost, Priority::Low, move || Self::new(command)).await.map_err(|e| e.to_string())?
     }
 
-    /// A command that another node has encoded and forwarded.
+    /// Decodes a command forwarded by another node.
     pub(crate) async fn decode(origin: Origin, bytes: Bytes) -> Result<Self, String> {
         // As in `new`, the format number does not count.
         if origin_bytes(&origin) + bytes.len().saturating_sub(1) > COMMAND_BYTES_MAX {
@@ -49,7 +50,7 @@ impl EncodedCommand {
         offload(cost, Priority::Low, decode).await.map_err(|e| e.to_string())?
     }
 
-    /// A hash of its change: equal changes have equal hashes. A large one is hashed beside the caller's thread.
+    /// Hashes the change for deduplication. Large changes are offloaded.
     pub(super) async fn hash(&self, seed: u64) -> Result<u128, String> {
         let change = self.change.clone();
         let hash = move || XxHash3_128::oneshot_with_seed(seed, &change);
@@ -57,7 +58,7 @@ impl EncodedCommand {
         offload(Cost::copy(self.change.len()), Priority::Normal, hash).await.map_err(|e| e.to_string())
     }
 
-    /// Its size in an entry, at most.
+    /// Returns an upper bound on the command's size in an entry.
     pub(super) fn bytes(&self) -> usize {
         origin_bytes(&self.command.origin) + self.change.len()
     }
@@ -68,7 +69,7 @@ fn origin_bytes(origin: &Origin) -> usize {
 }
 
 fn too_large() -> String {
-    format!("the command is too large: of its bytes at most {COMMAND_BYTES_MAX} are taken")
+    format!("the command is too large: the limit is {COMMAND_BYTES_MAX} bytes")
 }
 
 #[cfg(test)]
@@ -78,7 +79,7 @@ mod tests {
     use storage::command::PutKv;
 
     #[tokio::test]
-    async fn a_forwarded_command_has_the_limit_of_one_that_is_encoded_here() {
+    async fn forwarded_and_local_commands_have_the_same_size_limit() {
         let put = |bytes| {
             Change::PutKv(PutKv {
                 namespace: "n".into(),
@@ -87,13 +88,14 @@ mod tests {
             })
         };
         let around_value = format::encode("command", &put(1 << 20)).unwrap().len() - 1 - (1 << 20);
-        let (largest, mut taken) = (COMMAND_BYTES_MAX - ORIGIN_BYTES - around_value, Vec::new());
+        let largest = COMMAND_BYTES_MAX - ORIGIN_BYTES - around_value;
+        let mut results = Vec::new();
         for change in [put(largest), put(largest + 1)] {
             let forwarded = format::encode("command", &change).unwrap().into();
             let there = EncodedCommand::decode(Origin::default(), forwarded).await.map(drop);
             assert_eq!(there, EncodedCommand::new(Command { origin: Origin::default(), change }).map(drop));
-            taken.push(there);
+            results.push(there);
         }
-        assert_eq!(taken, [Ok(()), Err(too_large())]);
+        assert_eq!(results, [Ok(()), Err(too_large())]);
     }
 }

@@ -1,4 +1,4 @@
-//! Commands as the bytes of a log entry.
+//! Encodes commands as the payload of a log entry.
 
 use crate::util::{Cost, Priority, offload};
 use bytes::Bytes;
@@ -6,15 +6,15 @@ use std::io;
 use storage::limits::ENTRY_BYTES_MAX;
 use storage::{Command, entry};
 
-/// The bytes of an entry with these commands.
+/// Encodes `commands` as one entry.
 ///
 /// # Errors
-/// The entry is too large, or cannot be read back. Nothing of it may be appended.
+/// The entry is too large or does not round-trip. It must not be appended.
 pub(crate) fn encode(commands: &[Command]) -> io::Result<Bytes> {
     check(entry::encode(commands).map_err(io::Error::other)?, commands)
 }
 
-/// The same for commands whose changes are encoded already; large ones beside the caller's thread.
+/// Like [`encode`], for commands whose changes are already encoded. Large entries are offloaded.
 pub(super) async fn join(commands: Vec<Command>, changes: Vec<Bytes>) -> io::Result<(Bytes, Vec<Command>)> {
     let cost = Cost::copy(changes.iter().map(Bytes::len).sum());
     let join = move || {
@@ -24,20 +24,21 @@ pub(super) async fn join(commands: Vec<Command>, changes: Vec<Bytes>) -> io::Res
     offload(cost, Priority::Normal, join).await?
 }
 
-/// To ensure correctness: what is appended can be applied. The bytes are decoded, by the limits of all later readers,
-/// since an entry that does not decode would stop every node that applies it, and stop it again at each start.
+/// Verifies that the entry decodes within the limits that every later reader applies. An undecodable entry
+/// would stop every node that applies it, and again on every restart.
 fn check(bytes: Vec<u8>, commands: &[Command]) -> io::Result<Bytes> {
     if bytes.len() > ENTRY_BYTES_MAX {
-        let (count, bytes) = (commands.len(), bytes.len());
+        let count = commands.len();
+        let bytes = bytes.len();
         let reason =
-            format!("an entry of {count} commands has {bytes} bytes, at most {ENTRY_BYTES_MAX} are taken");
+            format!("an entry of {count} commands has {bytes} bytes; the limit is {ENTRY_BYTES_MAX}");
         return Err(io::Error::other(reason));
     }
     let read = entry::decode(&bytes, entry::needed_version(&bytes)).map_err(io::Error::other)?;
     if read != commands {
-        return Err(io::Error::other("the log entry reads back as other commands"));
+        return Err(io::Error::other("the log entry does not decode to the original commands"));
     }
-    // The log counts an entry in memory by its length, so it must hold no spare room.
+    // The log accounts for cached entries by length, so drop any spare capacity.
     Ok(bytes.into_boxed_slice().into())
 }
 

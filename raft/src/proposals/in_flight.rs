@@ -1,4 +1,4 @@
-//! Commands that are proposed and not applied, and the waiters of their outcomes.
+//! Tracks commands that are proposed but not yet applied, and the callers waiting for them.
 
 use super::outcome::ProposalOutcome;
 use super::queue::{Drafted, Waiter};
@@ -19,26 +19,26 @@ use storage::{Change, Position};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 
-/// Commands that are proposed and not applied. Clones are the same.
+/// A shared handle to the changes that are proposed but not yet applied.
 #[derive(Default, Clone)]
 pub(crate) struct InFlight {
     changes: Arc<Mutex<Changes>>,
 }
 
 impl InFlight {
-    /// Exclusive access.
     pub(crate) fn lock(&self) -> MutexGuard<'_, Changes> {
         self.changes.lock()
     }
 
-    /// Takes changes off, and gives each waiter its outcome.
+    /// Removes finished changes and notifies their waiters.
     pub(crate) fn finish(&self, outcomes: impl Iterator<Item = (u128, ProposalOutcome<Proposed>)>) {
         let mut changes = self.lock();
         for (hash, outcome) in outcomes {
             let Some(Proposal { waiter, joined, .. }) = changes.remove(hash) else { continue };
             for (read_index, waiter) in joined {
                 match &outcome {
-                    // It was committed before this waiter's command arrived, and may be overwritten by now.
+                    // The entry committed before this waiter's command arrived, and may have been overwritten
+                    // since.
                     ProposalOutcome::Done(done) if done.position.index <= read_index => {
                         request_read_index(waiter)
                     }
@@ -50,7 +50,7 @@ impl InFlight {
     }
 }
 
-/// Gives a waiter its outcome.
+/// Sends `outcome` to `waiter`.
 pub(crate) fn notify(waiter: Waiter, outcome: ProposalOutcome<Proposed>) {
     // The caller may have given up.
     let _ = waiter.send(Drafted::Outcome(outcome));
@@ -65,36 +65,36 @@ pub(crate) fn request_read_index(waiter: Waiter) {
 /// The changes in flight.
 #[derive(Default)]
 pub(crate) struct Changes {
-    /// By the hash of the change.
+    /// Keyed by the hash of the change.
     proposals: HashMap<u128, Proposal>,
-    /// Hash of a removal, and the brokers that it removes.
+    /// The hash of each removal and the brokers it removes.
     removals: Vec<(u128, RemovedBrokers)>,
-    /// KV namespace → what all puts add to it.
+    /// Bytes that the puts in flight add to each KV namespace.
     kv_growth: BTreeMap<Name, usize>,
 }
 
 /// A change in flight.
 struct Proposal {
     waiter: Waiter,
-    /// The waiters of equal changes, each with its read index.
+    /// Waiters for identical changes, each with its read index.
     joined: Vec<(u64, Waiter)>,
-    /// Of a put: its KV namespace, and what it adds to that.
+    /// For a put, its KV namespace and the bytes it adds.
     kv_growth: Option<(Name, usize)>,
 }
 
 impl Changes {
-    /// Whether the change registers a broker that a removal in flight removes.
-    pub(crate) fn remove_what_it_registers(&self, change: &Change) -> bool {
+    /// Returns whether `change` registers a broker whose removal is in flight.
+    pub(crate) fn conflicts_with_removal(&self, change: &Change) -> bool {
         self.removals.iter().any(|(_, removed)| change.registers_one_of(removed))
     }
 
-    /// What the changes in flight add to the KV namespace of a change.
-    pub(crate) fn kv_growth_beside(&self, change: &Change) -> usize {
+    /// Returns the bytes that the changes in flight add to the KV namespace of `change`.
+    pub(crate) fn pending_kv_growth(&self, change: &Change) -> usize {
         let Some((namespace, _)) = change.kv_growth() else { return 0 };
         self.kv_growth.get(namespace).copied().unwrap_or_default()
     }
 
-    /// Lets a waiter wait with those of an equal change in flight. Gives it back if there is none.
+    /// Attaches `waiter` to an identical change in flight. Returns the waiter if there is none.
     pub(crate) fn join(&mut self, hash: u128, read_index: Option<u64>, waiter: Waiter) -> Option<Waiter> {
         match (self.proposals.get_mut(&hash), read_index) {
             (None, _) => return Some(waiter),
@@ -104,7 +104,7 @@ impl Changes {
         None
     }
 
-    /// Adds a change. Gives the hash to find it by, which is another one when an equal change is in flight already.
+    /// Adds a change and returns its key, which differs from `hash` if an identical change is in flight.
     pub(crate) fn add(&mut self, mut hash: u128, change: &Change, waiter: Waiter) -> u128 {
         while self.proposals.contains_key(&hash) {
             hash = hash.wrapping_add(1);
@@ -133,24 +133,24 @@ impl Changes {
     }
 }
 
-/// An entry that was proposed.
+/// An entry that has been submitted to openraft.
 pub(crate) struct ProposedEntry {
-    /// Its result.
     pub(crate) done: OneshotReceiverOf<Types, ClientWriteResult<Types>>,
-    /// The hashes of its commands, in order.
+    /// The keys of the entry's commands, in order.
     pub(crate) hashes: Vec<u128>,
-    /// Its commands, for the state machine.
+    /// Keeps the decoded commands available to the state machine.
     pub(crate) own: Arc<OwnEntry>,
     /// Limits the entries in flight.
     pub(crate) permit: OwnedSemaphorePermit,
-    /// When openraft got it.
+    /// When the entry was submitted.
     pub(crate) begun: Instant,
 }
 
-/// Finishes entry after entry, in the order of the log.
+/// Completes entries strictly in log order.
 ///
-/// To ensure correctness: a caller that has the outcome of its command finds no change of an earlier entry in flight.
-/// Otherwise its next command could join a change that its own one has overwritten since, and get that change's outcome.
+/// This guarantees that once a caller has its outcome, no change from an earlier entry is still in flight.
+/// Otherwise its next command could join a change that its previous one had overwritten, and receive that
+/// stale outcome.
 pub(crate) async fn finish_in_order(
     in_flight: InFlight,
     mut proposed: mpsc::UnboundedReceiver<ProposedEntry>,
@@ -164,8 +164,8 @@ pub(crate) async fn finish_in_order(
         let outcomes = outcomes(result, hashes.len());
         in_flight.finish(hashes.into_iter().zip(outcomes));
         if Cost::copy(own.bytes()).is_high() {
-            // Freeing the names of thousands of topics takes milliseconds, and heartbeats share this thread. The permit
-            // goes with the entry, so that entries cannot pile up there.
+            // Freeing thousands of topic names takes milliseconds, and heartbeats share this thread. The
+            // permit is held until then, so that entries cannot pile up waiting to be freed.
             let free = move || {
                 drop((own, permit));
                 Ok(())
@@ -175,7 +175,7 @@ pub(crate) async fn finish_in_order(
     }
 }
 
-/// One outcome per command of an entry.
+/// Returns one outcome per command of an entry.
 fn outcomes(result: Option<ClientWriteResult<Types>>, commands: usize) -> Vec<ProposalOutcome<Proposed>> {
     let same = match result {
         Some(Ok(response)) => {
@@ -193,17 +193,17 @@ fn outcomes(result: Option<ClientWriteResult<Types>>, commands: usize) -> Vec<Pr
         }
         Some(Err(ClientWriteError::ForwardToLeader(_))) => not_leader(),
         Some(Err(ClientWriteError::LogEntryDiscarded(_))) => {
-            ProposalOutcome::Unknown("leadership changed while it was under way".into())
+            ProposalOutcome::Unknown("leadership changed while the request was in flight".into())
         }
         Some(Err(other)) => ProposalOutcome::Refused(other.to_string()),
-        None => ProposalOutcome::Unknown("the node stopped while it was under way".into()),
+        None => ProposalOutcome::Unknown("the node stopped while the request was in flight".into()),
     };
     vec![same; commands]
 }
 
-/// This node does not lead.
+/// The outcome on a node that is not the leader.
 pub(crate) fn not_leader() -> ProposalOutcome<Proposed> {
-    ProposalOutcome::NotLeader("this node does not lead".into())
+    ProposalOutcome::NotLeader("this node is not the leader".into())
 }
 
 #[cfg(test)]
@@ -213,11 +213,12 @@ mod tests {
     use tokio::sync::{Semaphore, oneshot};
 
     #[tokio::test]
-    async fn a_later_entry_is_finished_only_after_an_earlier_one() {
+    async fn entries_finish_in_log_order() {
         let in_flight = InFlight::default();
         let (sender, proposed) = mpsc::unbounded_channel();
         let permits = Arc::new(Semaphore::new(2));
-        let (mut responders, mut outcomes) = (Vec::new(), Vec::new());
+        let mut responders = Vec::new();
+        let mut outcomes = Vec::new();
         for hash in [1, 2] {
             let (responder, done) = OneshotResponder::<Types, ClientWriteResult<Types>>::new_pair();
             let (waiter, outcome) = oneshot::channel();
@@ -235,7 +236,7 @@ mod tests {
             outcomes.push(outcome);
         }
         let task = tokio::spawn(finish_in_order(in_flight.clone(), proposed, Arc::default()));
-        // The second entry is done first, the first one last.
+        // Complete the entries in reverse order.
         drop(responders.pop());
         tokio::task::yield_now().await;
         assert!(in_flight.lock().proposals.contains_key(&2), "the second was finished before the first");
@@ -250,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_shares_only_an_entry_that_was_committed_after_it_arrived() {
+    fn command_shares_only_entries_committed_after_it_arrived() {
         let in_flight = InFlight::default();
         in_flight.lock().add(1, &Change::RaiseClusterVersion(Default::default()), oneshot::channel().0);
         let joined = [None, Some(10), Some(9)].map(|read_index| {

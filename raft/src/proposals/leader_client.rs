@@ -1,4 +1,4 @@
-//! Asks the leader, wherever it is, until the deadline.
+//! Sends a request to the current leader, retrying until the deadline.
 
 use super::outcome::ProposalOutcome;
 use super::wire;
@@ -15,13 +15,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// How often to retry while there is no leader.
-const LEADER_PAUSE: Duration = Duration::from_millis(20);
-/// A reply that its leader had sent before another node led arrives within this.
-const REPLY_ON_ITS_WAY: Duration = Duration::from_millis(100);
-/// Nearly all replies come sooner, and their requests need not watch the leader.
-const WATCH_AFTER: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+/// How long to wait for a reply that a deposed leader may already have sent.
+const LATE_REPLY_GRACE: Duration = Duration::from_millis(100);
+/// Delay before watching for a leader change. Nearly all replies arrive sooner and avoid that cost.
+const LEADER_WATCH_DELAY: Duration = Duration::from_millis(50);
 
-/// Asks the leader, wherever it is.
+/// Sends requests to the current leader.
 pub(crate) struct LeaderClient {
     local: Arc<LocalNode>,
     monitor: Arc<Monitor>,
@@ -29,18 +29,19 @@ pub(crate) struct LeaderClient {
 }
 
 impl LeaderClient {
-    /// A client of whichever node leads.
     pub(crate) fn new(local: Arc<LocalNode>, monitor: Arc<Monitor>, peers: Arc<Peers>) -> Self {
         Self { local, monitor, peers }
     }
 
-    /// Asks until an outcome is final: not [`ProposalOutcome::NotLeader`]. Without a leader by the deadline, once none has
-    /// been known for a second, or when this node stops, it is [`ProposalOutcome::Refused`]. A request that was sent to a
-    /// leader that is replaced ends as [`ProposalOutcome::Unknown`]: what waits behind it goes to the new one.
+    /// Retries until the outcome is anything but [`ProposalOutcome::NotLeader`].
     ///
-    /// - `here`: carries it out if this node leads.
-    /// - `request`: the request to another leader, with the time that is left, in milliseconds.
-    /// - `done`: reads the reply of what was carried out, and gives any other reply back.
+    /// Returns [`ProposalOutcome::Refused`] if no leader is found by the deadline, none has been known for a
+    /// second, or this node is stopping. Returns [`ProposalOutcome::Unknown`] if the leader is replaced after
+    /// the request was sent, so that requests waiting behind it can go to the new leader.
+    ///
+    /// - `here` executes the request if this node is the leader.
+    /// - `request` builds the message for a remote leader from the remaining time in milliseconds.
+    /// - `done` extracts the value from a successful reply, and returns any other reply as its error.
     pub(crate) async fn ask<T, F: Future<Output = ProposalOutcome<T>>>(
         &self,
         deadline: Instant,
@@ -49,7 +50,7 @@ impl LeaderClient {
         done: impl Fn(Reply) -> Result<T, Reply>,
     ) -> ProposalOutcome<T> {
         if Instant::now() >= deadline {
-            return ProposalOutcome::Refused("its time was over before the leader was asked".into());
+            return ProposalOutcome::Refused("deadline exceeded before forwarding".into());
         }
         let mut why = "no leader is known".to_owned();
         loop {
@@ -66,7 +67,8 @@ impl LeaderClient {
                     } else {
                         let peer = self.peers.peer(leader);
                         let request = request(time_left_ms(deadline));
-                        // Boxed: each of the many commands that wait at the leader would have room for it.
+                        // Boxed, or it would enlarge the future of every command waiting on the leader
+                        // itself.
                         let call =
                             Box::pin(peer.call(ChannelKind::Call, &request, Limit::Deadline(deadline)));
                         wire::outcome(leader, call.await, &done)
@@ -76,7 +78,7 @@ impl LeaderClient {
                     biased;
                     outcome = asked => outcome,
                     () = self.lost(leader) => {
-                        ProposalOutcome::Unknown(format!("node {leader} leads no more and has not answered"))
+                        ProposalOutcome::Unknown(format!("node {leader} lost leadership before replying"))
                     }
                 };
                 match outcome {
@@ -92,30 +94,30 @@ impl LeaderClient {
         }
     }
 
-    /// Resolves when another node leads than the one that was asked, or none: its answer may never come.
+    /// Resolves once `leader` is no longer the leader, at which point its reply may never arrive.
     async fn lost(&self, leader: NodeId) {
-        sleep(WATCH_AFTER).await;
+        sleep(LEADER_WATCH_DELAY).await;
         let watch = async {
             tokio::select! {
                 biased;
-                () = self.monitor.replaced(leader) => sleep(REPLY_ON_ITS_WAY).await,
+                () = self.monitor.replaced(leader) => sleep(LATE_REPLY_GRACE).await,
                 () = self.monitor.leaderless() => {}
             }
         };
         Box::pin(watch).await;
     }
 
-    /// Waits until the leader changes, a moment, or the deadline.
+    /// Waits for a leader change, the retry delay or the deadline, whichever comes first.
     pub(crate) async fn pause(&self, deadline: Instant) {
         let mut leadership = self.monitor.subscribe_leadership();
         let pause = async {
             tokio::select! {
                 biased;
                 _ = leadership.changed() => {}
-                () = sleep(LEADER_PAUSE) => {}
+                () = sleep(RETRY_DELAY) => {}
             }
         };
-        // At the deadline the caller sees that it has passed.
+        // The caller checks the deadline itself.
         let _ = timeout_at(deadline, pause).await;
     }
 }

@@ -1,17 +1,17 @@
-//! The way of a command into the log, and read barriers.
+//! The write path from a command to the log, and read barriers.
 //!
 //! ```text
-//! proposer ─▶ leader_client (another node leads) ─▶ that node's proposer
-//!    └──────▶ queue ─▶ batcher ─▶ log;  in_flight: waiters of commands that are proposed and not applied
+//! proposer ─▶ leader_client (on a follower) ─▶ the leader's proposer
+//!    └──────▶ queue ─▶ batcher ─▶ log;  in_flight: commands proposed but not yet applied
 //! ```
 //!
-//! - [`admission`]: how many bytes of commands may be on their way.
-//! - [`draft`]: what of a batch goes into an entry: not what changes nothing, nor what is in flight already.
-//! - [`encoded`]: a command with its bytes.
-//! - [`entry`]: commands as the bytes of an entry, which must be readable before they are appended.
-//! - [`outcome`]: what comes of a request to the leader; [`wire`] turns it into a reply and back.
-//! - [`leader_client`]: asks the leader, wherever it is, until the deadline.
-//! - [`read_barrier`]: read indexes; [`witness`] is the cheap way to one.
+//! - [`admission`]: limits the bytes of outstanding commands.
+//! - [`draft`]: drops no-ops and duplicates of changes in flight from a batch.
+//! - [`encoded`]: a command and its encoding.
+//! - [`entry`]: encodes an entry and verifies that it decodes before it is appended.
+//! - [`outcome`]: the result of a request to the leader; [`wire`] converts it to and from a reply.
+//! - [`leader_client`]: sends requests to the current leader, retrying until the deadline.
+//! - [`read_barrier`]: obtains read indexes; [`witness`] is the fast path.
 
 mod admission;
 pub(crate) mod batcher;
@@ -20,7 +20,6 @@ pub(crate) mod encoded;
 pub(crate) mod entry;
 mod in_flight;
 pub(crate) mod leader_client;
-mod linger;
 pub(crate) mod outcome;
 pub(crate) mod proposer;
 pub(crate) mod queue;

@@ -1,23 +1,22 @@
-//! What comes of a request that only the leader can carry out.
+//! The result of a request that only the leader can execute.
 
 use crate::api::ProposeError;
 
-/// What comes of a request that only the leader can carry out: a command, a change of the membership, a leadership
-/// transfer, a read barrier.
+/// The result of a command, membership change, leadership transfer or read barrier. Failures carry a reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ProposalOutcome<T> {
-    /// Carried out.
+    /// The request was executed.
     Done(T),
-    /// Not carried out, and will not be. With the reason.
+    /// The request was not executed and never will be.
     Refused(String),
-    /// Not carried out: the node that was asked does not lead, or was not reached. With the reason. Ask again.
+    /// The request was not executed because the node is not the leader or is unreachable. Safe to retry.
     NotLeader(String),
-    /// It may have been, or may yet be, carried out. With the reason.
+    /// The request may have been executed, or may be executed later.
     Unknown(String),
 }
 
 impl<T> ProposalOutcome<T> {
-    /// The same outcome with another value for `Done`.
+    /// Maps the value of `Done`.
     pub(crate) fn map<U>(self, convert: impl FnOnce(T) -> U) -> ProposalOutcome<U> {
         match self {
             Self::Done(value) => ProposalOutcome::Done(convert(value)),
@@ -27,7 +26,7 @@ impl<T> ProposalOutcome<T> {
         }
     }
 
-    /// The result for a caller of the façade, for which no leader is the same as a refusal.
+    /// Converts to the public result type, which reports a missing leader as a refusal.
     pub(crate) fn into_result(self) -> Result<T, ProposeError> {
         match self {
             Self::Done(value) => Ok(value),

@@ -1,4 +1,4 @@
-//! A command from its caller to the leader's queue, and its outcome back.
+//! Routes a command to the leader's queue and returns its outcome.
 
 use super::admission::Admission;
 use super::encoded::EncodedCommand;
@@ -23,25 +23,24 @@ use tokio::time::{Instant, timeout_at};
 use tracing::Span;
 
 static PROPOSALS: SlowLog = SlowLog::new("proposal");
-/// Those that other nodes forward, and those that the leader decides by itself.
+/// Covers forwarded commands and those that the leader originates.
 static AT_LEADER: SlowLog = SlowLog::new("commit");
 
-/// Proposes commands, at this node if it leads and else through the leader.
+/// Proposes commands: locally on the leader, by forwarding on any other node.
 pub(crate) struct Proposer {
     local: Arc<LocalNode>,
     applied: Arc<AppliedStatePublisher>,
     monitor: Arc<Monitor>,
     leader: Arc<LeaderClient>,
     read_barrier: Arc<ReadBarrier>,
-    /// To the batcher.
+    /// Feeds the batcher.
     queue: mpsc::Sender<QueuedCommand>,
     admission: Admission,
-    /// Seeds the hashes by which the batcher finds equal changes in flight.
+    /// Seeds the hashes that the batcher uses to detect duplicate changes.
     hash_seed: u64,
 }
 
 impl Proposer {
-    /// A proposer in front of the batcher's queue.
     pub(crate) fn new(
         local: Arc<LocalNode>,
         applied: Arc<AppliedStatePublisher>,
@@ -63,19 +62,19 @@ impl Proposer {
         }
     }
 
-    /// Carries a command out through the leader, and waits until this node has applied it.
+    /// Commits a command through the leader and waits until this node has applied it.
     pub(crate) async fn propose(
         &self,
         command: Command,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        // The leader may be of a build that cannot read the command.
+        // The leader may run a version that cannot decode the command.
         self.applied.table().check_version(&command.change).map_err(ProposeError::Refused)?;
         let encode = ("encode", Instant::now());
-        // Before it goes to the leader: no message to a peer has room for a command that is too large.
+        // Check the size before forwarding: an oversized command would not fit in a peer message.
         let encoded = EncodedCommand::encode(command).await.map_err(ProposeError::Refused)?;
         let admission = ("admission", Instant::now());
-        let _room = self.admission.admit(encoded.bytes(), deadline).await.map_err(ProposeError::Refused)?;
+        let _permit = self.admission.admit(encoded.bytes(), deadline).await.map_err(ProposeError::Refused)?;
         let here = || self.enqueue(encoded.clone(), None, deadline);
         let request = |time_left_ms| self.forwarded(&encoded, time_left_ms);
         let done = |reply| match reply {
@@ -91,7 +90,7 @@ impl Proposer {
         outcome.into_result()
     }
 
-    /// Carries out what the leader of a term decided by itself. Never forwarded.
+    /// Commits a command that this node originated as the leader of `term`. It is never forwarded.
     pub(crate) async fn propose_in_term(
         &self,
         term: u64,
@@ -105,8 +104,8 @@ impl Proposer {
         self.wait_applied(outcome, deadline).await.into_result()
     }
 
-    /// Puts a command into this node's queue; done only if this node leads. `term`: the only term in which it may be
-    /// proposed.
+    /// Queues a command locally, which succeeds only on the leader. If `term` is set, the command is proposed
+    /// only in that term.
     pub(crate) async fn submit(
         &self,
         command: Command,
@@ -119,7 +118,7 @@ impl Proposer {
         }
     }
 
-    /// The same for a command that is encoded already.
+    /// Like [`Self::submit`], for an encoded command.
     pub(crate) async fn submit_encoded(
         &self,
         encoded: EncodedCommand,
@@ -127,18 +126,19 @@ impl Proposer {
         deadline: Instant,
     ) -> ProposalOutcome<Proposed> {
         let span = span(&encoded.command.origin);
-        let (bytes, admission) = (encoded.bytes(), ("admission", Instant::now()));
+        let bytes = encoded.bytes();
+        let admission = ("admission", Instant::now());
         let admitted = self.admission.admit(bytes, deadline).await;
         let commit = ("commit", Instant::now());
         let outcome = match admitted {
-            Ok(_room) => self.enqueue(encoded, term, deadline).await,
+            Ok(_permit) => self.enqueue(encoded, term, deadline).await,
             Err(reason) => ProposalOutcome::Refused(reason),
         };
         span.in_scope(|| AT_LEADER.note(format_args!("{bytes} bytes"), &[admission, commit]));
         outcome
     }
 
-    /// The request that takes a command to the leader, in a form that all members know.
+    /// Builds the forwarding request in a format that every member supports.
     fn forwarded(&self, EncodedCommand { command, change }: &EncodedCommand, time_left_ms: u64) -> Request {
         if self.applied.table().cluster_version() < ClusterVersion::FOURTH {
             return Request::Propose { command: Box::new(command.clone()), time_left_ms };
@@ -160,26 +160,30 @@ impl Proposer {
             Bug::AcknowledgeBeforeQuorum.is_on() && matches!(encoded.command.change, Change::PutKv(_));
         let mut read_index = None;
         loop {
-            // The batcher consumes the command. Its bytes are shared, and cheaper to keep than a copy.
-            let (origin, change) = (encoded.command.origin.clone(), encoded.change.clone());
+            // The batcher consumes the command. Keeping its shared bytes is cheaper than cloning it.
+            let origin = encoded.command.origin.clone();
+            let change = encoded.change.clone();
             let (waiter, drafted) = oneshot::channel();
             let queued = QueuedCommand { encoded, hash, term, deadline, read_index, waiter };
             if let Err(reason) = self.send(queued).await {
                 return ProposalOutcome::Refused(reason.into());
             }
             if acknowledges_early {
-                let (position, outcome) = (Position { index: 0, number: 0 }, Outcome::Done { changed: true });
+                let position = Position { index: 0, number: 0 };
+                let outcome = Outcome::Done { changed: true };
                 return ProposalOutcome::Done(Proposed { position, outcome });
             }
             match timeout_at(deadline, drafted).await {
                 Ok(Ok(Drafted::Outcome(outcome))) => return outcome,
                 Ok(Ok(Drafted::NeedsReadIndex)) => {}
                 Ok(Err(_)) => {
-                    return ProposalOutcome::Unknown("the node stopped while it was under way".into());
+                    return ProposalOutcome::Unknown(
+                        "the node stopped while the request was in flight".into(),
+                    );
                 }
                 Err(_) => return ProposalOutcome::Unknown("not committed in time".into()),
             }
-            // Boxed, so that commands which do not get here stay small.
+            // Boxed to keep the future small on the common path.
             match Box::pin(self.apply_read_index(deadline)).await {
                 Ok(index) => read_index = Some(index),
                 Err(failed) => return failed,
@@ -191,27 +195,27 @@ impl Proposer {
         }
     }
 
-    /// Waits until this node's table has all that was committed before the call, and returns that index.
+    /// Waits until this node has applied everything committed before the call, and returns the read index.
     async fn apply_read_index(&self, deadline: Instant) -> Result<u64, ProposalOutcome<Proposed>> {
         let index = self.read_barrier.confirm_leadership(deadline).await.ok_or_else(not_confirmed)?;
         let applied = self.monitor.wait_applied(index, deadline).await;
         applied.map(|()| index).map_err(|e| ProposalOutcome::Refused(e.to_string()))
     }
 
-    /// Waits for a place in the queue. The error is the reason to refuse the command.
+    /// Waits for a slot in the queue. The error is the reason for refusing the command.
     async fn send(&self, queued: QueuedCommand) -> Result<(), &'static str> {
-        let place = match self.queue.try_reserve() {
-            Ok(place) => place,
+        let slot = match self.queue.try_reserve() {
+            Ok(slot) => slot,
             Err(_) => Box::pin(timeout_at(queued.deadline, self.queue.reserve()))
                 .await
-                .map_err(|_| "too many commands wait")?
+                .map_err(|_| "the proposal queue is full")?
                 .map_err(|_| "the node is stopping")?,
         };
-        place.send(queued);
+        slot.send(queued);
         Ok(())
     }
 
-    /// Commands that wait in the queue.
+    /// Returns the number of queued commands.
     pub(crate) fn queued(&self) -> usize {
         QUEUED_COMMANDS_MAX.saturating_sub(self.queue.capacity())
     }
@@ -229,7 +233,8 @@ impl Proposer {
     }
 }
 
-/// For the line about a proposal's time. Around the whole future, a span would double what each proposal copies.
+/// The span for the latency log line. Instrumenting the whole future would double the bytes that each
+/// proposal copies.
 fn span(origin: &Origin) -> Span {
     tracing::debug_span!("proposal", asked_by = %origin.peer, asked_at = origin.node)
 }

@@ -1,4 +1,4 @@
-//! Commands that wait to be proposed, and which of them share an entry.
+//! The proposal queue, and the rules for splitting it into batches.
 
 use super::encoded::EncodedCommand;
 use super::outcome::ProposalOutcome;
@@ -7,59 +7,57 @@ use storage::limits::{ALONE_BYTES, BATCH_BYTES_MAX};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-/// A command that waits to be proposed.
+/// A command waiting to be proposed.
 pub(crate) struct QueuedCommand {
-    /// The command.
     pub(crate) encoded: EncodedCommand,
-    /// Hash of its change: equal changes have equal hashes.
+    /// Hash of the change, for deduplication.
     pub(crate) hash: u128,
-    /// The only term in which it may be proposed.
+    /// If set, the only term in which the command may be proposed.
     pub(crate) term: Option<u64>,
-    /// The batcher drops it when this has passed.
+    /// The batcher drops the command after this deadline.
     pub(crate) deadline: Instant,
-    /// A read index from after the command arrived, which this node has applied.
+    /// A read index that was obtained after the command arrived and that this node has applied.
     pub(crate) read_index: Option<u64>,
-    /// Gets the outcome.
     pub(crate) waiter: Waiter,
 }
 
-/// Gets the outcome of a command.
+/// Delivers a command's outcome to its proposer.
 pub(crate) type Waiter = oneshot::Sender<Drafted>;
 
-/// What became of a queued command.
+/// The batcher's response to a queued command.
 pub(crate) enum Drafted {
     Outcome(ProposalOutcome<Proposed>),
-    /// It seems to need no entry of its own, which only a new read index can prove.
+    /// The command appears to need no entry of its own, but only a fresh read index can prove that.
     NeedsReadIndex,
 }
 
-/// The queue in front of the log.
+/// The receiving end of the proposal queue.
 pub(crate) struct Queue {
     waiting: mpsc::Receiver<QueuedCommand>,
-    /// It did not fit into the last entry.
+    /// A command that did not fit in the previous batch.
     left_over: Option<QueuedCommand>,
     commands_max: usize,
 }
 
 impl Queue {
-    /// A queue whose entries have `commands_max` commands at most.
+    /// Creates a queue that yields batches of at most `commands_max` commands.
     pub(crate) fn new(waiting: mpsc::Receiver<QueuedCommand>, commands_max: usize) -> Self {
         Self { waiting, left_over: None, commands_max }
     }
 
-    /// How many commands wait.
     pub(crate) fn len(&self) -> usize {
         self.waiting.len() + usize::from(self.left_over.is_some())
     }
 
-    /// Waits for a command, and takes along those behind it, up to one entry. `None` when the queue has ended.
-    /// Cancel safe: a call that is dropped while it waits loses no command.
+    /// Waits for a command, then returns it with as many queued ones as fit in an entry. Returns `None` once
+    /// the queue is closed. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> Option<Vec<QueuedCommand>> {
         let first = match self.left_over.take() {
             Some(left_over) => left_over,
             None => self.waiting.recv().await?,
         };
-        let (mut bytes, alone) = (first.encoded.bytes(), first.encoded.bytes() > ALONE_BYTES);
+        let mut bytes = first.encoded.bytes();
+        let alone = first.encoded.bytes() > ALONE_BYTES;
         let mut batch = vec![first];
         while !alone && batch.len() < self.commands_max {
             let Ok(next) = self.waiting.try_recv() else { break };
@@ -81,7 +79,7 @@ mod tests {
     use storage::command::{Origin, PutKv};
     use storage::{Change, Command};
 
-    /// A queue that has commands of these sizes and then ends.
+    /// Returns a closed queue holding commands of the given sizes.
     fn queue_of(sizes: &[usize], commands_max: usize) -> Queue {
         let (sender, waiting) = mpsc::channel(sizes.len().max(1));
         for &bytes in sizes {
@@ -113,7 +111,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_large_command_is_an_entry_of_its_own() {
+    async fn large_command_gets_its_own_entry() {
         let large = ALONE_BYTES + 1;
         assert_eq!(
             entries(&[100, large, 200, 300, large, large], 512).await,
@@ -123,7 +121,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_entry_ends_at_its_bytes_and_its_commands() {
+    async fn batch_is_limited_by_bytes_and_command_count() {
         let quarter = BATCH_BYTES_MAX / 4;
         assert_eq!(
             entries(&[quarter, quarter, quarter, quarter, 41, 42], 512).await,

@@ -1,4 +1,4 @@
-//! Reads that see everything acknowledged before them: Raft's ReadIndex.
+//! Linearizable reads using Raft's ReadIndex.
 
 use super::leader_client::LeaderClient;
 use super::outcome::ProposalOutcome;
@@ -15,12 +15,12 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// Under load, rounds start no more often than this, so that more callers share each.
+/// Minimum interval between rounds under load, so that more callers share each round.
 const ROUND_INTERVAL: Duration = Duration::from_micros(500);
-/// After a witness has failed, which may hang or be an older build, rounds ask all voters for this long.
-const WITNESS_PAUSE: Duration = Duration::from_secs(1);
+/// How long rounds ask all voters after the witness fails. It may be hung or run an older version.
+const WITNESS_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Returns a read index, at the leader or through it.
+/// Obtains read indexes, locally on the leader and by request elsewhere.
 pub(crate) struct ReadBarrier {
     local: Arc<LocalNode>,
     raft: Raft,
@@ -37,13 +37,12 @@ struct Round {
     number: u64,
     started: Instant,
     index: u64,
-    /// More than one caller used it.
+    /// Whether more than one caller used this round.
     is_shared: bool,
     witness_paused_until: Option<Instant>,
 }
 
 impl ReadBarrier {
-    /// The read barrier of this node.
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
@@ -51,19 +50,20 @@ impl ReadBarrier {
         monitor: Arc<Monitor>,
         leader: Arc<LeaderClient>,
     ) -> Self {
-        let (rounds_started, last_round) = (AtomicU64::new(0), Mutex::new(None));
+        let rounds_started = AtomicU64::new(0);
+        let last_round = Mutex::new(None);
         Self { local, raft, witness, monitor, leader, rounds_started, last_round }
     }
 
-    /// Asks the leader for an index, and waits until this node has applied it.
+    /// Obtains a read index and waits until this node has applied it.
     pub(crate) async fn wait(&self, deadline: Instant) -> Result<u64, ReadError> {
         let index = self.index(deadline).await?;
         self.monitor.wait_applied(index, deadline).await?;
         Ok(index)
     }
 
-    /// Asks the leader for an index, which it confirms with a quorum: all that was acknowledged anywhere before is not
-    /// behind it.
+    /// Obtains a quorum-confirmed read index from the leader. It covers every write acknowledged before the
+    /// call, on any node.
     pub(crate) async fn index(&self, deadline: Instant) -> Result<u64, ReadError> {
         let done = |reply| match reply {
             Reply::ReadIndex { index } => Ok(index),
@@ -73,7 +73,7 @@ impl ReadBarrier {
         loop {
             match self.leader.ask(deadline, || self.read_index(deadline), request, done).await {
                 ProposalOutcome::Done(index) => return Ok(index),
-                // A read index changes nothing, so it is safe to ask again.
+                // The request has no side effects, so it is safe to retry.
                 ProposalOutcome::Unknown(_) if Instant::now() < deadline => self.leader.pause(deadline).await,
                 _ if self.local.lifecycle.is_stopping() => return Err(ReadError::Stopping),
                 _ => return Err(ReadError::NoLeader),
@@ -81,7 +81,7 @@ impl ReadBarrier {
         }
     }
 
-    /// On the leader: how far the log is committed, once a quorum has confirmed that this node still leads.
+    /// Returns the commit index once a quorum has confirmed that this node is still the leader.
     pub(crate) async fn confirm_leadership(&self, deadline: Instant) -> Option<u64> {
         if let Some((_, index)) = self.read_index_with(self.local.id()) {
             return Some(index);
@@ -100,7 +100,7 @@ impl ReadBarrier {
         self.confirm_leadership(deadline).await.map_or_else(not_confirmed, ProposalOutcome::Done)
     }
 
-    /// Joins or runs a round that starts after this call. An earlier round would prove nothing about now.
+    /// Joins or runs a round that starts after this call. An earlier round does not prove current leadership.
     async fn next_round(&self, deadline: Instant) -> Option<u64> {
         let started_before = self.rounds_started.load(Ordering::SeqCst);
         let mut last = self.last_round.lock().await;
@@ -114,13 +114,14 @@ impl ReadBarrier {
             }
             _ => {}
         }
-        let (number, started) = (self.rounds_started.fetch_add(1, Ordering::SeqCst) + 1, Instant::now());
+        let number = self.rounds_started.fetch_add(1, Ordering::SeqCst) + 1;
+        let started = Instant::now();
         let paused_until =
             last.as_ref().and_then(|round| round.witness_paused_until).filter(|at| *at > started);
         let (index, witness_paused_until) = if paused_until.is_none() && self.witness.confirms().await {
             (self.monitor.known_commit(), None)
         } else {
-            (self.ask_all_voters(deadline).await?, paused_until.or(Some(started + WITNESS_PAUSE)))
+            (self.ask_all_voters(deadline).await?, paused_until.or(Some(started + WITNESS_BACKOFF)))
         };
         *last = Some(Round { number, started, index, is_shared: false, witness_paused_until });
         Some(index)
@@ -133,7 +134,7 @@ impl ReadBarrier {
     }
 }
 
-/// The outcome of a request to a node whose leadership no quorum confirms.
+/// The outcome on a node whose leadership no quorum has confirmed.
 pub(crate) fn not_confirmed<T>() -> ProposalOutcome<T> {
-    ProposalOutcome::NotLeader("no quorum confirmed that this node leads".to_owned())
+    ProposalOutcome::NotLeader("no quorum confirmed this node's leadership".to_owned())
 }

@@ -1,11 +1,11 @@
-//! Proposal outcomes ⇄ replies on the wire.
+//! Converts between proposal outcomes and peer replies.
 
 use super::outcome::ProposalOutcome;
 use crate::api::NodeId;
 use crate::peer::connection::CallError;
 use crate::peer::message::Reply;
 
-/// The reply for an outcome; `done` makes the reply of what was carried out.
+/// Converts an outcome to a reply. `done` builds the reply for a success.
 pub(crate) fn reply<T>(outcome: ProposalOutcome<T>, done: impl FnOnce(T) -> Reply) -> Reply {
     match outcome {
         ProposalOutcome::Done(value) => done(value),
@@ -15,26 +15,27 @@ pub(crate) fn reply<T>(outcome: ProposalOutcome<T>, done: impl FnOnce(T) -> Repl
     }
 }
 
-/// The outcome of a call to the leader; `done` reads the reply of what was carried out, and gives any other back.
+/// Converts the result of a call to the leader into an outcome. `done` extracts the value from a successful
+/// reply, and returns any other reply as its error.
 pub(crate) fn outcome<T>(
     leader: NodeId,
     result: Result<Reply, CallError>,
     done: impl FnOnce(Reply) -> Result<T, Reply>,
 ) -> ProposalOutcome<T> {
     let not_reached =
-        |reason| ProposalOutcome::NotLeader(format!("the leader, node {leader}, is not reached: {reason}"));
+        |reason| ProposalOutcome::NotLeader(format!("the leader, node {leader}, is unreachable: {reason}"));
     match result {
         Ok(Reply::Refused(reason)) => ProposalOutcome::Refused(reason),
         Ok(Reply::Unknown(reason)) => ProposalOutcome::Unknown(reason),
-        Ok(Reply::NotLeader) => ProposalOutcome::NotLeader(format!("node {leader} does not lead")),
-        // Nothing was sent, or nothing was done: it may be asked again, by then perhaps of another leader.
+        Ok(Reply::NotLeader) => ProposalOutcome::NotLeader(format!("node {leader} is not the leader")),
+        // The request was not sent or not executed, so it is safe to retry, possibly on another leader.
         Ok(Reply::Unavailable(reason)) | Err(CallError::NotSent(reason)) => not_reached(reason),
         Ok(reply) => match done(reply) {
             Ok(value) => ProposalOutcome::Done(value),
-            Err(_) => ProposalOutcome::Unknown(format!("node {leader} replied to something else")),
+            Err(_) => ProposalOutcome::Unknown(format!("node {leader} sent an unexpected reply")),
         },
         Err(CallError::NoReply(reason)) => {
-            ProposalOutcome::Unknown(format!("node {leader}, the leader, gave no answer: {reason}"))
+            ProposalOutcome::Unknown(format!("node {leader}, the leader, did not reply: {reason}"))
         }
     }
 }

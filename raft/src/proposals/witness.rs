@@ -1,7 +1,8 @@
 //! A cheaper proof of leadership for up to three voters, where the leader and one other voter are a quorum.
 //!
-//! A voter stores a term before it votes in it. So if the stored terms of a quorum are still the leader's after a request
-//! has arrived, no newer leader existed when it arrived. That takes one message, and does not involve openraft's core.
+//! A voter persists a term before it votes in it. If a quorum's stored terms still equal the leader's after a
+//! request has arrived, no newer leader existed when it arrived. The check costs one message and bypasses
+//! openraft's core.
 
 use crate::api::NodeId;
 use crate::consensus::raft::{Raft, answering, is_quorum};
@@ -15,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// After this, all voters are asked instead.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long to wait for the witness before asking all voters instead.
+const REPLY_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Asks one voter for its term.
 pub(crate) struct Witness {
@@ -27,20 +28,21 @@ pub(crate) struct Witness {
 }
 
 impl Witness {
-    /// The term that this node leads, if it and `voter` are a quorum. The voter's term remains to be checked.
+    /// Returns the term this node leads, if it forms a quorum with `voter`. The caller must still check the
+    /// voter's term.
     pub(super) fn term_with(&self, voter: NodeId) -> Option<u64> {
         let term = self.monitor.term_to_propose_in()?;
         (self.local.stored_term() == term && is_quorum(&self.raft, [self.local.id(), voter])).then_some(term)
     }
 
-    /// Whether one voter confirms that this node leads. `false` proves nothing.
+    /// Returns whether one voter confirms this node's leadership. `false` proves nothing.
     pub(super) async fn confirms(&self) -> bool {
         let voters = answering(&self.raft, self.monitor.election_timeout_max()).into_iter();
         let voters = voters.filter(|id| *id != self.local.id() && self.term_with(*id).is_some());
         let Some(peer) = voters.map(|id| self.peers.peer(id)).max_by_key(|peer| peer.pace.is_near()) else {
             return false;
         };
-        let limit = Limit::Deadline(Instant::now() + ANSWER_TIMEOUT);
+        let limit = Limit::Deadline(Instant::now() + REPLY_TIMEOUT);
         let reply = peer.call(ChannelKind::Control, &Request::Term, limit).await;
         matches!(reply, Ok(Reply::Term(term)) if self.term_with(peer.id) == Some(term))
     }

@@ -1,5 +1,5 @@
-//! When snapshots are made and the log is purged. openraft's own policy is off: it does not count bytes, and a snapshot
-//! that cannot be written would end its core.
+//! Schedules snapshots and log purges. openraft's own policy is disabled: it does not count bytes, and a
+//! failed snapshot write would shut down its core.
 
 use crate::api::AlertKey;
 use crate::consensus::applied_state::AppliedStatePublisher;
@@ -17,12 +17,11 @@ use storage::snapshots::Snapshots;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-/// Between two looks.
-const LOOK_PAUSE: Duration = Duration::from_millis(200);
-/// After a snapshot that could not be written.
-const RETRY_PAUSE: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Delay after a failed snapshot.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Makes snapshots, and purges the log behind them.
+/// Takes snapshots and purges the log that they cover.
 pub(crate) struct SnapshotDriver {
     local: Arc<LocalNode>,
     raft: Raft,
@@ -30,24 +29,24 @@ pub(crate) struct SnapshotDriver {
     applied: Arc<AppliedStatePublisher>,
     snapshots: Arc<dyn Snapshots>,
     peers: Arc<Peers>,
-    /// A snapshot is wanted now.
+    /// Notified to request an immediate snapshot.
     due: Arc<Notify>,
     last: LastSnapshot,
 }
 
-/// The last snapshot that this process made.
+/// The last snapshot taken by this process.
 struct LastSnapshot {
-    /// Bytes that had been appended to the log then.
+    /// Total bytes appended to the log at that point.
     log_bytes: u64,
-    /// Its own size, bytes.
+    /// Size of the snapshot.
     bytes: u64,
     made: Instant,
-    /// No attempt before this: the last one failed.
+    /// The earliest time to retry after a failure.
     retry_at: Instant,
 }
 
 impl SnapshotDriver {
-    /// A driver that has made no snapshot yet. `due`: notified when a snapshot is wanted now.
+    /// Creates a driver. Notifying `due` requests an immediate snapshot.
     pub(crate) fn new(
         local: Arc<LocalNode>,
         raft: Raft,
@@ -76,7 +75,7 @@ impl SnapshotDriver {
         loop {
             let wanted = tokio::select! {
                 biased;
-                () = sleep(LOOK_PAUSE) => false,
+                () = sleep(POLL_INTERVAL) => false,
                 () = self.due.notified() => true,
             };
             if self.is_due(wanted) {
@@ -90,11 +89,11 @@ impl SnapshotDriver {
         let Some(applied) = self.applied.applied() else { return false };
         let newest = self.snapshots.latest().map(|meta| meta.last);
         if newest >= Some(applied) {
-            // Perhaps one of the leader's, after an own one could not be written.
+            // A snapshot from the leader may have superseded a local one that failed.
             self.local.alerts.clear(&AlertKey::Snapshot);
             return false;
         }
-        // The bootstrap is not complete, or the last attempt has failed just now.
+        // The bootstrap is incomplete, or the last attempt failed recently.
         if !self.applied.has_initial_commands() || Instant::now() < self.last.retry_at {
             return false;
         }
@@ -106,14 +105,16 @@ impl SnapshotDriver {
         let bytes = self.log.appended_bytes().saturating_sub(self.last.log_bytes);
         wanted
             || entries >= policy.entries
-            // Of a large state not for each small part of it: the disk would write little else.
+            // Scale with the size of the state, or a large one would keep the disk busy with snapshots.
             || bytes >= policy.log_bytes.max(self.last.bytes)
             || self.last.made.elapsed() >= policy.age
     }
 
     async fn make(&mut self) {
-        let (log_bytes, begun) = (self.log.appended_bytes(), Instant::now());
-        let (state, snapshots) = (self.applied.state(), Arc::clone(&self.snapshots));
+        let log_bytes = self.log.appended_bytes();
+        let begun = Instant::now();
+        let state = self.applied.state();
+        let snapshots = Arc::clone(&self.snapshots);
         let unix_ms = self.local.runtime.unix_ms();
         match blocking(move || snapshot::build(&state, &snapshots, unix_ms)).await {
             Ok((meta, bytes)) => {
@@ -133,13 +134,13 @@ impl SnapshotDriver {
                     AlertKey::Snapshot,
                     format!("this node cannot write a snapshot, and its log grows: {e}"),
                 );
-                self.last.retry_at = Instant::now() + RETRY_PAUSE;
+                self.last.retry_at = Instant::now() + RETRY_DELAY;
             }
         }
     }
 
-    /// Purges behind the older of the two snapshots, and not past what a reachable member lacks, unless too much
-    /// log is kept for it.
+    /// Purges the log up to the older of the two snapshots. Entries that a reachable member still needs are
+    /// kept unless the log exceeds its size limit.
     async fn purge(&self) {
         let all = self.snapshots.all();
         let [older, _newer] = all.as_slice() else { return };

@@ -1,4 +1,4 @@
-//! When openraft may install a received snapshot.
+//! Passes a received snapshot to openraft once that is safe.
 
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::Raft;
@@ -13,37 +13,35 @@ use storage::snapshots::SnapshotMeta;
 use tokio::sync::{RwLock, RwLockReadGuard};
 use tokio::time::sleep;
 
-/// Between two looks at whether the log is at rest.
-const REST_PAUSE: Duration = Duration::from_millis(5);
+/// How often to poll the log and openraft's state during an install.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Hands received snapshots to openraft.
 pub(crate) struct SnapshotInstaller {
     local: Arc<LocalNode>,
     raft: Raft,
     applied: Arc<AppliedStatePublisher>,
-    /// Held shared while openraft takes entries, and alone while it takes a snapshot.
+    /// Held shared while passing entries to openraft, and exclusively while passing it a snapshot.
     append_gate: RwLock<()>,
 }
 
 impl SnapshotInstaller {
-    /// The installer of this node.
     pub(crate) fn new(local: Arc<LocalNode>, raft: Raft, applied: Arc<AppliedStatePublisher>) -> Self {
         Self { local, raft, applied, append_gate: RwLock::default() }
     }
 
-    /// To be held while openraft takes entries.
+    /// Returns a guard that must be held while passing entries to openraft.
     pub(crate) async fn appending(&self) -> RwLockReadGuard<'_, ()> {
         self.append_gate.read().await
     }
 
-    /// The same, if it need not be waited for.
+    /// Like [`Self::appending`], but returns `None` instead of waiting.
     pub(crate) fn try_appending(&self) -> Option<RwLockReadGuard<'_, ()>> {
         self.append_gate.try_read().ok()
     }
 
-    /// Hands a received snapshot to openraft. That must not happen while openraft takes or applies entries that the
-    /// snapshot replaces: openraft 0.10.0-alpha.37 would look for entries that are purged already, and its core would
-    /// panic.
+    /// Hands a received snapshot to openraft. This must not overlap with appending or applying entries that
+    /// the snapshot replaces: openraft 0.10.0-alpha.37 would read purged entries and panic.
     pub(crate) async fn install(
         &self,
         leader: Vote,
@@ -53,14 +51,15 @@ impl SnapshotInstaller {
         let raft_meta = snapshot::raft_meta(&meta)?;
         let last = raft_meta.last_log_id;
         let gate = self.append_gate.write().await;
-        if !self.log_rests_under(leader).await? {
-            return Err(io::Error::other("this node follows another leader by now"));
+        if !self.wait_for_idle_log(leader).await? {
+            return Err(io::Error::other("the leader changed during the snapshot transfer"));
         }
         let data = SnapshotData::Staged(Box::new(staged));
         let snapshot = openraft::Snapshot { meta: raft_meta, snapshot: data };
         let install = self.raft.install_full_snapshot(raft_vote(leader), snapshot);
         tokio::pin!(install);
-        // Entries may come again as soon as openraft knows of the snapshot; the tables follow in their order.
+        // Appends may resume as soon as openraft has recorded the snapshot. The state machine preserves the
+        // order.
         let known = async {
             while self
                 .raft
@@ -68,7 +67,7 @@ impl SnapshotInstaller {
                 .await
                 .unwrap_or(false)
             {
-                sleep(REST_PAUSE).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
         let early = tokio::select! {
@@ -84,9 +83,9 @@ impl SnapshotInstaller {
         done.map(|response| response.vote).map_err(io::Error::other)
     }
 
-    /// Waits until everything in this node's log is on disk, and applied as far as it is committed. Gives whether
-    /// the node still follows that leader.
-    async fn log_rests_under(&self, leader: Vote) -> io::Result<bool> {
+    /// Waits until the whole log is durable and all committed entries are applied. Returns whether this node
+    /// still follows `leader`.
+    async fn wait_for_idle_log(&self, leader: Vote) -> io::Result<bool> {
         loop {
             let (current, committed) = self
                 .raft
@@ -101,7 +100,7 @@ impl SnapshotInstaller {
             if flushed && self.applied.applied() >= committed {
                 return Ok(true);
             }
-            sleep(REST_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

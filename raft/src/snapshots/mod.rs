@@ -1,8 +1,8 @@
-//! Snapshots beside Raft's log.
+//! Taking, receiving and installing snapshots.
 //!
-//! - [`driver`]: when this node makes a snapshot, and how far it purges the log.
-//! - [`receiving`]: a snapshot that comes from the leader in parts.
-//! - [`installer`]: when openraft may install a received snapshot.
+//! - [`driver`]: schedules snapshots and log purges.
+//! - [`receiving`]: receives a snapshot from the leader in chunks.
+//! - [`installer`]: passes a received snapshot to openraft once that is safe.
 
 pub(crate) mod driver;
 pub(crate) mod installer;

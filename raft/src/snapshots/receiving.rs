@@ -1,4 +1,4 @@
-//! A snapshot that comes from the leader in parts. All of it blocks: call it on a blocking thread.
+//! Receives a snapshot from the leader in chunks. Everything here blocks, so call it on a blocking thread.
 
 use crate::consensus::membership_codec;
 use crate::consensus::snapshot::{Staged, TableReader};
@@ -17,7 +17,7 @@ pub(crate) struct Receiving {
 }
 
 impl Receiving {
-    /// Begins to receive. `known`: the newest cluster version that this node knows.
+    /// Starts receiving. `known` is the newest cluster version that this node supports.
     pub(crate) fn begin(
         meta: SnapshotMeta,
         snapshots: &Arc<dyn Snapshots>,
@@ -28,10 +28,10 @@ impl Receiving {
         Ok(Self { meta, writer, reader: TableReader::knowing(known), next: 0 })
     }
 
-    /// Takes chunks, the first of which has the number `first`.
+    /// Writes and decodes consecutive chunks, starting at number `first`.
     pub(crate) fn chunks(&mut self, first: u32, chunks: &[Bytes]) -> io::Result<()> {
         if first != self.next {
-            return Err(io::Error::other(format!("chunk {first} came when {} was due", self.next)));
+            return Err(io::Error::other(format!("received chunk {first}, expected {}", self.next)));
         }
         for chunk in chunks {
             self.writer.chunk(chunk)?;
@@ -41,10 +41,10 @@ impl Receiving {
         Ok(())
     }
 
-    /// Checks the whole, after the last of `chunks` chunks.
+    /// Verifies that all `chunks` chunks arrived and form a valid snapshot.
     pub(crate) fn finish(self, chunks: u32) -> io::Result<(SnapshotMeta, Staged)> {
         if chunks != self.next {
-            return Err(io::Error::other(format!("{} of {chunks} chunks came", self.next)));
+            return Err(io::Error::other(format!("received only {} of {chunks} chunks", self.next)));
         }
         let table = self.reader.finish(&self.meta)?;
         Ok((self.meta, Staged { writer: self.writer, table }))

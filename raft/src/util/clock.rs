@@ -3,8 +3,8 @@
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Measures running time. A process that was stopped, starved or suspended could not hear its peers, so that time must
-/// not count against them.
+/// Measures running time. A process that was stopped, starved or suspended could not hear its peers, so that
+/// time must not count against them.
 ///
 /// The caller advances the clock at least every [`RunningClock::TICK`]. A much longer gap is a pause.
 #[derive(Debug)]

@@ -1,9 +1,9 @@
-//! Durations, counted in buckets.
+//! A lock-free latency histogram.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Upper bounds of the buckets, microseconds: from a look-up to a snapshot over a slow link.
+/// Upper bounds of the buckets in microseconds, ranging from a lookup to a snapshot over a slow link.
 const BOUNDS_US: [u64; 20] = [
     10,
     25,
@@ -27,21 +27,21 @@ const BOUNDS_US: [u64; 20] = [
     120_000_000,
 ];
 
-/// Counts durations. Any thread may record one: that takes no lock and allocates nothing.
+/// A histogram of durations. Recording is thread-safe, lock-free and does not allocate.
 #[derive(Debug, Default)]
 pub struct Histogram {
     counts: [AtomicU64; BOUNDS_US.len() + 1],
-    /// Not nanoseconds: with a thousand requests in flight those would overflow within a year.
+    /// Nanoseconds would overflow within a year with a thousand requests in flight.
     sum_us: AtomicU64,
 }
 
 impl Histogram {
-    /// Counts a duration.
+    /// Records a duration.
     pub fn record(&self, took: Duration) {
         self.record_many(took, 1);
     }
 
-    /// Counts the same duration several times.
+    /// Records the same duration `times` times.
     pub fn record_many(&self, took: Duration, times: u64) {
         let us = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX).saturating_add(500) / 1_000;
         let bucket = BOUNDS_US.iter().take_while(|bound| **bound < us).count();
@@ -51,19 +51,19 @@ impl Histogram {
         self.sum_us.fetch_add(us.saturating_mul(times), Relaxed);
     }
 
-    /// Each bucket: its upper bound in seconds, and the durations between the bound before and this one.
+    /// Returns each bucket's upper bound in seconds and its count, which is not cumulative.
     pub fn buckets(&self) -> impl Iterator<Item = (f64, u64)> {
         let bounds = BOUNDS_US.iter().map(|us| *us as f64 / 1e6).chain([f64::INFINITY]);
         bounds.zip(self.counts.iter().map(|count| count.load(Relaxed)))
     }
 
-    /// How many durations it has counted.
+    /// Returns the number of recorded durations.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.buckets().map(|(_, count)| count).sum()
     }
 
-    /// All of them together.
+    /// Returns the sum of all recorded durations.
     #[must_use]
     pub fn sum(&self) -> Duration {
         Duration::from_micros(self.sum_us.load(Relaxed))
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_counts_in_the_first_bucket_whose_bound_it_does_not_exceed() {
+    fn bucket_upper_bounds_are_inclusive() {
         let histogram = Histogram::default();
         histogram.record_many(Duration::from_nanos(900), 3);
         for us in [1_000, 1_001, 3_600_000_000] {

@@ -1,6 +1,7 @@
 //! Moves long work off the async threads, which also carry heartbeats and lookups.
 //!
-//! On a single-threaded runtime, as in the simulation, all work runs inline. That keeps the order of events deterministic.
+//! On a single-threaded runtime, as in the simulation, all work runs inline. That keeps the order of events
+//! deterministic.
 
 use super::{niceness, set_niceness};
 use std::io;

@@ -1,14 +1,15 @@
-//! Says where the time of an operation went: a warning when it was slow, otherwise a line at debug.
+//! Logs a latency breakdown of an operation: as a warning if it was slow, otherwise at debug level.
 
 use super::warn_limit::WarnLimit;
 use std::fmt;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// An operation that takes so long is slow: the default of the longest election timeout, a sixth of what clients wait.
-const SLOW: Duration = Duration::from_millis(500);
+/// The threshold for a warning: the default maximum election timeout, and a sixth of the clients' timeout.
+const SLOW_THRESHOLD: Duration = Duration::from_millis(500);
 
-/// The lines about one kind of operation. All of a kind are slow together, so it warns once per 10 s.
+/// Logs the latency of one kind of operation. These tend to be slow together, so it warns at most once per 10
+/// s.
 #[derive(Debug)]
 pub struct SlowLog {
     kind: &'static str,
@@ -16,18 +17,19 @@ pub struct SlowLog {
 }
 
 impl SlowLog {
-    /// For operations of this name.
+    /// Creates a log for operations named `kind`.
     #[must_use]
     pub const fn new(kind: &'static str) -> Self {
         Self { kind, limit: WarnLimit::new() }
     }
 
-    /// Notes an operation that ends now. `parts`: the name of each and when it began, in order.
+    /// Logs an operation that just finished. `parts` lists the name and start time of each phase, in order.
     pub fn note(&self, about: fmt::Arguments<'_>, parts: &[(&str, Instant)]) {
-        let (kind, ended) = (self.kind, Instant::now());
+        let kind = self.kind;
+        let ended = Instant::now();
         let took = parts.first().map_or(Duration::ZERO, |(_, begun)| ended - *begun);
         let took_ms = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
-        match (took >= SLOW).then(|| self.limit.allow()).flatten() {
+        match (took >= SLOW_THRESHOLD).then(|| self.limit.allow()).flatten() {
             Some(held_back) => {
                 tracing::warn!(took_ms, held_back, "slow {kind} ({about}): {}", describe(parts, ended))
             }

@@ -1,4 +1,4 @@
-//! Limits the warnings that a peer can cause at will: at most one line per 10 s and kind.
+//! Rate-limits warnings that a peer can trigger at will to one line of each kind per 10 s.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -6,12 +6,12 @@ use std::time::Duration;
 use storage::command::Name;
 use tokio::time::Instant;
 
-/// Between two lines of one kind.
+/// Minimum interval between lines of one kind.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Names with a limit of their own; the names beyond share one.
+/// How many names get their own limit. Any further names share one.
 const NAMES_MAX: usize = 1024;
 
-/// Allows one line per 10 s, and counts the lines that it held back.
+/// Allows one line per 10 s and counts the suppressed ones.
 #[derive(Debug, Default)]
 pub struct WarnLimit(Mutex<State>);
 
@@ -19,18 +19,18 @@ pub struct WarnLimit(Mutex<State>);
 struct State {
     /// When the last line was allowed.
     last: Option<Instant>,
-    /// Lines held back since.
+    /// Lines suppressed since then.
     held_back: u64,
 }
 
 impl WarnLimit {
-    /// A limit that has allowed no line yet.
+    /// Creates a limit that allows the first line immediately.
     #[must_use]
     pub const fn new() -> Self {
         Self(Mutex::new(State { last: None, held_back: 0 }))
     }
 
-    /// Whether a line may be written now: `Some(lines held back since the last one)`.
+    /// If a line may be logged, returns the number of lines suppressed since the last one.
     pub fn allow(&self) -> Option<u64> {
         self.0.lock().allow(Instant::now())
     }
@@ -51,7 +51,7 @@ impl State {
     }
 }
 
-/// A [`WarnLimit`] per name, so that the lines about one name do not hide those about another.
+/// A [`WarnLimit`] per name, so that one noisy name does not suppress warnings about the others.
 #[derive(Debug, Default)]
 pub struct WarnLimits {
     names: Mutex<HashMap<Name, State>>,
@@ -59,7 +59,7 @@ pub struct WarnLimits {
 }
 
 impl WarnLimits {
-    /// As [`WarnLimit::allow`].
+    /// Like [`WarnLimit::allow`], for `name`.
     pub fn allow(&self, name: &Name) -> Option<u64> {
         let now = Instant::now();
         let mut names = self.names.lock();
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn one_line_per_ten_seconds_is_allowed_and_the_others_are_counted() {
+    async fn allows_one_line_per_interval_and_counts_the_rest() {
         let limit = WarnLimit::default();
         assert_eq!(limit.allow(), Some(0));
         assert_eq!(limit.allow(), None);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn names_have_a_limit_each_and_are_bounded() {
+    async fn limits_are_per_name_and_bounded_in_number() {
         let limits = WarnLimits::default();
         let name = |n: usize| Name::from(n.to_string());
         assert_eq!((limits.allow(&name(0)), limits.allow(&name(0))), (Some(0), None));
@@ -99,7 +99,7 @@ mod tests {
         assert_eq!(
             (limits.allow(&name(5_000)), limits.allow(&name(5_001))),
             (Some(0), None),
-            "these share one"
+            "names over the cap share one limit"
         );
         assert_eq!(limits.names.lock().len(), NAMES_MAX);
         tokio::time::advance(INTERVAL).await;

@@ -1,27 +1,28 @@
-//! Operator alerts: each is true, names the node that it is about, and ends with its cause.
+//! Operator alerts are accurate, name the affected node, and clear when their cause is gone.
 
 use crate::common::{Cluster, Disk, eventually, free_address};
 
 #[tokio::test(start_paused = true)]
-async fn a_dead_voter_is_one_alert_of_the_leader_until_it_is_back() {
+async fn dead_voter_raises_one_leader_alert_until_it_returns() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let dead = cluster.follower_of(leader);
     cluster.kill(dead);
     let begins = format!("voter {dead} not reached for ");
-    eventually("the leader says so", || cluster.node(leader).status().alerts.starts_with(&begins)).await;
+    eventually("the leader raises the alert", || cluster.node(leader).status().alerts.starts_with(&begins))
+        .await;
     let alerts = cluster.node(leader).status().alerts;
     assert!(alerts.ends_with(" s; no further failure is tolerated"), "{alerts}");
     let third = (1..=3).find(|id| ![leader, dead].contains(id)).unwrap();
     assert_eq!(cluster.node(third).status().alerts, "");
     cluster.start(dead).await;
-    eventually("it is over", || cluster.node(leader).status().alerts.is_empty()).await;
+    eventually("the alert clears", || cluster.node(leader).status().alerts.is_empty()).await;
     cluster.stop().await;
 }
 
-/// Nodes of another cluster take a healthy node for one of theirs: an address of theirs is wrong.
+/// Another cluster has a wrong address and mistakes a healthy node for one of its members.
 #[tokio::test(start_paused = true)]
-async fn a_foreign_handshake_is_no_alert_about_the_node_that_is_right() {
+async fn foreign_handshake_raises_no_alert_about_the_healthy_node() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let mut foreign = Cluster::new(3, |_| ());
@@ -41,7 +42,7 @@ async fn a_foreign_handshake_is_no_alert_about_the_node_that_is_right() {
         foreign.start(*id).await;
     }
     let says = format!("node {leader} at {address} belongs to another cluster");
-    eventually("the foreign ones say so", || {
+    eventually("the foreign nodes raise the alert", || {
         others.iter().any(|id| foreign.node(*id).status().alerts.contains(&says))
     })
     .await;
@@ -50,9 +51,9 @@ async fn a_foreign_handshake_is_no_alert_about_the_node_that_is_right() {
     cluster.stop().await;
 }
 
-/// An empty directory is started with the id of a member that is well.
+/// A process with an empty data directory starts with the ID of a healthy member.
 #[tokio::test(start_paused = true)]
-async fn the_alert_about_a_second_process_with_the_id_of_a_member_ends_with_that_process() {
+async fn duplicate_id_alert_clears_when_the_duplicate_exits() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let member = cluster.follower_of(leader);
@@ -66,10 +67,10 @@ async fn the_alert_about_a_second_process_with_the_id_of_a_member_ends_with_that
     second.disks[at] = Disk::new(77);
     second.start(member).await;
     let says = format!("a process started as node {member} with an empty or wrong data directory");
-    eventually("the leader says so", || cluster.node(leader).status().alerts.contains(&says)).await;
+    eventually("the leader raises the alert", || cluster.node(leader).status().alerts.contains(&says)).await;
     assert!(cluster.node(leader).status().alerts.contains("Check its --data and --node-id"));
-    assert_eq!(cluster.node(member).status().alerts, "", "it is the one that is right");
+    assert_eq!(cluster.node(member).status().alerts, "", "the healthy node must not be blamed");
     second.kill(member);
-    eventually("it is over", || cluster.node(leader).status().alerts.is_empty()).await;
+    eventually("the alert clears", || cluster.node(leader).status().alerts.is_empty()).await;
     cluster.stop().await;
 }

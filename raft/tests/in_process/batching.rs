@@ -1,4 +1,4 @@
-//! Many commands at once: few entries, no election, equal states.
+//! Concurrent commands share entries, cause no election, and leave all nodes with the same state.
 
 use crate::common::{Cluster, in_secs, put};
 
@@ -8,7 +8,8 @@ async fn many_commands_share_entries_and_cause_no_election() {
     let leader = cluster.leader().await;
     let term = cluster.node(leader).leadership().borrow().term;
     let before = cluster.node(leader).status().last.unwrap().index;
-    let (tasks, each) = (512, 20);
+    let tasks = 512;
+    let each = 20;
     let writers: Vec<_> = (0..tasks)
         .map(|w| {
             let node = cluster.node(1 + w % 3).clone();

@@ -1,4 +1,4 @@
-//! The bootstrap of a cluster, and all the cases in which nodes must form none.
+//! Cluster bootstrap, and the cases in which nodes must not form a cluster.
 
 use crate::common::{Cluster, Disk, eventually, free_address, in_secs, put};
 use raft::{MemberChange, Phase};
@@ -6,17 +6,17 @@ use std::time::Duration;
 use storage::disk::SpaceLevel;
 use storage::log::Log;
 
-/// Long enough for a bootstrap or an election that must not happen.
-async fn a_while() {
+/// Sleeps long enough for an unwanted bootstrap or election to show up.
+async fn settle() {
     tokio::time::sleep(Duration::from_millis(2500)).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_listed_nodes_are_needed_once() {
+async fn only_the_bootstrap_needs_all_listed_nodes() {
     let mut cluster = Cluster::new(3, |o| o.initial_commands = vec![put("initial", &"once".repeat(3))]);
     cluster.start(1).await;
     cluster.start(2).await;
-    a_while().await;
+    settle().await;
     for id in [1, 2] {
         let status = cluster.node(id).status();
         assert_eq!((status.phase, status.cluster_id), (Phase::Waiting, None));
@@ -35,7 +35,7 @@ async fn all_listed_nodes_are_needed_once() {
     let cluster_id = cluster.node(1).status().cluster_id;
     assert!(cluster_id.is_some());
 
-    // Afterwards two of them are enough, and nothing is asked.
+    // After the bootstrap, two nodes are enough and no operator action is needed.
     for id in 1..=3 {
         assert_eq!(cluster.node(id).status().cluster_id, cluster_id);
         cluster.kill(id);
@@ -60,7 +60,8 @@ async fn forwarded_write_survives_arrival_of_membership() {
     let leader = cluster.leader().await;
     // Later writes wait for the cluster's initial commands, so these must be committed before the disks hang.
     cluster.node(leader).propose(put("initialized", "v"), in_secs(5)).await.unwrap();
-    let (follower, log) = (cluster.node(3), &cluster.disks[leader as usize - 1].log);
+    let follower = cluster.node(3);
+    let log = &cluster.disks[leader as usize - 1].log;
     assert!(follower.status().members.is_empty());
 
     // The write stays in flight while the other two disks hang.
@@ -87,7 +88,7 @@ async fn forwarded_write_survives_arrival_of_membership() {
 
 /// Initial commands in later options change nothing, although the cluster has not had a command yet.
 #[tokio::test(start_paused = true)]
-async fn a_cluster_without_initial_commands_takes_none_later() {
+async fn initial_commands_added_after_bootstrap_are_ignored() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let recovered = |cluster: &Cluster| (1..=3).all(|id| cluster.node(id).status().phase == Phase::Recovered);
     eventually("all are ready", || recovered(&cluster)).await;
@@ -106,23 +107,23 @@ async fn a_cluster_without_initial_commands_takes_none_later() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nodes_with_other_members_or_other_initial_commands_wait() {
+async fn mismatched_members_or_initial_commands_block_bootstrap() {
     let mut cluster = Cluster::new(2, |_| ());
     cluster.options[1].members[0].address = free_address();
     let listed = cluster.options[0].members.clone();
     cluster.start(1).await;
     cluster.start(2).await;
-    a_while().await;
+    settle().await;
     let alerts = cluster.node(1).status().alerts;
-    assert!(alerts.contains("other --members"), "{alerts}");
+    assert!(alerts.contains("different --members"), "{alerts}");
     assert_eq!(cluster.node(1).status().cluster_id, None);
     cluster.kill(2);
 
     cluster.options[1].members = listed;
     cluster.options[1].initial_commands = vec![put("initial", "differently")];
     cluster.start(2).await;
-    eventually("both say so", || {
-        (1..=2).all(|id| cluster.node(id).status().alerts.contains("other settings"))
+    eventually("both nodes raise the alert", || {
+        (1..=2).all(|id| cluster.node(id).status().alerts.contains("different settings"))
     })
     .await;
     assert_eq!(cluster.node(1).status().cluster_id, None);
@@ -140,7 +141,7 @@ async fn unauthenticated_peers_are_refused() {
     cluster.options[1].credentials = raft::PeerCredentials::unencrypted(b"guessed");
     cluster.start(1).await;
     cluster.start(2).await;
-    a_while().await;
+    settle().await;
     for id in [1, 2] {
         let status = cluster.node(id).status();
         assert_eq!(status.cluster_id, None);
@@ -150,7 +151,7 @@ async fn unauthenticated_peers_are_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wiped_member_gets_commands_to_run_and_no_traffic() {
+async fn wiped_member_gets_recovery_instructions_and_no_traffic() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let term = cluster.node(leader).leadership().borrow().term;
@@ -163,7 +164,7 @@ async fn a_wiped_member_gets_commands_to_run_and_no_traffic() {
         [wiped, leader].iter().all(|id| cluster.node(*id).status().alerts.contains(&commands))
     })
     .await;
-    a_while().await;
+    settle().await;
     let status = cluster.node(wiped).status();
     assert_eq!((status.phase, status.cluster_id, status.last), (Phase::Waiting, None, None));
     assert_eq!(cluster.node(leader).leadership().borrow().term, term);
@@ -189,7 +190,7 @@ async fn two_wiped_members_of_three_form_no_cluster() {
     for id in 1..=3 {
         cluster.start(id).await;
     }
-    a_while().await;
+    settle().await;
     for id in [1, 2] {
         let status = cluster.node(id).status();
         assert_eq!((status.phase, status.cluster_id), (Phase::Waiting, None));

@@ -1,10 +1,10 @@
-//! Nodes that count the starts of their data directories beside nodes of a build that does not.
+//! Mixed clusters of nodes that count boots and older nodes that do not.
 
 use crate::common::{Cluster, in_secs, put};
 use std::sync::atomic::Ordering;
 
 #[tokio::test(start_paused = true)]
-async fn nodes_that_count_their_starts_and_nodes_that_do_not_are_one_cluster() {
+async fn nodes_with_and_without_boot_counters_interoperate() {
     let mut cluster = Cluster::new(3, |_| ());
     for disk in &cluster.disks[..2] {
         disk.directory.counts_nothing.store(true, Ordering::Relaxed);
@@ -12,7 +12,7 @@ async fn nodes_that_count_their_starts_and_nodes_that_do_not_are_one_cluster() {
     for id in 1..=3 {
         cluster.start(id).await;
     }
-    // One after the other gets the new version.
+    // Rolling upgrade.
     for id in 1..=3 {
         let leader = cluster.leader().await;
         let key = format!("k{id}");

@@ -3,7 +3,8 @@
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::{MemberChange, Timing};
 
-/// Node 1 has put `k=old` and is cut off, with most of its lease left. The others have put `k=new` since.
+/// Node 1 wrote `k=old` and is partitioned with most of its lease left. The others have since written
+/// `k=new`.
 async fn deposed() -> Cluster {
     let cluster = Cluster::started(3, |options| {
         if options.node_id == 1 {
@@ -22,30 +23,30 @@ async fn deposed() -> Cluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_acknowledges_no_write_that_changes_nothing_in_its_table() {
+async fn deposed_leader_does_not_acknowledge_no_op_writes() {
     let cluster = deposed().await;
     let written = cluster.node(1).propose(put("k", "old"), in_secs(2)).await;
     assert!(written.is_err(), "{written:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_acknowledges_no_change_of_members_that_seems_done() {
+async fn deposed_leader_does_not_acknowledge_no_op_member_changes() {
     let cluster = deposed().await;
     let changed = cluster.node(1).change_members(MemberChange::Promote(2), in_secs(2)).await;
     assert!(changed.is_err(), "{changed:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_current_for_a_second_and_not_for_its_lease() {
+async fn deposed_leader_is_current_for_a_second_not_its_whole_lease() {
     let cluster = deposed().await;
     let node = cluster.node(1);
-    // Asking for the status is what renews a leader's contact with itself.
+    // Reading the status renews a leader's contact with itself.
     eventually("it is not current", || node.status().leadership.leading && !node.is_current()).await;
     assert!(node.is_leader_with_lease().is_some());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_that_it_counts_in_its_quorum_can_tell_that_it_is_deposed() {
+async fn witness_follower_detects_a_deposed_leader() {
     let cluster = deposed().await;
     let (term, _) = cluster.node(1).read_index_with(2).unwrap();
     assert!(term < cluster.node(2).stored_term());

@@ -1,4 +1,4 @@
-//! Disks that hang, fill up or break; snapshots that overtake the log.
+//! Hung, full and broken disks, and snapshots that overtake the log.
 
 use crate::common::{Cluster, eventually, in_secs, put, slow_clock_for_watchdog};
 use raft::{Lag, ProposeError, SnapshotPolicy};
@@ -9,7 +9,7 @@ use storage::disk::SpaceLevel;
 use tokio::time::Instant;
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_whose_disk_hangs_is_replaced_and_comes_back() {
+async fn leader_with_hung_disk_is_replaced_and_rejoins() {
     let cluster = Cluster::started(3, |_| ()).await;
     slow_clock_for_watchdog();
     let leader = cluster.leader().await;
@@ -34,7 +34,8 @@ async fn a_leader_whose_disk_hangs_is_replaced_and_comes_back() {
         "{}",
         cluster.node(leader).status().alerts
     );
-    // It cannot even note that another node leads, and hears no answers, since it is silent: no other node is to blame.
+    // The old leader cannot persist the new term, and gets no replies because it sends no heartbeats. It must
+    // not blame the other nodes.
     let hung = Instant::now();
     while hung.elapsed() < Duration::from_secs(4) {
         let alerts = cluster.node(leader).status().alerts;
@@ -48,13 +49,13 @@ async fn a_leader_whose_disk_hangs_is_replaced_and_comes_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_disk_refuses_commands_and_takes_no_entries() {
+async fn full_disk_refuses_commands_and_entries() {
     let cluster = Cluster::started(1, |_| ()).await;
     let node = cluster.node(1);
     cluster.disks[0].directory.set_space(SpaceLevel::Low);
     let refused = node.propose(put("k", "v"), in_secs(5)).await;
     assert!(matches!(&refused, Err(ProposeError::Refused(r)) if r.contains("full")), "{refused:?}");
-    eventually("it says so", || node.status().alerts.contains("nearly full")).await;
+    eventually("the alert is raised", || node.status().alerts.contains("nearly full")).await;
     cluster.disks[0].directory.set_space(SpaceLevel::Ok);
     node.propose(put("k", "v"), in_secs(5)).await.unwrap();
     eventually("it is settled", || node.status().alerts.is_empty()).await;
@@ -62,7 +63,7 @@ async fn a_full_disk_refuses_commands_and_takes_no_entries() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_with_a_full_disk_gets_no_entries_but_heartbeats() {
+async fn follower_with_full_disk_gets_only_heartbeats() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let term = cluster.node(leader).leadership().borrow().term;
@@ -75,7 +76,7 @@ async fn a_follower_with_a_full_disk_gets_no_entries_but_heartbeats() {
         cluster.node(leader).propose(put(&format!("k{i}"), "v"), in_secs(5)).await.unwrap();
     }
     let node = cluster.node(full);
-    // It hears the leader, and from it how far it is behind.
+    // Heartbeats still tell it how far behind it is.
     eventually("it knows that it is behind", || node.status().lag.is_behind).await;
     let status = node.status();
     assert_eq!(status.last, last);
@@ -91,9 +92,10 @@ async fn a_follower_with_a_full_disk_gets_no_entries_but_heartbeats() {
     cluster.stop().await;
 }
 
-/// Brokers register under a lock that their senders need: what this node cannot apply must not wait for its deadline.
+/// Registrations hold a lock that their senders need, so a write that this node cannot apply must fail
+/// without waiting for its deadline.
 #[tokio::test(start_paused = true)]
-async fn a_write_through_a_follower_that_takes_no_entries_ends_at_once() {
+async fn write_through_follower_with_full_disk_fails_fast() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let full = cluster.follower_of(leader);
@@ -110,7 +112,7 @@ async fn a_write_through_a_follower_that_takes_no_entries_ends_at_once() {
         assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
         assert!(cluster.node(leader).table().kv("test", key).is_some());
     }
-    // So do reads, and registrations that the leader has confirmed.
+    // Reads and registrations that the leader has confirmed also fail fast.
     let begun = Instant::now();
     let index = cluster.node(leader).status().last.unwrap().index;
     assert!(node.wait_applied(index, in_secs(30)).await.is_err());
@@ -123,7 +125,7 @@ async fn a_write_through_a_follower_that_takes_no_entries_ends_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn log_is_kept_for_a_member_that_lags_until_it_is_too_much() {
+async fn log_is_kept_for_a_lagging_member_up_to_a_limit() {
     for (log_bytes_max, is_kept) in [(u64::MAX, true), (1, false)] {
         let policy = SnapshotPolicy { entries: 20, log_bytes_max, ..SnapshotPolicy::default() };
         let cluster = Cluster::started(3, |o| o.snapshots = policy).await;
@@ -131,7 +133,7 @@ async fn log_is_kept_for_a_member_that_lags_until_it_is_too_much() {
         let lags = cluster.follower_of(leader);
         let other = cluster.running().into_iter().find(|id| ![leader, lags].contains(id)).unwrap();
         cluster.disks[lags as usize - 1].directory.set_space(SpaceLevel::Min);
-        // An entry that was on its way when the disk filled may still arrive; this one cannot.
+        // An entry that was in flight when the disk filled may still arrive, but this one cannot.
         let lacks = cluster.node(leader).propose(put("k", "v"), in_secs(5)).await.unwrap().position.index;
         let purges = |id: u64| cluster.node(id).status().purged.is_some_and(|purged| purged.index >= lacks);
         let writes = async {
@@ -149,7 +151,7 @@ async fn log_is_kept_for_a_member_that_lags_until_it_is_too_much() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_log_that_cannot_be_read_is_the_end() {
+async fn unreadable_log_is_fatal() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let late = cluster.follower_of(leader);
@@ -159,7 +161,7 @@ async fn a_log_that_cannot_be_read_is_the_end() {
     let _ = node.propose(put("k", "w"), Instant::now() + Duration::from_secs(1)).await;
     let why = tokio::time::timeout(Duration::from_secs(10), node.died()).await.unwrap();
     assert!(why.contains("died"), "{why}");
-    // The others go on without it, and nothing is lost.
+    // The others continue without it and lose nothing.
     cluster.kill(leader);
     let next = cluster.leader().await;
     cluster.node(late).read_barrier(in_secs(5)).await.unwrap();
@@ -168,8 +170,8 @@ async fn a_log_that_cannot_be_read_is_the_end() {
     cluster.stop().await;
 }
 
-/// Under load, with tiny snapshots and a follower that keeps falling behind, received snapshots meet logs that are
-/// still being appended and applied: openraft's core must survive it (its purge can overtake its apply).
+/// With tiny snapshots and a follower that keeps falling behind, snapshots arrive while the log is still
+/// being appended and applied. openraft's core must survive this, although its purge can overtake its apply.
 #[tokio::test(start_paused = true)]
 async fn snapshots_under_load_do_not_kill_the_core() {
     let policy = SnapshotPolicy { entries: 30, log_bytes_max: 1, ..SnapshotPolicy::default() };
@@ -196,7 +198,7 @@ async fn snapshots_under_load_do_not_kill_the_core() {
         cluster.partitions.isolate(late);
         tokio::time::sleep(Duration::from_millis(500)).await;
         cluster.partitions.heal(late);
-        // Its disk is slow at times: what was appended is not flushed when the snapshot is there.
+        // Stall the disk in some rounds, so that the snapshot arrives while appends are unflushed.
         if round % 3 == 0 {
             disk.hang(true);
             tokio::time::sleep(Duration::from_millis(250)).await;

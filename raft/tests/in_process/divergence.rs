@@ -1,5 +1,5 @@
-//! A voter forgets entries that it acknowledged, as after the revert of a virtual machine, and so lets a new leader
-//! overwrite them. The node that still has them must not serve beside the others.
+//! A voter loses acknowledged entries, as after a VM rollback, which lets a new leader overwrite them. The
+//! node that still has them must be fenced.
 
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::NodeId;
@@ -11,7 +11,7 @@ fn is_fenced(cluster: &Cluster, id: NodeId) -> bool {
     status.diverged.contains(&id) && status.alerts.contains("replace") && !cluster.node(id).is_current()
 }
 
-/// Three nodes that do not count their starts, so that they cannot recognize an older log.
+/// Starts three nodes that do not count boots, and so cannot detect a rolled-back log.
 async fn trusting_cluster() -> Cluster {
     let mut cluster = Cluster::new(3, |_| ());
     for id in 1..=3 {
@@ -50,9 +50,9 @@ async fn a_node_with_overwritten_entries_is_fenced_when_it_rejoins() {
     assert!(cluster.node(old).table().kv("test", "lost2").is_some(), "it keeps what only it has");
 }
 
-/// Equal log ids hide this from Raft.
+/// Raft cannot detect this, because the log IDs are equal.
 #[tokio::test(start_paused = true)]
-async fn a_node_with_other_tables_is_fenced_and_does_not_stay_leader() {
+async fn diverged_leader_is_fenced_and_steps_down() {
     for leads in [false, true] {
         let mut cluster = Cluster::started(3, |_| ()).await;
         cluster.node(1).propose(put("k", "v"), in_secs(5)).await.unwrap();
@@ -74,7 +74,7 @@ async fn a_node_with_other_tables_is_fenced_and_does_not_stay_leader() {
     }
 }
 
-/// Replaces the value that the last entry puts.
+/// Replaces the value written by the last entry.
 fn rewrite_last_entry(log: &dyn Log) {
     let index = log.state().last.unwrap().index;
     let mut entries = log.read(index - 1..index + 1, usize::MAX).unwrap();

@@ -1,23 +1,23 @@
-//! Requests that wait for a leader end when there is none, or when another one leads.
+//! Requests waiting for a leader fail early if there is none or if leadership moves.
 
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::{Node, ProposeError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Far more than a request may wait without a leader.
+/// Far longer than a request may wait without a leader.
 const DEADLINE_SECS: u64 = 30;
 const SOON: Duration = Duration::from_secs(8);
 const AT_ONCE: Duration = Duration::from_millis(300);
 
-/// Proposes; gives the outcome and how long it took.
+/// Proposes a write and returns its outcome and latency.
 async fn propose(node: &Node, key: &str) -> (Result<(), ProposeError>, Duration) {
     let begun = Instant::now();
     let outcome = node.propose(put(key, "v"), in_secs(DEADLINE_SECS)).await;
     (outcome.map(drop), begun.elapsed())
 }
 
-/// What waits for a leader is refused, and then what comes is refused at once.
+/// Asserts that pending requests are refused, and that new ones are then refused immediately.
 async fn refused(node: &Node) {
     let (outcome, took) = propose(node, "waits").await;
     assert!(matches!(outcome, Err(ProposeError::Refused(_))) && took < SOON, "{outcome:?} after {took:?}");
@@ -29,7 +29,7 @@ async fn refused(node: &Node) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_is_cut_off_refuses_at_once_until_it_is_back() {
+async fn partitioned_node_fails_fast_until_it_rejoins() {
     let cluster = Cluster::started(3, |_| ()).await;
     let isolated = cluster.follower_of(cluster.leader().await);
     let node = cluster.node(isolated);
@@ -42,9 +42,9 @@ async fn a_node_that_is_cut_off_refuses_at_once_until_it_is_back() {
     cluster.stop().await;
 }
 
-/// What it lacks may have been acknowledged meanwhile, and that does not end with the first message of the leader.
+/// The node may be missing acknowledged writes, even after the leader's first message.
 #[tokio::test(start_paused = true)]
-async fn a_node_that_was_cut_off_is_not_current_until_it_has_caught_up() {
+async fn rejoining_node_is_not_current_until_caught_up() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let isolated = cluster.follower_of(leader);
@@ -62,7 +62,7 @@ async fn a_node_that_was_cut_off_is_not_current_until_it_has_caught_up() {
     cluster.stop().await;
 }
 
-/// A log alone does not say what was acknowledged after it ended.
+/// A node's own log cannot tell it what was acknowledged while it was down.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_starts_without_a_leader_is_not_current() {
     let mut cluster = Cluster::started(3, |_| ()).await;
@@ -81,16 +81,16 @@ async fn a_node_that_starts_without_a_leader_is_not_current() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_whose_cluster_is_not_initialized_refuses_at_once() {
+async fn uninitialized_node_fails_fast() {
     let mut cluster = Cluster::new(3, |_| ());
     cluster.start(1).await;
     refused(cluster.node(1)).await;
     cluster.stop().await;
 }
 
-/// A paused or cut off leader never answers: what was sent to it must not hold up what comes after it.
+/// A paused or partitioned leader never replies. Requests sent to it must not block later ones.
 #[tokio::test(start_paused = true)]
-async fn a_write_that_was_sent_to_a_vanished_leader_ends_once_another_leads() {
+async fn write_sent_to_a_lost_leader_returns_after_failover() {
     let cluster = Cluster::started(3, |_| ()).await;
     let old = cluster.leader().await;
     let asker = cluster.node(cluster.follower_of(old));

@@ -1,4 +1,4 @@
-//! What is committed can be applied: a command that no node could read never gets into the log.
+//! Size limits. A command that no node could decode must never enter the log.
 
 use crate::common::{Cluster, in_secs, put};
 use raft::ProposeError;
@@ -6,7 +6,8 @@ use storage::command::{DataVersion, Origin, QueueConfig, Registration, StaticTop
 use storage::limits::{COMMAND_BYTES_MAX, KV_NAMESPACE_BYTES_MAX, KV_VALUE_BYTES_MAX};
 use storage::{Change, Command};
 
-/// A registration with so many static topics of 250 queues each. It takes two bytes per queue, and eight in memory.
+/// Builds a registration with `static_topics` topics of 250 queues each. A queue takes two bytes encoded and
+/// eight in memory.
 fn registration(static_topics: usize) -> Command {
     let mut registration = Registration::of_master("c".into(), "b".into(), "a:1".into());
     registration.data_version = DataVersion { counter: 1, ..DataVersion::default() };
@@ -27,7 +28,7 @@ fn registration(static_topics: usize) -> Command {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_command_that_grows_fourfold_in_memory_is_applied_and_applied_again_after_a_restart() {
+async fn command_that_expands_in_memory_is_applied_and_replayed() {
     let mut cluster = Cluster::started(1, |_| ()).await;
     cluster.node(1).propose(registration(34_000), in_secs(60)).await.unwrap();
     assert!(cluster.node(1).table().static_topic("s33999").is_some());
@@ -41,16 +42,16 @@ async fn a_command_that_grows_fourfold_in_memory_is_applied_and_applied_again_af
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_command_over_the_limit_is_refused_by_every_node_and_the_next_one_is_carried_out() {
+async fn oversized_command_is_refused_everywhere_and_the_next_succeeds() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let last = cluster.node(leader).status().last;
-    // The second one has no place in a message between nodes either.
+    // The second size does not fit in a peer message either.
     for bytes in [COMMAND_BYTES_MAX, 2 * COMMAND_BYTES_MAX] {
         for id in [leader, cluster.follower_of(leader)] {
             let command = put("k", &"v".repeat(bytes));
             let refused = cluster.node(id).propose(command, in_secs(5)).await.unwrap_err();
-            let reason = format!("at most {COMMAND_BYTES_MAX} are taken");
+            let reason = format!("the limit is {COMMAND_BYTES_MAX} bytes");
             assert!(
                 matches!(&refused, ProposeError::Refused(why) if why.ends_with(&reason)),
                 "{bytes} bytes at node {id}: {refused}"
@@ -62,13 +63,14 @@ async fn a_command_over_the_limit_is_refused_by_every_node_and_the_next_one_is_c
     cluster.stop().await;
 }
 
-/// From all nodes at the same time: what is in flight counts.
+/// All nodes write concurrently, so the limit must account for writes in flight.
 #[tokio::test(start_paused = true)]
 async fn a_kv_namespace_never_grows_over_its_limit() {
     let cluster = Cluster::started(3, |_| ()).await;
     let value = "v".repeat(KV_VALUE_BYTES_MAX);
     let puts = (0..12).map(|number| {
-        let (node, command) = (cluster.node(1 + number % 3), put(&format!("k{number}"), &value));
+        let node = cluster.node(1 + number % 3);
+        let command = put(&format!("k{number}"), &value);
         node.propose(command, in_secs(60))
     });
     let outcomes = futures_util::future::join_all(puts).await;
@@ -84,7 +86,7 @@ async fn a_kv_namespace_never_grows_over_its_limit() {
     let leader = cluster.leader().await;
     let node = cluster.node(leader);
     assert!(node.table().kv_namespace_bytes("test") <= KV_NAMESPACE_BYTES_MAX);
-    // A smaller value takes the place of a larger one, and another namespace has room of its own.
+    // A smaller value may replace a larger one, and each namespace has its own limit.
     let (kept, _) = node
         .table()
         .kv_namespace("test")

@@ -1,4 +1,4 @@
-//! Messages that are lost one way or come too late, and replies that are lost.
+//! One-way message loss, late messages and lost replies.
 
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::ProposeError;
@@ -7,9 +7,9 @@ use std::time::Duration;
 use storage::log::Log;
 use tokio::time::Instant;
 
-/// Its heartbeats would keep the others quiet for ever, if it went on for ever.
+/// The leader must stop its heartbeats, or they would suppress elections forever.
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_receives_nothing_is_replaced_although_its_heartbeats_arrive() {
+async fn leader_that_can_send_but_not_receive_is_replaced() {
     let cluster = Cluster::started(3, |_| ()).await;
     let deaf = cluster.leader().await;
     let rest: Vec<u64> = (1..=3).filter(|id| *id != deaf).collect();
@@ -48,9 +48,9 @@ async fn a_leader_that_receives_nothing_is_replaced_although_its_heartbeats_arri
     cluster.stop().await;
 }
 
-/// It may have been carried out: only the caller may decide to send it again.
+/// The command may have been executed, so only the caller can decide to retry.
 #[tokio::test(start_paused = true)]
-async fn a_command_whose_answer_is_lost_is_unknown_and_not_sent_again() {
+async fn lost_reply_yields_unknown_outcome_without_retry() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let asker = cluster.node(cluster.follower_of(leader));
@@ -61,21 +61,21 @@ async fn a_command_whose_answer_is_lost_is_unknown_and_not_sent_again() {
     assert!(matches!(&answer, Err(ProposeError::Unknown(_))), "{answer:?}");
     assert!(asked.elapsed() < Duration::from_secs(10), "there was time to send it again");
     assert_eq!(cluster.partitions.times_sent(), 1);
-    // It was carried out, as it happens; and a command of now has an outcome again.
+    // In this case it was executed. New commands get a definite outcome again.
     let done = asker.propose(put("next", "v"), in_secs(5)).await.unwrap();
     cluster.node(leader).wait_applied(done.position.index, in_secs(5)).await.unwrap();
     assert!(cluster.node(leader).table().kv("test", "the-needle").is_some());
     cluster.stop().await;
 }
 
-/// The caller has given up and may do something else by now: the leader must not carry it out later.
+/// The caller has given up and moved on, so the leader must not execute the command later.
 #[tokio::test(start_paused = true)]
-async fn a_forwarded_command_whose_time_is_over_is_dropped_by_the_leader() {
+async fn leader_drops_an_expired_forwarded_command() {
     let cluster = Cluster::started(2, |_| ()).await;
     let leader = cluster.leader().await;
     let follower = cluster.node(cluster.follower_of(leader));
     follower.propose(put("first", "v"), in_secs(5)).await.unwrap();
-    // Both entries that may be under way wait for the leader's disk, without which two nodes have no majority.
+    // Both in-flight slots wait for the leader's disk, which two nodes need for a majority.
     let log = Arc::clone(&cluster.disks[leader as usize - 1].log);
     let last = log.state().last.unwrap().index;
     log.hang(true);
@@ -86,8 +86,8 @@ async fn a_forwarded_command_whose_time_is_over_is_dropped_by_the_leader() {
         eventually("it is in the log", || log.state().last.is_some_and(|id| id.index == index)).await;
     }
     let late = follower.propose(put("late", "v"), Instant::now() + Duration::from_millis(400)).await;
-    assert!(matches!(&late, Err(ProposeError::Unknown(_))), "it did not come as far as the leader: {late:?}");
-    // The leader counts the time from the arrival of the command.
+    assert!(matches!(&late, Err(ProposeError::Unknown(_))), "the command never reached the leader: {late:?}");
+    // The leader's timeout starts when the command arrives.
     tokio::time::sleep(Duration::from_millis(10)).await;
     log.hang(false);
     for waiting in waiting {
@@ -95,7 +95,7 @@ async fn a_forwarded_command_whose_time_is_over_is_dropped_by_the_leader() {
     }
     let done = follower.propose(put("next", "v"), in_secs(5)).await.unwrap();
     assert!(follower.table().kv("test", "next").is_some());
-    assert_eq!(done.position.index, last + 3, "more was carried out than was asked for");
-    assert!(follower.table().kv("test", "late").is_none(), "carried out after its time");
+    assert_eq!(done.position.index, last + 3, "more commands were executed than requested");
+    assert!(follower.table().kv("test", "late").is_none(), "executed after its deadline");
     cluster.stop().await;
 }

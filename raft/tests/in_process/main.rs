@@ -1,5 +1,5 @@
-//! Consensus through its public API, with nodes in this process. All tests but `real_disk` run on paused
-//! time. One binary, since most of its build time goes into openraft's generics.
+//! Tests consensus through its public API with in-process nodes. All tests except `real_disk` run on paused
+//! time. They share one binary because openraft's generics dominate the build time.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

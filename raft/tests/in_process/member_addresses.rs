@@ -1,10 +1,10 @@
-//! Addresses of members are proven, and change. A name may stand for several of them.
+//! Verifying and changing member addresses, including names that resolve to several addresses.
 
 use crate::common::partitions::BLACK_HOLE;
 use crate::common::{Cluster, eventually, free_address, in_secs, put};
 use raft::{Member, MemberChange, NodeId, Phase, ProposeError};
 
-/// A cluster whose nodes listen at addresses of their own, and whose members are at the addresses that `named` gives.
+/// Creates a cluster whose `--members` addresses come from `named` rather than from where the nodes listen.
 fn cluster_at(count: usize, named: impl Fn(&Cluster, NodeId) -> String) -> Cluster {
     let mut cluster = Cluster::new(count, |_| ());
     for id in (1..).take(count) {
@@ -15,7 +15,7 @@ fn cluster_at(count: usize, named: impl Fn(&Cluster, NodeId) -> String) -> Clust
     cluster
 }
 
-/// The addresses in the membership, as a node knows it.
+/// Returns the member addresses known to node `at`.
 fn recorded(cluster: &Cluster, at: NodeId) -> Vec<(NodeId, String)> {
     let members = cluster.node(at).status().members.into_iter();
     members.map(|status| (status.member.id, status.member.address)).collect()
@@ -25,7 +25,7 @@ fn is_recorded(cluster: &Cluster, at: NodeId, id: NodeId, address: &str) -> bool
     recorded(cluster, at).contains(&(id, address.to_owned()))
 }
 
-/// Asks for a change that must be refused. Gives the reason.
+/// Requests a change that must be refused, and returns the reason.
 async fn refused(cluster: &Cluster, at: NodeId, change: MemberChange) -> String {
     match cluster.node(at).change_members(change.clone(), in_secs(10)).await {
         Err(ProposeError::Refused(reason)) => reason,
@@ -40,16 +40,16 @@ async fn all_propose(cluster: &Cluster) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wrong_address_of_the_node_that_bootstraps_is_found_by_the_others() {
+async fn peers_detect_wrong_address_of_the_bootstrapping_node() {
     let unused = free_address();
     let named = |cluster: &Cluster, id| if id == 1 { unused.clone() } else { cluster.address(id) };
     let mut cluster = cluster_at(3, named);
     for id in 1..=3 {
         cluster.start(id).await;
     }
-    eventually("node 1 says so", || {
+    eventually("node 1 raises the alert", || {
         let alerts = cluster.node(1).status().alerts;
-        [2, 3].iter().all(|other| alerts.contains(&format!("node {other} does not reach node 1 at {unused}")))
+        [2, 3].iter().all(|other| alerts.contains(&format!("node {other} cannot reach node 1 at {unused}")))
     })
     .await;
     for id in 1..=3 {
@@ -83,7 +83,7 @@ async fn every_address_of_a_name_is_tried() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_of_all_nodes_leads_to_the_node_that_is_looked_for() {
+async fn name_shared_by_all_nodes_reaches_the_right_one() {
     let mut cluster = cluster_at(3, |_, _| "nodes:1".into());
     let all = [1, 2, 3].map(|id| cluster.address(id));
     cluster.partitions.name("nodes:1", &all.each_ref().map(String::as_str));
@@ -94,13 +94,16 @@ async fn a_name_of_all_nodes_leads_to_the_node_that_is_looked_for() {
     all_propose(&cluster).await;
     let down = cluster.follower_of(leader);
     cluster.kill(down);
-    eventually("the leader misses it", || cluster.node(leader).status().alerts.contains("not reached")).await;
+    eventually("the leader notices the node is gone", || {
+        cluster.node(leader).status().alerts.contains("not reached")
+    })
+    .await;
     let alerts = cluster.node(leader).status().alerts;
     assert!(!alerts.contains("correct the address"), "{alerts}");
     cluster.stop().await;
 }
 
-/// Nothing but their own lists of members says where the nodes are now.
+/// Only the nodes' own `--members` lists have the new addresses.
 #[tokio::test(start_paused = true)]
 async fn all_voters_move_and_the_membership_and_the_learners_follow() {
     let mut cluster = Cluster::started(3, |_| ()).await;
@@ -133,7 +136,7 @@ async fn all_voters_move_and_the_membership_and_the_learners_follow() {
     cluster.stop().await;
 }
 
-/// The leader cannot reach it where it was, and it has heard of no leader since its start.
+/// The leader cannot reach the old address, and the learner has not heard from a leader since it started.
 #[tokio::test(start_paused = true)]
 async fn a_learner_that_moves_is_found_again() {
     let mut cluster = Cluster::started(1, |_| ()).await;
@@ -154,37 +157,39 @@ async fn a_learner_that_moves_is_found_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_address_that_is_announced_and_leads_nowhere_is_not_recorded() {
+async fn unreachable_announced_address_is_not_recorded() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
-    let (id, before) = (cluster.follower_of(leader), recorded(&cluster, leader));
+    let id = cluster.follower_of(leader);
+    let before = recorded(&cluster, leader);
     cluster.listens.insert(id, cluster.address(id));
     cluster.kill(id);
     let unused = free_address();
     cluster.options[id as usize - 1].members[id as usize - 1].address = unused.clone();
     cluster.start(id).await;
-    let alert = format!("does not reach node {id} at {unused}: connection refused");
-    eventually("the node says so", || cluster.node(id).status().alerts.contains(&alert)).await;
+    let alert = format!("cannot reach node {id} at {unused}: connection refused");
+    eventually("the node raises the alert", || cluster.node(id).status().alerts.contains(&alert)).await;
     assert_eq!(recorded(&cluster, leader), before);
     cluster.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_address_is_updated_once_the_node_is_reached_there() {
+async fn address_is_updated_only_once_it_is_reachable() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let follower = cluster.follower_of(leader);
     let update = |id, address: &str| MemberChange::UpdateAddress(Member { id, address: address.into() });
     let before = recorded(&cluster, leader);
-    let (unused, of_leader) = (free_address(), cluster.address(leader));
+    let unused = free_address();
+    let of_leader = cluster.address(leader);
     for (id, address, why) in [
         (follower, "0.0.0.0:9976", "the address of no host".to_owned()),
         (follower, "[::]:9976", "the address of no host".to_owned()),
         (follower, "a.example:0", "port 0".to_owned()),
         (follower, "a b:9976", "no spaces".to_owned()),
-        (follower, &unused, format!("node {leader} does not reach node {follower} at {unused}")),
+        (follower, &unused, format!("node {leader} cannot reach node {follower} at {unused}")),
         (follower, &of_leader, format!("this address is node {leader}")),
-        (leader, &unused, format!("node {follower} does not reach node {leader} at {unused}")),
+        (leader, &unused, format!("node {follower} cannot reach node {leader} at {unused}")),
         (9, &unused, "node 9 is not a member".to_owned()),
     ] {
         let reason = refused(&cluster, follower, update(id, address)).await;
@@ -205,9 +210,9 @@ async fn an_address_is_updated_once_the_node_is_reached_there() {
     cluster.stop().await;
 }
 
-/// A node alone is born with any address; others join once they can reach it.
+/// A single node bootstraps with any address. Others can join once they can reach it.
 #[tokio::test(start_paused = true)]
-async fn a_node_joins_only_if_it_reaches_the_voters_at_their_recorded_addresses() {
+async fn joining_node_must_reach_the_recorded_voter_addresses() {
     let mut cluster = cluster_at(1, |cluster, id| cluster.address(id).replace("127.0.0.1", "0.0.0.0"));
     cluster.start(1).await;
     cluster.leader().await;
@@ -220,7 +225,7 @@ async fn a_node_joins_only_if_it_reaches_the_voters_at_their_recorded_addresses(
     }
     let add = |member: &Member| MemberChange::AddLearner(member.clone());
     let reason = refused(&cluster, 1, add(&joining[0])).await;
-    assert!(reason.contains("node 2 does not reach node 1 at 0.0.0.0:"), "{reason}");
+    assert!(reason.contains("node 2 cannot reach node 1 at 0.0.0.0:"), "{reason}");
     assert!(reason.contains("`raft-namesrv members update 1=HOST:PEERPORT`"), "{reason}");
     assert_eq!(recorded(&cluster, 1).len(), 1);
     for address in ["0.0.0.0:9976", "a b:1"] {

@@ -1,4 +1,4 @@
-//! Members come and go.
+//! Adding, promoting, removing and replacing members.
 
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::{Member, MemberChange, Node, NodeId, Phase, ProposeError};
@@ -6,12 +6,12 @@ use std::time::Duration;
 use storage::ClusterVersion;
 use storage::disk::SpaceLevel;
 
-/// Kills a follower, and gives its id. Waits until the leader misses it: a voter that still counts as alive must confirm
-/// the address of a new member.
+/// Kills a follower and returns its ID. Waits until the leader notices, because a voter that is considered
+/// alive must confirm a new member's address.
 async fn kill_follower(cluster: &mut Cluster, leader: NodeId) -> NodeId {
     let dead = cluster.follower_of(leader);
     cluster.kill(dead);
-    eventually("the leader misses it", || {
+    eventually("the leader notices the node is gone", || {
         cluster.node(leader).status().members.iter().any(|m| m.member.id == dead && !m.reachable)
     })
     .await;
@@ -19,7 +19,7 @@ async fn kill_follower(cluster: &mut Cluster, leader: NodeId) -> NodeId {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_learner_follows_then_votes_then_goes() {
+async fn learner_is_added_promoted_and_removed() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let asked_at = cluster.follower_of(leader);
@@ -64,7 +64,7 @@ async fn a_learner_follows_then_votes_then_goes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_learner_that_lacks_few_entries_for_long_is_not_promoted() {
+async fn learner_stuck_a_few_entries_behind_is_not_promoted() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let new = cluster.add_non_member();
@@ -81,9 +81,9 @@ async fn a_learner_that_lacks_few_entries_for_long_is_not_promoted() {
     cluster.stop().await;
 }
 
-/// A former leader has connections of every kind, so no new one tells it by the way.
+/// A former leader already has connections of every kind, so no new handshake tells it about the removal.
 #[tokio::test(start_paused = true)]
-async fn a_node_that_misses_the_entry_of_its_removal_learns_of_it_though_its_connections_are_open() {
+async fn node_learns_of_missed_removal_despite_open_connections() {
     let cluster = Cluster::started(3, |_| ()).await;
     let old = cluster.leader().await;
     let new = cluster.node(old).transfer(None, in_secs(10)).await.unwrap();
@@ -142,10 +142,9 @@ async fn the_next_leader_finishes_a_replacement() {
     cluster.stop().await;
 }
 
-/// A client leaves when its patience is over: the change is carried out nevertheless, and can be
-/// asked for again.
+/// The change completes even if the client times out, and the request can be repeated.
 #[tokio::test(start_paused = true)]
-async fn a_change_goes_on_when_its_caller_leaves_and_can_be_repeated() {
+async fn change_survives_cancellation_and_is_idempotent() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let mut old = cluster.follower_of(leader);
@@ -153,7 +152,8 @@ async fn a_change_goes_on_when_its_caller_leaves_and_can_be_repeated() {
         let id = cluster.add_non_member();
         let address = cluster.start(id).await;
         let replace = MemberChange::Replace { old, new: Member { id, address } };
-        let (node, change) = (cluster.node(leader).clone(), replace.clone());
+        let node = cluster.node(leader).clone();
+        let change = replace.clone();
         let caller = tokio::spawn(async move { node.change_members(change, in_secs(20)).await });
         tokio::time::sleep(Duration::from_millis(leaves_after_ms)).await;
         caller.abort();
@@ -173,9 +173,9 @@ async fn a_change_goes_on_when_its_caller_leaves_and_can_be_repeated() {
     cluster.stop().await;
 }
 
-/// A flag that stays set would refuse all writes for as long as the term lasts.
+/// If the transfer flag stayed set, all writes would be refused for the rest of the term.
 #[tokio::test(start_paused = true)]
-async fn a_transfer_whose_caller_leaves_does_not_stop_writes() {
+async fn cancelled_transfer_does_not_block_writes() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let lagging = cluster.follower_of(leader);
@@ -191,9 +191,10 @@ async fn a_transfer_whose_caller_leaves_does_not_stop_writes() {
     cluster.stop().await;
 }
 
-/// A leader that dies between the two steps of a change leaves a joint configuration, which no later entry ends.
+/// A leader that dies between the two steps of a change leaves a joint configuration that no ordinary entry
+/// completes.
 #[tokio::test(start_paused = true)]
-async fn a_new_leader_ends_a_joint_configuration() {
+async fn new_leader_completes_a_joint_configuration() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let old = cluster.leader().await;
     let rest: Vec<u64> = (1..=3).filter(|id| *id != old).collect();
@@ -202,7 +203,7 @@ async fn a_new_leader_ends_a_joint_configuration() {
     let join = MemberChange::AddLearner(Member { id: new, address });
     cluster.node(old).change_members(join, in_secs(10)).await.unwrap();
     eventually("it has recovered", || cluster.node(new).status().phase == Phase::Recovered).await;
-    // The first step reaches the others, and cannot be committed.
+    // The first step reaches the others but cannot commit.
     let logs: Vec<_> = rest.iter().map(|id| cluster.disks[*id as usize - 1].log.clone()).collect();
     logs.iter().for_each(|log| log.hang(true));
     let node = cluster.node(old).clone();
@@ -215,8 +216,8 @@ async fn a_new_leader_ends_a_joint_configuration() {
     logs.iter().for_each(|log| log.hang(false));
     let leader = cluster.leader_among(&[rest[0], rest[1], new]).await;
     let alert = || cluster.node(leader).status().alerts;
-    eventually("it is found", || alert().contains("half done")).await;
-    eventually("it is ended", || !alert().contains("half done")).await;
+    eventually("the joint configuration is detected", || alert().contains("half done")).await;
+    eventually("the joint configuration is completed", || !alert().contains("half done")).await;
     cluster.stop().await;
 }
 
@@ -232,7 +233,7 @@ async fn a_change_that_would_lose_the_majority_is_refused() {
     cluster.stop().await;
 }
 
-/// A cluster of the version that remembers spent ids.
+/// Starts a cluster at a version that records retired IDs.
 async fn current_cluster(count: usize) -> Cluster {
     let cluster = Cluster::started(count, |options| options.known_version = ClusterVersion::KNOWN).await;
     let is_raised = |id| cluster.node(id).table().cluster_version() == ClusterVersion::KNOWN;
@@ -241,7 +242,7 @@ async fn current_cluster(count: usize) -> Cluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_spent_id_is_refused_and_no_node_replaces_itself() {
+async fn retired_id_and_self_replacement_are_refused() {
     let cluster = current_cluster(3).await;
     let leader = cluster.leader().await;
     let id = cluster.follower_of(leader);
@@ -253,12 +254,12 @@ async fn a_spent_id_is_refused_and_no_node_replaces_itself() {
         change(MemberChange::Remove(id)).await.unwrap();
     }
     let again = change(MemberChange::AddLearner(member)).await.unwrap_err();
-    assert!(again.to_string().contains("its id is spent"), "{again}");
+    assert!(again.to_string().contains("its id cannot be reused"), "{again}");
     cluster.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_replacement_is_finished_though_the_leader_that_was_asked_dies() {
+async fn replacement_finishes_after_the_original_leader_dies() {
     let mut cluster = current_cluster(5).await;
     let leader = cluster.leader().await;
     let old = kill_follower(&mut cluster, leader).await;
@@ -268,16 +269,19 @@ async fn a_replacement_is_finished_though_the_leader_that_was_asked_dies() {
     // The new node cannot catch up, so the replacement waits after its first step.
     let log = cluster.disks[id as usize - 1].log.clone();
     log.hang(true);
-    let (node, replace) =
-        (cluster.node(leader).clone(), MemberChange::Replace { old, new: Member { id, address } });
+    let node = cluster.node(leader).clone();
+    let replace = MemberChange::Replace { old, new: Member { id, address } };
     let caller = tokio::spawn(async move { node.change_members(replace, in_secs(30)).await });
     let votes = |node: &Node, id| node.status().members.iter().find(|m| m.member.id == id).map(|m| m.voter);
-    eventually("it is noted", || cluster.node(leader).table().retired_nodes().count() == 1).await;
+    eventually("the replacement is recorded", || cluster.node(leader).table().retired_nodes().count() == 1)
+        .await;
     cluster.kill(leader);
     caller.abort();
     log.hang(false);
     let node = cluster.node(rest[0]);
-    eventually("it has replaced the other", || (votes(node, id), votes(node, old)) == (Some(true), None))
-        .await;
+    eventually("the new node has replaced the old one", || {
+        (votes(node, id), votes(node, old)) == (Some(true), None)
+    })
+    .await;
     cluster.stop().await;
 }

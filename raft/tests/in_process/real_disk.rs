@@ -1,5 +1,5 @@
-//! Three nodes on real sockets, logs and snapshots: killed one after the other under load, they lose nothing
-//! and agree.
+//! Three nodes with real sockets, logs and snapshots are killed in turn under load. They must lose nothing
+//! and converge.
 
 use crate::common::{eventually, in_secs, put, quick};
 use bytes::Bytes;
@@ -21,11 +21,11 @@ use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
 /// Guards against hangs only.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Repeats an attempt until it succeeds. On a busy machine any request may meet an election.
+/// Retries until success. On a busy machine any request can run into an election.
 async fn retry<T, E: std::fmt::Debug>(mut attempt: impl AsyncFnMut() -> Result<T, E>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     loop {
         match attempt().await {
             Ok(done) => return done,
@@ -35,7 +35,8 @@ async fn retry<T, E: std::fmt::Debug>(mut attempt: impl AsyncFnMut() -> Result<T
     }
 }
 
-/// A free address below the ephemeral ports, so that no outgoing connection takes it while its node is down.
+/// Returns a free address below the ephemeral range, so that no outgoing connection takes the port while its
+/// node is down.
 fn free_address() -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     loop {
@@ -55,10 +56,11 @@ impl PeerMessages for Echo {
     }
 }
 
-/// Opens a node on a directory; while the tasks of a killed one still hold it, tries again.
+/// Opens a node, retrying while the tasks of a killed node still lock the directory.
 async fn open(path: &Path, options: &Options) -> (Node, Runtime) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-    let (path, options) = (path.to_owned(), options.clone());
+    let path = path.to_owned();
+    let options = options.clone();
     let address = &options.members.iter().find(|m| m.id == options.node_id).unwrap().address;
     let listener = retry(async || TcpListener::bind(address).await).await.into_std().unwrap();
     let opened = runtime.spawn(async move {
@@ -91,7 +93,7 @@ async fn open(path: &Path, options: &Options) -> (Node, Runtime) {
     (node, runtime)
 }
 
-/// Directories and options of three nodes.
+/// Returns directories and options for three nodes.
 fn three(timing: Timing, snapshots: SnapshotPolicy) -> (Vec<TempDir>, Vec<Options>) {
     let members: Vec<Member> = (1..=3).map(|id| Member { id, address: free_address() }).collect();
     let options = (1..=3).map(|node_id| Options {
@@ -110,7 +112,7 @@ fn three(timing: Timing, snapshots: SnapshotPolicy) -> (Vec<TempDir>, Vec<Option
 }
 
 #[tokio::test]
-async fn killed_one_after_the_other_they_lose_nothing_and_agree() {
+async fn rolling_crashes_lose_nothing_and_converge() {
     let snapshots = SnapshotPolicy { entries: 60, ..SnapshotPolicy::default() };
     let (dirs, options) = three(quick(), snapshots);
     let mut nodes = Vec::new();
@@ -153,8 +155,8 @@ async fn killed_one_after_the_other_they_lose_nothing_and_agree() {
     }
 }
 
-/// The load under which openraft's core was reported to die (its purge overtakes its apply), at the size of that report:
-/// values of 1 KiB as fast as two cores take them, a snapshot for every 50,000 of them.
+/// Reproduces the load reported to crash openraft's core (purge overtaking apply): 1 KiB values as fast as
+/// two cores allow, with a snapshot every 50,000 writes.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "minutes of full load; `make soak` runs it"]
 async fn sustained_load_with_snapshots_does_not_kill_the_core() {
@@ -171,9 +173,11 @@ async fn sustained_load_with_snapshots_does_not_kill_the_core() {
     let value = "v".repeat(VALUE_BYTES);
     let writers: Vec<_> = (0..WRITERS)
         .map(|w| {
-            let (node, value) = (nodes[w % 3].0.clone(), value.clone());
+            let node = nodes[w % 3].0.clone();
+            let value = value.clone();
             tokio::spawn(async move {
-                let (mut written, mut refused) = (0_u64, 0_u64);
+                let mut written = 0_u64;
+                let mut refused = 0_u64;
                 while Instant::now() < end {
                     let key = format!("{w}-{}", written % 8);
                     match node.propose(put(&key, &format!("{written}{value}")), in_secs(10)).await {
@@ -185,7 +189,8 @@ async fn sustained_load_with_snapshots_does_not_kill_the_core() {
             })
         })
         .collect();
-    let (mut written, mut refused) = (0, 0);
+    let mut written = 0;
+    let mut refused = 0;
     for writer in writers {
         let (done, not) = writer.await.unwrap();
         (written, refused) = (written + done, refused + not);

@@ -1,4 +1,4 @@
-//! One node: bootstraps at once, carries commands out, keeps everything over a restart.
+//! A single node: immediate bootstrap, commands, and persistence across restarts.
 
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::{Phase, ProposeError, SnapshotPolicy};
@@ -8,7 +8,7 @@ use storage::{Change, Command, Outcome};
 use tokio::time::Instant;
 
 #[tokio::test(start_paused = true)]
-async fn a_command_is_carried_out_and_published() {
+async fn command_is_applied_and_published() {
     let cluster = Cluster::started(1, |_| ()).await;
     let node = cluster.node(1);
     eventually("recovered", || node.status().phase == Phase::Recovered).await;
@@ -23,7 +23,7 @@ async fn a_command_is_carried_out_and_published() {
     assert_eq!(node.read_barrier(in_secs(5)).await.unwrap(), done.position.index);
     assert_eq!(node.status().alerts, "");
 
-    // The same again changes nothing, so nothing is written.
+    // Repeating the command is a no-op, so nothing is written.
     let last = node.status().last;
     let again = node.propose(put("k", "v"), in_secs(5)).await.unwrap();
     assert_eq!(again.outcome, Outcome::Done { changed: false });
@@ -45,10 +45,10 @@ async fn equal_commands_in_flight_share_an_entry() {
     cluster.stop().await;
 }
 
-/// Until commands that are proposed at the same time are in one entry.
+/// Attempts to get concurrent commands into the same entry.
 const TRIES: usize = 50;
 
-/// The table's entry of a broker does not count while its removal is in flight.
+/// A broker's row in the table must be ignored while its removal is in flight.
 #[tokio::test(start_paused = true)]
 async fn a_registration_behind_a_removal_is_not_lost() {
     let cluster = Cluster::started(1, |_| ()).await;
@@ -57,12 +57,14 @@ async fn a_registration_behind_a_removal_is_not_lost() {
     node.propose(register("a:1"), in_secs(5)).await.unwrap();
     assert!(known());
 
-    // In one entry, as they are unless a pause comes between them; the registration changes nothing in the table of before.
+    // The two share an entry unless a pause separates them. Against the old table, the registration is a
+    // no-op.
     let mut together = false;
     for _ in 0..TRIES {
         let (removed, registered) =
             tokio::join!(node.propose(remove("a:1"), in_secs(5)), node.propose(register("a:1"), in_secs(5)));
-        let (removed, registered) = (removed.unwrap(), registered.unwrap());
+        let removed = removed.unwrap();
+        let registered = registered.unwrap();
         together = removed.position.index == registered.position.index
             && removed.outcome == Outcome::Removed { count: 1 }
             && registered.outcome == Outcome::Done { changed: true };
@@ -73,7 +75,7 @@ async fn a_registration_behind_a_removal_is_not_lost() {
     }
     assert!(together && known());
 
-    // The same registration on both sides of another broker's removal: the second needs no command of its own.
+    // The same registration before and after another broker's removal: the second is deduplicated.
     let mut shared = false;
     for _ in 0..TRIES {
         node.propose(remove("a:1"), in_secs(5)).await.unwrap();
@@ -127,12 +129,12 @@ async fn a_restart_keeps_everything_and_needs_no_command() {
     cluster.stop().await;
 }
 
-/// No snapshot is due.
+/// A policy that never triggers a snapshot.
 const NEVER: SnapshotPolicy =
     SnapshotPolicy { log_bytes: u64::MAX, entries: u64::MAX, age: Duration::MAX, log_bytes_max: u64::MAX };
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_is_made_after_so_many_bytes() {
+async fn log_size_triggers_a_snapshot() {
     let policy = SnapshotPolicy { log_bytes: 10_000, ..NEVER };
     let cluster = Cluster::started(1, |o| o.snapshots = policy).await;
     let node = cluster.node(1);
@@ -144,9 +146,9 @@ async fn a_snapshot_is_made_after_so_many_bytes() {
     let mut newest = None;
     for round in 0..3 {
         put_kilobytes(round * 20..round * 20 + 8).await;
-        // Looked at several times a second. That nothing happens cannot be awaited.
+        // The driver polls several times a second. There is no event to await, so sleep.
         tokio::time::sleep(Duration::from_millis(700)).await;
-        assert_eq!(node.status().snapshot, newest, "before its time");
+        assert_eq!(node.status().snapshot, newest, "snapshot taken too early");
         put_kilobytes(round * 20 + 8..round * 20 + 11).await;
         eventually("there is a new snapshot", || node.status().snapshot > newest).await;
         newest = node.status().snapshot;
@@ -155,18 +157,18 @@ async fn a_snapshot_is_made_after_so_many_bytes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_snapshot_is_made_after_some_time_if_there_is_something_new() {
+async fn age_triggers_a_snapshot_only_if_there_are_new_entries() {
     let age = Duration::from_secs(1);
     let begun = Instant::now();
     let cluster = Cluster::started(1, |o| o.snapshots = SnapshotPolicy { age, ..NEVER }).await;
     let node = cluster.node(1);
     node.propose(put("k", "1"), in_secs(5)).await.unwrap();
     eventually("there is a snapshot", || node.status().snapshot.is_some()).await;
-    assert!(begun.elapsed() >= age, "before its time");
+    assert!(begun.elapsed() >= age, "snapshot taken too early");
     let first = node.status().snapshot;
     let made = Instant::now();
     assert_eq!(first, node.status().applied);
-    // Long past its time, and nothing new.
+    // The snapshot is overdue, but there are no new entries.
     tokio::time::sleep(2 * age).await;
     assert_eq!(node.status().snapshot, first);
     node.propose(put("k", "2"), in_secs(5)).await.unwrap();

@@ -1,5 +1,5 @@
-//! Disks whose syncs take seconds, at two of three nodes: writes go on at their pace, the leader stays, and a lost
-//! one is replaced.
+//! Two of three nodes take seconds to sync. Writes slow down but succeed, the leader is stable, and a lost
+//! leader is replaced.
 
 use crate::common::{Cluster, eventually, in_secs, put, slow_clock_for_watchdog};
 use raft::{NodeId, Timing};
@@ -10,11 +10,11 @@ use storage::testing::memory_log::MemoryLog;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-/// A sync takes this long. Longer than three election timeouts, after which a disk counts as hung.
+/// Sync latency. It exceeds the three election timeouts after which a disk counts as hung.
 const SYNC: Duration = Duration::from_secs(2);
-/// A write waits for the sync that runs when it comes, and for its own; a batch before it may need as long again.
-const WRITE_MAX: Duration = Duration::from_secs(10);
-/// So many writes, one after the other.
+/// A write waits for the sync in progress and then its own. An earlier batch may double that.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The number of sequential writes.
 const WRITES: usize = 4;
 
 /// Three nodes whose disk watchdogs see every slow sync.
@@ -24,7 +24,7 @@ async fn watched_cluster() -> Cluster {
     cluster
 }
 
-/// From now on, until the task is aborted, each sync of a log takes [`SYNC`].
+/// Makes every sync of `log` take [`SYNC`] until the task is aborted.
 fn slow_down(log: &Arc<MemoryLog>) -> JoinHandle<()> {
     let log = Arc::clone(log);
     tokio::spawn(async move {
@@ -36,7 +36,7 @@ fn slow_down(log: &Arc<MemoryLog>) -> JoinHandle<()> {
     })
 }
 
-/// Asks every node: one whose disk hangs is the last to learn of an election.
+/// Checks every node, because one with a hung disk is the last to learn of an election.
 fn assert_all_follow(cluster: &Cluster, leader: NodeId, term: u64) {
     for id in 1..=3 {
         let state = *cluster.node(id).leadership().borrow();
@@ -44,15 +44,15 @@ fn assert_all_follow(cluster: &Cluster, leader: NodeId, term: u64) {
     }
 }
 
-/// Writes go on, in one term, while two nodes are slow.
-async fn writes_go_on(cluster: &Cluster, slow: [NodeId; 2]) {
+/// Asserts that writes succeed without an election while two nodes are slow.
+async fn assert_writes_succeed(cluster: &Cluster, slow: [NodeId; 2]) {
     let leader = cluster.leader().await;
     let term = cluster.node(leader).leadership().borrow().term;
     let slowed: Vec<_> = slow.map(|id| slow_down(&cluster.disks[id as usize - 1].log)).into();
     for number in 0..WRITES {
         let begin = Instant::now();
         let key = format!("k{number}");
-        let written = cluster.node(leader).propose(put(&key, "v"), begin + WRITE_MAX).await;
+        let written = cluster.node(leader).propose(put(&key, "v"), begin + WRITE_TIMEOUT).await;
         assert!(written.is_ok(), "write {number}, with slow disks at {slow:?}: {written:?}");
     }
     assert_all_follow(cluster, leader, term);
@@ -71,7 +71,7 @@ async fn slow_disks_at_both_followers_cause_no_election() {
     let cluster = watched_cluster().await;
     let leader = cluster.leader().await;
     let followers: Vec<NodeId> = (1..=3).filter(|id| *id != leader).collect();
-    writes_go_on(&cluster, [followers[0], followers[1]]).await;
+    assert_writes_succeed(&cluster, [followers[0], followers[1]]).await;
     cluster.node(leader).propose(put("k", "v"), in_secs(5)).await.unwrap();
     cluster.stop().await;
 }
@@ -80,11 +80,11 @@ async fn slow_disks_at_both_followers_cause_no_election() {
 async fn slow_disks_at_the_leader_and_a_follower_cause_no_election() {
     let cluster = watched_cluster().await;
     let leader = cluster.leader().await;
-    writes_go_on(&cluster, [leader, cluster.follower_of(leader)]).await;
+    assert_writes_succeed(&cluster, [leader, cluster.follower_of(leader)]).await;
     cluster.stop().await;
 }
 
-/// The slow follower would have to sync its vote in time for another leader.
+/// Electing another leader would require the slow follower to sync its vote in time.
 #[tokio::test(start_paused = true)]
 async fn a_slow_leader_does_not_yield_to_a_slow_follower_that_is_ahead() {
     let cluster = watched_cluster().await;
@@ -105,7 +105,7 @@ async fn a_slow_leader_does_not_yield_to_a_slow_follower_that_is_ahead() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn disks_that_recover_a_sync_after_each_other_cause_no_election() {
+async fn disks_recovering_one_sync_apart_cause_no_election() {
     let cluster = watched_cluster().await;
     let leader = cluster.leader().await;
     let node = cluster.node(leader);
@@ -123,7 +123,7 @@ async fn disks_that_recover_a_sync_after_each_other_cause_no_election() {
     cluster.stop().await;
 }
 
-/// From now on, until the task is aborted, a write is durable `sync` after it was made, with all that queued behind it.
+/// Until the task is aborted, makes a write and those queued behind it durable after `sync`.
 fn delay_syncs(log: &Arc<MemoryLog>, sync: Duration) -> JoinHandle<()> {
     let log = Arc::clone(log);
     log.hang(true);

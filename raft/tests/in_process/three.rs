@@ -1,4 +1,4 @@
-//! Three nodes: forwarding, failover, catching up, being cut off.
+//! Three nodes: forwarding, failover, catch-up and partitions.
 
 use crate::common::{Cluster, eventually, in_secs, put, put_in};
 use bytes::Bytes;
@@ -11,12 +11,12 @@ use storage::{Change, Command, Outcome};
 use tokio::time::Instant;
 
 #[tokio::test(start_paused = true)]
-async fn any_node_carries_commands_out() {
+async fn any_node_accepts_commands() {
     let cluster = Cluster::started(3, |o| o.initial_commands = vec![put("initial", "yes")]).await;
     for id in 1..=3 {
         let node = cluster.node(id);
         let done = node.propose(put(&format!("by{id}"), "v"), in_secs(5)).await.unwrap();
-        // The node that was asked reads what it wrote.
+        // The receiving node reads its own write.
         assert!(node.table().kv("test", &format!("by{id}")).is_some());
         assert!(node.table().revision().unwrap().index >= done.position.index);
     }
@@ -34,7 +34,7 @@ async fn any_node_carries_commands_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_truncated_tail_is_an_alert_until_the_node_has_caught_up() {
+async fn truncated_tail_alerts_until_the_node_catches_up() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     cluster.node(2).propose(put("k", "v"), in_secs(5)).await.unwrap();
     (1..=3).for_each(|id| cluster.kill(id));
@@ -52,7 +52,7 @@ async fn a_truncated_tail_is_an_alert_until_the_node_has_caught_up() {
         cluster.disks[0].directory.truncated_tail.lock().unwrap().is_none()
     })
     .await;
-    eventually("and shown no more", || !cluster.node(1).status().alerts.contains("cut off")).await;
+    eventually("the alert clears", || !cluster.node(1).status().alerts.contains("cut off")).await;
     cluster.stop().await;
 }
 
@@ -84,7 +84,7 @@ async fn no_acknowledged_write_is_lost_when_the_leader_dies() {
                     acknowledged.push(key);
                 }
                 Err(ProposeError::Unknown(_)) => {}
-                Err(ProposeError::Refused(reason)) => panic!("refused although there is time: {reason}"),
+                Err(ProposeError::Refused(reason)) => panic!("refused before the deadline: {reason}"),
             }
         }
         acknowledged
@@ -103,7 +103,7 @@ async fn no_acknowledged_write_is_lost_when_the_leader_dies() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_without_a_quorum_names_no_leader_and_the_voters_it_misses() {
+async fn node_without_quorum_reports_no_leader_and_missing_voters() {
     for leads in [true, false] {
         names_no_leader_without_a_quorum(leads).await;
     }
@@ -118,7 +118,7 @@ async fn names_no_leader_without_a_quorum(leads: bool) {
     for id in &dead {
         cluster.kill(*id);
     }
-    eventually("it says so", || {
+    eventually("the alert is raised", || {
         let status = cluster.node(left).status();
         status.leadership.leader.is_none()
             && !status.leadership.leading
@@ -139,7 +139,7 @@ async fn names_no_leader_without_a_quorum(leads: bool) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_isolated_node_comes_back_without_moving_the_term() {
+async fn isolated_node_rejoins_without_bumping_the_term() {
     let cluster = Cluster::started(3, |_| ()).await;
     let leader = cluster.leader().await;
     let isolated = cluster.follower_of(leader);
@@ -171,7 +171,7 @@ async fn an_isolated_leader_has_no_lease_and_is_replaced() {
     let new = cluster.leader_among(&rest).await;
     assert_eq!(cluster.node(old).is_leader_with_lease(), None);
     cluster.node(new).propose(put("k", "new"), in_secs(5)).await.unwrap();
-    // What changes nothing in its stale table is no success either.
+    // A write that is a no-op against its stale table must not succeed either.
     let stale = cluster.node(old).propose(put("k", "old"), Instant::now() + Duration::from_millis(500)).await;
     assert!(stale.is_err(), "{stale:?}");
     let bound = cluster
@@ -214,7 +214,7 @@ async fn a_node_catches_up_by_snapshot() {
     assert!(status.purged.is_some_and(|p| p.index > 40), "{status:?}");
     assert_eq!(cluster.node(late).table().state_hash(), cluster.node(leader).table().state_hash());
     eventually("recovered", || cluster.node(late).status().phase == Phase::Recovered).await;
-    // And again, from its own disk.
+    // Restart it, so that it loads the snapshot from its own disk.
     cluster.kill(late);
     cluster.start(late).await;
     cluster.node(late).wait_applied(last, in_secs(20)).await.unwrap();
@@ -253,7 +253,7 @@ async fn leadership_is_transferred_to_the_wanted_voter() {
     assert!(matches!(unknown, Err(ProposeError::Refused(_))), "{unknown:?}");
     cluster.node(asked_at).propose(put("k", "v"), in_secs(5)).await.unwrap();
 
-    // A leader that stops transfers its leadership first.
+    // A leader transfers leadership before it stops.
     let begin = Instant::now();
     cluster.node(to).shutdown().await;
     assert!(begin.elapsed() < Duration::from_secs(5));
@@ -292,7 +292,8 @@ async fn a_barrier_sees_what_another_node_acknowledged() {
             cluster.leader().await;
         }
         let ids = cluster.running();
-        let (writer, reader) = (ids[round % ids.len()], ids[(round + 1) % ids.len()]);
+        let writer = ids[round % ids.len()];
+        let reader = ids[(round + 1) % ids.len()];
         let value = round.to_string();
         cluster.node(writer).propose(put("k", &value), in_secs(10)).await.unwrap();
         cluster.node(reader).read_barrier(in_secs(10)).await.unwrap();

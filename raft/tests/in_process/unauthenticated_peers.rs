@@ -1,4 +1,4 @@
-//! Strangers at the peer port.
+//! Unauthenticated clients on the peer port.
 
 use crate::common::partitions::Partitions;
 use crate::common::{Cluster, eventually, in_secs, put};
@@ -8,26 +8,26 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// Far more than the port has places for.
+/// Far more than the port's connection limit.
 const SILENT_CONNECTIONS: usize = 200;
-/// A restarted node needs a part of a second.
-const BACK_MAX: Duration = Duration::from_secs(3);
+/// A restarted node normally rejoins in under a second.
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// As long as a handshake may take.
-const RENEWED_AFTER: Duration = Duration::from_secs(2);
+/// The handshake timeout.
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Connects and says nothing, again and again.
+/// Repeatedly connects and sends nothing.
 async fn silent_peer(network: Arc<Partitions>, address: String) {
     loop {
         let stream = network.connect(&address, CancellationToken::new());
-        // The node is down for a moment.
-        let renewed_after = if stream.is_ok() { RENEWED_AFTER } else { Duration::from_millis(20) };
+        // Connecting fails while the node restarts.
+        let renewed_after = if stream.is_ok() { RECONNECT_INTERVAL } else { Duration::from_millis(20) };
         sleep(renewed_after).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn silent_unauthenticated_peers_keep_no_restarted_node_out() {
+async fn idle_unauthenticated_peers_do_not_block_a_restarted_node() {
     let mut cluster = Cluster::started(3, |_| ()).await;
     let addresses: Vec<_> = cluster.options[0].members.iter().map(|member| member.address.clone()).collect();
     let mut silent = JoinSet::new();
@@ -46,7 +46,7 @@ async fn silent_unauthenticated_peers_keep_no_restarted_node_out() {
             node.table().revision().is_some_and(|revision| revision.index >= done.position.index)
         })
         .await;
-        assert!(begun.elapsed() < BACK_MAX, "back after {:?} in round {round}", begun.elapsed());
+        assert!(begun.elapsed() < REJOIN_TIMEOUT, "back after {:?} in round {round}", begun.elapsed());
     }
     silent.shutdown().await;
     cluster.stop().await;

@@ -1,4 +1,4 @@
-//! An upgrade, node by node, to a build that knows one cluster version more.
+//! Rolling upgrades to a build that supports one more cluster version.
 
 use crate::common::{Cluster, eventually, in_secs, put};
 use raft::{Member, MemberChange, Node, NodeId, Options, ProposeError};
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 const FIRST: ClusterVersion = ClusterVersion::FIRST;
 const NEXT: ClusterVersion = ClusterVersion(2);
 
-/// A command that only builds which know [`NEXT`] can read.
+/// Returns a command that requires cluster version [`NEXT`].
 fn put_of_the_next_version(key: &str) -> Command {
     let put = PutKv { namespace: "test".into(), key: key.into(), value: Some("v".into()) };
     Command { origin: Origin::default(), change: Change::PutKvOfTheNextVersion(put) }
@@ -21,7 +21,7 @@ fn of_the_first(options: &mut Options) {
     options.known_version = FIRST;
 }
 
-/// Starts a node as another build.
+/// Starts a node as a build that supports versions up to `known`.
 async fn start_as(cluster: &mut Cluster, id: NodeId, known: ClusterVersion) {
     cluster.kill(id);
     cluster.options[id as usize - 1].known_version = known;
@@ -29,7 +29,7 @@ async fn start_as(cluster: &mut Cluster, id: NodeId, known: ClusterVersion) {
     cluster.leader().await;
 }
 
-/// What each member knows, as the leader sees it, in the order of ids.
+/// Returns the leader's view of each member's supported version, ordered by ID.
 fn known(leader: &Node) -> Vec<Option<u8>> {
     let mut members = leader.status().members;
     members.sort_by_key(|member| member.member.id);
@@ -41,7 +41,7 @@ async fn leader_sees(cluster: &Cluster, expected: &[Option<u8>]) {
     eventually("the leader knows what each member knows", || known(cluster.node(leader)) == expected).await;
 }
 
-/// All nodes refuse the new command, in words, and append nothing.
+/// Asserts that all nodes refuse the new command with a reason and append nothing.
 async fn all_refuse(cluster: &Cluster, running: &[NodeId]) {
     let leader = cluster.leader().await;
     cluster.node(leader).propose(put("settled", "v"), in_secs(5)).await.unwrap();
@@ -63,7 +63,7 @@ async fn all_have_version(cluster: &Cluster, version: ClusterVersion) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_command_is_taken_once_all_members_know_it_learners_too() {
+async fn new_command_needs_support_from_all_voters_and_learners() {
     let mut cluster = Cluster::started(3, of_the_first).await;
     let learner = cluster.add_non_member();
     let address = cluster.start(learner).await;
@@ -78,7 +78,7 @@ async fn a_new_command_is_taken_once_all_members_know_it_learners_too() {
         leader_sees(&cluster, &seen.map(Some)).await;
         all_refuse(&cluster, &[1, 2, 3, 4]).await;
     }
-    // Gone, it may come back as it was.
+    // While the learner is down, it may still come back as the old build.
     cluster.kill(learner);
     leader_sees(&cluster, &[Some(2), Some(2), Some(2), None]).await;
     all_refuse(&cluster, &[1, 2, 3]).await;
@@ -94,7 +94,7 @@ async fn a_new_command_is_taken_once_all_members_know_it_learners_too() {
     let hash = cluster.node(leader).table().state_hash();
     assert!((1..=4).all(|id| cluster.node(id).table().state_hash() == hash));
 
-    // It stays, whatever leads.
+    // The version survives a leader change.
     let other = cluster.follower_of(leader);
     cluster.kill(leader);
     eventually("another node leads", || {
@@ -106,7 +106,7 @@ async fn a_new_command_is_taken_once_all_members_know_it_learners_too() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_knows_less_than_the_cluster_is_not_added() {
+async fn node_older_than_the_cluster_version_is_not_added() {
     let mut cluster = Cluster::started(1, |options| options.known_version = NEXT).await;
     all_have_version(&cluster, NEXT).await;
     let new = cluster.add_non_member();
@@ -130,9 +130,9 @@ async fn a_node_that_knows_less_than_the_cluster_is_not_added() {
     cluster.stop().await;
 }
 
-/// What the leader decides by itself goes past the node that a client asks: the leader looks at it too.
+/// Commands that the leader originates bypass the receiving node's check, so the leader must check too.
 #[tokio::test(start_paused = true)]
-async fn a_command_that_the_leader_refuses_takes_no_other_of_its_batch_along() {
+async fn refused_command_does_not_fail_the_rest_of_its_batch() {
     let cluster = Cluster::started(1, of_the_first).await;
     let node = cluster.node(1);
     let term = node.is_leader_with_lease().unwrap();
@@ -145,16 +145,16 @@ async fn a_command_that_the_leader_refuses_takes_no_other_of_its_batch_along() {
     assert!(why.contains("needs cluster version 2"), "{why}");
     assert!(one.is_ok() && another.is_ok(), "{one:?} {another:?}");
     assert!(node.table().kv("test", "new").is_none());
-    // Nor does a node raise the cluster by a proposal.
+    // A proposal cannot raise the cluster version either.
     let raise = Command { origin: Origin::default(), change: Change::RaiseClusterVersion(NEXT) };
     assert!(node.propose_in_term(term, raise, in_secs(5)).await.is_err());
     assert_eq!(node.status().cluster_version, FIRST);
     cluster.stop().await;
 }
 
-/// The initial commands of a cluster come before the raise: both are in its log.
+/// The log holds the cluster's initial commands, followed by the version raise.
 #[tokio::test(start_paused = true)]
-async fn a_new_cluster_begins_with_its_initial_commands_and_is_raised_then() {
+async fn initial_commands_precede_the_version_raise() {
     let cluster = Cluster::started(3, |options| {
         options.known_version = NEXT;
         options.initial_commands = vec![put("initial", "v")];
@@ -166,10 +166,10 @@ async fn a_new_cluster_begins_with_its_initial_commands_and_is_raised_then() {
     cluster.stop().await;
 }
 
-/// A member that was down while the version was raised, and starts as an older build: it keeps what it has, says why it
-/// goes no further, and goes on as a newer one.
+/// A member misses the version raise and restarts as an older build. It keeps its data, reports why it is
+/// stuck, and resumes once upgraded.
 #[tokio::test(start_paused = true)]
-async fn an_older_build_takes_no_entry_of_a_later_version_and_a_newer_one_goes_on() {
+async fn older_build_rejects_newer_entries_until_upgraded() {
     for by_snapshot in [false, true] {
         let mut cluster = Cluster::started(3, |options| {
             options.known_version = NEXT;
@@ -184,12 +184,12 @@ async fn an_older_build_takes_no_entry_of_a_later_version_and_a_newer_one_goes_o
         .await;
         cluster.node(1).propose(put("before", "v"), in_secs(5)).await.unwrap();
         leader_sees(&cluster, &[Some(2), Some(2), Some(1)]).await;
-        raise_behind_the_back_of(&mut cluster, 3).await;
+        raise_version_without(&mut cluster, 3).await;
         if by_snapshot {
             put_until_purged(&cluster).await;
         }
         cluster.start(3).await;
-        eventually("it says why", || {
+        eventually("the node reports why it is stuck", || {
             let alerts = cluster.node(3).status().alerts;
             alerts.contains("node 3, this one, follows the leader no further")
                 && alerts.contains("and this build knows 1: run a build of raft-namesrv that knows version 2")
@@ -207,7 +207,7 @@ async fn an_older_build_takes_no_entry_of_a_later_version_and_a_newer_one_goes_o
     }
 }
 
-/// Until what node 3 lacks is in snapshots alone.
+/// Writes until the entries that node 3 is missing exist only in snapshots.
 async fn put_until_purged(cluster: &Cluster) {
     let raised = cluster.node(1).status().last.unwrap().index;
     let begun = Instant::now();
@@ -218,14 +218,15 @@ async fn put_until_purged(cluster: &Cluster) {
     }
 }
 
-/// Raises the version while a member, whose disk is full, takes no entry; then an older build is to be started there.
-async fn raise_behind_the_back_of(cluster: &mut Cluster, id: NodeId) {
+/// Raises the version while a member's disk is full, so that it misses the entry and can restart as an older
+/// build.
+async fn raise_version_without(cluster: &mut Cluster, id: NodeId) {
     cluster.kill(id);
     cluster.options[id as usize - 1].known_version = NEXT;
     let directory = cluster.disks[id as usize - 1].directory.clone();
     directory.set_space(SpaceLevel::Min);
     cluster.start(id).await;
-    eventually("the others are raised", || {
+    eventually("the other nodes have the new version", || {
         [1, 2].into_iter().all(|id| cluster.node(id).status().cluster_version == NEXT)
     })
     .await;

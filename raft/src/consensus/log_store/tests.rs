@@ -1,4 +1,4 @@
-//! openraft's own suite on this project's adapters, over logs and snapshots in memory and on disk.
+//! Runs openraft's storage test suite against the adapters, in memory and on disk.
 
 use super::*;
 use crate::consensus::state_machine::StateMachine;
@@ -12,21 +12,22 @@ use storage::snapshots::{MemorySnapshots, SledSnapshots, Snapshots};
 use storage::testing::memory_log::MemoryLog;
 use tempfile::TempDir;
 
-/// The suite begins some logs at index 1, which no cluster does: reads do not reach before the first entry.
+/// Clamps reads to the first appended entry. The suite starts some logs at index 1, which no real cluster
+/// does.
 #[derive(Clone)]
-struct FromAnywhere {
+struct ClampedStore {
     store: LogStore,
     first: Arc<AtomicU64>,
 }
 
-impl FromAnywhere {
+impl ClampedStore {
     fn clamp(&self, range: &impl RangeBounds<u64>) -> Range<u64> {
         let available = self.store.available(range);
         available.start.max(self.first.load(Ordering::Relaxed))..available.end
     }
 }
 
-impl RaftLogReader<Types> for FromAnywhere {
+impl RaftLogReader<Types> for ClampedStore {
     async fn try_get_log_entries<R>(&mut self, range: R) -> io::Result<Vec<RaftEntry>>
     where
         R: RangeBounds<u64> + Clone + Debug + Send,
@@ -52,7 +53,7 @@ impl RaftLogReader<Types> for FromAnywhere {
     }
 }
 
-impl RaftLogStorage<Types> for FromAnywhere {
+impl RaftLogStorage<Types> for ClampedStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
@@ -96,21 +97,21 @@ impl RaftLogStorage<Types> for FromAnywhere {
     }
 }
 
-/// Logs and snapshots of memory.
+/// Builds in-memory stores.
 struct InMemory;
 
-impl StoreBuilder<Types, FromAnywhere, StateMachine> for InMemory {
-    async fn build(&self) -> Result<((), FromAnywhere, StateMachine), StorageError<Types>> {
+impl StoreBuilder<Types, ClampedStore, StateMachine> for InMemory {
+    async fn build(&self) -> Result<((), ClampedStore, StateMachine), StorageError<Types>> {
         let (log, machine) = adapted(Arc::new(MemoryLog::default()), Arc::new(MemorySnapshots::default()));
         Ok(((), log, machine))
     }
 }
 
-/// Logs and snapshots in a real directory each.
+/// Builds stores in a temporary directory.
 struct OnDisk;
 
-impl StoreBuilder<Types, FromAnywhere, StateMachine, TempDir> for OnDisk {
-    async fn build(&self) -> Result<(TempDir, FromAnywhere, StateMachine), StorageError<Types>> {
+impl StoreBuilder<Types, ClampedStore, StateMachine, TempDir> for OnDisk {
+    async fn build(&self) -> Result<(TempDir, ClampedStore, StateMachine), StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
         let files = Arc::new(SystemFiles);
         let opened =
@@ -121,8 +122,8 @@ impl StoreBuilder<Types, FromAnywhere, StateMachine, TempDir> for OnDisk {
     }
 }
 
-fn adapted(log: Arc<dyn Log>, snapshots: Arc<dyn Snapshots>) -> (FromAnywhere, StateMachine) {
-    let log = FromAnywhere {
+fn adapted(log: Arc<dyn Log>, snapshots: Arc<dyn Snapshots>) -> (ClampedStore, StateMachine) {
+    let log = ClampedStore {
         store: LogStore::new(log, Arc::default(), Arc::default()),
         first: Arc::new(AtomicU64::new(u64::MAX)),
     };
@@ -139,17 +140,17 @@ fn adapted(log: Arc<dyn Log>, snapshots: Arc<dyn Snapshots>) -> (FromAnywhere, S
 }
 
 #[tokio::test]
-async fn openraft_is_content_with_the_adapters() {
+async fn openraft_suite_passes_in_memory() {
     Suite::test_all(InMemory).await.unwrap();
 }
 
 #[tokio::test]
-async fn openraft_is_content_with_the_real_log_and_snapshots() {
+async fn openraft_suite_passes_on_disk() {
     Suite::test_all(OnDisk).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_log_that_gives_too_little_is_an_error_not_the_end() {
+async fn failed_read_is_an_error_not_the_end_of_the_log() {
     let log = Arc::new(MemoryLog::default());
     let mut store = LogStore::new(Arc::clone(&log) as Arc<dyn Log>, Arc::default(), Arc::default());
     let entries = (0..3).map(|index| RaftEntry {

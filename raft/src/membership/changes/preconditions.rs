@@ -1,6 +1,6 @@
-//! What must hold before the leader changes the membership.
+//! Checks that the leader runs before changing the membership.
 
-use super::{LOOK_PAUSE, MemberChanges};
+use super::{MemberChanges, POLL_INTERVAL};
 use crate::api::{MemberChange, NodeId, check_peer_address};
 use crate::consensus::raft::{answering, committed, matched};
 use crate::local::Contact;
@@ -9,27 +9,27 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// A learner that gets all committed entries in this time has caught up (the rounds of Ongaro's thesis, 4.2.1). A count of
-/// entries says little: one entry may hold megabytes.
-const CATCH_UP_ROUND_MAX: Duration = Duration::from_secs(1);
+/// A learner has caught up if it replicates all committed entries within this time (the rounds in Ongaro's
+/// thesis, 4.2.1). An entry count would be a poor measure, since one entry can hold megabytes.
+const CATCH_UP_ROUND_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl MemberChanges {
-    /// Connects to a node that is to join, and checks that it may.
+    /// Connects to a new node and checks that it may join.
     pub(super) async fn check_new(&self, id: NodeId, address: &str) -> Result<Contact, String> {
         if self.local.members.load().contact(id).is_some() || id == self.local.id() {
             return Err(format!(
-                "node {id} is a member already, with another address or not yet committed: `raft-namesrv members update \
-                 {id}=HOST:PEERPORT` changes its address"
+                "node {id} is already a member, with a different address or not yet committed: \
+                 `raft-namesrv members update {id}=HOST:PEERPORT` changes its address"
             ));
         }
         if self.is_retired(id) {
             return Err(format!(
-                "node {id} was removed, and its id is spent: start the node with an id that was never used"
+                "node {id} was removed, and its id cannot be reused: start the node with an id that was never used"
             ));
         }
         check_peer_address(address)?;
         let connection = self.peers.connect_at(id, address).await;
-        let connection = connection.map_err(|e| format!("node {id} is not reached at {address}: {e}"))?;
+        let connection = connection.map_err(|e| format!("node {id} is unreachable at {address}: {e}"))?;
         let info = &connection.info;
         let ours = self.local.directory.cluster_id();
         if info.cluster_id.is_some() && info.cluster_id != ours {
@@ -38,7 +38,8 @@ impl MemberChanges {
         if info.cluster_id.is_none() && info.last.is_some() {
             return Err(format!("node {id} at {address} has a log, but belongs to no cluster"));
         }
-        let (known, version) = (info.known_version(), self.applied.table().cluster_version());
+        let known = info.known_version();
+        let version = self.applied.table().cluster_version();
         if known < version {
             let advice = version.build_needed();
             return Err(format!(
@@ -67,7 +68,7 @@ impl MemberChanges {
         self.check_majority(&voters)
     }
 
-    /// A voter may lead: all others must reach it, and it must reach them.
+    /// Checks connectivity in both directions between `id` and the voters, since any voter may become leader.
     pub(super) async fn check_addresses(&self, id: NodeId) -> Result<(), String> {
         let Some(contact) = self.local.members.load().contact(id).cloned() else { return Ok(()) };
         let dial = Dial { id, address: contact.address, directory_id: contact.directory_id };
@@ -78,7 +79,9 @@ impl MemberChanges {
 
     pub(super) fn check_removal(&self, id: NodeId) -> Result<(), String> {
         if id == self.local.id() {
-            return Err(format!("node {id} leads: transfer leadership first (`raft-namesrv transfer`)"));
+            return Err(format!(
+                "node {id} is the leader: transfer leadership first (`raft-namesrv transfer`)"
+            ));
         }
         let members = self.local.members.load();
         if members.contact(id).is_none() {
@@ -92,29 +95,30 @@ impl MemberChanges {
         self.check_majority(&voters)
     }
 
-    /// On the leader: whether a member gets what is committed now within [`CATCH_UP_ROUND_MAX`].
+    /// Returns whether a member reaches the current commit index within [`CATCH_UP_ROUND_TIMEOUT`]. Leader
+    /// only.
     pub(super) async fn has_caught_up(&self, id: NodeId) -> bool {
         let wanted = committed(&self.raft).map_or(0, |at| at.index);
-        let until = Instant::now() + CATCH_UP_ROUND_MAX;
+        let until = Instant::now() + CATCH_UP_ROUND_TIMEOUT;
         let has_it = || {
             let mut members = matched(&self.raft).into_iter();
             members.any(|(member, at)| member == id && at.is_some_and(|at| at.index >= wanted))
         };
         while !has_it() && Instant::now() < until {
-            sleep(LOOK_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         has_it()
     }
 
-    /// The other members that answer this node, the leader, now.
+    /// Returns the other members that are currently responding. Leader only.
     pub(super) fn answering(&self) -> BTreeSet<NodeId> {
         let mut members = answering(&self.raft, self.monitor.peer_timeout());
-        // A connection that ended tells of a process that ended before a missing answer does.
+        // A closed connection reveals a dead process sooner than a missing reply does.
         members.retain(|id| self.peers.is_reachable(*id));
         members
     }
 
-    /// Refuses voters of which no majority answers now.
+    /// Fails unless a majority of `voters` is currently responding.
     fn check_majority(&self, voters: &BTreeSet<NodeId>) -> Result<(), String> {
         let answering = self.answering();
         let answers = |id: &&NodeId| **id == self.local.id() || answering.contains(*id);
@@ -122,6 +126,8 @@ impl MemberChanges {
         if count * 2 > voters.len() {
             return Ok(());
         }
-        Err(format!("of the voters {voters:?} only {count} would answer: the cluster would have no majority"))
+        Err(format!(
+            "only {count} of the voters {voters:?} are responding: the cluster would have no majority"
+        ))
     }
 }

@@ -1,4 +1,5 @@
-//! Removes and replaces members. An entry before the voters change spends the id, and lets any later leader go on.
+//! Removes and replaces members. Before the voters change, a log entry retires the node's ID, which lets any
+//! later leader resume the operation.
 
 use super::{MemberChanges, outcome};
 use crate::api::NodeId;
@@ -11,10 +12,10 @@ use std::time::Duration;
 use storage::command::{Change, Command, Origin, RetireNode};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Between two looks for a replacement that is half done.
-const UNFINISHED_PAUSE: Duration = Duration::from_secs(1);
-/// For its remaining steps, and before the next attempt.
-const FINISH_WITHIN: Duration = Duration::from_secs(10);
+/// How often to check for an unfinished replacement.
+const RESUME_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout for finishing a replacement, and the delay before the next attempt.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl MemberChanges {
     pub(super) async fn remove(&self, id: NodeId, deadline: Instant) -> ProposalOutcome<()> {
@@ -33,7 +34,7 @@ impl MemberChanges {
             true => ChangeMembers::RemoveVoters(ids),
             false => ChangeMembers::RemoveNodes(ids),
         };
-        // Not kept as a learner: it gets nothing any more.
+        // Do not retain the node as a learner: replication to it stops.
         outcome(timeout_at(deadline, self.raft.change_membership(change, false)).await)
     }
 
@@ -58,14 +59,16 @@ impl MemberChanges {
             };
         }
         if old == self.local.id() {
-            let reason = format!("node {old} leads: transfer leadership first (`raft-namesrv transfer`)");
+            let reason =
+                format!("node {old} is the leader: transfer leadership first (`raft-namesrv transfer`)");
             return ProposalOutcome::Refused(reason);
         }
         match self.add_learner(id, address, deadline).await {
             ProposalOutcome::Done(()) => {}
             failed => return failed,
         }
-        // Only now: were the new node never added, one that takes its id much later would displace the old one.
+        // Retire only after adding. Otherwise, if adding failed, a node that later used the new ID would
+        // displace the old one.
         match self.retire(old, Some(id), deadline).await {
             ProposalOutcome::Done(()) => {}
             failed => return failed,
@@ -73,7 +76,8 @@ impl MemberChanges {
         while !self.has_caught_up(id).await {
             if Instant::now() >= deadline {
                 return ProposalOutcome::Unknown(format!(
-                    "node {id} is a learner now, but has not caught up in time: repeat the command to wait on, or remove node {id}"
+                    "node {id} is a learner now, but has not caught up in time: repeat the command to keep \
+             waiting, or remove node {id}"
                 ));
             }
         }
@@ -83,7 +87,7 @@ impl MemberChanges {
         }
     }
 
-    /// Whether the id of a node is spent.
+    /// Returns whether `id` has been retired and cannot be reused.
     pub(super) fn is_retired(&self, id: NodeId) -> bool {
         self.applied.table().retired_nodes().any(|retired| retired.node == id)
     }
@@ -95,7 +99,7 @@ impl MemberChanges {
         deadline: Instant,
     ) -> ProposalOutcome<()> {
         let change = Change::RetireNode(RetireNode { node, successor });
-        // A dead member keeps the cluster at its version, and must be removable all the same.
+        // A dead member blocks version upgrades, but must still be removable.
         if self.applied.table().check_version(&change).is_err()
             || (successor.is_none() && self.is_retired(node))
         {
@@ -105,23 +109,25 @@ impl MemberChanges {
         self.proposer.submit(Command { origin, change }, None, deadline).await.map(drop)
     }
 
-    /// While this node leads: finishes replacements whose leader was lost, or whose time was over. Until the node stops.
+    /// While this node is the leader, finishes replacements that timed out or lost their leader. Runs until
+    /// the node stops.
     pub(crate) async fn finish_replacements(self: Arc<Self>) {
         let finish = async {
             loop {
-                sleep(UNFINISHED_PAUSE).await;
+                sleep(RESUME_POLL_INTERVAL).await;
                 if let Some(change @ WireMemberChange::Replace { id, .. }) = self.unfinished_replacement()
                     && self.has_caught_up(id).await
                 {
-                    self.carry_out(self.local.id(), change, Instant::now() + FINISH_WITHIN).await;
-                    sleep(FINISH_WITHIN).await;
+                    self.execute(self.local.id(), change, Instant::now() + RESUME_TIMEOUT).await;
+                    sleep(RESUME_TIMEOUT).await;
                 }
             }
         };
         self.local.lifecycle.stop.run_until_cancelled(finish).await;
     }
 
-    /// One whose new node answers, if this node leads and changes no members now.
+    /// Returns an unfinished replacement whose new node is responsive, if this node is the leader and no
+    /// other change is running.
     fn unfinished_replacement(&self) -> Option<WireMemberChange> {
         self.monitor.lease().and(self.turn.try_lock().ok().map(drop))?;
         let members = self.local.members.load();

@@ -1,5 +1,5 @@
-//! Every kind of command, at its limits, on the whole way behind the edge: entry, log record, apply, snapshot, install, and
-//! the messages between nodes that carry it.
+//! Round-trips every kind of command, up to its size limit, through the entry codec, log, state machine,
+//! snapshots and peer messages.
 
 use super::*;
 use crate::consensus::conversions;
@@ -19,7 +19,7 @@ use storage::{Change, LogId, Outcome, Position, RouteInfo, Vote};
 const ID: LogId = LogId { term: 1, index: 1 };
 const VOTE: Vote = Vote { term: 1, node: 1, committed: true };
 
-/// Kinds of commands by what makes them large.
+/// The part of a command that makes it large.
 #[derive(Debug, Clone, Copy)]
 enum Large {
     Topics,
@@ -51,7 +51,8 @@ const ALL: [Large; 12] = [
     Large::Guard,
 ];
 
-/// What names and numbers a command has. Small numbers take the fewest bytes, and grow most when they are read.
+/// The names and numbers in a command. Small numbers encode to the fewest bytes, so they expand most when
+/// decoded.
 #[derive(Debug, Clone, Copy)]
 struct Content {
     character: char,
@@ -70,10 +71,10 @@ impl Content {
     }
 }
 
-/// A command of about so many bytes.
+/// Builds a command of roughly `bytes` bytes.
 fn command(large: Large, bytes: usize, content: Content) -> Command {
     let long = || Name::from("x".repeat(bytes));
-    // Each item takes at least so much; `with_at_most` makes it exact.
+    // Estimate the item count from the minimum size of an item.
     let items = bytes / (content.character.len_utf8() * content.name_characters + 8);
     let names = || (0..items).map(|number| content.name(number));
     let queues = content.queues();
@@ -139,7 +140,7 @@ fn command(large: Large, bytes: usize, content: Content) -> Command {
     Command { origin, change }
 }
 
-/// The request as a peer reads it from a frame.
+/// Round-trips a request through a peer frame.
 fn sent(request: &Request) -> Request {
     let body = message::encode_request(request).unwrap();
     let mut bytes = Vec::new();
@@ -148,11 +149,12 @@ fn sent(request: &Request) -> Request {
     message::decode_request(&Frame::parse(&bytes[4..]).unwrap().body).unwrap()
 }
 
-/// The entry as the log gives it after a restart.
+/// Round-trips an entry through the log, reopening it in between.
 fn stored(entry: &Entry) -> Entry {
     let dir = tempfile::tempdir().unwrap();
     let open = || {
-        let (files, runtime) = (Arc::new(SystemFiles), Arc::new(SystemRuntime));
+        let files = Arc::new(SystemFiles);
+        let runtime = Arc::new(SystemRuntime);
         Directory::open(dir.path(), 1, files, runtime, LogOptions::default()).unwrap()
     };
     let opened = open();
@@ -164,7 +166,7 @@ fn stored(entry: &Entry) -> Entry {
     read.into_iter().next().unwrap()
 }
 
-/// The state as a node has it that installs the snapshot.
+/// Round-trips the tables through a snapshot transfer.
 fn installed(table: &RouteInfo) -> RouteInfo {
     let mut loader = Loader::new();
     for chunk in table.chunks() {
@@ -172,34 +174,36 @@ fn installed(table: &RouteInfo) -> RouteInfo {
         let Request::SnapshotChunks { chunks, .. } =
             sent(&Request::SnapshotChunks { first: 0, chunks: vec![chunk] })
         else {
-            panic!("another request")
+            panic!("unexpected request")
         };
-        chunks.iter().for_each(|chunk| loader.chunk(chunk).unwrap());
+        for chunk in &chunks {
+            loader.chunk(chunk).unwrap();
+        }
     }
     loader.finish().unwrap()
 }
 
-fn goes_all_the_way(command: Command) {
+fn assert_round_trips(command: Command) {
     let forwarded = Request::Propose { command: Box::new(command), time_left_ms: u64::MAX };
-    let Request::Propose { command, .. } = sent(&forwarded) else { panic!("another request") };
+    let Request::Propose { command, .. } = sent(&forwarded) else { panic!("unexpected request") };
     let change = storage::format::encode("command", &command.change).unwrap().into();
     let forwarded =
         Request::ProposeEncoded { origin: command.origin.clone(), change, time_left_ms: u64::MAX };
-    let Request::ProposeEncoded { change, .. } = sent(&forwarded) else { panic!("another request") };
+    let Request::ProposeEncoded { change, .. } = sent(&forwarded) else { panic!("unexpected request") };
     let commands = [*command];
     let joined = storage::entry::join(&commands, &[change]).unwrap();
     let payload = Payload::Commands(super::check(joined, &commands).unwrap());
     let entry = stored(&Entry { id: ID, payload });
     let append =
         Append { vote: VOTE, previous: None, entries: vec![entry.clone().into()], committed: Some(ID) };
-    let Request::Append(append) = sent(&Request::Append(append)) else { panic!("another request") };
+    let Request::Append(append) = sent(&Request::Append(append)) else { panic!("unexpected request") };
     let mut received = conversions::raft_append(append).unwrap().entries;
     let entry = conversions::entry(received.remove(0)).unwrap();
-    let Payload::Commands(bytes) = entry.payload else { panic!("another payload") };
+    let Payload::Commands(bytes) = entry.payload else { panic!("unexpected payload") };
     let commands = storage::entry::decode(&bytes, storage::ClusterVersion::KNOWN).unwrap();
     let mut table = RouteInfo::default();
     let outcomes = table.apply_entry(ID, &commands).outcomes;
-    assert!(!matches!(outcomes[..], [Outcome::SingleTopic | Outcome::Conflict { .. }]), "not carried out");
+    assert!(!matches!(outcomes[..], [Outcome::SingleTopic | Outcome::Conflict { .. }]), "not applied");
     assert_eq!(installed(&table).state_hash().total, table.state_hash().total);
 }
 
@@ -214,40 +218,40 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn every_command_goes_all_the_way(
+    fn every_command_round_trips(
         large in prop::sample::select(ALL.to_vec()),
         bytes in prop::sample::select(vec![0, 4 << 10, storage::limits::ALONE_BYTES, 1 << 20]),
         content in content(),
     ) {
-        goes_all_the_way(command(large, bytes, content));
+        assert_round_trips(command(large, bytes, content));
     }
 }
 
 /// Checks a command of nearly the largest accepted size.
-fn largest_goes_all_the_way(large: Large, bytes: usize) {
+fn assert_largest_round_trips(large: Large, bytes: usize) {
     let command = command(large, bytes, Content { character: 'a', name_characters: 100, number: 1 });
     let encoded = storage::format::encode("command", &command).unwrap().len();
     assert!((COMMAND_BYTES_MAX * 9 / 10..=COMMAND_BYTES_MAX).contains(&encoded), "{large:?}: {encoded}");
-    goes_all_the_way(command);
+    assert_round_trips(command);
 }
 
 #[test]
-fn largest_text_goes_all_the_way() {
-    largest_goes_all_the_way(Large::KvValue, COMMAND_BYTES_MAX - 100);
+fn largest_string_round_trips() {
+    assert_largest_round_trips(Large::KvValue, COMMAND_BYTES_MAX - 100);
 }
 
 #[test]
-fn largest_list_of_names_goes_all_the_way() {
-    largest_goes_all_the_way(Large::Topics, COMMAND_BYTES_MAX * 9 / 10);
+fn largest_name_list_round_trips() {
+    assert_largest_round_trips(Large::Topics, COMMAND_BYTES_MAX * 9 / 10);
 }
 
 #[test]
-fn largest_list_of_numbers_goes_all_the_way() {
-    largest_goes_all_the_way(Large::StaticQueues, COMMAND_BYTES_MAX * 99 / 100);
+fn largest_number_list_round_trips() {
+    assert_largest_round_trips(Large::StaticQueues, COMMAND_BYTES_MAX * 99 / 100);
 }
 
 #[test]
-fn an_entry_that_is_too_large_is_refused() {
+fn oversized_entry_is_refused() {
     let content = Content { character: 'a', name_characters: 0, number: 0 };
     let refused = encode(&[command(Large::KvValue, ENTRY_BYTES_MAX, content)]).unwrap_err().to_string();
     assert!(refused.starts_with("an entry of 1 commands has"), "{refused}");

@@ -11,8 +11,10 @@ const BUFFER_BYTES: usize = 64 << 10;
 
 /// Returns both ends of a connection. It closes when an end is dropped or a node is unplugged.
 pub(crate) fn connect(unplugged: [CancellationToken; 2]) -> (DuplexStream, DuplexStream) {
-    let ((near, a), (far, b)) = (duplex(BUFFER_BYTES), duplex(BUFFER_BYTES));
-    let ((from_a, to_a), (from_b, to_b)) = (split(a), split(b));
+    let (near, a) = duplex(BUFFER_BYTES);
+    let (far, b) = duplex(BUFFER_BYTES);
+    let (from_a, to_a) = split(a);
+    let (from_b, to_b) = split(b);
     tokio::spawn(async move {
         tokio::select! {
             biased;

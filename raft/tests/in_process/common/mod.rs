@@ -2,7 +2,7 @@
 //! memory. With `start_paused` a timeout therefore costs no real time, and a busy machine cannot make one
 //! expire.
 
-#![allow(unreachable_pub, reason = "helpers of all files beside")]
+#![allow(unreachable_pub, reason = "helpers shared by all test modules")]
 
 mod cable;
 pub mod partitions;
@@ -31,7 +31,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// What survives the death of a node.
+/// The state that survives a node's crash.
 #[derive(Clone)]
 pub struct Disk {
     pub log: Arc<MemoryLog>,
@@ -41,7 +41,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// A new, empty one.
+    /// Creates an empty disk.
     pub fn new(directory_id: u128) -> Self {
         Self {
             log: Arc::default(),
@@ -52,14 +52,14 @@ impl Disk {
     }
 }
 
-/// A data directory of memory.
+/// An in-memory data directory.
 #[derive(Default)]
 pub struct MemoryDirectory {
     cluster_id: Mutex<Option<u128>>,
     space: Mutex<Option<SpaceLevel>>,
     pub truncated_tail: Mutex<Option<TruncatedTail>>,
     starts: AtomicU64,
-    /// As a node of the version before: it counts no starts.
+    /// Simulates an older build that does not count boots.
     pub counts_nothing: AtomicBool,
 }
 
@@ -100,7 +100,7 @@ impl Directory for MemoryDirectory {
     }
 }
 
-/// Answers a message with itself and the sender.
+/// Replies with the message and its sender.
 struct Echo;
 
 impl PeerMessages for Echo {
@@ -112,17 +112,17 @@ impl PeerMessages for Echo {
 /// A running node.
 pub struct Running {
     pub node: Node,
-    /// Ends all its connections.
+    /// Closes all of the node's connections when cancelled.
     unplugged: CancellationToken,
 }
 
-/// Several nodes.
+/// A cluster of in-process nodes.
 pub struct Cluster {
     pub nodes: Vec<Option<Running>>,
     pub disks: Vec<Disk>,
     pub options: Vec<Options>,
     pub partitions: Arc<Partitions>,
-    /// Where a node listens, if that is not its address in `options`.
+    /// Listen addresses that differ from those in `options`.
     pub listens: BTreeMap<NodeId, String>,
     /// Killed nodes that may still use their disks.
     dying: BTreeMap<NodeId, JoinHandle<()>>,
@@ -141,7 +141,7 @@ pub fn put(key: &str, value: &str) -> Command {
     put_in("test", key, value)
 }
 
-/// As [`put`], in any namespace. A namespace has room for 8 MiB.
+/// Like [`put`], in any namespace. A namespace holds up to 8 MiB.
 pub fn put_in(namespace: &str, key: &str, value: &str) -> Command {
     let change =
         Change::PutKv(PutKv { namespace: namespace.into(), key: key.into(), value: Some(value.into()) });
@@ -169,7 +169,7 @@ pub fn slow_clock_for_watchdog() {
 }
 
 impl Cluster {
-    /// Nodes 1 to `count`, not started.
+    /// Creates nodes 1 to `count` without starting them.
     pub fn new(count: usize, adjust: impl Fn(&mut Options)) -> Self {
         let members: Vec<Member> =
             (1..).take(count).map(|id| Member { id, address: free_address() }).collect();
@@ -186,7 +186,7 @@ impl Cluster {
                     snapshots: SnapshotPolicy::default(),
                     batch_commands_max: Options::BATCH_COMMANDS_MAX,
                     state_bytes_max: Options::STATE_BYTES_MAX,
-                    // No raise of the version comes between the entries that tests count.
+                    // Keep version raises out of the entries that tests count.
                     known_version: storage::ClusterVersion::FIRST,
                 };
                 adjust(&mut options);
@@ -205,7 +205,7 @@ impl Cluster {
         }
     }
 
-    /// Adds a node that is no member; not started. Gives its id.
+    /// Creates a non-member node without starting it, and returns its ID.
     pub fn add_non_member(&mut self) -> NodeId {
         let id = self.options.len() as u64 + 1;
         let mut options = self.options[0].clone();
@@ -217,7 +217,7 @@ impl Cluster {
         id
     }
 
-    /// Where a node listens.
+    /// Returns a node's listen address.
     pub fn address(&self, id: NodeId) -> String {
         if let Some(address) = self.listens.get(&id) {
             return address.clone();
@@ -226,14 +226,15 @@ impl Cluster {
         listed.map_or_else(free_address, |m| m.address.clone())
     }
 
-    /// Starts a node. Gives the address of its peer port.
+    /// Starts a node and returns its peer address.
     pub async fn start(&mut self, id: NodeId) -> String {
         let at = id as usize - 1;
         let address = self.address(id);
         if let Some(dying) = self.dying.remove(&id) {
             dying.await.unwrap();
         }
-        let (disk, unplugged) = (&self.disks[at], CancellationToken::new());
+        let disk = &self.disks[at];
+        let unplugged = CancellationToken::new();
         let starts = disk.directory.starts.fetch_add(1, Ordering::Relaxed);
         let parts = Parts {
             log: disk.log.clone() as Arc<dyn Log>,
@@ -263,7 +264,7 @@ impl Cluster {
         &self.nodes[id as usize - 1].as_ref().unwrap().node
     }
 
-    /// To the other nodes this is a crash: its connections end at once, and it hands nothing over.
+    /// Simulates a crash: the node's connections close immediately and it does not transfer leadership.
     pub fn kill(&mut self, id: NodeId) {
         if let Some(Running { node, unplugged }) = self.nodes[id as usize - 1].take() {
             unplugged.cancel();
@@ -271,7 +272,7 @@ impl Cluster {
         }
     }
 
-    /// Kills all nodes, and waits until none uses its disk any more.
+    /// Kills all nodes and waits until they have released their disks.
     pub async fn kill_all(&mut self) {
         self.running().into_iter().for_each(|id| self.kill(id));
         for dying in std::mem::take(&mut self.dying).into_values() {
@@ -279,12 +280,12 @@ impl Cluster {
         }
     }
 
-    /// Ids of the running nodes.
+    /// Returns the IDs of the running nodes.
     pub fn running(&self) -> Vec<NodeId> {
         (1..).zip(&self.nodes).filter(|(_, n)| n.is_some()).map(|(id, _)| id).collect()
     }
 
-    /// Waits until a running node leads, and all running nodes of its term follow it. Gives it.
+    /// Waits for a running leader that all running nodes in its term follow, and returns it.
     pub async fn leader(&self) -> NodeId {
         self.leader_among(&self.running()).await
     }
@@ -307,7 +308,7 @@ impl Cluster {
         self.running().into_iter().find(|id| *id != leader).unwrap()
     }
 
-    /// Every node has these keys, once it is as far as `leader` is now.
+    /// Asserts that every node has `keys` once it has caught up with `leader`.
     pub async fn all_have(&self, keys: &[String], leader: NodeId) {
         let last = self.node(leader).read_barrier(in_secs(5)).await.unwrap();
         for id in (1..).take(self.nodes.len()) {
@@ -319,7 +320,7 @@ impl Cluster {
         }
     }
 
-    /// Stops everything, gracefully.
+    /// Stops all nodes gracefully.
     pub async fn stop(mut self) {
         for running in self.nodes.iter_mut().filter_map(Option::take) {
             running.node.shutdown().await;
@@ -328,9 +329,9 @@ impl Cluster {
 }
 
 /// Waits until a condition holds.
-pub async fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
+pub async fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let begin = Instant::now();
-    while !is_so() {
+    while !condition() {
         assert!(begin.elapsed() < Duration::from_secs(30), "not within 30 s: {what}");
         sleep(Duration::from_millis(1)).await;
     }

@@ -1,5 +1,5 @@
-//! An in-memory network with faults: connections end and are refused while a node is isolated, incoming data
-//! is lost while a node is deaf, and a connection can break between a request and its reply.
+//! An in-memory network with fault injection. An isolated node's connections are closed and refused, a deaf
+//! node's incoming data is dropped, and a connection can break between a request and its reply.
 
 use super::cable;
 use raft::{BoxedStream, NetworkFuture, NodeId, PeerNetwork};
@@ -12,17 +12,17 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-/// The faults of now.
+/// The currently active faults.
 #[derive(Default)]
 pub struct Partitions {
     isolated: Mutex<BTreeSet<NodeId>>,
     deaf: Mutex<BTreeSet<NodeId>>,
-    losing: Mutex<Option<Losing>>,
+    losing: Mutex<Option<LostReply>>,
     ports: Mutex<BTreeMap<String, Port>>,
     names: Mutex<BTreeMap<String, Vec<String>>>,
 }
 
-/// Where a node listens.
+/// A node's listening port.
 #[derive(Clone)]
 struct Port {
     id: NodeId,
@@ -30,16 +30,16 @@ struct Port {
     unplugged: CancellationToken,
 }
 
-/// An address of a host that drops everything: no attempt to connect ends.
+/// The address of a host that drops all packets, so connection attempts hang.
 pub const BLACK_HOLE: &str = "black-hole:1";
 
-/// A request whose answer is lost once.
-struct Losing {
-    /// Of this node.
+/// A request whose reply is dropped once.
+struct LostReply {
+    /// The node that sends the request.
     asker: NodeId,
-    /// The request has these bytes.
+    /// Bytes that identify the request.
     needle: Vec<u8>,
-    /// How often it was sent.
+    /// How many times it was sent.
     sent: usize,
 }
 
@@ -52,7 +52,7 @@ impl Partitions {
         self.isolated.lock().unwrap().remove(&id);
     }
 
-    /// From now on the node sends, and receives nothing: handshakes pass, and all that comes in after them is lost.
+    /// Drops everything that the node receives after a handshake. It can still send.
     pub fn deafen(&self, id: NodeId) {
         self.deaf.lock().unwrap().insert(id);
     }
@@ -61,17 +61,18 @@ impl Partitions {
         self.deaf.lock().unwrap().remove(&id);
     }
 
-    /// The answer to the next request of a node that contains these bytes is lost: its connection breaks instead.
+    /// Breaks the connection instead of delivering the reply to `asker`'s next request that contains
+    /// `needle`.
     pub fn lose_answer(&self, asker: NodeId, needle: &str) {
-        *self.losing.lock().unwrap() = Some(Losing { asker, needle: needle.into(), sent: 0 });
+        *self.losing.lock().unwrap() = Some(LostReply { asker, needle: needle.into(), sent: 0 });
     }
 
-    /// How often that request was sent.
+    /// Returns how many times that request was sent.
     pub fn times_sent(&self) -> usize {
         self.losing.lock().unwrap().as_ref().map_or(0, |losing| losing.sent)
     }
 
-    /// Notes bytes that a node sends. Gives whether their answer is to be lost.
+    /// Inspects outgoing bytes and returns whether their reply should be dropped.
     fn loses_answer(&self, asker: NodeId, bytes: &[u8]) -> bool {
         let mut losing = self.losing.lock().unwrap();
         let Some(losing) = losing.as_mut().filter(|losing| losing.asker == asker) else { return false };
@@ -91,7 +92,7 @@ impl Partitions {
         isolated.contains(&a) || b.is_some_and(|b| isolated.contains(&b))
     }
 
-    /// From now on a name stands for these addresses.
+    /// Makes `name` resolve to `addresses`.
     pub fn name(&self, name: &str, addresses: &[&str]) {
         let addresses = addresses.iter().map(|address| (*address).to_owned()).collect();
         self.names.lock().unwrap().insert(name.to_owned(), addresses);
@@ -156,14 +157,14 @@ impl PeerNetwork for FaultyNetwork {
     }
 }
 
-/// Breaks with the next byte once one of its ends is isolated.
+/// A stream that fails on the next I/O once either end is isolated.
 struct FaultyStream {
     a: NodeId,
-    /// The node at the other end; `None` at the end that accepted.
+    /// The remote node, or `None` on the accepting side.
     b: Option<NodeId>,
     partitions: Arc<Partitions>,
     stream: BoxedStream,
-    /// Writes so far. The end that connects writes once for the handshake.
+    /// Writes so far. The connecting side writes once for the handshake.
     writes: usize,
     loses_answer: bool,
 }
@@ -174,7 +175,7 @@ impl FaultyStream {
         Self { a: network.id, b, partitions, stream, writes: 0, loses_answer: false }
     }
 
-    /// Whether what comes in is lost.
+    /// Returns whether incoming data is dropped.
     fn hears_nothing(&self) -> bool {
         self.partitions.is_deaf(self.a) && (self.b.is_none() || self.writes > 1)
     }

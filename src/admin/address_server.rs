@@ -6,16 +6,17 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use raft::{Phase, check_peer_address};
 
-/// The published client addresses of all members, by id. A member that is down stays in the list: brokers register only
-/// with listed nodes, and clients pass over a closed port. A new node publishes once it has caught up.
+/// Returns the published client addresses of all members, sorted by id. A member that is down stays listed:
+/// brokers register only with listed nodes, and clients skip a closed port. A new node publishes its address
+/// once it has caught up.
 ///
-/// At any status but 200 a client keeps the list that it has.
+/// On any status other than 200, a client keeps its current list.
 pub(super) async fn list(State(running): State<RunningNode>) -> Result<String, (StatusCode, &'static str)> {
     let (status, table) = (running.node.status(), running.node.table());
     let unknown = |why| Err((StatusCode::SERVICE_UNAVAILABLE, why));
     let may_know = status.phase == Phase::Recovered || Readiness::of(&running).ready;
     if !may_know || status.lag.is_behind {
-        return unknown("this node may not know the members: /readyz says why\n");
+        return unknown("this node may not know the members: see /readyz for the reason\n");
     }
     let members =
         table.nodes_with_addresses().filter(|id| status.members.iter().any(|known| known.member.id == *id));

@@ -1,4 +1,4 @@
-//! Which requests of the HTTP port need a token, and its check. Every such request goes into the audit log.
+//! Token authentication for the HTTP port. Every request that needs a token is audited.
 
 use crate::node::NodeConfig;
 use crate::security::access::{AuditLog, AuditedRequest, Verdict, needs_token};
@@ -14,16 +14,16 @@ use storage::command::{Name, Origin};
 use storage::directory::TOKENS_FILE;
 use storage::runtime::{Runtime, SystemRuntime};
 
-/// A request with one of these comes from a web page or through a proxy, whatever its address is.
+/// Any of these headers marks a request from a web page or a proxy, regardless of its source address.
 const FOREIGN_HEADERS: [&str; 6] =
     ["origin", "sec-fetch-site", "forwarded", "x-forwarded-for", "x-real-ip", "via"];
 
-/// The sender of a request that was let in, as `name@address`.
+/// The sender of an authenticated request, as `name@address`.
 #[derive(Debug, Clone)]
 pub(super) struct Operator(Name);
 
 impl Operator {
-    /// The origin of a command that a node proposes for it now.
+    /// Returns the origin for a command that `node` proposes on this operator's behalf.
     pub(super) fn origin(self, node: &raft::Node) -> Origin {
         Origin { node: node.status().node_id, peer: self.0, unix_ms: SystemRuntime.unix_ms() }
     }
@@ -45,7 +45,8 @@ impl Authorizer {
         Arc::new(Self { token_file, trust_loopback: config.credentials.http_trust_loopback, audit })
     }
 
-    /// The name of the sender, or why it has none. Reads the file each time, so that a revocation counts at once.
+    /// Returns the sender's name. Reads the token file on every call, so that a revocation takes effect
+    /// immediately.
     async fn authenticate(&self, peer: SocketAddr, headers: &HeaderMap) -> Result<String, String> {
         let Some(value) = headers.get(header::AUTHORIZATION) else {
             let is_trusted = self.trust_loopback && is_local(peer, headers);
@@ -61,8 +62,8 @@ impl Authorizer {
     }
 }
 
-/// Whether a program on this host asks for itself. A web page can make the browser call a loopback address too, but only
-/// under the page's own host name or with headers that say so.
+/// Whether the request comes directly from a program on this host. A web page can also make a browser call a
+/// loopback address, but only under the page's own host name or with headers that reveal it.
 fn is_local(peer: SocketAddr, headers: &HeaderMap) -> bool {
     let host = headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
     let is_literal =
@@ -72,7 +73,7 @@ fn is_local(peer: SocketAddr, headers: &HeaderMap) -> bool {
         && !FOREIGN_HEADERS.iter().any(|name| headers.contains_key(*name))
 }
 
-/// Stands before all handlers.
+/// Middleware that runs before every handler.
 pub(super) async fn check(
     State(authorizer): State<Arc<Authorizer>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
@@ -93,7 +94,7 @@ pub(super) async fn check(
             .into_response();
     }
     request.extensions_mut().insert(Operator(format!("{name}@{peer}").into()));
-    // In a task, so that a sender that hangs up does not escape the record.
+    // Spawned, so that a sender cannot avoid the audit record by disconnecting.
     let answered = tokio::spawn(async move {
         let response = next.run(request).await;
         authorizer.audit.record(audited, Verdict::Allowed, response.status().as_u16().into(), "");

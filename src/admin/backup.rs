@@ -1,4 +1,4 @@
-//! `GET /api/v1/backup`: the tables of one revision, streamed while the node serves and applies.
+//! `GET /api/v1/backup`: streams the tables at one revision, without pausing the node.
 
 use crate::limits::BACKUPS_MAX;
 use crate::node::RunningNode;
@@ -17,20 +17,20 @@ use storage::runtime::{Runtime, SystemRuntime};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::time::Instant;
 
-/// For the leader's confirmation.
-const BARRIER_MAX: Duration = Duration::from_secs(5);
-/// A client that takes no frame for so long loses its backup.
-const STALLED_MAX: Duration = Duration::from_secs(30);
-/// Frames, of 64 KiB at most, that wait in each of the two channels.
+/// Timeout of the read barrier.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+/// A backup is aborted if the client reads no frame for this long.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Capacity of each of the two channels, in frames of at most 64 KiB.
 const FRAMES_MAX: usize = 4;
-/// Of the thread that hashes and compresses: look-ups go first.
+/// Niceness of the thread that hashes and compresses, so that lookups have priority.
 const NICENESS: i32 = 10;
 
 static BACKUPS: Semaphore = Semaphore::const_new(BACKUPS_MAX);
 
 #[derive(Debug, Deserialize)]
 pub(super) struct BackupQuery {
-    /// Take what this node has applied, without asking the leader.
+    /// Back up what this node has applied, without contacting the leader.
     #[serde(default)]
     stale: bool,
 }
@@ -47,15 +47,15 @@ pub(super) async fn get(
 }
 
 async fn begin(node: &raft::Node, stale: bool, peer: SocketAddr) -> Result<Body, String> {
-    const NO_TABLES: &str = "ask another node: this one has not received the tables of a cluster yet";
+    const NO_TABLES: &str = "this node has not received the tables of a cluster yet; ask another node";
     let status = node.status();
     let cluster_id = status.cluster_id.ok_or(NO_TABLES)?;
     let permit = BACKUPS
         .try_acquire()
-        .map_err(|_| format!("try again later: this node is sending {BACKUPS_MAX} backups already"))?;
+        .map_err(|_| format!("this node is sending {BACKUPS_MAX} backups already; try again later"))?;
     if !stale {
-        node.read_barrier(Instant::now() + BARRIER_MAX).await.map_err(|error| {
-            format!("this node may lack acknowledged changes (`backup --stale` takes what it has): {error}")
+        node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(|error| {
+            format!("this node may lack acknowledged changes (`backup --stale` accepts that): {error}")
         })?;
     }
     let table = node.table();
@@ -72,7 +72,8 @@ async fn begin(node: &raft::Node, stale: bool, peer: SocketAddr) -> Result<Body,
     Ok(body(frames))
 }
 
-/// The frames of a backup, from a thread that ends when they are dropped. `None` follows the last of a whole backup.
+/// Encodes a backup on a thread that exits when the receiver is dropped. `None` marks the end of a complete
+/// backup.
 fn encode(
     head: BackupHead,
     table: Arc<RouteInfo>,
@@ -89,23 +90,23 @@ fn encode(
         let revision = head.revision.index;
         match written.and_then(|()| send(None)) {
             Ok(()) => tracing::info!(%peer, revision, "backup sent"),
-            Err(error) => tracing::warn!(%peer, revision, "a backup was given up: {error}"),
+            Err(error) => tracing::warn!(%peer, revision, "backup aborted: {error}"),
         }
     })?;
     Ok(frames)
 }
 
-/// A body that fails unless it is whole, so that any HTTP client notices. The server does not poll the body of a client
-/// that reads nothing, so a task between the two watches the time.
+/// Returns a body that fails if the backup is incomplete, so that any HTTP client notices. The server does
+/// not poll the body while the client is not reading, so a forwarding task enforces the timeout.
 fn body(mut frames: mpsc::Receiver<Option<Vec<u8>>>) -> Body {
     let (sender, mut passed) = mpsc::channel(FRAMES_MAX);
     tokio::spawn(async move {
         while let Some(frame) = frames.recv().await
-            && sender.send_timeout(frame, STALLED_MAX).await.is_ok()
+            && sender.send_timeout(frame, STALL_TIMEOUT).await.is_ok()
         {}
     });
     Body::from_stream(futures_util::stream::poll_fn(move |context| {
-        passed.poll_recv(context).map(|frame| frame.ok_or("the backup was given up").transpose())
+        passed.poll_recv(context).map(|frame| frame.ok_or("the backup was aborted").transpose())
     }))
 }
 
@@ -115,11 +116,12 @@ mod tests {
     use http_body_util::BodyExt;
 
     #[tokio::test(start_paused = true)]
-    async fn a_client_that_reads_nothing_frees_the_tables_and_gets_an_error() {
+    async fn stalled_client_releases_the_tables_and_gets_an_error() {
         let (sender, frames) = mpsc::channel(1);
-        let (unread, begun) = (body(frames), Instant::now());
+        let unread = body(frames);
+        let begun = Instant::now();
         while sender.send(Some(vec![0])).await.is_ok() {}
-        assert_eq!(begun.elapsed(), STALLED_MAX);
+        assert_eq!(begun.elapsed(), STALL_TIMEOUT);
         assert!(unread.collect().await.is_err());
     }
 }

@@ -1,5 +1,5 @@
-//! The part of the JSON API for looking through the tables. A node answers from what it has, ready or not, and names its
-//! revision: what a node that lags believes is just what an operator wants to see.
+//! The endpoints for browsing the tables. A node responds from its local state, ready or not, and reports its
+//! revision: the view of a lagging node is exactly what an operator wants to see.
 
 use super::lists::{self, ListQuery, Lookup};
 use super::member_status;
@@ -17,16 +17,17 @@ use storage::settings::REPLICATED;
 use storage::{RouteInfo, Settings};
 use tokio::time::Instant;
 
-/// For the answers of the members.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+/// Timeout for the members' responses.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
     let list = |of: fn(&RouteInfo, &ListQuery) -> Value| {
         get(move |State(running), Query(query): Query<ListQuery>| {
-            here(running, move |table| of(table, &query))
+            read_local(running, move |table| of(table, &query))
         })
     };
-    let one = |running: RunningNode, lookup: Lookup| here(running.clone(), move |_| lookup.answer(&running));
+    let one =
+        |running: RunningNode, lookup: Lookup| read_local(running.clone(), move |_| lookup.answer(&running));
     Router::new()
         .route("/api/v1/requests", get(|State(running), Query(query)| all(running, Lookup::Requests(query))))
         .route("/api/v1/changes", list(lists::changes))
@@ -43,13 +44,13 @@ pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
         )
         .route(
             "/api/v1/settings",
-            get(move |State(running)| here(running, move |table| settings(table, &own))),
+            get(move |State(running)| read_local(running, move |table| settings(table, &own))),
         )
         .with_state(running)
 }
 
-/// A search reads a whole table, and look-ups must not wait for that.
-async fn here(
+/// Reads the local tables on a background thread: a search scans a whole table, and must not delay lookups.
+async fn read_local(
     running: RunningNode,
     read: impl FnOnce(&RouteInfo) -> Value + Send + 'static,
 ) -> Result<Json<Value>, (StatusCode, String)> {
@@ -57,9 +58,10 @@ async fn here(
     answer.map(Json).map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
 }
 
-/// Asks all members side by side.
+/// Queries all members concurrently.
 async fn all(running: RunningNode, lookup: Lookup) -> Json<Vec<Value>> {
-    let (status, deadline) = (running.node.status(), Instant::now() + ANSWERS_WITHIN);
+    let status = running.node.status();
+    let deadline = Instant::now() + RESPONSE_TIMEOUT;
     let ids: BTreeSet<_> = status.members.iter().map(|m| m.member.id).chain([status.node_id]).collect();
     let (running, lookup) = (&running, &lookup);
     let ask = |id| async move {
@@ -76,7 +78,7 @@ async fn all(running: RunningNode, lookup: Lookup) -> Json<Vec<Value>> {
     Json(join_all(ids.into_iter().map(ask)).await)
 }
 
-/// The replicated settings that have an effect, and those of this node that code 319 shows to any client.
+/// The replicated settings that have an effect, and the node settings that code 319 shows to any client.
 fn settings(table: &RouteInfo, own: &NodeSettings) -> Value {
     let (now, defaults) = (table.settings().properties(), Settings::default().properties());
     let cluster = REPLICATED.iter().map(|setting| {

@@ -1,4 +1,4 @@
-//! The view of the whole cluster, and the acknowledgement of its alerts.
+//! The endpoints for the cluster view and for acknowledging alerts.
 
 use super::api::{AcknowledgeRequest, AlertView, ClusterView, NodeView, StatusView};
 use super::authorize::Operator;
@@ -17,12 +17,12 @@ use storage::limits::NAME_BYTES_MAX;
 use storage::{Change, Command};
 use tokio::time::Instant;
 
-/// For the answers of the members, unless the request names another time.
-const ANSWERS_WITHIN: Duration = Duration::from_millis(1500);
-/// The longest time that it may name.
-const ANSWERS_WITHIN_MAX: Duration = Duration::from_secs(30);
-/// For its proposal.
-const PROPOSAL_MAX: Duration = Duration::from_millis(2500);
+/// Default timeout for the members' responses.
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// Upper limit of the timeout that a request may specify.
+const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(30);
+/// Timeout for proposing an acknowledgment.
+const PROPOSAL_TIMEOUT: Duration = Duration::from_millis(2500);
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -32,14 +32,14 @@ pub(super) struct ClusterQuery {
     timeout_ms: Option<u64>,
 }
 
-/// Asks all members side by side. Needs no leader.
+/// Queries all members concurrently. Works without a leader.
 pub(super) async fn show(
     State(running): State<RunningNode>,
     Query(query): Query<ClusterQuery>,
 ) -> Json<ClusterView> {
     let mut nodes = NodeView::all_known_to(StatusView::of(&running, query.hash).await);
-    let within = query.timeout_ms.map_or(ANSWERS_WITHIN, Duration::from_millis);
-    let deadline = Instant::now() + within.min(ANSWERS_WITHIN_MAX);
+    let within = query.timeout_ms.map_or(RESPONSE_TIMEOUT, Duration::from_millis);
+    let deadline = Instant::now() + within.min(RESPONSE_TIMEOUT_MAX);
     let others = nodes.iter_mut().filter(|node| node.status.is_none());
     join_all(others.map(|node| fill(&running, node, query.hash, deadline))).await;
     Json(ClusterView::new(nodes, Vec::new()))
@@ -56,28 +56,30 @@ async fn fill(running: &RunningNode, node: &mut NodeView, with_hash: bool, deadl
     }
 }
 
-/// Acknowledges an alert for all nodes, or takes that back.
+/// Acknowledges an alert cluster-wide, or withdraws the acknowledgment.
 pub(super) async fn acknowledge(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
     Json(request): Json<AcknowledgeRequest>,
 ) -> Result<Json<AcknowledgeRequest>, ApiError> {
     check(&request).map_err(|why| ApiError::refused(StatusCode::BAD_REQUEST, why))?;
-    let (key, seconds, origin) = (request.key.as_str(), request.seconds, operator.origin(&running.node));
+    let key = request.key.as_str();
+    let seconds = request.seconds;
+    let origin = operator.origin(&running.node);
     let until_unix_ms = (seconds > 0).then_some(origin.unix_ms + seconds * 1000);
     tracing::info!(peer = %origin.peer, key, seconds, "asked to acknowledge an alert");
     let command = Command {
         origin,
         change: Change::AcknowledgeAlert(AcknowledgeAlert { key: key.into(), until_unix_ms }),
     };
-    let proposed = running.node.propose(command, Instant::now() + PROPOSAL_MAX).await;
+    let proposed = running.node.propose(command, Instant::now() + PROPOSAL_TIMEOUT).await;
     proposed.map_err(|error| ApiError::of_write(&error, &running.node))?;
     Ok(Json(request))
 }
 
 fn check(AcknowledgeRequest { key, seconds }: &AcknowledgeRequest) -> Result<(), String> {
     if key.is_empty() || key.len() > NAME_BYTES_MAX {
-        Err(format!("the key of an alert has 1 to {NAME_BYTES_MAX} bytes"))
+        Err(format!("an alert key must have 1 to {NAME_BYTES_MAX} bytes"))
     } else if key == AlertView::NO_QUORUM {
         Err(format!("{key} cannot be acknowledged: a cluster without a leader is never healthy"))
     } else if *seconds > ACKNOWLEDGED_DAYS_MAX * 86_400 {

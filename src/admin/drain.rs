@@ -1,4 +1,5 @@
-//! Drains this node: it takes no clients and does not lead, so that it can stop unnoticed. It votes as before.
+//! Draining. A drained node serves no clients and does not lead, so it can stop without disruption. It still
+//! votes.
 
 use super::api::StatusView;
 use super::member_status;
@@ -14,87 +15,94 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// For each step: to find another node that serves, to transfer the leadership, to let the clients go.
-const STEP_MAX: Duration = Duration::from_secs(3);
-/// Between two looks at whether a drained node leads.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+/// Timeout of each step: finding another ready node, transferring leadership, and disconnecting clients.
+const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often a drained node checks whether it is the leader.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct DrainRequest {
-    /// Also when no other node serves.
+    /// Drain even if no other node is ready.
     #[serde(default)]
     force: bool,
 }
 
-/// `POST /api/v1/drain`: answers with the status once the leadership has moved and the clients have left.
+/// `POST /api/v1/drain`: responds with the status once leadership has moved and the clients are disconnected.
 pub(super) async fn begin(
     State(running): State<RunningNode>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
     Json(DrainRequest { force }): Json<DrainRequest>,
 ) -> Result<Json<StatusView>, (StatusCode, String)> {
     tracing::info!(%peer, force, "asked to drain this node");
-    // In a task, so that it runs to its end when the caller stops waiting.
+    // Spawned, so that the drain completes even if the caller disconnects.
     let drained =
         tokio::spawn(drain(running.clone(), force)).await.unwrap_or_else(|error| Err(error.to_string()));
     drained.map_err(|why| (StatusCode::CONFLICT, why + "\n"))?;
     Ok(Json(StatusView::of(&running, false).await))
 }
 
-/// `DELETE /api/v1/drain`: the node takes clients again.
+/// `DELETE /api/v1/drain`: accepts clients again.
 pub(super) async fn end(
     State(running): State<RunningNode>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Json<StatusView> {
-    tracing::info!(%peer, "asked to take clients again");
+    tracing::info!(%peer, "asked to undo the drain");
     running.server.set_drained(false);
     Json(StatusView::of(&running, false).await)
 }
 
 async fn drain(running: RunningNode, force: bool) -> Result<(), String> {
     let needs_another = !force && StatusView::of(&running, false).await.ready;
-    if needs_another && first_ready(&running, others(&running), Instant::now() + STEP_MAX).await.is_none() {
-        return Err("not drained: no other member is ready, so clients would find no nameserver; --force drains this \
-                    node nevertheless".to_owned());
+    if needs_another && first_ready(&running, others(&running), Instant::now() + STEP_TIMEOUT).await.is_none()
+    {
+        return Err(
+            "not drained: no other member is ready, so clients would find no nameserver; use --force to \
+                    drain anyway"
+                .to_owned(),
+        );
     }
     running.server.set_drained(true);
-    let resigned = resign(&running, STEP_MAX).await;
-    if timeout(STEP_MAX, running.server.let_clients_go()).await.is_err() {
+    let resigned = resign(&running, STEP_TIMEOUT).await;
+    if timeout(STEP_TIMEOUT, running.server.disconnect_clients()).await.is_err() {
         running.server.close_clients();
     }
     match resigned {
-        Err(why) if !force => {
-            Err(format!("the clients have left, but this node may still lead, and tries again: {why}"))
-        }
+        Err(why) if !force => Err(format!(
+            "the clients are disconnected, but this node may still lead and will keep trying to step down: {why}"
+        )),
         _ => Ok(()),
     }
 }
 
-/// Gives the leadership to a voter that is ready, if this node leads and is not the only voter.
+/// Transfers leadership to a ready voter, if this node leads and is not the only voter.
 pub(crate) async fn resign(running: &RunningNode, within: Duration) -> Result<(), String> {
     let deadline = Instant::now() + within;
-    let _turn =
-        timeout_at(deadline, running.resigning.lock()).await.map_err(|_| "another transfer is under way")?;
+    let _turn = timeout_at(deadline, running.resigning.lock())
+        .await
+        .map_err(|_| "another transfer is in progress")?;
     let voters: Vec<_> = others(running).into_iter().filter(|other| other.voter).collect();
     if voters.is_empty() || !running.node.status().leadership.leading {
         return Ok(());
     }
-    // Consensus alone would also choose a node that is drained, or hangs. It is the last resort: older builds give no status.
+    // Raft on its own might pick a drained or hung node. That is only the fallback, for builds that report no
+    // status.
     let successor = first_ready(running, voters, deadline - within / 2).await;
     running.node.transfer(successor, deadline).await.map(drop).map_err(|error| error.to_string())
 }
 
-/// A drained node stands for election as before, since it may be the only one that can win. Then it resigns.
+/// Resigns whenever this node leads while drained. It still runs for election, because it may be the only
+/// node that can win.
 pub(crate) async fn resign_while_drained(running: RunningNode) {
     loop {
-        sleep(LOOK_PAUSE).await;
+        sleep(POLL_INTERVAL).await;
         if !running.server.is_drained() || running.node.is_leader_with_lease().is_none() {
             continue;
         }
         // Drained nodes must not pass the leadership around among themselves.
         let voters = others(&running).into_iter().filter(|other| other.voter).collect();
-        if first_ready(&running, voters, Instant::now() + STEP_MAX).await.is_some()
-            && let Err(why) = resign(&running, STEP_MAX).await
+        if first_ready(&running, voters, Instant::now() + STEP_TIMEOUT).await.is_some()
+            && let Err(why) = resign(&running, STEP_TIMEOUT).await
         {
             tracing::debug!("this node is drained and still leads: {why}");
         }
@@ -106,7 +114,7 @@ fn others(running: &RunningNode) -> Vec<MemberStatus> {
     status.members.into_iter().filter(|known| known.member.id != status.node_id).collect()
 }
 
-/// The first of these members to say that it is ready.
+/// Returns the first of `members` to report that it is ready.
 async fn first_ready(running: &RunningNode, members: Vec<MemberStatus>, deadline: Instant) -> Option<NodeId> {
     let ask = |other: MemberStatus| member_status::ask(running, other.member.id, false, deadline);
     let mut answers: FuturesUnordered<_> = members.into_iter().map(ask).collect();

@@ -1,4 +1,4 @@
-//! What the JSON API does when this node's tables may be stale.
+//! Staleness handling in the JSON API.
 
 use super::api::Readiness;
 use super::error::ApiError;
@@ -13,21 +13,20 @@ use std::time::Duration;
 use storage::RouteInfo;
 use tokio::time::Instant;
 
-/// For the leader's confirmation.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How fresh a whole table must be. By default, as fresh as the lookups of a node that serves.
+/// How fresh the returned tables must be. By default, as fresh as a ready node's lookups.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Freshness {
-    /// Whatever this node has, even if it is not ready.
+    /// Accept the local state even if this node is not ready.
     stale: bool,
-    /// With every acknowledged write.
+    /// Include every acknowledged write.
     linearizable: bool,
 }
 
 impl Freshness {
-    /// The tables, or the response that refuses them. Those of a node that is not ready may be empty.
+    /// Returns the tables if they are fresh enough. The tables of a node that is not ready may be empty.
     pub(super) async fn table(&self, running: &RunningNode) -> Result<Arc<RouteInfo>, ApiError> {
         let ready = *running.service.ready().borrow();
         if !self.stale && matches!(ready, Ready::No | Ready::Behind) {

@@ -1,4 +1,4 @@
-//! `GET /api/v1/history`: what happened to a topic, a broker, a setting or a KV entry, from the audit ring of the tables.
+//! `GET /api/v1/history`: the history of a topic, broker, setting or KV entry, from the tables' audit ring.
 
 use super::api::seconds;
 use crate::namesrv::event_log::describe_conflict;
@@ -15,15 +15,15 @@ use storage::route_info::AuditRecord;
 pub struct HistoryView {
     /// The name: a topic, a broker name, or a broker's `ip:port`.
     pub about: String,
-    /// Whether the tables hold it now.
+    /// Whether it currently exists in the tables.
     pub known: bool,
-    /// What the tables hold under it now, in a sentence.
+    /// A sentence that describes its current state.
     pub now: String,
     /// What happened, oldest first: the last `limit` records.
     pub records: Vec<RecordView>,
-    /// Number of older records about it that were left out.
+    /// Number of older records that were omitted.
     pub left_out: usize,
-    /// Wall clock of the oldest record about anything, milliseconds since 1970: the history reaches no further back.
+    /// Time of the oldest retained record on any subject, in milliseconds since the Unix epoch.
     pub since_unix_ms: Option<u64>,
 }
 
@@ -31,13 +31,13 @@ pub struct HistoryView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecordView {
-    /// Wall clock of the node that proposed it, milliseconds since 1970.
+    /// Wall clock of the proposing node, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
     /// Index of its log entry.
     pub revision: u64,
     /// The node that proposed it.
     pub node: u64,
-    /// The peer that requested it; empty when the leader decided it by itself.
+    /// The peer that requested it; empty if the leader initiated it.
     pub peer: String,
     /// Kind of the event, in camel case: `brokerRemoved`, `topicNew`, …
     pub kind: String,
@@ -61,7 +61,7 @@ impl HistoryView {
         Self::collect(table, about.to_owned(), now, limit, |event| subject.concerns(event))
     }
 
-    /// The same about a replicated setting.
+    /// Collects the history of a replicated setting.
     #[must_use]
     pub fn of_setting(table: &RouteInfo, name: &str, limit: usize) -> Self {
         let now = table.settings().properties().get(name).map(|value| format!("setting {name} is {value}"));
@@ -75,7 +75,7 @@ impl HistoryView {
         )
     }
 
-    /// The same about a KV entry.
+    /// Collects the history of a KV entry.
     #[must_use]
     pub fn of_kv(table: &RouteInfo, namespace: &str, key: &str, limit: usize) -> Self {
         let about = format!("KV entry {namespace}/{key}");
@@ -90,7 +90,7 @@ impl HistoryView {
         )
     }
 
-    /// The same about a user.
+    /// Collects the history of a user.
     #[must_use]
     pub fn of_user(table: &RouteInfo, name: &str, limit: usize) -> Self {
         let now = table.user(name).map(|(_, user)| format!("user {name} has the role {}", user.role));
@@ -105,7 +105,7 @@ impl HistoryView {
         )
     }
 
-    /// `now`: the sentence about what the tables hold, or the one that they hold nothing.
+    /// `now` describes the current state: `Ok` if the subject exists, `Err` if not.
     fn collect(
         table: &RouteInfo,
         about: String,
@@ -146,8 +146,8 @@ impl RecordView {
 /// The subject of a history.
 pub(super) struct Subject<'a> {
     name: &'a str,
-    /// Broker names that have or had the topic of that name: the topic comes and goes with them.
-    carriers: BTreeSet<Name>,
+    /// Broker names that host or hosted a topic with this name. Their events affect the topic.
+    hosting_brokers: BTreeSet<Name>,
 }
 
 impl<'a> Subject<'a> {
@@ -158,7 +158,7 @@ impl<'a> Subject<'a> {
             (Some(topic), Some(broker)) if **topic == *name => Some(broker),
             _ => None,
         });
-        Self { name, carriers: now.chain(before).cloned().collect() }
+        Self { name, hosting_brokers: now.chain(before).cloned().collect() }
     }
 
     pub(super) fn concerns(&self, event: &Event) -> bool {
@@ -181,11 +181,11 @@ impl<'a> Subject<'a> {
     }
 
     fn is(&self, broker: &Name) -> bool {
-        **broker == *self.name || self.carriers.contains(broker)
+        **broker == *self.name || self.hosting_brokers.contains(broker)
     }
 }
 
-/// What the tables hold under a name, in a sentence; `None` when they hold nothing.
+/// Describes the current state of a name; `None` if it is not in the tables.
 fn now(table: &RouteInfo, name: &str) -> Option<String> {
     let mut found = Vec::new();
     if let Some(topic) = table.topic(name) {
@@ -233,7 +233,7 @@ fn names(event: &Event) -> (Option<&Name>, Option<&Name>) {
     }
 }
 
-/// The kind of an event and what happened, in a sentence; `None` for an event that no history shows.
+/// Returns an event's kind and description; `None` for events that histories omit.
 fn describe(event: &Event) -> Option<(&'static str, String)> {
     Some(match event {
         Event::BrokerRegistered { cluster, broker, id, address, .. } => {
@@ -244,7 +244,7 @@ fn describe(event: &Event) -> Option<(&'static str, String)> {
         }
         Event::NameGone { cluster, broker } => (
             "brokerNameGone",
-            format!("{broker} has no process left in cluster {cluster}; its topics went with it"),
+            format!("{broker} has no process left in cluster {cluster}; its topics were removed"),
         ),
         Event::TopicNew { topic, broker, queues, resurrected } => {
             let again =

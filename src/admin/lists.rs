@@ -1,4 +1,5 @@
-//! The tables in pages, with a search: topics, KV entries and the history. A response is small however large the tables are.
+//! Paginated, searchable lists of topics, KV entries and history. Responses stay small however large the
+//! tables are.
 
 use super::api::{route_body, route_json};
 use super::history::RecordView;
@@ -9,22 +10,21 @@ use serde_json::{Value, json};
 use storage::RouteInfo;
 use twox_hash::XxHash3_64;
 
-/// Items of a page.
 const PAGE_ITEMS: usize = 50;
-/// A list shows so much of a KV value, bytes.
+/// KV values are truncated to this size in lists.
 const VALUE_BYTES_MAX: usize = 1 << 10;
 
-/// Which page of which items.
+/// Selects a page of a list.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ListQuery {
-    /// Only items that contain this text, in any case.
+    /// Case-insensitive substring filter.
     search: String,
     /// Items to skip.
     offset: usize,
 }
 
-/// The same for topics. Their pages begin at a name, so that those of nodes with different tables can be compared.
+/// Selects a page of topics. Pages start at a name, so that nodes with different tables can be compared.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct TopicsQuery {
@@ -38,7 +38,7 @@ pub(super) struct RouteQuery {
     topic: String,
 }
 
-/// What nodes ask each other, as JSON, to compare their routes and to collect their audit logs.
+/// A JSON query between nodes, used to compare routes and to collect audit logs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Lookup {
@@ -66,14 +66,17 @@ fn matcher(search: &str) -> impl Fn(&[&str]) -> bool + use<> {
     move |texts| search.is_empty() || texts.iter().any(|text| text.to_lowercase().contains(&search))
 }
 
-/// Counts all items, and shows the first ones that are not `skipped`, which gets each with its place.
+/// Counts all items, and renders the first page of those not `skipped`, which receives each item and its
+/// index.
 fn page<T>(
     table: &RouteInfo,
     found: impl Iterator<Item = T>,
     skipped: impl Fn(usize, &T) -> bool,
     show: impl Fn(T) -> Value,
 ) -> Value {
-    let (mut total, mut offset, mut items) = (0, 0, Vec::new());
+    let mut total = 0;
+    let mut offset = 0;
+    let mut items = Vec::new();
     for item in found {
         if skipped(total, &item) {
             offset += 1;
@@ -106,7 +109,7 @@ fn topics(table: &RouteInfo, query: &TopicsQuery) -> Value {
     )
 }
 
-/// KV entries by namespace and key. The search does not look at values, which may take gigabytes.
+/// KV entries by namespace and key. The search does not look at values, which may total gigabytes.
 pub(super) fn kv(table: &RouteInfo, query: &ListQuery) -> Value {
     let matches = matcher(&query.search);
     let all = table.kv_namespaces().flat_map(|(namespace, keys)| {

@@ -1,5 +1,5 @@
-//! Nodes ask each other for status and routes over the peer port: all members reach it, and its handshake proves who answers.
-//! An HTTP port may be open to its own host alone.
+//! Status and route queries between nodes. They use the peer port, which every member can reach and whose
+//! handshake authenticates the responder. The HTTP port may listen on loopback only.
 
 use super::api::StatusView;
 use super::lists::Lookup;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-/// Asks another member.
+/// Fetches the status of another member.
 pub(super) async fn ask(
     running: &RunningNode,
     id: NodeId,
@@ -39,16 +39,16 @@ pub(super) async fn look_up(
     let question = serde_json::to_vec(lookup).map_err(|error| error.to_string())?;
     let answer = running.node.message(id, SLOW_QUERY_CHANNEL, question.into(), deadline).await;
     serde_json::from_slice(&answer.map_err(|error| error.reason)?)
-        .map_err(|_| "it stops, or runs an older build".to_owned())
+        .map_err(|_| "it is stopping, or runs an older build".to_owned())
 }
 
-/// The same at this node.
+/// Executes a lookup on this node.
 pub(super) async fn look_up_here(running: &RunningNode, lookup: Lookup) -> Result<Value, String> {
     let running = running.clone();
     raft::background(move || lookup.answer(&running)).await.map_err(|error| error.to_string())
 }
 
-/// `None` for a question that this build does not understand.
+/// Returns `None` for a query that this build does not understand.
 async fn answer_to(running: &RunningNode, message: &[u8]) -> Option<Vec<u8>> {
     match MessageKind::of(message) {
         MessageKind::Status { with_hash } => {
@@ -67,7 +67,7 @@ struct Question {
     answer: oneshot::Sender<Bytes>,
 }
 
-/// The questions of other nodes. They leave the thread of consensus this way.
+/// Queries from other nodes. The queue moves them off the consensus thread.
 pub(crate) struct Questions(mpsc::Receiver<Question>);
 
 /// Returns the handler that routes peer messages by their kind, and the queue of those that this module answers.
@@ -88,7 +88,7 @@ impl PeerMessages for Dispatch {
         }
         Box::pin(async move {
             let (answer, answered) = oneshot::channel();
-            // Fails only when the node has ended.
+            // Fails only if the node has stopped.
             let _ = self.questions.send(Question { message, answer }).await;
             answered.await.unwrap_or_default()
         })

@@ -1,23 +1,23 @@
-//! Metrics, in the text format that Prometheus reads. Each scrape reads the counters of the parts. No label takes a
-//! value from outside (topic, address).
+//! Metrics in the Prometheus text format. Each scrape reads the components' counters. No label has a
+//! client-controlled value, such as a topic or an address.
 
 mod consensus;
 mod disk;
 mod out;
 mod process;
-mod security;
 
 pub(super) use disk::DiskUsage;
 pub(super) use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
 use super::api::{CountsView, Readiness};
-use super::places::Places;
+use super::slots::ConnectionSlots;
 use crate::liveness::Totals;
 use crate::node::RunningNode;
 use crate::node::recent_log;
+use crate::security::access::Verdict;
 use crate::server::ResponseTimes;
 use crate::util::budget::{Budget, Budgets};
-use out::Out;
+use out::MetricWriter;
 use process::ProcessMetrics;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -28,17 +28,17 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// What the metrics of a node are read from. Cheap to clone.
+/// The sources of a node's metrics. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct NodeMetrics {
     pub(super) running: RunningNode,
-    pub(super) places: Arc<Places>,
+    pub(super) slots: Arc<ConnectionSlots>,
     pub(super) disk: Arc<DiskUsage>,
     pub(super) state_bytes_max: usize,
 }
 
 impl NodeMetrics {
-    /// All metrics. Counts the open files, which takes milliseconds with many clients.
+    /// Renders all metrics. Counts the open files, which takes milliseconds with many clients.
     pub(super) fn text(self) -> Result<String, fmt::Error> {
         let mut registry = Registry::default();
         registry.sub_registry_with_prefix("rocketmq_namesrv").register_collector(Box::new(self));
@@ -57,7 +57,7 @@ impl fmt::Debug for NodeMetrics {
 
 impl Collector for NodeMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut out = Out(encoder);
+        let mut out = MetricWriter(encoder);
         let running = &self.running;
         let status = running.node.status();
         node(&mut out, &status, &Readiness::of(running))?;
@@ -68,24 +68,24 @@ impl Collector for NodeMetrics {
         port(&mut out, running)?;
         responses(&mut out, &running.server.counters().responses)?;
         budgets(&mut out, running.service.budgets())?;
-        http(&mut out, &self.places)?;
-        security::write(&mut out, running)?;
+        http(&mut out, &self.slots)?;
+        security(&mut out, running)?;
         registrations(&mut out, running)?;
         liveness(&mut out, running)
     }
 }
 
-fn node(out: &mut Out<'_>, status: &Status, readiness: &Readiness) -> fmt::Result {
+fn node(out: &mut MetricWriter<'_>, status: &Status, readiness: &Readiness) -> fmt::Result {
     let index = |id: Option<storage::LogId>| id.map_or(0, |id| id.index);
     out.gauge(
         "ready",
-        "1 while this node answers look-ups and keeps up with the leader",
+        "1 while this node serves lookups and keeps up with the leader",
         None,
         u64::from(readiness.ready),
     )?;
     out.gauge(
         "stale",
-        "1 while this node answers look-ups without a leader, so that responses may be stale",
+        "1 while this node serves lookups without a leader, so responses may be stale",
         None,
         u64::from(readiness.stale),
     )?;
@@ -123,46 +123,46 @@ fn node(out: &mut Out<'_>, status: &Status, readiness: &Readiness) -> fmt::Resul
     )?;
     out.gauge(
         "state_diverged",
-        "Nodes whose tables differed from those of this node at the same entry: an alarm",
+        "Nodes whose tables differed from this node's at the same log index; should be 0",
         None,
         status.diverged.len() as u64,
     )?;
     out.counter(
         "log_lines_dropped",
-        "Log lines dropped, since stderr was not read in time",
+        "Log lines dropped because stderr was not read fast enough",
         None,
         recent_log::dropped_lines(),
     )?;
     if let Some(since) = status.since_leader_contact {
         out.seconds("since_leader", "Time since the last message from a leader", since)?;
     }
-    out.seconds("lag", "For how long this node has lacked a committed entry", status.lag.age)
+    out.seconds("lag", "Age of the oldest committed entry that this node has not applied", status.lag.age)
 }
 
-fn versions(out: &mut Out<'_>, status: &Status) -> fmt::Result {
+fn versions(out: &mut MetricWriter<'_>, status: &Status) -> fmt::Result {
     let build = [(env!("CARGO_PKG_VERSION").to_owned(), 1)];
-    out.gauges("build_info", "Always 1; the label has the version of the program", None, "version", build)?;
+    out.gauges("build_info", "Always 1; the label holds the program version", None, "version", build)?;
     out.gauge("node_id", "Id of this node", None, status.node_id)?;
     out.gauge(
         "cluster_version",
-        "Version of the cluster: the leader raises it once all members know a later one",
+        "Cluster version; the leader raises it once all members support a newer one",
         None,
         u64::from(status.cluster_version.0),
     )?;
     out.gauge(
         "known_version",
-        "The newest cluster version that this node knows",
+        "Newest cluster version that this node supports",
         None,
         u64::from(status.known_version.0),
     )
 }
 
-fn tables(out: &mut Out<'_>, running: &RunningNode, bytes_max: usize) -> fmt::Result {
+fn tables(out: &mut MetricWriter<'_>, running: &RunningNode, bytes_max: usize) -> fmt::Result {
     let table = running.node.table();
     let counts = CountsView::new(&table);
     out.gauge(
         "state",
-        "About what the tables take in memory; the leader refuses growth beyond stateBytesMax",
+        "Estimated memory used by the tables; the leader refuses growth beyond stateBytesMax",
         Some(&Unit::Bytes),
         table.state_bytes() as u64,
     )?;
@@ -180,12 +180,12 @@ fn tables(out: &mut Out<'_>, running: &RunningNode, bytes_max: usize) -> fmt::Re
     out.gauge("clusters", "RocketMQ clusters in the table", None, counts.clusters as u64)
 }
 
-fn port(out: &mut Out<'_>, running: &RunningNode) -> fmt::Result {
+fn port(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
     let c = running.server.counters();
     out.gauge("connections_open", "Open connections", None, c.connections_now.get())?;
     out.gauge(
         "connections_max",
-        "Connections that this node accepts: connectionsMax, or less when it may open too few files",
+        "Connection limit: connectionsMax, or less if the open-file limit is too low",
         None,
         running.server.connections_max() as u64,
     )?;
@@ -207,12 +207,7 @@ fn port(out: &mut Out<'_>, running: &RunningNode) -> fmt::Result {
     out.counters("requests", "Requests received, by request code", "code", all)?;
     let busy = [("connection", &c.busy_connection), ("server", &c.busy_server)];
     out.counted("requests_refused_busy", "Requests answered SYSTEM_BUSY, by limit", "limit", busy)?;
-    out.gauge(
-        "requests_in_flight",
-        "Requests in flight: received, without a response yet",
-        None,
-        c.in_flight_now.get(),
-    )?;
+    out.gauge("requests_in_flight", "Requests received but not yet answered", None, c.in_flight_now.get())?;
     out.gauge(
         "requests_in_flight_body",
         "Bytes of the requests in flight",
@@ -222,14 +217,14 @@ fn port(out: &mut Out<'_>, running: &RunningNode) -> fmt::Result {
     let routes = running.service.routes();
     out.gauge("route_cache", "Size of the route cache", Some(&Unit::Bytes), routes.bytes() as u64)?;
     let lookups = [("hit", &routes.hits), ("miss", &routes.misses)];
-    out.counted("route_cache_lookups", "Look-ups in the route cache", "result", lookups)?;
+    out.counted("route_cache_lookups", "Lookups in the route cache", "result", lookups)?;
     out.counter("received", "Bytes received", Some(&Unit::Bytes), c.received_bytes.get())?;
     out.counter("sent", "Bytes sent", Some(&Unit::Bytes), c.sent_bytes.get())
 }
 
-fn responses(out: &mut Out<'_>, responses: &ResponseTimes) -> fmt::Result {
+fn responses(out: &mut MetricWriter<'_>, responses: &ResponseTimes) -> fmt::Result {
     let label = |code: Option<i32>| code.map_or_else(|| "other".to_owned(), |code| code.to_string());
-    // Each result is there from the start, so that a rate sees its first occurrence.
+    // Export every result from the start, so that `rate()` sees its first occurrence.
     let mut by_result = BTreeMap::<String, u64>::new();
     for (_, result, times) in responses.iter() {
         *by_result.entry(label(result)).or_default() += times.count();
@@ -244,47 +239,63 @@ fn responses(out: &mut Out<'_>, responses: &ResponseTimes) -> fmt::Result {
     )
 }
 
-fn budgets(out: &mut Out<'_>, budgets: &Budgets) -> fmt::Result {
+fn budgets(out: &mut MetricWriter<'_>, budgets: &Budgets) -> fmt::Result {
     let of_each = |value: fn(&Budget) -> u64| budgets.all().map(|of| (of.kind.to_owned(), value(of)));
     out.gauges(
         "budget",
-        "What the connections of clients hold together",
+        "Memory held by all client connections, by budget",
         Some(&Unit::Bytes),
         "kind",
         of_each(Budget::bytes),
     )?;
     out.gauges(
         "budget_limit",
-        "Limit of what they may hold; one of them at a time may go beyond",
+        "Limit of each memory budget; one connection at a time may exceed it",
         Some(&Unit::Bytes),
         "kind",
         of_each(Budget::bytes_max),
     )?;
     out.counters(
         "budget_waits",
-        "Frames, registrations and replies that waited since a budget was full",
+        "Frames, registrations and replies that waited because a budget was exhausted",
         "kind",
         of_each(|budget| budget.waited.get()),
     )?;
     out.counters(
         "budget_refusals",
-        "Requests answered SYSTEM_BUSY since a budget was full",
+        "Requests answered SYSTEM_BUSY because a budget was exhausted",
         "kind",
         of_each(|budget| budget.refused.get()),
     )
 }
 
-fn http(out: &mut Out<'_>, places: &Places) -> fmt::Result {
-    let closed = [("gave_way", &places.gave_way), ("limit", &places.refused)];
+fn http(out: &mut MetricWriter<'_>, slots: &ConnectionSlots) -> fmt::Result {
+    let closed = [("gave_way", &slots.evicted), ("limit", &slots.refused)];
     out.counted(
         "http_connections_closed",
-        "HTTP connections that gave their place to a new one, or found none",
+        "HTTP connections evicted for a new one, or refused because no slot was free",
         "reason",
         closed,
     )
 }
 
-fn registrations(out: &mut Out<'_>, running: &RunningNode) -> fmt::Result {
+fn security(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
+    let tls = running.server.counters().tls_connections.get();
+    out.counter("tls_connections", "Connections to the RocketMQ port that began a TLS handshake", None, tls)?;
+    let audited =
+        Verdict::ALL.map(|verdict| (verdict.text().replace(' ', "_"), running.service.audit.total(verdict)));
+    out.counters("audited_requests", "Mutating and refused requests, by access verdict", "verdict", audited)?;
+    let ends = running.credentials.certificate_ends();
+    out.gauges(
+        "certificate_expiry_timestamp",
+        "When a certificate of this node expires",
+        Some(&Unit::Seconds),
+        "use",
+        ends,
+    )
+}
+
+fn registrations(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
     let c = &running.service.registrations;
     let results = [
         ("known_digest", &c.known_digest),
@@ -311,26 +322,21 @@ fn registrations(out: &mut Out<'_>, running: &RunningNode) -> fmt::Result {
     ];
     out.counted(
         "conflicts",
-        "Brokers that claimed the place of another broker: its name and id, or its name in another cluster; or that lost \
-         their place to a higher stateVersion at this node",
+        "Brokers that claimed another broker's name and id, or its name in another cluster; or that were superseded \
+         by a higher stateVersion at this node",
         "kind",
         conflicts,
     )
 }
 
-fn liveness(out: &mut Out<'_>, running: &RunningNode) -> fmt::Result {
+fn liveness(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
     let Totals { guard, counters } = running.liveness.totals();
     let removed = [("expired", counters.expired), ("disconnected", counters.disconnected)];
     let removed = removed.map(|(cause, count)| (cause.to_owned(), count));
-    out.counters(
-        "brokers_removed",
-        "Brokers that were removed without their request, by cause",
-        "cause",
-        removed,
-    )?;
+    out.counters("brokers_removed", "Brokers removed without unregistering, by cause", "cause", removed)?;
     out.counter(
         "removals_retried",
-        "Removals that the leader decided again",
+        "Broker removals that the leader retried",
         None,
         counters.removals_retried,
     )?;
@@ -343,43 +349,43 @@ fn liveness(out: &mut Out<'_>, running: &RunningNode) -> fmt::Result {
     )?;
     out.counter("reports_sent", "Liveness reports sent to the leader", None, counters.reports_sent)?;
     out.counter("reports_failed", "Liveness reports without a response", None, counters.reports_failed)?;
-    out.counter(
-        "report_gaps",
-        "Liveness reports that did not follow the one before",
-        None,
-        counters.report_gaps,
-    )?;
-    out.counter("pauses", "Pauses of this process: it was not scheduled", None, counters.pauses)?;
+    out.counter("report_gaps", "Liveness reports received out of sequence", None, counters.report_gaps)?;
+    out.counter("pauses", "Pauses during which this process was not scheduled", None, counters.pauses)?;
     out.counter(
         "min_broker_id_notices",
-        "Notices of a changed lowest broker id",
+        "Notifications due because the lowest broker id changed",
         None,
         running.notices.due.get(),
     )?;
     let notices = [("sent", &running.notices.sent), ("failed", &running.notices.failed)];
     out.counted(
         "min_broker_id_notice_sends",
-        "Notices of a changed lowest broker id that this node sent to a broker, by result",
+        "Notifications of a changed lowest broker id sent to brokers, by result",
         "result",
         notices,
     )?;
     out.counter(
         "sessions_refused",
-        "Heartbeats of brokers refused with SYSTEM_BUSY, since sessionsMax is reached",
+        "Broker heartbeats refused with SYSTEM_BUSY because sessionsMax was reached",
         None,
         counters.sessions_refused,
     )?;
     out.gauge(
         "eviction_guard_enabled",
-        "1 while the mass eviction guard is switched on",
+        "1 while the mass eviction guard is enabled",
         None,
         u64::from(guard.enabled),
     )?;
-    out.gauge("eviction_guard_held", "Brokers that the guard keeps now", None, guard.held as u64)?;
+    out.gauge(
+        "eviction_guard_held",
+        "Brokers whose removal the guard is holding back",
+        None,
+        guard.held as u64,
+    )?;
     let held_for = guard.active_for.unwrap_or_default();
     out.seconds(
         "eviction_guard_held_for",
-        "Time since the guard last began to hold removals back; 0 while it does not",
+        "Time since the guard started holding back removals; 0 while it is inactive",
         held_for,
     )
 }

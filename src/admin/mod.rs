@@ -1,9 +1,10 @@
-//! The HTTP port: health, readiness, metrics and the JSON API. For operators and their tools; clients and brokers need
-//! it only if they fetch their list of nameservers here.
+//! The HTTP port: health, readiness, metrics and the JSON API. It serves operators and their tools. Clients
+//! and brokers need it only if they fetch their nameserver list from it.
 //!
-//! [`server`] takes connections within the [`places`] that there are, [`authorize`] checks tokens,
-//! [`routes`] answers their requests; [`page`] is
-//! for people and reads [`browse`]; [`watch`] streams changes.
+//! - [`server`] accepts connections, limited by [`slots`].
+//! - [`authorize`] checks tokens, and [`routes`] handles the requests.
+//! - [`page`] is the web page, which reads from [`browse`].
+//! - [`watch`] streams changes.
 
 mod address_server;
 pub mod api;
@@ -19,24 +20,25 @@ mod lists;
 pub(crate) mod member_status;
 mod metrics;
 mod page;
-mod places;
 mod routes;
 mod server;
+mod slots;
 mod users;
 pub(crate) mod watch;
 
 use crate::node::{NodeConfig, RunningNode};
 use metrics::{DiskUsage, NodeMetrics};
-use places::Places;
+use slots::ConnectionSlots;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 
 /// Serves HTTP until the task is dropped.
 pub(crate) async fn serve(listener: TcpListener, running: RunningNode, config: NodeConfig) {
-    let (places, disk) = (Places::new(config.http_connections_max), Arc::new(DiskUsage::default()));
+    let slots = ConnectionSlots::new(config.http_connections_max);
+    let disk = Arc::new(DiskUsage::default());
     let metrics = NodeMetrics {
         running: running.clone(),
-        places: Arc::clone(&places),
+        slots: Arc::clone(&slots),
         disk: Arc::clone(&disk),
         state_bytes_max: config.state_bytes_max,
     };
@@ -49,5 +51,5 @@ pub(crate) async fn serve(listener: TcpListener, running: RunningNode, config: N
         .layer(mark_stale)
         .merge(page::router())
         .layer(axum::middleware::from_fn_with_state(authorizer, authorize::check));
-    tokio::join!(disk.follow(config.data), server::run(listener, tls, router, places));
+    tokio::join!(disk.follow(config.data), server::run(listener, tls, router, slots));
 }

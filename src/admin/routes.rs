@@ -24,10 +24,10 @@ use tokio::time::Instant;
 
 /// How long a transfer of leadership may take.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a change of the members may take: a new node has to catch up first.
+/// Timeout of a membership change. It is long because a new node has to catch up first.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(110);
 
-/// What the handlers serve from.
+/// State shared by the handlers.
 #[derive(Clone)]
 struct HttpPort {
     running: RunningNode,
@@ -65,8 +65,8 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .with_state(HttpPort { running, metrics: node_metrics })
 }
 
-/// The process runs. The check does not depend on a leader: restarting the survivors of a lost majority would heal
-/// nothing.
+/// Reports that the process is running. The check does not depend on a leader: restarting the survivors of a
+/// lost majority would not help.
 async fn livez() -> &'static str {
     "alive\n"
 }
@@ -105,23 +105,23 @@ async fn status(State(running): State<RunningNode>, Query(query): Query<StatusQu
     Json(StatusView::of(&running, query.hash).await).into_response()
 }
 
-/// The settings that have an effect. Java's other keys stay out: some of them hold passwords.
+/// Returns the settings that have an effect. Java's other keys are omitted, because some hold passwords.
 async fn config(State(running): State<RunningNode>) -> Response {
     let mut cluster = running.node.table().settings().properties();
     cluster.retain(|key, _| Settings::kind(key) == SettingKind::Replicated);
     Json(serde_json::json!({ "node": running.shown_settings, "cluster": cluster })).into_response()
 }
 
-/// For the leader's answer to the question for idle times.
-const IDLE_TIMES_WITHIN: Duration = Duration::from_secs(1);
+/// Timeout for fetching broker idle times from the leader.
+const IDLE_TIMES_TIMEOUT: Duration = Duration::from_secs(1);
 
 async fn brokers(State(running): State<RunningNode>, Query(freshness): Query<Freshness>) -> Response {
-    let idle = running.liveness.idle_times(Instant::now() + IDLE_TIMES_WITHIN).await;
+    let idle = running.liveness.idle_times(Instant::now() + IDLE_TIMES_TIMEOUT).await;
     let table = freshness.table(&running).await;
     table.map(|table| Json(api::brokers(&table, |broker| idle.get(broker).copied()))).into_response()
 }
 
-/// Records that `/api/v1/history` returns unless the request names another number.
+/// Default number of records that `/api/v1/history` returns.
 const HISTORY_LIMIT: usize = 100;
 
 #[derive(Debug, Deserialize)]
@@ -152,7 +152,7 @@ async fn history(State(running): State<RunningNode>, Query(query): Query<History
         (None, None, Some(user), None) => HistoryView::of_user(&table, &user, limit),
         (None, None, None, Some((namespace, key))) => HistoryView::of_kv(&table, &namespace, &key, limit),
         _ => {
-            return (StatusCode::BAD_REQUEST, "give about, or setting, or user, or namespace and key\n")
+            return (StatusCode::BAD_REQUEST, "specify one of: about, setting, user, or namespace and key\n")
                 .into_response();
         }
     };

@@ -1,6 +1,6 @@
-//! Connections of the HTTP port: how many there may be, and how long head and body of a request may take.
+//! Connection handling for the HTTP port: TLS, the connection limit, and request timeouts.
 
-use super::places::{Place, Places};
+use super::slots::{ConnectionSlots, Slot};
 use crate::limits::{HTTP_BODY_BYTES_MAX, HTTP_HEAD_BYTES_MAX};
 use crate::remoting::wire::TLS_HANDSHAKE;
 use crate::security::credentials::Current;
@@ -28,24 +28,25 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-/// The head of a request takes no longer, and a connection without a request does not last longer.
-const HEAD_MAX: Duration = Duration::from_secs(10);
-/// Nor does the body.
-const BODY_MAX: Duration = Duration::from_secs(10);
-/// Pause after an accept that failed (no file descriptors, for example).
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// To a client that finds no place.
+/// Timeout for a request head, which is also the idle timeout of a connection.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a request body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Backoff after a failed accept, for example when out of file descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+/// Sent to a client that gets no slot.
 const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
 
-/// What a port with a certificate still answers without TLS: probes, and Java's clients, which fetch their list by `http://`.
+/// Paths that a TLS port also serves in plaintext: for probes, and for Java clients, which fetch their
+/// nameserver list over `http://`.
 const PLAIN_PATHS: [&str; 3] = ["/livez", "/readyz", "/rocketmq/"];
 
-/// Serves connections until this is dropped; then they end too.
+/// Serves connections. Dropping the future closes them all.
 pub(super) async fn run(
     listener: TcpListener,
     tls: Option<Current<ServerConfig>>,
     router: Router,
-    places: Arc<Places>,
+    slots: Arc<ConnectionSlots>,
 ) {
     let (failed, refused) = (WarnLimit::new(), WarnLimit::new());
     let mut connections = JoinSet::new();
@@ -56,39 +57,35 @@ pub(super) async fn run(
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok((stream, peer)) => match places.take().await {
-                Some(place) => drop(connections.spawn(serve(
-                    stream,
-                    canonical(peer),
-                    tls.clone(),
-                    router.clone(),
-                    place,
-                ))),
+            Ok((stream, peer)) => match slots.acquire().await {
+                Some(slot) => {
+                    drop(connections.spawn(serve(stream, canonical(peer), tls.clone(), router.clone(), slot)))
+                }
                 None => {
                     if let Some(held_back) = refused.allow() {
-                        tracing::warn!(%peer, held_back, "HTTP connection refused: all others have requests under way");
+                        tracing::warn!(%peer, held_back, "HTTP connection refused: all slots are busy with requests");
                     }
                     refuse(stream);
                 }
             },
             Err(error) => {
                 if let Some(held_back) = failed.allow() {
-                    tracing::warn!(%error, held_back, "no HTTP connection could be accepted");
+                    tracing::warn!(%error, held_back, "failed to accept an HTTP connection");
                 }
-                sleep(ACCEPT_PAUSE).await;
+                sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
 }
 
-/// The client may miss the refusal when it has sent its request already.
+/// Best effort: the client may miss the response if it has already sent its request.
 fn refuse(stream: TcpStream) {
     if let Ok(mut stream) = stream.into_std() {
         let _ = stream.write(REFUSAL);
     }
 }
 
-/// Goes through a TLS handshake if the client begins one. Also says whether the client has left out the TLS of this port.
+/// Performs a TLS handshake if the client starts one. The flag is true for a plaintext client on a TLS port.
 async fn open(stream: TcpStream, tls: Option<Current<ServerConfig>>) -> io::Result<(BoxedStream, bool)> {
     let mut first = [0];
     match tls {
@@ -104,22 +101,22 @@ async fn serve(
     peer: SocketAddr,
     tls: Option<Current<ServerConfig>>,
     router: Router,
-    place: Arc<Place>,
+    slot: Arc<Slot>,
 ) {
     let connection = async {
-        let (stream, lacks_tls) = timeout(HEAD_MAX, open(stream, tls)).await??;
+        let (stream, lacks_tls) = timeout(HEAD_TIMEOUT, open(stream, tls)).await??;
         let service =
-            service_fn(|request| answer(request, peer, lacks_tls, router.clone(), Arc::clone(&place)));
+            service_fn(|request| answer(request, peer, lacks_tls, router.clone(), Arc::clone(&slot)));
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(HEAD_MAX)
+            .header_read_timeout(HEAD_TIMEOUT)
             .max_buf_size(HTTP_HEAD_BYTES_MAX)
             .serve_connection(TokioIo::new(stream), service);
         connection.await.map_err(io::Error::other)
     };
     tokio::select! {
         biased;
-        () = place.lost() => {}
+        () = slot.evicted() => {}
         ended = connection => {
             if let Err(error) = ended {
                 tracing::debug!(%peer, %error, "HTTP connection ended");
@@ -128,13 +125,14 @@ async fn serve(
     }
 }
 
-/// Reads the body first: from then on only the handler takes time, and the connection keeps its place.
+/// Handles one request. Reads the body first, so that the slot is protected from eviction only while the
+/// handler runs.
 async fn answer(
     request: hyper::Request<Incoming>,
     peer: SocketAddr,
     lacks_tls: bool,
     router: Router,
-    place: Arc<Place>,
+    slot: Arc<Slot>,
 ) -> Result<Response, Infallible> {
     let (mut head, body) = request.into_parts();
     let is_health_check = head.method == Method::OPTIONS && head.uri.path() == "/";
@@ -149,16 +147,16 @@ async fn answer(
     if body.size_hint().lower() > HTTP_BODY_BYTES_MAX as u64 {
         return too_large();
     }
-    let body = match timeout(BODY_MAX, Limited::new(body, HTTP_BODY_BYTES_MAX).collect()).await {
+    let body = match timeout(BODY_TIMEOUT, Limited::new(body, HTTP_BODY_BYTES_MAX).collect()).await {
         Ok(Ok(body)) => body.to_bytes(),
         Ok(Err(error)) if error.is::<LengthLimitError>() => return too_large(),
         Ok(Err(error)) => return Ok((StatusCode::BAD_REQUEST, format!("{error}\n")).into_response()),
-        Err(_) => return Ok((StatusCode::REQUEST_TIMEOUT, "the body did not come in time\n").into_response()),
+        Err(_) => return Ok((StatusCode::REQUEST_TIMEOUT, "timed out reading the body\n").into_response()),
     };
-    let Some(running) = place.run().map(Arc::new) else {
+    let Some(running) = slot.run().map(Arc::new) else {
         return Ok(StatusCode::SERVICE_UNAVAILABLE.into_response());
     };
-    // A handler whose response goes on for long keeps the place with this.
+    // A streaming handler holds this to keep its slot.
     head.extensions.insert(Arc::clone(&running));
     TowerToHyperService::new(router).call(Request::from_parts(head, Body::from(body))).await
 }
@@ -176,7 +174,7 @@ mod tests {
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         client.write_all(bytes.as_bytes()).await.unwrap();
         let (stream, peer) = listener.accept().await.unwrap();
-        let slot = Places::new(1).take().await.unwrap();
+        let slot = ConnectionSlots::new(1).acquire().await.unwrap();
         (client, tokio::spawn(serve(stream, peer, None, Router::new(), slot)))
     }
 
@@ -185,8 +183,8 @@ mod tests {
         for sent in ["", "GET /livez HT"] {
             let (_client, serving) = connect(sent).await;
             let begun = Instant::now();
-            timeout(2 * HEAD_MAX, serving).await.unwrap().unwrap();
-            assert!(begun.elapsed() >= HEAD_MAX / 2, "{sent:?}");
+            timeout(2 * HEAD_TIMEOUT, serving).await.unwrap().unwrap();
+            assert!(begun.elapsed() >= HEAD_TIMEOUT / 2, "{sent:?}");
         }
     }
 
@@ -200,7 +198,7 @@ mod tests {
         client.read_exact(&mut interim).await.unwrap();
         assert_eq!(interim, CONTINUE);
         time::pause();
-        timeout(2 * BODY_MAX, serving).await.unwrap().unwrap();
+        timeout(2 * BODY_TIMEOUT, serving).await.unwrap().unwrap();
         let mut response = String::new();
         client.read_to_string(&mut response).await.unwrap();
         assert!(response.starts_with("HTTP/1.1 408"), "{response}");

@@ -1,4 +1,4 @@
-//! `/api/v1/users`: lists and changes the users of the RocketMQ port. No answer holds a secret.
+//! `/api/v1/users`: lists and changes the users of the RocketMQ port. Responses never contain secrets.
 
 use super::api::{UserChangeRequest, UserView};
 use super::authorize::Operator;
@@ -17,8 +17,8 @@ use storage::user::User;
 use storage::{Change, Command, Outcome, RouteInfo};
 use tokio::time::Instant;
 
-/// For the proposal.
-const CHANGE_MAX: Duration = Duration::from_millis(2500);
+/// Timeout for proposing a change.
+const CHANGE_TIMEOUT: Duration = Duration::from_millis(2500);
 
 pub(super) async fn list(State(running): State<RunningNode>, Query(freshness): Query<Freshness>) -> Response {
     freshness.table(&running).await.map(|table| views(&table)).into_response()
@@ -44,10 +44,12 @@ pub(super) async fn change(
 }
 
 async fn propose(running: &RunningNode, operator: Operator, set: SetUser) -> Result<(), ApiError> {
-    let (node, key, deletes) = (&running.node, set.access_key.clone(), set.user.is_none());
+    let node = &running.node;
+    let key = set.access_key.clone();
+    let deletes = set.user.is_none();
     let command = Command { origin: operator.origin(node), change: Change::SetUser(set) };
     let done = node
-        .propose(command, Instant::now() + CHANGE_MAX)
+        .propose(command, Instant::now() + CHANGE_TIMEOUT)
         .await
         .map_err(|error| ApiError::of_write(&error, node))?;
     let conflict = |message| Err(ApiError::refused(StatusCode::CONFLICT, message));
@@ -58,7 +60,7 @@ async fn propose(running: &RunningNode, operator: Operator, set: SetUser) -> Res
             "{key} is the last user, and without any the port is open to all: add another first, or use --force"
         ))
     } else {
-        // A misspelt name must not look like a revocation.
+        // A misspelled name must not look like a successful revocation.
         conflict(format!("there is no user {key}"))
     }
 }
@@ -71,7 +73,7 @@ fn parse(request: UserChangeRequest) -> Result<SetUser, String> {
             file.check("the user", USER_SECRET_BYTES_MIN)?;
             let secrets = file.secrets;
             if secrets.iter().any(|secret| secret.expose().len() > USER_KEY_BYTES_MAX) {
-                return Err(format!("a secret key has at most {USER_KEY_BYTES_MAX} bytes"));
+                return Err(format!("a secret key must have at most {USER_KEY_BYTES_MAX} bytes"));
             }
             (access_key, Some(User { role, secrets }), false)
         }
@@ -79,7 +81,7 @@ fn parse(request: UserChangeRequest) -> Result<SetUser, String> {
     let is_plain = access_key.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'?');
     if !is_plain || !(1..=USER_KEY_BYTES_MAX).contains(&access_key.len()) {
         return Err(format!(
-            "an access key has 1 to {USER_KEY_BYTES_MAX} ASCII characters, without spaces and '?'"
+            "an access key must have 1 to {USER_KEY_BYTES_MAX} ASCII characters, without spaces and '?'"
         ));
     }
     Ok(SetUser { access_key: access_key.into(), user, force })

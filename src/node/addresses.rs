@@ -1,9 +1,9 @@
-//! The addresses that a node publishes: where clients and operators reach it.
+//! The client and HTTP addresses that a node publishes.
 
 use std::net::SocketAddr;
 use storage::command::{MemberAddresses, Name};
 
-/// The addresses that the settings name; each is empty if it follows from where the node listens.
+/// The configured addresses to publish. An empty one is derived from the listen address.
 #[derive(Debug, Clone, Default)]
 pub struct Advertised {
     /// `advertiseAddress`.
@@ -13,14 +13,16 @@ pub struct Advertised {
 }
 
 impl Advertised {
-    /// What a node publishes that listens at `client` and `http`, and that the other nodes reach at `peer`.
+    /// Returns the addresses to publish for a node that listens on `client` and `http` and has the peer
+    /// address `peer`.
     pub(super) fn or_else(
         &self,
         client: SocketAddr,
         http: Option<SocketAddr>,
         peer: Option<&str>,
     ) -> MemberAddresses {
-        // A node alone has its peer port on loopback. That says nothing to other hosts, if they can ask for the list.
+        // A single node has its peer port on loopback. That host is useless to remote clients that fetch the
+        // list.
         let is_local = http.is_none_or(|http| http.ip().is_loopback());
         let peer = peer.filter(|peer| is_local || !peer.starts_with("127."));
         let choose = |advertised: &str, listens: SocketAddr| -> Name {
@@ -44,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_goes_first_and_the_host_of_the_peer_address_replaces_a_wildcard() {
+    fn advertised_address_wins_and_peer_host_replaces_a_wildcard() {
         let of = |advertised: Advertised| {
             let (client, http) = ("0.0.0.0:9876".parse().unwrap(), "127.0.0.1:10076".parse().ok());
             let found = advertised.or_else(client, http, Some("[fd00::1]:9976"));

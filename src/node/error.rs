@@ -1,9 +1,9 @@
-//! The errors that end a node.
+//! Fatal errors of a node.
 
-/// Why a node did not start, or had to end.
+/// Why a node failed to start or had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// The data directory or the settings do not fit. Exit code 1.
+    /// The data directory or the settings are invalid. Exit code 1.
     #[error("{0}")]
     Refused(String),
     /// A port cannot be used. Exit code 3.

@@ -21,7 +21,7 @@ impl Listeners {
     /// Binds the three ports.
     ///
     /// # Errors
-    /// A port is taken, or the address is not one of this host; the text says which.
+    /// A port is in use, or its address does not belong to this host. The message names the port.
     pub fn bind(clients: SocketAddr, peers: SocketAddr, http: SocketAddr) -> Result<Self, RunError> {
         Ok(Self {
             clients: Port::bind(clients).map_err(|error| refusal("brokers and clients", clients, &error))?,
@@ -33,7 +33,7 @@ impl Listeners {
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     dual_stack::bind(address, |socket, address| {
-        // A restarted node must not wait until the kernel has forgotten the connections of the former process.
+        // A restarted node must not wait for the previous process's connections to leave TIME_WAIT.
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
         socket.listen(ACCEPT_QUEUE)
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_taken_port_is_named() {
+    async fn bind_error_names_the_port() {
         let any = "127.0.0.1:0".parse().unwrap();
         let taken = Listeners::bind(any, any, any).unwrap().clients;
         let at = taken.address();

@@ -1,21 +1,21 @@
-//! How many files a process may open, and what its connections may take of them. A node without a file left makes no
-//! segment of its log, and ends; so some are kept for the log and the other nodes.
+//! The open-file limit, and the share that connections may use. A node that runs out of file descriptors
+//! cannot create a log segment and exits, so some are reserved for the log and for peers.
 
 use super::{NodeConfig, RunError};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use storage::log::LogOptions;
 
-/// Files that connections of clients, brokers and operators never take, beside those of the log: 64 for the channels
-/// with four other members, 24 for connections to the peer port that have not proved the secret yet, and 32 for standard
-/// streams, runtimes, listeners, the data directory and snapshots.
+/// File descriptors reserved in addition to the log's: 64 for the channels to four other members, 24 for
+/// unauthenticated connections to the peer port, and 32 for standard streams, runtimes, listeners, the data
+/// directory and snapshots.
 const RESERVED_FILES: u64 = 120;
-/// Segments of the log beyond `logBytesMax`: those that are written and prepared, and those behind the last snapshot.
+/// Log segments beyond `logBytesMax`: the active and preallocated ones, and those behind the last snapshot.
 const MORE_SEGMENTS: u64 = 8;
-/// With less for connections a node is of no use.
+/// A node with fewer file descriptors for connections is useless.
 const CONNECTION_FILES_MIN: u64 = 16;
 const WHAT_TO_DO: &str = "raise `ulimit -n` (systemd: LimitNOFILE=, Docker: --ulimit nofile=)";
 
-/// Raises the number of files that this process may open as far as the system lets it. Gives that number.
+/// Raises the open-file limit to the hard limit, and returns the limit in effect.
 #[must_use]
 pub fn raise_open_files() -> u64 {
     let limit = getrlimit(Resource::Nofile);
@@ -24,11 +24,11 @@ pub fn raise_open_files() -> u64 {
     now.unwrap_or(u64::MAX)
 }
 
-/// Lowers the limits of connections to what a process may open that has `files` in all. Gives the warning to log when
-/// clients and brokers get fewer than the settings say. (Notices that find no connection wait.)
+/// Lowers the connection limits to fit an open-file limit of `files`. Returns a warning to log if clients and
+/// brokers get fewer connections than configured. Notifications to brokers just wait for a free connection.
 ///
 /// # Errors
-/// Nothing would be left for connections.
+/// Too few file descriptors would be left for connections.
 pub fn fit_open_files(config: &mut NodeConfig, files: u64) -> Result<Option<String>, RunError> {
     let segments = config.snapshots.log_bytes_max / LogOptions::default().segment_bytes + MORE_SEGMENTS;
     let reserved = RESERVED_FILES + segments;
@@ -44,15 +44,15 @@ pub fn fit_open_files(config: &mut NodeConfig, files: u64) -> Result<Option<Stri
     let [http, notices] = [config.http_connections_max, config.notice_connections_max];
     config.http_connections_max = http.min(left / 4);
     config.notice_connections_max = notices.min(left / 4);
-    let room = left - config.http_connections_max - config.notice_connections_max;
+    let available = left - config.http_connections_max - config.notice_connections_max;
     let wanted = config.server.limits.connections;
-    if wanted <= room {
+    if wanted <= available {
         return Ok(None);
     }
-    config.server.limits.connections = room;
+    config.server.limits.connections = available;
     let needed = reserved + [wanted, http, notices].map(|count| count as u64).iter().sum::<u64>();
     Ok(Some(format!(
-        "the open-file limit of {files} lowers connectionsMax from {wanted} to {room}; set `ulimit -n` to {needed}"
+        "the open-file limit of {files} lowers connectionsMax from {wanted} to {available}; set `ulimit -n` to {needed}"
     )))
 }
 
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
     use std::path::PathBuf;
 
-    /// Clients, operators and notices, and the warning.
+    /// Returns the client, HTTP and notification connection limits, and the warning.
     fn fitted(files: u64, clients: usize) -> Result<([usize; 3], Option<String>), RunError> {
         let mut config = NodeConfig::new(1, PathBuf::new());
         config.server.limits.connections = clients;

@@ -15,14 +15,14 @@ use storage::{ClusterVersion, Command};
 /// The key under which code 319 shows the id of the data directory: node ids repeat from cluster to cluster.
 pub const DIRECTORY_ID_KEY: &str = "directoryId";
 
-/// Everything that a node is started with.
+/// The complete configuration of a node.
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
     /// Id of this node.
     pub node_id: NodeId,
     /// Its data directory.
     pub data: PathBuf,
-    /// The members that bootstrap the cluster, this node among them; empty: a cluster of this node alone.
+    /// The members that bootstrap the cluster, including this node. Empty for a single-node cluster.
     pub members: Vec<Member>,
     /// The addresses that it publishes.
     pub advertised: Advertised,
@@ -30,38 +30,39 @@ pub struct NodeConfig {
     pub credentials: CredentialOptions,
     /// Raft's heartbeats and elections.
     pub timing: Timing,
-    /// When the node makes snapshots.
+    /// When the node takes snapshots.
     pub snapshots: SnapshotPolicy,
-    /// Most commands in a log entry.
+    /// Maximum commands per log entry.
     pub batch_commands_max: usize,
-    /// What the tables may take in memory, bytes; beyond, this node as the leader refuses what adds to them.
+    /// Memory limit of the tables. Beyond it, this node refuses writes that grow them while it is the leader.
     pub state_bytes_max: usize,
-    /// The newest cluster version that the node knows; another one than that of this build only in tests.
+    /// The newest cluster version that the node supports. Only tests override it.
     pub known_version: ClusterVersion,
-    /// Recent log entries kept in memory, bytes.
+    /// Size of the in-memory cache of recent log entries.
     pub recent_log_bytes: usize,
-    /// First commands of a new cluster: the replicated settings of the file.
+    /// The first commands of a new cluster: the replicated settings from the settings file.
     pub bootstrap: Vec<Command>,
     /// Settings of this node that code 319 shows and code 318 does not change.
     pub settings: NodeSettings,
     /// All settings of this node, as `serve -p` prints them.
     pub shown_settings: BTreeMap<&'static str, String>,
-    /// How requests are carried out.
+    /// Options for request execution.
     pub service: ServiceOptions,
-    /// The RocketMQ port; its TLS follows from `credentials`.
+    /// Options for the RocketMQ port. Its TLS settings are derived from `credentials`.
     pub server: ServerOptions,
-    /// Connections of operators at one time, HTTP.
+    /// Maximum open HTTP connections.
     pub http_connections_max: usize,
-    /// Brokers that this node sends min-broker-id notices to at one time, each over a connection.
+    /// Maximum concurrent connections for min-broker-id notifications, one per broker.
     pub notice_connections_max: usize,
     /// When brokers expire.
     pub liveness: LivenessOptions,
 }
 
 impl NodeConfig {
-    /// See `http_connections_max`: an idle one gives way to a new one, so more than the requests under way are not needed.
+    /// Default of `http_connections_max`. Idle connections are evicted, so it only has to cover concurrent
+    /// requests.
     pub const HTTP_CONNECTIONS_MAX: usize = 32;
-    /// See `notice_connections_max`.
+    /// Default of `notice_connections_max`.
     pub const NOTICE_CONNECTIONS_MAX: usize = 1_024;
 
     /// A one-node cluster with the defaults.

@@ -1,4 +1,4 @@
-//! The handles of a node's parts while it runs.
+//! Handles to the components of a running node.
 
 use super::Advertised;
 use crate::liveness::{GuardStatus, Liveness};
@@ -17,7 +17,7 @@ use storage::runtime::{Runtime, SystemRuntime};
 use storage::snapshots::Snapshots;
 use tokio::sync::{Mutex, watch};
 
-/// A node that runs. Cheap to clone.
+/// A running node. Cheap to clone.
 #[derive(Clone)]
 pub struct RunningNode {
     /// Address for brokers and clients.
@@ -26,31 +26,29 @@ pub struct RunningNode {
     pub peer_address: SocketAddr,
     /// Address for operators, if the node serves HTTP.
     pub http_address: Option<SocketAddr>,
-    /// The addresses that its settings name.
+    /// The configured addresses to publish.
     pub(crate) advertised: Arc<Advertised>,
     /// The last sample of the free space on its disk.
     pub(crate) disk_free_bytes: watch::Receiver<Option<u64>>,
-    /// Its certificates and secrets.
     pub(crate) credentials: Arc<Credentials>,
-    /// Its snapshots.
     pub(crate) snapshots: Arc<dyn Snapshots>,
-    /// Held while it gives its leadership away, so that it chooses one successor.
+    /// Held during a leadership transfer, so that only one successor is chosen.
     pub(crate) resigning: Arc<Mutex<()>>,
     /// Whether it runs as a Kubernetes pod.
     pub(crate) is_pod: bool,
     /// The settings of this node, as `serve -p` prints them.
     pub shown_settings: Arc<BTreeMap<&'static str, String>>,
-    /// Consensus.
+    /// The Raft node.
     pub node: raft::Node,
-    /// Requests.
+    /// Executes requests.
     pub service: Arc<Service>,
     /// The RocketMQ port.
     pub server: Server,
-    /// Which brokers are alive.
+    /// Tracks which brokers are alive.
     pub liveness: Liveness,
-    /// Min-broker-id notices that this node sent.
+    /// Counts the min-broker-id notifications that this node sent.
     pub notices: Arc<NoticeCounters>,
-    /// Conflicts between brokers that this node applied.
+    /// Counts the conflicts between brokers that this node applied.
     pub conflicts: Arc<ConflictCounters>,
 }
 

@@ -1,4 +1,4 @@
-//! `--adopt-from`: compares the brokers of the old nameservers with those of this node, and ends its wait when it has all.
+//! `--adopt-from`: delays serving until every broker of the old nameservers has registered with this cluster.
 
 use crate::namesrv::service::Ready;
 use crate::node::RunningNode;
@@ -14,14 +14,14 @@ use storage::RouteInfo;
 use storage::route_info::BrokerKey;
 use tokio::time::{Instant, sleep};
 
-/// An empty file in the data directory of a node that has served. Without it each restart with the flag would wait for
-/// nameservers that are long gone.
+/// An empty file in the data directory that marks adoption as finished. Without it, every restart with the
+/// flag would wait for nameservers that are long gone.
 const ADOPTED_FILE: &str = "adopted";
-/// Between two comparisons.
-const ROUND_PAUSE: Duration = Duration::from_millis(500);
-/// For the connection to an old nameserver, and for its answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Missing brokers that an alert names.
+/// Delay between comparisons.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Timeout for connecting to an old nameserver, and for its response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum missing brokers listed in an alert.
 const NAMED_MAX: usize = 5;
 
 /// The nameservers that this node replaces.
@@ -30,14 +30,15 @@ pub(super) struct OldNameservers {
     identity: Identity,
     wait: Duration,
     adopted_file: PathBuf,
-    /// The last answer of each. It still counts when that nameserver has stopped.
+    /// The last response of each nameserver. It still counts after that nameserver has stopped.
     listed: BTreeMap<String, Vec<BrokerKey>>,
 }
 
 impl OldNameservers {
-    /// `None` when this node has nothing to wait for.
+    /// Returns `None` if this node has nothing to wait for.
     pub(super) fn of(config: &Config, identity: Identity) -> Option<Self> {
-        let (addresses, adopted_file) = (config.adopt_from.clone(), config.node.data.join(ADOPTED_FILE));
+        let addresses = config.adopt_from.clone();
+        let adopted_file = config.node.data.join(ADOPTED_FILE);
         if addresses.is_empty() {
             return None;
         }
@@ -51,9 +52,10 @@ impl OldNameservers {
     /// Returns once this node has all their brokers.
     pub(super) async fn adopt(mut self, running: &RunningNode) {
         let adoption = running.service.adoption();
-        // No broker can register before. The channel lives as long as the service.
+        // No broker can register before this. The channel lives as long as the service.
         drop(running.service.ready().wait_for(|ready| *ready != Ready::No).await);
-        let (deadline, seconds) = (Instant::now() + self.wait, self.wait.as_secs());
+        let deadline = Instant::now() + self.wait;
+        let seconds = self.wait.as_secs();
         loop {
             let failures = self.ask_all().await;
             let Some(missing) = self.missing(&running.node.table(), &failures) else { break };
@@ -75,7 +77,7 @@ impl OldNameservers {
                     self.end_wait(running).await;
                 }
             }
-            sleep(ROUND_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
         adoption.set_alert(None);
         self.end_wait(running).await;
@@ -84,19 +86,20 @@ impl OldNameservers {
 
     async fn end_wait(&self, running: &RunningNode) {
         let path = self.adopted_file.clone();
-        let noting = tokio::task::spawn_blocking(move || {
+        let writing = tokio::task::spawn_blocking(move || {
             if let Err(error) = std::fs::File::create(&path).and_then(|file| file.sync_all()) {
                 tracing::warn!(
-                    "remove adoptFrom before the next start: cannot write {}: {error}",
+                    "cannot write {}: {error}; remove adoptFrom before the next start",
                     path.display()
                 );
             }
         });
-        drop(noting.await);
+        drop(writing.await);
         running.service.adoption().end_wait();
     }
 
-    /// Returns why some gave no list. A node that waits itself gives none, so this node's own address does no harm.
+    /// Queries all old nameservers and returns the failures. A node that is itself adopting returns no list,
+    /// so including this node's own address is harmless.
     async fn ask_all(&mut self) -> Vec<String> {
         let answers =
             join_all(self.addresses.iter().map(|address| brokers_at(address, &self.identity))).await;
@@ -114,11 +117,11 @@ impl OldNameservers {
         failures
     }
 
-    /// What to do and why; `None` when nothing is missing.
+    /// Describes what is missing and how to fix it; `None` if nothing is.
     fn missing(&self, table: &RouteInfo, failures: &[String]) -> Option<String> {
         if self.listed.is_empty() {
             return Some(format!(
-                "correct or remove adoptFrom: no old nameserver has answered with brokers: {}",
+                "no old nameserver has answered with brokers: {}; correct or remove adoptFrom",
                 failures.join(", ")
             ));
         }
@@ -131,16 +134,16 @@ impl OldNameservers {
             missing.push("…");
         }
         (count > 0).then(|| {
-            format!("make sure that their namesrvAddr names this cluster: {count} of {} brokers have not registered: {}", all.len(), missing.join(", "))
+            format!("{count} of {} brokers have not registered: {}; check that their namesrvAddr includes this cluster", all.len(), missing.join(", "))
         })
     }
 }
 
 async fn brokers_at(address: &str, identity: &Identity) -> Result<Vec<BrokerKey>, String> {
     let mut connection =
-        within(ANSWER_TIMEOUT, async { Ok(Connection::open(address, identity).await?) }).await?;
+        within(RESPONSE_TIMEOUT, async { Ok(Connection::open(address, identity).await?) }).await?;
     let command = connection.request(request::GET_BROKER_CLUSTER_INFO);
-    let answer = within(ANSWER_TIMEOUT, connection.call(&command)).await?;
+    let answer = within(RESPONSE_TIMEOUT, connection.call(&command)).await?;
     if answer.code != result::SUCCESS {
         return Err(format!("code {}: {}", answer.code, answer.remark.unwrap_or_default().trim()));
     }

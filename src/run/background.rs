@@ -10,13 +10,14 @@ use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
-/// Tasks that end when this is dropped.
+/// Background tasks, aborted on drop.
 pub(super) struct BackgroundTasks {
     tasks: Vec<AbortOnDropHandle<()>>,
 }
 
 impl BackgroundTasks {
-    /// Starts them: readiness, notices to brokers, the event log, the check of the settings file, and what operators use.
+    /// Spawns the tasks for readiness, broker notifications, the event log, the settings check and the admin
+    /// API.
     pub(super) fn start(
         running: &RunningNode,
         config: &NodeConfig,
@@ -24,7 +25,8 @@ impl BackgroundTasks {
         questions: member_status::Questions,
     ) -> Self {
         let service = Arc::clone(&running.service);
-        let (counters, serialization) = (Arc::clone(&running.notices), config.server.serialization);
+        let counters = Arc::clone(&running.notices);
+        let serialization = config.server.serialization;
         let (notices, following) = min_broker_id::follow(&running.node, Arc::clone(&counters));
         let mut tasks = vec![
             tokio::spawn(async move { service.follow().await }),
@@ -63,7 +65,8 @@ impl BackgroundTasks {
 
 /// This node's address in `members`, or else in the cluster's membership.
 fn peer_address(running: &RunningNode, config: &NodeConfig) -> impl Fn() -> Option<String> + use<> {
-    let (node, id) = (running.node.clone(), config.node_id);
+    let node = running.node.clone();
+    let id = config.node_id;
     let listed = config.members.iter().find(|member| member.id == id).cloned();
     move || {
         let recorded =

@@ -1,4 +1,4 @@
-//! The runtime of consensus: a thread of its own, so that elections and heartbeats never wait for requests.
+//! A dedicated runtime for Raft, so that elections and heartbeats never wait behind client requests.
 
 use crate::node::RunError;
 use raft::{niceness, set_niceness};
@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 
-/// Niceness of the thread. Only a process with CAP_SYS_NICE may go below its own.
+/// Niceness of the consensus thread. Lowering it requires `CAP_SYS_NICE`.
 const NICENESS: i32 = -10;
 
-/// A runtime with one thread; ends with this.
+/// A runtime with one worker thread, shut down on drop.
 pub(super) struct ConsensusRuntime {
-    /// `None` when the caller's runtime has one thread: consensus runs there too.
+    /// `None` if the caller's runtime is single-threaded. Raft then shares that runtime.
     runtime: Option<Runtime>,
 }
 
@@ -21,8 +21,9 @@ impl ConsensusRuntime {
         if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
             return Ok(Self { runtime: None });
         }
-        // The worker starts first. Threads for work that blocks come later, and inherit its priority.
-        let (own, is_first) = (niceness(), AtomicBool::new(true));
+        // The worker starts first. Blocking threads start later, and would inherit its priority.
+        let own = niceness();
+        let is_first = AtomicBool::new(true);
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("consensus")
@@ -32,11 +33,11 @@ impl ConsensusRuntime {
             })
             .enable_all()
             .build()
-            .map_err(|e| RunError::Failed(format!("the thread of consensus cannot be started: {e}")))?;
+            .map_err(|e| RunError::Failed(format!("failed to start the consensus thread: {e}")))?;
         Ok(Self { runtime: Some(runtime) })
     }
 
-    /// Runs a task there, to its end.
+    /// Runs a task to completion on this runtime.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
@@ -55,7 +56,7 @@ impl Drop for ConsensusRuntime {
     }
 }
 
-/// Makes the runtime in which this is called wait for a listener's connections.
+/// Moves a listener to the current runtime.
 pub(super) fn adopt(listener: TcpListener) -> Result<TcpListener, RunError> {
     let adopted = listener.into_std().and_then(TcpListener::from_std);
     adopted.map_err(|error| RunError::Listen(error.to_string()))

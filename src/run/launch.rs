@@ -1,5 +1,5 @@
-//! Starts a node from its settings, for `serve` and for embedders alike: checks them, gives a pod its id, and runs what the
-//! node does as a client of other pods and of old nameservers.
+//! Starts a node from its settings, for both `serve` and embedders. Validates the settings, assigns a pod its
+//! id, and runs the node's requests to other pods and to old nameservers.
 
 use super::adoption::OldNameservers;
 use super::pod::{self, Pod};
@@ -16,14 +16,14 @@ pub(crate) struct Launch {
 }
 
 impl Launch {
-    /// Logs nothing, so that the caller can start a log whose lines name the id.
+    /// Logs nothing, so that the caller can set up logging with the final node id first.
     pub(crate) async fn prepare(mut config: Config, identity: Identity) -> Result<Self, RunError> {
         let pod = Pod::of(&config, identity.clone());
         let checked = config.check_security();
         if let Err(why) =
             checked.and_then(|()| pod.as_ref().map_or(Ok(()), |_| pod::check_http(&config, &identity)))
         {
-            // A line that was not understood is often the cause.
+            // An unrecognized setting is often the cause, so include the warnings.
             return Err(RunError::Refused([config.warnings, vec![why]].concat().join("\n")));
         }
         if let Some(pod) = &pod {
@@ -40,7 +40,7 @@ impl Launch {
         Listeners::bind(self.config.listen, self.config.peer_listen, self.config.http_listen)
     }
 
-    /// As [`super::run`]. `open_files`: how many files the process may open.
+    /// Like [`super::run`]. `open_files` is the process's open-file limit.
     pub(crate) async fn run(
         self,
         listeners: Listeners,

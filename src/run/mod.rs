@@ -1,4 +1,4 @@
-//! Starts and stops a node, for the program and for tests alike.
+//! Starts and stops a node, for both the binary and tests.
 
 mod adoption;
 mod background;
@@ -37,11 +37,11 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long a stopping node waits for pauses between the requests of its clients.
 const CLIENTS_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// Runs a node until `shutdown` resolves, or Raft or the disk fails. Calls `started` once its parts run; brokers and
-/// clients can connect while it is ready ([`Server::listening`]).
+/// Runs a node until `shutdown` resolves, or Raft or the disk fails. Calls `started` once all components are
+/// running. Brokers and clients can connect while the node is ready; see [`Server::listening`].
 ///
 /// # Errors
-/// See [`RunError`]: the node could not start, or had to end.
+/// The node failed to start or had to stop; see [`RunError`].
 pub async fn run(
     config: NodeConfig,
     listeners: Listeners,
@@ -143,12 +143,13 @@ async fn start(mut config: NodeConfig, listeners: Listeners) -> Result<Started, 
         node,
     };
     let background = BackgroundTasks::start(&running, &config, listeners.http, questions);
-    let (server, clients) = (running.server.clone(), listeners.clients);
+    let server = running.server.clone();
+    let clients = listeners.clients;
     let serving = AbortOnDropHandle::new(tokio::spawn(async move { server.run(clients, expired).await }));
     Ok(Started { serving, background, running, peers, _consensus: consensus, directory })
 }
 
-/// Reads the files, and gives the RocketMQ port its part.
+/// Loads the credentials, and sets the TLS options of the RocketMQ port.
 fn load_credentials(config: &mut NodeConfig) -> Result<Arc<Credentials>, RunError> {
     let credentials = Credentials::load(&config.credentials).map_err(RunError::Refused)?;
     config.server.tls.clone_from(&credentials.server);
@@ -193,16 +194,16 @@ fn raft_options(config: &NodeConfig, credentials: &Credentials, peer_address: So
     }
 }
 
-/// Gives the leadership away and lets the clients go. The node serves as before meanwhile.
+/// Transfers leadership and disconnects the clients. The node keeps serving meanwhile.
 async fn leave(running: &RunningNode) {
-    // Should this fail, consensus tries once more when it shuts down, with any voter.
+    // If this fails, Raft tries again with any voter during shutdown.
     if let Err(why) = drain::resign(running, TRANSFER_TIMEOUT).await {
         tracing::warn!("leadership could not be transferred before stopping: {why}");
     }
-    let _ = timeout(CLIENTS_TIMEOUT, running.server.let_clients_go()).await;
+    let _ = timeout(CLIENTS_TIMEOUT, running.server.disconnect_clients()).await;
 }
 
-/// Refuses new writes, finishes the requests in flight, and ends.
+/// Refuses new writes, finishes the requests in flight, and shuts down.
 async fn stop(running: &RunningNode, directory: &DataDirectory) {
     running.service.stop();
     running.server.stop().await;

@@ -1,7 +1,9 @@
-//! A node in a pod of a StatefulSet. A pod keeps its name when it loses its volume, but its node id is spent. So a pod that
-//! is empty beside a running cluster takes a new id, and asks the leader for the changes that an operator would ask for.
+//! Membership management for a pod in a StatefulSet. A pod that loses its volume keeps its name, but cannot
+//! reuse its node id. So an empty pod that finds a running cluster picks a new id, and asks the leader for
+//! the membership changes that an operator would make.
 //!
-//! Each step follows from the leader's membership alone, so a pod that restarts halfway goes on where it was.
+//! Each step is derived from the leader's membership alone, so a pod that restarts halfway resumes where it
+//! left off.
 
 use crate::admin::api::{MemberChangeRequest, MemberView, StatusView};
 use crate::node::RunError;
@@ -16,24 +18,24 @@ use std::time::Duration;
 use storage::files::SystemFiles;
 use storage::marker::{Marker, MarkerFile};
 
-/// Between two steps.
-const STEP_PAUSE: Duration = Duration::from_millis(250);
-/// For the status of another pod.
+/// Delay between steps.
+const STEP_DELAY: Duration = Duration::from_millis(250);
+/// Timeout for fetching another pod's status.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
-/// For one change of the members.
+/// Timeout for one membership change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// This pod among the others.
+/// This pod, and how to reach the others.
 pub(super) struct Pod {
     /// Its entry in `members`: its first id, and its peer address.
     listed: Member,
-    /// The HTTP addresses of all pods. This one is among them, since it may lead before its last step.
+    /// The HTTP addresses of all pods, including this one, which may become leader before its last step.
     http_addresses: Vec<String>,
     identity: Identity,
 }
 
 impl Pod {
-    /// `None` without the setting `podName`.
+    /// Returns `None` unless `podName` is set.
     pub(super) fn of(config: &Config, identity: Identity) -> Option<Self> {
         let members = &config.node.members;
         let listed = members.iter().find(|member| member.id == config.node.node_id)?.clone();
@@ -43,10 +45,10 @@ impl Pod {
         (!config.pod_name.is_empty()).then_some(Self { listed, http_addresses, identity })
     }
 
-    /// Gives the node its id. While no leader answers, an empty pod takes its first id: that is right for a bootstrap, and
-    /// a cluster refuses it because of its directory.
+    /// Assigns the node id. If no leader responds, an empty pod uses its initial id. That is correct for a
+    /// bootstrap, and an existing cluster rejects the node because its directory id differs.
     pub(super) async fn choose_id(&self, config: &mut Config) {
-        // Opening the directory explains a marker that cannot be read, or that belongs to another pod.
+        // An unreadable marker, or another pod's, is reported later when the directory is opened.
         let bytes = MarkerFile::read(&SystemFiles, &config.node.data).ok().flatten();
         let marker = bytes.and_then(|bytes| Marker::decode(&bytes).ok());
         let id = match &marker {
@@ -72,11 +74,11 @@ impl Pod {
     /// Returns once the node is a voter and the pod's earlier ids are gone, or an operator has removed the node.
     ///
     /// # Errors
-    /// The node runs under an id that the cluster will never accept. Its next start chooses another one.
+    /// The cluster will never accept the node's id. A restart picks another one.
     pub(super) async fn become_voter(&self, node: &Node) -> Result<(), RunError> {
         let warnings = WarnLimit::new();
         loop {
-            tokio::time::sleep(STEP_PAUSE).await;
+            tokio::time::sleep(STEP_DELAY).await;
             let own = node.status();
             let members: Vec<_> = own.members.iter().map(MemberView::new).collect();
             if own.phase == Phase::Removed || self.next_change(own.node_id, &members).is_none() {
@@ -85,13 +87,13 @@ impl Pod {
             let Some((address, leader)) = self.leader().await else { continue };
             match id_of_directory(&leader.members, own.directory_id) {
                 Some(id) if id == own.node_id => {}
-                // It was a member once: what an operator has removed stays out.
+                // A former member that an operator removed must not rejoin.
                 _ if own.cluster_id.is_some() => continue,
                 None if own.node_id != self.listed.id => {}
                 _ => {
                     return Err(RunError::Failed(format!(
-                        "this pod ends, and joins under a new id at its next start: the cluster at {address} does not \
-                         know its data directory as that of node {}",
+                        "the cluster at {address} does not know this data directory as that of node {}; this pod \
+                         exits, and joins under a new id when it restarts",
                         own.node_id
                     )));
                 }
@@ -100,12 +102,12 @@ impl Pod {
             if let Err(why) = self.request(address, &change).await
                 && warnings.allow().is_some()
             {
-                tracing::warn!("this pod is not a voter yet, and tries again: {why}");
+                tracing::warn!("this pod is not a voter yet, retrying: {why}");
             }
         }
     }
 
-    /// The HTTP address and the status of a pod that leads.
+    /// Returns the HTTP address and status of the leader's pod.
     async fn leader(&self) -> Option<(&str, StatusView)> {
         let mut asked = FuturesUnordered::new();
         for address in &self.http_addresses {
@@ -114,7 +116,7 @@ impl Pod {
         }
         while let Some((address, answer)) = asked.next().await {
             let status = answer.ok().and_then(|body| serde_json::from_str::<StatusView>(&body).ok());
-            // A name may still lead to an address that a pod of another cluster has by now.
+            // Stale DNS may resolve to a pod of another cluster.
             if let Some(status) = status.filter(|status| status.leading && is_at(status, address)) {
                 return Some((address, status));
             }
@@ -129,7 +131,7 @@ impl Pod {
         Ok(())
     }
 
-    /// Returns the body of a successful answer.
+    /// Returns the body of a successful response.
     async fn send(
         &self,
         address: &str,
@@ -152,8 +154,8 @@ impl Pod {
         id % POD_ID_STEP == self.listed.id
     }
 
-    /// An id above all that this pod has had. Where the membership no longer shows one, the log's length bounds them:
-    /// each of them took an entry.
+    /// Returns an id above all that this pod has used. If the membership lists none of them, the log length
+    /// bounds them, because each took a log entry.
     fn new_id(&self, members: &[MemberView], spent: &[NodeId], last_index: u64) -> NodeId {
         let newest = members.iter().map(|member| member.id).filter(|id| self.owns(*id)).max();
         let earlier = newest.map_or(last_index, |id| id / POD_ID_STEP);
@@ -165,8 +167,9 @@ impl Pod {
             .saturating_add(self.listed.id)
     }
 
-    /// Adding comes first, since it proves that the address leads to this node now. Removing comes before promoting: with
-    /// two votes at one pod, a second loss of its volume would cost the majority.
+    /// Returns the next membership change. Add comes first, because it proves that the address reaches this
+    /// node. Remove comes before promote: if one pod had two votes, losing its volume again would cost the
+    /// majority.
     fn next_change(&self, id: NodeId, members: &[MemberView]) -> Option<MemberChangeRequest> {
         let address = &self.listed.address;
         let Some(this) = members.iter().find(|member| member.id == id) else {
@@ -179,7 +182,8 @@ impl Pod {
     }
 }
 
-/// Checks that the pods can ask each other. Otherwise the mistake would show only when a volume is lost.
+/// Checks that the pods can call each other's HTTP API. Otherwise the mistake would surface only when a
+/// volume is lost.
 pub(super) fn check_http(config: &Config, own: &Identity) -> Result<(), String> {
     let credentials = &config.node.credentials;
     let on_one_host = config.peer_listen.ip().is_loopback();
@@ -192,10 +196,10 @@ pub(super) fn check_http(config: &Config, own: &Identity) -> Result<(), String> 
     } else {
         return Ok(());
     };
-    Err(format!("podName needs {needed}: a pod asks the HTTP ports of the others to replace it"))
+    Err(format!("podName needs {needed}: a pod replaces its node through the other pods' HTTP ports"))
 }
 
-/// Whether a node's own membership places it on the host that was asked.
+/// Whether the responding node's own membership entry has the host that was queried.
 fn is_at(status: &StatusView, asked: &str) -> bool {
     fn host(address: &str) -> Option<&str> {
         address.rsplit_once(':').map(|(host, _)| host)
@@ -231,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_id_lies_above_all_earlier_ones_of_the_pod() {
+    fn new_id_exceeds_all_earlier_ids_of_the_pod() {
         assert_eq!(third_pod().new_id(&members(&[501, 2, 3], &[]), &[], 70), 103);
         assert_eq!(third_pod().new_id(&members(&[1, 2, 3], &[103]), &[], 70), 203);
         assert_eq!(third_pod().new_id(&members(&[1, 2, 3], &[]), &[103, 501], 70), 203);

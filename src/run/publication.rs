@@ -1,4 +1,4 @@
-//! Keeps the addresses of this node in the tables, so that every node knows them, also while this one is down.
+//! Publishes this node's addresses in the tables, so that every node knows them even while this one is down.
 
 use crate::node::RunningNode;
 use raft::Phase;
@@ -7,37 +7,39 @@ use storage::command::{Origin, PublishAddresses};
 use storage::{Change, ClusterVersion, Command};
 use tokio::time::{Instant, sleep};
 
-/// Between two looks while this node cannot publish yet.
-const WAIT_PAUSE: Duration = Duration::from_millis(50);
-/// Between two looks otherwise: the host may change with the recorded peer address.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
-/// For the proposal.
-const PROPOSAL_MAX: Duration = Duration::from_secs(5);
+/// Poll interval while this node cannot publish yet.
+const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Poll interval afterward. The host may change along with the recorded peer address.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout for the proposal.
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Publishes the addresses whenever the tables have others. Runs until the task is dropped.
+/// Publishes the addresses whenever they differ from those in the tables. Runs until the task is dropped.
 pub(super) async fn keep_published(running: RunningNode) {
     let has_version = || running.node.table().cluster_version() >= ClusterVersion::SECOND;
-    // Fails only when the node has ended.
+    // Fails only if the node has stopped.
     drop(running.node.applied().wait_for(|_| has_version()).await);
     loop {
         let status = running.node.status();
         if status.phase != Phase::Recovered {
-            sleep(WAIT_PAUSE).await;
+            sleep(STARTUP_POLL_INTERVAL).await;
             continue;
         }
         if let Some(publish) = due(&running, &status) {
             let origin = Origin { node: status.node_id, ..Origin::default() };
             let command = Command { origin, change: Change::PublishAddresses(publish) };
-            if let Err(error) = running.node.propose(command, Instant::now() + PROPOSAL_MAX).await {
+            if let Err(error) = running.node.propose(command, Instant::now() + PROPOSAL_TIMEOUT).await {
                 tracing::debug!(%error, "the addresses of this node are not published yet");
             }
         }
-        sleep(LOOK_PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 fn due(running: &RunningNode, status: &raft::Status) -> Option<PublishAddresses> {
-    let (node, addresses, table) = (status.node_id, running.addresses(), running.node.table());
+    let node = status.node_id;
+    let addresses = running.addresses();
+    let table = running.node.table();
     if !running.node.is_current() || table.addresses_of(node) == Some(&addresses) {
         return None;
     }

@@ -1,21 +1,20 @@
-//! Warns when a node's settings file disagrees with the replicated settings. The file counts only while the cluster
-//! bootstraps; later the cluster's values hold.
+//! Warns when a node's settings file disagrees with the replicated settings. The file applies only at
+//! bootstrap; after that, the cluster's values win.
 
 use crate::namesrv::service::{Ready, Service};
 use std::sync::Arc;
 use storage::Command;
 use storage::command::{Change, Name};
 
-/// Waits until this node is ready, and then logs one warning per setting whose value in the file differs from the
-/// cluster's. A node of a new cluster is ready only after it has applied the bootstrap commands, so it warns of
-/// nothing.
+/// Waits until this node is ready, then logs a warning for each setting that differs from the cluster's. A
+/// node of a new cluster becomes ready only after applying the bootstrap commands, so it logs none.
 pub(super) async fn warn_once(node: raft::Node, service: Arc<Service>, bootstrap: Vec<Command>) {
     if service.ready().wait_for(|ready| *ready == Ready::Yes).await.is_err() {
         return;
     }
     for (name, replicated, in_file) in differences(&node.table(), &bootstrap) {
         tracing::warn!(
-            "{name}={in_file} in the settings file does not count: the cluster has {replicated}; \
+            "{name}={in_file} in the settings file is ignored: the cluster has {replicated}; \
              `raft-namesrv settings set {name} {in_file}` changes it for all nodes"
         );
     }

@@ -1,4 +1,4 @@
-//! The one place that admits a connection or a request.
+//! Admission control for connections and requests.
 
 use super::{Counters, Limits};
 use crate::util::budget::SMALL_BYTES;
@@ -12,14 +12,14 @@ pub(super) struct Admission {
     counters: Arc<Counters>,
 }
 
-/// The permit of a connection, returned when it is dropped.
+/// A connection's permit, released on drop.
 #[derive(Debug)]
 pub(super) struct ConnectionPermit {
     counters: Arc<Counters>,
     in_flight: Arc<AtomicUsize>,
 }
 
-/// The permit of a request in flight, returned when it is dropped.
+/// An in-flight request's permit, released on drop.
 #[derive(Debug)]
 pub(super) struct RequestPermit {
     counters: Arc<Counters>,
@@ -43,8 +43,8 @@ impl Admission {
         Some(ConnectionPermit { counters: Arc::clone(&self.counters), in_flight: Arc::default() })
     }
 
-    /// Admits a request of `bytes` whose response comes later. `None`: SYSTEM_BUSY. Threads that admit at the same
-    /// moment may exceed the limits over all connections by one request each.
+    /// Admits a request of `bytes` that cannot be answered immediately. `None` means SYSTEM_BUSY. Concurrent
+    /// callers may each exceed the server-wide limits by one request.
     pub(super) fn request(&self, connection: &ConnectionPermit, bytes: usize) -> Option<RequestPermit> {
         if connection.in_flight.load(Ordering::Relaxed) >= self.limits.in_flight_per_connection {
             self.counters.busy_connection.add_one();
@@ -71,7 +71,7 @@ impl Admission {
 }
 
 impl ConnectionPermit {
-    /// Whether a request of the connection waits for its response.
+    /// Whether the connection has a request in flight.
     pub(super) fn has_requests(&self) -> bool {
         self.in_flight.load(Ordering::Relaxed) > 0
     }
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_permit_is_returned() {
+    fn connection_permit_is_released_on_drop() {
         let admission = admission(Limits { connections: 1, ..Limits::default() });
         let permit = admission.connection();
         assert!(permit.is_some());
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_are_bounded_together() {
+    fn in_flight_bytes_are_bounded() {
         let admission = admission(Limits { in_flight_bytes: 100, ..Limits::default() });
         let connection = admission.connection().unwrap();
         let held = admission.request(&connection, 60);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn large_bodies_leave_room_for_small_ones() {
+    fn capacity_is_reserved_for_small_bodies() {
         let admission = admission(Limits { in_flight_bytes: 8 * SMALL_BYTES, ..Limits::default() });
         let connection = admission.connection().unwrap();
         let held = admission.request(&connection, 6 * SMALL_BYTES);

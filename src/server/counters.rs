@@ -1,34 +1,34 @@
-//! What happened on the RocketMQ port, for metrics.
+//! Metrics of the RocketMQ port.
 
 use super::response_times::ResponseTimes;
 use crate::util::counter::Counter;
 
-/// Counters of a server. All but those that say "now" only grow.
+/// A server's counters. Fields ending in `_now` are gauges; the rest are monotonic.
 #[derive(Debug, Default)]
 pub struct Counters {
-    /// Connections now.
+    /// Open connections.
     pub connections_now: Counter,
     /// Connections accepted.
     pub connections: Counter,
-    /// Connections closed at once: `Limits::connections`.
+    /// Connections refused because of `Limits::connections`.
     pub connections_refused: Counter,
-    /// Connections that the peer ended.
+    /// Connections closed by the peer.
     pub closed_by_peer: Counter,
-    /// Connections closed since no byte moved: `Limits::idle`.
+    /// Connections closed because of `Limits::idle`.
     pub closed_idle: Counter,
-    /// Connections closed for bytes that are no frame, or a frame over its limit.
+    /// Connections closed because of a malformed or oversized frame.
     pub closed_broken_frame: Counter,
     /// Connections that began a TLS handshake.
     pub tls_connections: Counter,
-    /// Connections closed since TLS failed, was missing, or is disabled.
+    /// Connections closed because TLS failed, was required, or is disabled.
     pub closed_tls: Counter,
-    /// Connections closed since the peer did not read its responses: `Limits::write_buffer_bytes`.
+    /// Connections closed because the peer did not read its responses; see `Limits::write_buffer_bytes`.
     pub closed_slow_reader: Counter,
-    /// Connections closed since a frame took too long: `Limits::frame_time`.
+    /// Connections closed because of `Limits::frame_time`.
     pub closed_slow_frame: Counter,
-    /// Connections closed since their broker expired.
+    /// Connections closed because their broker expired.
     pub closed_expired: Counter,
-    /// Connections closed since this node was not ready.
+    /// Connections closed because this node was not ready.
     pub closed_not_ready: Counter,
     /// Requests received, by request code.
     pub requests: PerCode,
@@ -38,9 +38,9 @@ pub struct Counters {
     pub busy_connection: Counter,
     /// Requests answered SYSTEM_BUSY: `Limits::in_flight` or `Limits::in_flight_bytes`.
     pub busy_server: Counter,
-    /// Requests in flight now.
+    /// Requests in flight.
     pub in_flight_now: Counter,
-    /// Their bytes.
+    /// Total size of the requests in flight.
     pub in_flight_bytes_now: Counter,
     /// Bytes received.
     pub received_bytes: Counter,
@@ -66,8 +66,8 @@ impl Default for PerCode {
     fn default() -> Self {
         let mut slots = Box::new([NO_SLOT; CODES]);
         for (slot, code) in (0u8..).zip(crate::namesrv::handlers::CODES) {
-            if let Some(place) = usize::try_from(*code).ok().and_then(|code| slots.get_mut(code)) {
-                *place = slot;
+            if let Some(entry) = usize::try_from(*code).ok().and_then(|code| slots.get_mut(code)) {
+                *entry = slot;
             }
         }
         let known = crate::namesrv::handlers::CODES.iter().map(|code| (*code, Counter::default())).collect();

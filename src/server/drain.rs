@@ -1,47 +1,47 @@
-//! A drained server takes no connections, and lets its clients go between two requests. It answers them until then.
+//! Draining. A drained server accepts no connections, and disconnects each client between two requests. It
+//! keeps serving a client until then.
 
-use super::Server;
 use super::port::Port;
-use super::shared::Listening;
+use super::{Listening, Server};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// A client asks for the routes of all its topics in a row: after such a pause the row is over.
+/// A client looks up all its topics in one burst. A pause this long means that the burst is over.
 const QUIET: Duration = Duration::from_millis(100);
-/// A client that makes no such pause within this time goes as soon as it has all its responses.
+/// A client that does not pause within this time is disconnected as soon as it has all its responses.
 const QUIET_WITHIN: Duration = Duration::from_millis(500);
-/// Between two attempts.
-const ATTEMPT_PAUSE: Duration = Duration::from_millis(25);
+/// Delay between attempts to disconnect clients.
+const RETRY_DELAY: Duration = Duration::from_millis(25);
 
 impl Server {
-    /// Closes the port although the node could serve, or opens it again.
+    /// Closes the port even if the node is ready, or reopens it.
     pub fn set_drained(&self, drained: bool) {
-        self.shared.drained.send_replace(drained);
+        self.context.drained.send_replace(drained);
     }
 
     /// See [`Server::set_drained`].
     #[must_use]
     pub fn is_drained(&self) -> bool {
-        *self.shared.drained.borrow()
+        *self.context.drained.borrow()
     }
 
-    /// Closes each connection of a client at a moment when it is not in use. Ends when none is left, or the server is not
-    /// drained any more. Brokers stay: their heartbeats count as before.
-    pub(crate) async fn let_clients_go(&self) {
+    /// Closes each client connection once it is idle. Returns when none is left or the drain is undone.
+    /// Brokers stay connected, and their heartbeats still count.
+    pub(crate) async fn disconnect_clients(&self) {
         let begun = Instant::now();
         while self.is_drained() {
             let quiet = if begun.elapsed() < QUIET_WITHIN { QUIET } else { Duration::ZERO };
-            // As long as the port is open, a client would only come back.
-            let is_open = *self.shared.listening.borrow() == Listening::Yes;
-            if !is_open && self.shared.registry.close_quiet_clients(quiet).await {
+            // While the port is open, a client would just reconnect.
+            let is_open = *self.context.listening.borrow() == Listening::Yes;
+            if !is_open && self.context.registry.close_quiet_clients(quiet).await {
                 return;
             }
-            sleep(ATTEMPT_PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
     pub(super) async fn listen_unless_drained(&self, mut port: Port) {
-        let mut drained = self.shared.drained.subscribe();
+        let mut drained = self.context.drained.subscribe();
         while drained.wait_for(|drained| !drained).await.is_ok() {
             tokio::select! {
                 biased;
@@ -49,7 +49,7 @@ impl Server {
                 () = self.listen_while_ready(&mut port) => return,
             }
             port.keep();
-            self.shared.listening.send_replace(Listening::No);
+            self.context.listening.send_replace(Listening::No);
         }
     }
 }

@@ -5,7 +5,8 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use tokio::net::{TcpListener, TcpSocket};
 
-/// Returns a socket that `bind` has bound to `address`. `0.0.0.0` stays IPv4 on a host where IPv6 fails.
+/// Creates a socket and binds it to `address` with `bind`. `0.0.0.0` falls back to IPv4 if IPv6 is
+/// unavailable.
 pub(crate) fn bind<T>(
     address: SocketAddr,
     bind: impl Fn(TcpSocket, SocketAddr) -> io::Result<T>,
@@ -28,14 +29,14 @@ pub(crate) fn bind<T>(
     }
 }
 
-/// Where a listener is bound, with `0.0.0.0` for both families.
+/// Returns the listener's address, with `0.0.0.0` for a dual-stack listener.
 pub(crate) fn local_address(listener: &TcpListener) -> io::Result<SocketAddr> {
     let address = listener.local_addr()?;
     let is_dual = address.ip() == Ipv6Addr::UNSPECIFIED && !SockRef::from(listener).only_v6()?;
     Ok(if is_dual { (Ipv4Addr::UNSPECIFIED, address.port()).into() } else { address })
 }
 
-/// Such a socket sees an IPv4 peer as `::ffff:a.b.c.d`.
+/// Converts `::ffff:a.b.c.d`, which is how a dual-stack socket reports an IPv4 peer, to IPv4.
 pub(crate) fn canonical(mut peer: SocketAddr) -> SocketAddr {
     peer.set_ip(peer.ip().to_canonical());
     peer

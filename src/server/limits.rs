@@ -2,26 +2,27 @@
 
 use std::time::Duration;
 
-/// Limits for the peers. Each has a counter in [`super::Counters`] that grows when a peer meets it.
+/// Limits on peers. Each has a counter in [`super::Counters`] that is incremented when a peer hits it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// Connections at one time; one more is closed at once. An idle connection costs about 2 KiB.
+    /// Maximum open connections; further ones are closed immediately. An idle connection costs about 2 KiB.
     pub connections: usize,
-    /// Requests of one connection in flight: those that need more than the tables of this node (writes, read barriers)
-    /// and have no response yet. One more gets SYSTEM_BUSY.
+    /// Maximum requests in flight per connection; further ones get SYSTEM_BUSY. Counts only requests that
+    /// cannot be answered from the local tables (writes, read barriers).
     pub in_flight_per_connection: usize,
-    /// The same over all connections.
+    /// Maximum requests in flight across all connections.
     pub in_flight: usize,
-    /// Bytes of such requests over all connections; beyond, SYSTEM_BUSY. An eighth is for those up to 64 KiB.
+    /// Maximum total size of the requests in flight; further ones get SYSTEM_BUSY. One eighth is reserved for
+    /// requests of up to 64 KiB.
     pub in_flight_bytes: usize,
-    /// Largest frame, its length field included, bytes. A longer one closes the connection.
+    /// Maximum frame size, including the length field. A larger frame closes the connection.
     pub frame_bytes: usize,
-    /// Time for a frame, from its first byte to its last. One that takes longer closes the connection.
+    /// Maximum time from a frame's first byte to its last. A slower frame closes the connection.
     pub frame_time: Duration,
-    /// Responses that a peer has not read yet, bytes. Beyond, the server reads and carries out no more of its requests,
-    /// and closes the connection when the peer reads nothing for `write_stall`.
+    /// Maximum size of a peer's unread responses. Beyond it, the server stops reading and executing the
+    /// peer's requests.
     pub write_buffer_bytes: usize,
-    /// See `write_buffer_bytes`.
+    /// A connection over `write_buffer_bytes` is closed if the peer reads nothing for this long.
     pub write_stall: Duration,
     /// A connection without a byte in either direction for this long is closed.
     pub idle: Duration,
@@ -46,15 +47,16 @@ impl Default for Limits {
     }
 }
 
-/// How the server detects that a broker's host has vanished without closing its connections. Set on a connection with
-/// its first broker request. Behind a TCP proxy the server sees the proxy only.
+/// TCP settings that detect a broker host that vanished without closing its connections. Applied on a
+/// connection's first broker request. Behind a TCP proxy, they monitor only the proxy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadPeer {
-    /// Idle time after which the kernel begins to probe. Zero: no keep-alive.
+    /// Idle time before the first probe. Zero disables keepalive.
     pub keepalive_idle: Duration,
-    /// Between two probes.
+    /// Interval between probes.
     pub keepalive_interval: Duration,
-    /// Sent bytes or probes that stay unacknowledged for this long end the connection. Zero: the kernel's own.
+    /// The connection is closed if data or probes stay unacknowledged for this long. Zero uses the kernel's
+    /// default.
     pub user_timeout: Duration,
 }
 

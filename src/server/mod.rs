@@ -1,43 +1,39 @@
-//! The RocketMQ port: sockets in, frames out.
+//! The RocketMQ port.
 //!
-//! - [`Server`] accepts connections while this node is ready, and stops. [`port`] holds the port meanwhile. [`connection`] is one task per connection: it decodes requests, answers
-//!   look-ups at once, and writes once per buffer. [`worker`] carries out the requests that have to wait.
-//! - [`admission`] is the one place that admits a connection or a request, [`socket`] the one that sets a socket up.
+//! - [`Server`] accepts connections while this node is ready. [`port`] keeps the port reserved while it is
+//!   not.
+//! - [`connection`] runs one task per connection, which decodes requests and answers lookups inline.
+//! - [`worker`] executes the requests that have to wait.
+//! - [`admission`] enforces the connection and request limits, and [`socket`] configures sockets.
 
 mod admission;
-mod audited_change;
 mod connection;
 mod counters;
 mod drain;
 pub(crate) mod dual_stack;
 mod limits;
-mod member_query;
-mod message;
-mod options;
 mod port;
 mod registry;
 mod response_times;
-mod shared;
 mod socket;
 pub(crate) mod tls_session;
 mod worker;
 
 pub use counters::{Counters, PerCode};
 pub use limits::{DeadPeer, Limits};
-pub use options::ServerOptions;
 pub(crate) use port::ACCEPT_QUEUE;
 pub use port::Port;
 pub use response_times::ResponseTimes;
-pub use shared::Listening;
 pub use socket::ClientStream;
 
 use crate::liveness::SessionId;
 use crate::namesrv::service::{PortState, Service};
+use crate::remoting::wire::Serialization;
 use crate::security::access::{AccessRules, KnownWriters};
+use crate::security::credentials::Current;
 use admission::Admission;
-use message::CloseReason;
-use registry::Registry;
-use shared::{Shared, Warnings};
+use raft::WarnLimit;
+use registry::{CloseReason, Registry};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -48,32 +44,91 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// A server on one port. A cheap handle: clones are the same server.
+/// Settings of a server.
+#[derive(Debug, Clone, Default)]
+pub struct ServerOptions {
+    /// Limits for its peers.
+    pub limits: Limits,
+    /// How the server detects that a broker's host has vanished.
+    pub dead_peer: DeadPeer,
+    /// Serialization of responses and notifications, regardless of the request's.
+    pub serialization: Serialization,
+    /// Access rules for requests.
+    pub access: AccessRules,
+    /// If `None`, connections that start with a TLS handshake are closed.
+    pub tls: Option<Current<rustls::ServerConfig>>,
+    /// Whether plaintext connections are closed.
+    pub tls_only: bool,
+}
+
+/// A server on one port. Clones are cheap handles to the same server.
 #[derive(Clone)]
 pub struct Server {
-    shared: Arc<Shared>,
+    context: Arc<ServerContext>,
     tasks: TaskTracker,
     stopping: CancellationToken,
 }
 
-/// Pause after an accept that failed (no file descriptors, for example).
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// State shared by the listener and all connections.
+struct ServerContext {
+    service: Arc<Service>,
+    options: ServerOptions,
+    counters: Arc<Counters>,
+    admission: Admission,
+    registry: Registry,
+    writers: KnownWriters,
+    /// The next session id.
+    next_session: AtomicU64,
+    warnings: Warnings,
+    listening: watch::Sender<Listening>,
+    /// Whether the port stays closed even if the node is ready.
+    drained: watch::Sender<bool>,
+}
+
+/// Whether the RocketMQ port accepts connections.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Listening {
+    /// The port refuses connections.
+    #[default]
+    No,
+    /// The port accepts connections.
+    Yes,
+    /// The port should be open, but listening failed with this error.
+    Failed(String),
+}
+
+/// Rate limits for the warnings that peers can trigger.
+#[derive(Debug, Default)]
+struct Warnings {
+    broken_frame: WarnLimit,
+    proxy: WarnLimit,
+    tls: WarnLimit,
+    refused: WarnLimit,
+    busy: WarnLimit,
+    slow_reader: WarnLimit,
+    slow_frame: WarnLimit,
+    accept: WarnLimit,
+    listen: WarnLimit,
+}
+
+/// Backoff after a failed accept, for example when out of file descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// How long a stopping server waits for its connections to close.
 const CLOSE_WAIT: Duration = Duration::from_millis(500);
-/// A node that is not ready for longer sends its clients to other nodes. It may be an election.
+/// How long a node may be unready before it disconnects its clients. A shorter gap may be just an election.
 const NOT_READY_GRACE: Duration = Duration::from_secs(1);
-/// Pause after the port could not be opened.
-const LISTEN_PAUSE: Duration = Duration::from_millis(500);
-/// How often a draining server looks at its requests in flight.
+/// Backoff after a failed attempt to listen.
+const LISTEN_BACKOFF: Duration = Duration::from_millis(500);
+/// How often a stopping server polls for requests in flight.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(5);
 
 impl Server {
-    /// Makes a server that carries its requests out by `service`.
+    /// Creates a server that executes requests with `service`.
     #[must_use]
     pub fn new(service: Arc<Service>, options: ServerOptions) -> Self {
         let counters = Arc::new(Counters::default());
         let admission = Admission::new(Arc::new(options.limits.clone()), Arc::clone(&counters));
-        let shared = Shared {
+        let context = ServerContext {
             service,
             options,
             counters,
@@ -85,35 +140,35 @@ impl Server {
             listening: watch::Sender::default(),
             drained: watch::Sender::default(),
         };
-        Self { shared: Arc::new(shared), tasks: TaskTracker::new(), stopping: CancellationToken::new() }
+        Self { context: Arc::new(context), tasks: TaskTracker::new(), stopping: CancellationToken::new() }
     }
 
     /// Counters for metrics.
     #[must_use]
     pub fn counters(&self) -> &Arc<Counters> {
-        &self.shared.counters
+        &self.context.counters
     }
 
-    /// Connections that it serves at one time.
+    /// The maximum number of open connections.
     #[must_use]
     pub fn connections_max(&self) -> usize {
-        self.shared.options.limits.connections
+        self.context.options.limits.connections
     }
 
-    /// Who may send which request.
+    /// The access rules of this port.
     #[must_use]
     pub fn access(&self) -> &AccessRules {
-        &self.shared.options.access
+        &self.context.options.access
     }
 
-    /// Whether its port takes connections, as it changes.
+    /// Subscribes to whether the port accepts connections.
     #[must_use]
     pub fn listening(&self) -> watch::Receiver<Listening> {
-        self.shared.listening.subscribe()
+        self.context.listening.subscribe()
     }
 
-    /// Accepts connections while this node is ready, until [`Server::stop`]. Closes the connections that `expired` names,
-    /// and those of clients when this node is not ready.
+    /// Accepts connections while this node is ready, until [`Server::stop`]. Closes the sessions received on
+    /// `expired`, and closes client connections when this node is not ready.
     pub async fn run(&self, port: Port, expired: mpsc::UnboundedReceiver<SessionId>) {
         tokio::select! {
             biased;
@@ -121,22 +176,22 @@ impl Server {
             () = self.close_expired(expired) => {}
             () = self.listen_unless_drained(port) => {}
         }
-        self.shared.listening.send_replace(Listening::No);
+        self.context.listening.send_replace(Listening::No);
     }
 
     async fn close_expired(&self, mut expired: mpsc::UnboundedReceiver<SessionId>) {
         while let Some(session) = expired.recv().await {
             self.expired(session);
         }
-        // Liveness has stopped, the port has not.
+        // Liveness has stopped, but the port keeps running.
         std::future::pending().await
     }
 
-    /// A client keeps a connection that works, whatever the responses say, and takes a new one to any node that accepts
-    /// it. So a node that is not ready refuses connections, and closes those that it has.
+    /// A client keeps a working connection whatever the responses are, and connects to any node that accepts.
+    /// So a node that is not ready refuses new connections and closes existing ones.
     async fn listen_while_ready(&self, port: &mut Port) {
-        let mut wanted = self.shared.service.port();
-        // The channel is closed only when the service is gone, which this server holds.
+        let mut wanted = self.context.service.port();
+        // The channel never closes, because this server keeps the service alive.
         while wanted.wait_for(|state| *state == PortState::Open).await.is_ok() {
             let listener = match port.listen() {
                 Ok(listener) => listener,
@@ -145,7 +200,7 @@ impl Server {
                     continue;
                 }
             };
-            self.shared.listening.send_replace(Listening::Yes);
+            self.context.listening.send_replace(Listening::Yes);
             tracing::info!(address = %port.address(), "ready: brokers and clients can connect");
             tokio::select! {
                 biased;
@@ -153,12 +208,12 @@ impl Server {
                 () = self.accept_all(&listener) => {}
             }
             port.close(listener);
-            self.shared.listening.send_replace(Listening::No);
-            let open = self.shared.counters.connections_now.get();
+            self.context.listening.send_replace(Listening::No);
+            let open = self.context.counters.connections_now.get();
             tracing::warn!(
                 open,
                 "not ready for {} s: brokers and clients cannot connect, and connections are closed; \
-                 /readyz of the HTTP port says why",
+                 see /readyz on the HTTP port for the reason",
                 NOT_READY_GRACE.as_secs()
             );
             self.close_until_ready(&mut wanted).await;
@@ -170,7 +225,7 @@ impl Server {
             match listener.accept().await {
                 Ok((stream, peer)) => match socket::set_up(&stream) {
                     Ok(()) => self.take(stream, dual_stack::canonical(peer)),
-                    Err(error) => tracing::debug!(%peer, %error, "connection ended at once"),
+                    Err(error) => tracing::debug!(%peer, %error, "failed to set up a connection"),
                 },
                 Err(error) => self.accept_failed(&error).await,
             }
@@ -184,7 +239,7 @@ impl Server {
             match state {
                 PortState::Open => return,
                 PortState::KeepsBrokers => self.close_clients(),
-                PortState::Closed => self.shared.registry.close_all(CloseReason::NotReady),
+                PortState::Closed => self.context.registry.close_all(CloseReason::NotReady),
             }
             if wanted.changed().await.is_err() {
                 return;
@@ -192,65 +247,65 @@ impl Server {
         }
     }
 
-    /// Closes a connection since its broker expired.
+    /// Closes a connection because its broker expired.
     pub fn expired(&self, session: SessionId) {
-        self.shared.registry.close(session, CloseReason::BrokerExpired);
+        self.context.registry.close(session, CloseReason::BrokerExpired);
     }
 
-    /// Closes all connections but those of brokers.
+    /// Closes all connections except those of brokers.
     pub fn close_clients(&self) {
-        self.shared.registry.close_clients(CloseReason::NotReady);
+        self.context.registry.close_clients(CloseReason::NotReady);
     }
 
-    /// Accepts no more connections, waits for the requests in flight, and closes all connections.
+    /// Stops accepting, waits for the requests in flight, and closes all connections.
     pub async fn stop(&self) {
         self.stopping.cancel();
         let drained = async {
-            while self.shared.counters.in_flight_now.get() > 0 {
+            while self.context.counters.in_flight_now.get() > 0 {
                 tokio::time::sleep(DRAIN_INTERVAL).await;
             }
         };
-        if tokio::time::timeout(self.shared.options.limits.drain, drained).await.is_err() {
-            let left = self.shared.counters.in_flight_now.get();
+        if tokio::time::timeout(self.context.options.limits.drain, drained).await.is_err() {
+            let left = self.context.counters.in_flight_now.get();
             tracing::warn!(left, "stopped with requests in flight");
         }
         self.tasks.close();
-        self.shared.registry.close_all(CloseReason::Stopping);
+        self.context.registry.close_all(CloseReason::Stopping);
         let _ = tokio::time::timeout(CLOSE_WAIT, self.tasks.wait()).await;
     }
 
-    /// Serves one connection in a task of its own, if the limit allows one more.
+    /// Spawns a task that serves the connection, unless the connection limit is reached.
     pub fn take(&self, stream: impl ClientStream, peer: SocketAddr) {
-        let Some(permit) = self.shared.admission.connection() else {
-            if let Some(held_back) = self.shared.warnings.refused.allow() {
-                let limit = self.shared.options.limits.connections;
+        let Some(permit) = self.context.admission.connection() else {
+            if let Some(held_back) = self.context.warnings.refused.allow() {
+                let limit = self.context.options.limits.connections;
                 tracing::warn!(%peer, limit, held_back, "connection refused: too many");
             }
             return;
         };
-        let session = SessionId(self.shared.next_session.fetch_add(1, Ordering::Relaxed));
-        self.tasks.spawn(connection::serve(Arc::clone(&self.shared), stream, peer, session, permit));
+        let session = SessionId(self.context.next_session.fetch_add(1, Ordering::Relaxed));
+        self.tasks.spawn(connection::serve(Arc::clone(&self.context), stream, peer, session, permit));
     }
 
     async fn accept_failed(&self, error: &io::Error) {
-        if let Some(held_back) = self.shared.warnings.accept.allow() {
-            tracing::warn!(%error, held_back, "no connection could be accepted");
+        if let Some(held_back) = self.context.warnings.accept.allow() {
+            tracing::warn!(%error, held_back, "failed to accept a connection");
         }
-        tokio::time::sleep(ACCEPT_PAUSE).await;
+        tokio::time::sleep(ACCEPT_BACKOFF).await;
     }
 
-    /// Another process took the port while this node was not ready.
+    /// Reports a failed listen. Typically, another process took the port while this node was not ready.
     async fn listen_failed(&self, address: SocketAddr, error: &io::Error) {
         let why = format!("the RocketMQ port {address} cannot be opened: {error}");
-        if let Some(held_back) = self.shared.warnings.listen.allow() {
-            tracing::error!(held_back, "{why}; this node tries again until the port is free");
+        if let Some(held_back) = self.context.warnings.listen.allow() {
+            tracing::error!(held_back, "{why}; retrying until the port is free");
         }
-        self.shared.listening.send_replace(Listening::Failed(why));
-        tokio::time::sleep(LISTEN_PAUSE).await;
+        self.context.listening.send_replace(Listening::Failed(why));
+        tokio::time::sleep(LISTEN_BACKOFF).await;
     }
 }
 
-/// Ends once this node has not been ready for longer than the grace.
+/// Returns once this node has been unready for longer than [`NOT_READY_GRACE`].
 async fn not_ready(wanted: &mut watch::Receiver<PortState>) {
     while wanted.wait_for(|state| *state != PortState::Open).await.is_ok() {
         let ready_again = wanted.wait_for(|state| *state == PortState::Open);

@@ -1,62 +1,63 @@
-//! The RocketMQ port: taken as long as the node runs, open while it is ready.
+//! The listening socket, which stays bound while the node runs and listens only while it is ready.
 
 use std::io;
 use std::net::SocketAddr;
 use tokio::net::{TcpListener, TcpSocket};
 
-/// Connections that may wait to be accepted: after a restart all clients of a node connect at the same moment. Java
-/// lets 1,024 wait. The kernel allows at most `net.core.somaxconn`.
+/// The listen backlog. After a restart, all of a node's clients connect at once. Java uses 1,024. The kernel
+/// caps it at `net.core.somaxconn`.
 pub(crate) const ACCEPT_QUEUE: u32 = 4_096;
 
-/// A port that this process has taken. It refuses connections until the server listens.
+/// A port that this process has bound. It refuses connections until the server listens.
 #[derive(Debug)]
 pub struct Port {
     address: SocketAddr,
-    /// `None` while the server listens, and when the port could not be taken again after that.
-    taken: Option<TcpSocket>,
+    /// `None` while the server is listening, or if the port could not be bound again afterward.
+    reserved: Option<TcpSocket>,
 }
 
 impl Port {
-    /// Takes the port; port 0: any free one.
+    /// Binds the port. Port 0 picks any free one.
     ///
     /// # Errors
-    /// Another process has it, or the address is not one of this host.
+    /// The port is in use, or the address does not belong to this host.
     pub fn bind(mut address: SocketAddr) -> io::Result<Self> {
-        let socket = take(address)?;
+        let socket = reserve(address)?;
         address.set_port(socket.local_addr()?.port());
-        Ok(Self { address, taken: Some(socket) })
+        Ok(Self { address, reserved: Some(socket) })
     }
 
-    /// Where it is.
+    /// The bound address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Opens it.
+    /// Starts listening.
     pub(super) fn listen(&mut self) -> io::Result<TcpListener> {
-        let socket = self.taken.take().map_or_else(|| take(self.address), Ok)?;
-        // The connections inherit it: they must not keep the port from this node when it listens again.
+        let socket = self.reserved.take().map_or_else(|| reserve(self.address), Ok)?;
+        // Accepted connections inherit this, so that they do not block this node from binding again.
         socket.set_reuseaddr(true)?;
         socket.listen(ACCEPT_QUEUE)
     }
 
-    /// Closes it; connections that were accepted stay.
+    /// Stops listening. Accepted connections stay open.
     pub(super) fn close(&mut self, listener: TcpListener) {
         drop(listener);
         self.keep();
     }
 
-    /// Takes it again after its listener was dropped.
+    /// Binds the port again after its listener was dropped.
     pub(super) fn keep(&mut self) {
-        // If another process was faster, the next `listen` says so.
-        self.taken = self.taken.take().or_else(|| take(self.address).ok());
+        // If another process got there first, the next `listen` reports it.
+        self.reserved = self.reserved.take().or_else(|| reserve(self.address).ok());
     }
 }
 
-/// Binds without `SO_REUSEADDR`: a socket that has it, and does not listen, lets other sockets that have it bind too. Only
-/// connections of an earlier listener make it necessary, and then for the moment of binding.
-fn take(address: SocketAddr) -> io::Result<TcpSocket> {
+/// Binds without `SO_REUSEADDR`: a socket that has it and is not listening lets other such sockets bind the
+/// same port. The option is set only during the bind, and only if an earlier listener's connections require
+/// it.
+fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
     super::dual_stack::bind(address, |socket, address| {
         match socket.bind(address) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
@@ -80,8 +81,8 @@ mod tests {
         "127.0.0.1:0".parse().unwrap()
     }
 
-    /// As Java's nameserver binds, and std.
-    fn is_taken(address: SocketAddr) -> bool {
+    /// Binds the way std and Java's nameserver do.
+    fn is_in_use(address: SocketAddr) -> bool {
         std::net::TcpListener::bind(address).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
     }
 
@@ -91,21 +92,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_is_taken_all_the_time_and_open_only_between_listen_and_close() {
+    async fn port_stays_bound_and_accepts_only_while_listening() {
         let mut port = Port::bind(any()).unwrap();
         let at = port.address();
         let mut kept = Vec::new();
         for _ in 0..3 {
-            assert!(refuses(at).await && is_taken(at) && Port::bind(at).is_err());
+            assert!(refuses(at).await && is_in_use(at) && Port::bind(at).is_err());
             let listener = port.listen().unwrap();
-            // One that stays, and one whose end the kernel remembers.
+            // One connection stays open, and one lingers in TIME_WAIT.
             for _ in 0..2 {
                 kept.push((TcpStream::connect(at).await.unwrap(), listener.accept().await.unwrap().0));
             }
             let (client, accepted) = kept.pop().unwrap();
             drop(accepted);
             drop(client);
-            assert!(is_taken(at) && Port::bind(at).is_err());
+            assert!(is_in_use(at) && Port::bind(at).is_err());
             port.close(listener);
         }
         assert!(refuses(at).await);
@@ -114,7 +115,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn hundreds_of_clients_may_come_at_once() {
+    async fn backlog_holds_hundreds_of_connections() {
         let mut port = Port::bind(any()).unwrap();
         let _listener = port.listen().unwrap();
         let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
@@ -122,8 +123,7 @@ mod tests {
         for n in 0..allowed.trim().parse::<usize>().unwrap().min(400) {
             let connecting =
                 tokio::time::timeout(Duration::from_secs(10), TcpStream::connect(port.address()));
-            waiting
-                .push(connecting.await.unwrap_or_else(|_| panic!("connection {n} found no place")).unwrap());
+            waiting.push(connecting.await.unwrap_or_else(|_| panic!("connection {n} timed out")).unwrap());
         }
     }
 }

@@ -1,7 +1,9 @@
-//! The open connections, so that other tasks can close them.
+//! The registry of open connections, and the messages that other tasks send to them.
 
-use super::message::{CloseReason, QuietClose, ToConnection};
+use super::admission::RequestPermit;
 use crate::liveness::SessionId;
+use crate::remoting::protocol::Reply;
+use crate::util::budget::Charge;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,15 +40,15 @@ impl Registry {
         }
     }
 
-    /// Closes all connections but those of brokers.
+    /// Closes all connections except those of brokers.
     pub(super) fn close_clients(&self, reason: CloseReason) {
         for connection in self.connections().values() {
             let _ = connection.send(ToConnection::CloseUnlessBroker(reason));
         }
     }
 
-    /// Closes the connections of clients that have all their responses and were quiet for so long. Gives whether that
-    /// were all.
+    /// Closes the client connections that have all their responses and have been idle for `quiet`. Returns
+    /// whether no client is left.
     pub(super) async fn close_quiet_clients(&self, quiet: Duration) -> bool {
         let (stays, mut staying) = mpsc::channel(1);
         let attempt = Arc::new(QuietClose { quiet, stays });
@@ -60,4 +62,49 @@ impl Registry {
     fn connections(&self) -> MutexGuard<'_, Connections> {
         self.0.lock()
     }
+}
+
+/// A message from another task to a connection's task.
+#[derive(Debug)]
+pub(super) enum ToConnection {
+    /// Write this response. Boxed, because each connection's channel preallocates many slots.
+    Respond(Box<Response>),
+    /// Close the connection.
+    Close(CloseReason),
+    /// Close the connection, unless it is a broker's.
+    CloseUnlessBroker(CloseReason),
+    /// Close the connection, unless it is a broker's or is in use.
+    CloseIfQuiet(Arc<QuietClose>),
+}
+
+/// One attempt to close client connections between requests.
+#[derive(Debug)]
+pub(super) struct QuietClose {
+    /// A connection counts as in use until it has been idle for this long.
+    pub(super) quiet: Duration,
+    /// A client connection that stays open reports that on this channel.
+    pub(super) stays: mpsc::Sender<()>,
+}
+
+/// A response to write.
+#[derive(Debug)]
+pub(super) struct Response {
+    /// Opaque of the request.
+    pub(super) opaque: i32,
+    pub(super) reply: Reply,
+    /// Held until the response is encoded.
+    pub(super) permit: RequestPermit,
+    /// Covers the response's memory until it is encoded.
+    pub(super) charge: Option<Charge>,
+}
+
+/// Why another task closes a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum CloseReason {
+    /// Its broker expired.
+    BrokerExpired,
+    /// The server is stopping.
+    Stopping,
+    /// This node is not ready, so its clients should move to another one.
+    NotReady,
 }

@@ -1,12 +1,12 @@
-//! How long requests took, by request code and result. A look-up takes about a microsecond, so nothing here takes a lock or
-//! allocates, and the look-ups of one buffer share one reading of the clock.
+//! Request latency by request code and result. A lookup takes about a microsecond, so nothing here locks or
+//! allocates, and the lookups of one buffer share one clock read.
 
 use crate::namesrv::handlers::CODES;
 use crate::remoting::wire::codes::result;
 use raft::Histogram;
 use tokio::time::Instant;
 
-/// The results that a nameserver gives.
+/// The result codes that a nameserver returns.
 const RESULTS: &[i32] = &[
     result::SUCCESS,
     result::SYSTEM_ERROR,
@@ -17,7 +17,8 @@ const RESULTS: &[i32] = &[
     result::QUERY_NOT_FOUND,
 ];
 
-/// A histogram for each pair of request code and result. All unknown codes count as one: a client chooses them.
+/// A histogram for each pair of request code and result. Unknown codes share one, because clients control
+/// them.
 #[derive(Debug)]
 pub struct ResponseTimes(Box<[[Histogram; RESULTS.len() + 1]]>);
 
@@ -28,10 +29,10 @@ impl Default for ResponseTimes {
 }
 
 impl ResponseTimes {
-    /// Counts responses that are ready now.
+    /// Records `responses` responses that have just become ready.
     pub(super) fn record(&self, code: i32, result: i32, received: Instant, responses: u64) {
-        let place = |known: &[i32], of: i32| known.iter().take_while(|other| **other != of).count();
-        if let Some(times) = self.0.get(place(CODES, code)).and_then(|row| row.get(place(RESULTS, result))) {
+        let index = |known: &[i32], of: i32| known.iter().take_while(|other| **other != of).count();
+        if let Some(times) = self.0.get(index(CODES, code)).and_then(|row| row.get(index(RESULTS, result))) {
             times.record_many(received.elapsed(), responses);
         }
     }
@@ -45,8 +46,8 @@ impl ResponseTimes {
     }
 }
 
-/// Responses to the requests of one buffer that follow each other with the same code and result. They leave in one write, so
-/// each has taken as long as the last.
+/// Consecutive responses from one read buffer with the same code and result. They are sent in one write, so
+/// all have the latency of the last.
 pub(super) struct ResponseRun {
     /// When the buffer was read.
     pub(super) received: Instant,
@@ -60,7 +61,7 @@ impl ResponseRun {
         Self { received, code: 0, result: 0, responses: 0 }
     }
 
-    /// Adds a response; one of another kind begins a new run.
+    /// Adds a response. A different code or result starts a new run.
     pub(super) fn add(&mut self, code: i32, result: i32, times: &ResponseTimes) {
         if (code, result) != (self.code, self.result) {
             self.end(times);
@@ -69,7 +70,7 @@ impl ResponseRun {
         self.responses += 1;
     }
 
-    /// Counts the responses so far.
+    /// Records the responses added so far.
     pub(super) fn end(&mut self, times: &ResponseTimes) {
         if self.responses > 0 {
             times.record(self.code, self.result, self.received, std::mem::take(&mut self.responses));
@@ -84,7 +85,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn each_response_counts_under_its_code_and_result() {
-        let (times, mut run) = (ResponseTimes::default(), ResponseRun::new(Instant::now()));
+        let times = ResponseTimes::default();
+        let mut run = ResponseRun::new(Instant::now());
         tokio::time::advance(Duration::from_millis(2)).await;
         for (code, result) in [(105, 0), (105, 0), (105, 17), (105, 0), (-7, 3), (0, 3), (100, 99)] {
             run.add(code, result, &times);

@@ -1,4 +1,4 @@
-//! The one place where a connection's socket is set up.
+//! The stream abstraction and socket options of a connection.
 
 use super::limits::DeadPeer;
 use socket2::{SockRef, TcpKeepalive};
@@ -8,24 +8,24 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// The stream of a connection: TCP, or that of a simulation.
+/// A connection's stream: TCP, or a simulated one.
 pub trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
-    /// Ready once there is something to read (bytes, the end, or an error).
+    /// Ready once there is data, EOF or an error to read.
     ///
     /// # Errors
     /// The connection is broken.
     fn poll_read_ready(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>>;
 
-    /// Writes as much as the stream takes now, and returns the number of bytes.
+    /// Writes as much as possible without blocking, and returns the number of bytes written.
     ///
     /// # Errors
-    /// `WouldBlock` when it takes nothing now; any other: the connection is broken.
+    /// `WouldBlock` if nothing can be written. Any other error means that the connection is broken.
     fn try_write(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize>;
 
-    /// From now on the connection breaks when the host of the peer has vanished.
+    /// Makes the connection fail if the peer's host vanishes.
     ///
     /// # Errors
-    /// The connection goes on without that.
+    /// The socket options could not be set. The connection remains usable.
     fn detect_dead_peer(&mut self, settings: &DeadPeer) -> io::Result<()>;
 }
 
@@ -36,7 +36,7 @@ impl ClientStream for TcpStream {
 
     fn try_write(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
         match parts {
-            // `send` takes a shorter way through the kernel than `writev`.
+            // `send` has a shorter path through the kernel than `writev`.
             [bytes] => Self::try_write(self, bytes),
             _ => self.try_write_vectored(parts),
         }
@@ -47,7 +47,7 @@ impl ClientStream for TcpStream {
     }
 }
 
-/// A stream as rustls takes it: `WouldBlock` stands for pending, and the task of the context is woken then.
+/// Adapts a stream for rustls: `Pending` becomes `WouldBlock`, and the context's task is woken on readiness.
 pub(super) struct Polled<'a, 'c, S>(pub(super) &'a mut S, pub(super) &'a mut Context<'c>);
 
 impl<S: ClientStream> io::Read for Polled<'_, '_, S> {
@@ -91,7 +91,7 @@ pub(super) fn set_up(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)
 }
 
-/// Sets TCP keep-alive and the user time-out.
+/// Sets TCP keepalive and the user timeout.
 fn set_keepalive(stream: &TcpStream, settings: &DeadPeer) -> io::Result<()> {
     let socket = SockRef::from(stream);
     if !settings.keepalive_idle.is_zero() {

@@ -1,24 +1,26 @@
-//! TLS on one connection, between the socket and the buffers of the connection.
+//! The TLS layer between a connection's socket and its buffers.
 //!
-//! Plain bytes count as written only when the socket has taken their ciphertext. So budgets, slow readers and draining work
-//! as they do without TLS.
+//! Plaintext counts as written only once the socket has accepted its ciphertext, so budgets, slow-reader
+//! detection and draining work as they do without TLS.
 
 use bytes::{Buf, Bytes, BytesMut};
 use rustls::{ServerConfig, ServerConnection};
 use std::io::{self, BufRead, ErrorKind, IoSlice, Read, Write};
 use std::sync::Arc;
 
-/// What a peer may send without any plain byte in it: a handshake, or the largest record. It bounds what rustls buffers.
+/// How much a peer may send without producing plaintext: a handshake, or the largest record. Bounds what
+/// rustls buffers.
 const UNDECRYPTED_BYTES_MAX: usize = 24 << 10;
 
-/// The server's end. Its socket does not block: each call may fail with `WouldBlock`, and is then repeated.
+/// The server side of a TLS session. The socket is nonblocking, so any call may fail with `WouldBlock` and
+/// must then be retried.
 pub(crate) struct TlsSession {
     connection: ServerConnection,
-    /// What was received before the server knew that this is TLS.
+    /// Bytes received before TLS was detected.
     early: Bytes,
-    /// Plain bytes whose ciphertext the socket has not taken whole.
+    /// Plaintext bytes whose ciphertext is not fully written yet.
     encrypted_bytes: usize,
-    /// Received since the last plain byte, or the end of the handshake.
+    /// Bytes received since the last plaintext or the end of the handshake.
     undecrypted_bytes: usize,
 }
 
@@ -36,13 +38,13 @@ impl TlsSession {
         self.connection.is_handshaking()
     }
 
-    /// Whether a read has something to do although nothing new has arrived.
+    /// Whether a read can make progress without new input.
     pub(super) fn has_work(&self) -> bool {
         !self.early.is_empty() || !self.connection.wants_read() || self.connection.wants_write()
     }
 
-    /// Decrypts into the spare capacity of `buffer`, which must have some; 0 bytes: the peer has closed. The error holds a
-    /// [`rustls::Error`] when the peer broke the rules of TLS.
+    /// Decrypts into the spare capacity of `buffer`, which must not be full. Returns 0 if the peer has
+    /// closed. A TLS protocol violation is returned as a wrapped [`rustls::Error`].
     pub(crate) fn read(
         &mut self,
         socket: &mut (impl Read + Write),
@@ -63,7 +65,7 @@ impl TlsSession {
 
     fn receive(&mut self, socket: &mut impl Read) -> io::Result<()> {
         self.undecrypted_bytes += if self.early.is_empty() {
-            // An empty view would keep the whole first buffer.
+            // An empty `Bytes` would keep the whole first buffer alive.
             self.early = Bytes::new();
             self.connection.read_tls(socket)?
         } else {
@@ -81,9 +83,10 @@ impl TlsSession {
         Ok(())
     }
 
-    /// Takes all records that fit, so that their responses go out in one write.
+    /// Copies all records that fit, so that their responses go out in one write.
     fn take_decrypted(&mut self, buffer: &mut BytesMut) -> io::Result<usize> {
-        let (mut reader, before) = (self.connection.reader(), buffer.len());
+        let mut reader = self.connection.reader();
+        let before = buffer.len();
         reader.fill_buf()?;
         while buffer.len() < buffer.capacity()
             && let Ok(plain @ [_, ..]) = reader.fill_buf()
@@ -95,7 +98,8 @@ impl TlsSession {
         Ok(buffer.len() - before)
     }
 
-    /// Sends the start of `plain`, and returns how much. After `WouldBlock` the next call must begin with the same bytes.
+    /// Sends a prefix of `plain` and returns its length. After `WouldBlock`, the next call must start with
+    /// the same bytes.
     pub(crate) fn write(&mut self, socket: &mut impl Write, plain: &[IoSlice<'_>]) -> io::Result<usize> {
         if self.encrypted_bytes == 0 {
             self.encrypted_bytes = self.connection.writer().write_vectored(plain)?;
@@ -104,7 +108,7 @@ impl TlsSession {
         Ok(std::mem::take(&mut self.encrypted_bytes))
     }
 
-    /// Sends the alert that says why the session ends, if the socket takes it now.
+    /// Sends the closing alert if that is possible without blocking.
     pub(super) fn close(&mut self, socket: &mut impl Write) {
         self.connection.send_close_notify();
         let _ = self.send(socket);

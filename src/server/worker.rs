@@ -1,13 +1,14 @@
-//! Carries out the requests of one connection that need more than the tables of this node.
+//! Executes the requests of one connection that cannot be answered from the local tables.
 
 use super::admission::RequestPermit;
-use super::audited_change::AuditedChange;
 use super::counters::Counters;
-use super::member_query;
-use super::message::{CloseReason, Response, ToConnection};
+use super::registry::{CloseReason, Response, ToConnection};
+use crate::namesrv::handlers::member_query;
 use crate::namesrv::service::{Progress, Work};
-use crate::remoting::protocol::Reply;
-use crate::remoting::wire::ExtFields;
+use crate::remoting::protocol::{Reply, Request};
+use crate::remoting::wire::codes::{request, result};
+use crate::remoting::wire::{ExtFields, RemotingCommand};
+use crate::security::access::{AuditLog, AuditedRequest, Verdict, is_change};
 use crate::util::budget::{Budgets, Charge, has_own_charge};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -23,7 +24,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::Span;
 
-/// A response of no more bytes is not charged: the requests in flight are counted.
+/// Responses up to this size are not charged; the limit on requests in flight bounds them.
 const FREE_RESPONSE_BYTES: usize = 1 << 10;
 /// A peer that has waited this long may time out: brokers wait 3 s for most requests.
 const LONG_WAIT: Duration = Duration::from_millis(2_500);
@@ -37,19 +38,19 @@ pub(super) enum PeerWait {
     Long,
 }
 
-/// What the worker needs of a request beside its work.
+/// The metadata of a request that the worker executes.
 pub(super) struct RequestContext {
     /// The request's opaque; `None` for a oneway request, which gets no response.
     pub(super) opaque: Option<i32>,
     pub(super) permit: RequestPermit,
-    /// See [`member_query`].
+    /// See [`is_member_query`].
     pub(super) is_member_query: bool,
-    /// When the first bytes of its frame came.
+    /// When the first bytes of its frame arrived.
     pub(super) sent: Instant,
     /// The request's code and when it was read, for metrics.
     pub(super) code: i32,
     pub(super) received: Instant,
-    /// When its turn came, who sent it, and its span, for the log.
+    /// When execution started. Used for logging, as are `peer` and `span`.
     pub(super) begun: Option<Instant>,
     pub(super) peer: Name,
     pub(super) span: Span,
@@ -66,10 +67,66 @@ impl RequestContext {
         if let Some(change) = self.audited.take() {
             change.end(reply);
         }
-        let (_entered, result) = (self.span.enter(), reply.code);
+        let _entered = self.span.enter();
+        let result = reply.code;
         let parts = [("queue", self.received), ("work", self.begun.unwrap_or_else(Instant::now))];
         REQUESTS.note(format_args!("code {} from {}, result {result}", self.code, self.peer), &parts);
     }
+}
+
+/// A mutating request whose audit record is written once the reply is known.
+pub(super) struct AuditedChange {
+    log: Arc<AuditLog>,
+    request: AuditedRequest,
+    is_registration: bool,
+}
+
+impl AuditedChange {
+    /// Returns `None` for a request that cannot change the tables.
+    pub(super) fn of(
+        log: &Arc<AuditLog>,
+        command: &RemotingCommand,
+        peer: &Name,
+        user: Option<&Name>,
+    ) -> Option<Box<Self>> {
+        is_change(command.code).then(|| {
+            let request = AuditedRequest::of(command, peer, user);
+            Box::new(Self {
+                log: Arc::clone(log),
+                request,
+                is_registration: command.code == request::REGISTER_BROKER,
+            })
+        })
+    }
+
+    /// Writes the audit record. Successful registrations are skipped: most are heartbeats, and the service
+    /// records the rest.
+    pub(super) fn end(self, reply: &Reply) {
+        if !self.is_registration || reply.code != result::SUCCESS {
+            self.log.record(
+                self.request,
+                Verdict::Allowed,
+                reply.code,
+                reply.remark.as_deref().unwrap_or_default(),
+            );
+        }
+    }
+}
+
+/// Whether this is a broker's query for the members of its group: code 901, or a lookup of a special topic.
+///
+/// The broker treats any error code as "I am alone", and a returning master then skips catching up from the
+/// slave. Only a connection failure makes it retry on the next node, so a node that cannot answer closes the
+/// connection instead.
+pub(super) fn is_member_query(command: &RemotingCommand) -> bool {
+    matches!(command.code, request::GET_BROKER_MEMBER_GROUP | request::GET_ROUTEINFO_BY_TOPIC)
+        && !command.is_oneway()
+        && Request::parse(command).is_ok_and(|request| member_query(&request).is_some())
+}
+
+/// Whether the reply to a member query means only that this node cannot answer right now.
+pub(super) fn is_unavailable(reply: &Reply) -> bool {
+    matches!(reply.code, result::SYSTEM_ERROR | result::SYSTEM_BUSY)
 }
 
 /// A request that a connection hands to its worker.
@@ -81,7 +138,7 @@ pub(super) struct Task {
 /// A request in progress.
 struct InProgress {
     work: Work,
-    /// The worker refuses it when its turn has not come by then.
+    /// The request is refused if it has not started by this deadline.
     begin_by: Option<Instant>,
     context: Option<RequestContext>,
 }
@@ -100,19 +157,19 @@ impl Future for InProgress {
 }
 
 /// The requests of a connection that are in progress.
-struct Channels {
-    /// Run one after the other, in the order of the requests.
+struct Scheduler {
+    /// Run sequentially, in request order.
     ordered: VecDeque<InProgress>,
     /// Run concurrently.
     concurrent: FuturesUnordered<InProgress>,
     connection: mpsc::UnboundedSender<ToConnection>,
     budgets: Arc<Budgets>,
     counters: Arc<Counters>,
-    /// When the last response was sent for which the peer had waited long.
+    /// When the last response that took [`LONG_WAIT`] or more was sent.
     slow_response: Option<Instant>,
 }
 
-impl Channels {
+impl Scheduler {
     fn peer_wait(&self) -> PeerWait {
         let mut pending =
             self.ordered.iter().chain(&self.concurrent).filter_map(|request| request.context.as_ref());
@@ -135,7 +192,7 @@ impl Channels {
                     if context.has_waited_long() {
                         self.slow_response = Some(Instant::now());
                     }
-                    if context.is_member_query && member_query::must_not_be_sent(&reply) {
+                    if context.is_member_query && is_unavailable(&reply) {
                         let _ = self.connection.send(ToConnection::Close(CloseReason::NotReady));
                         return;
                     }
@@ -146,14 +203,14 @@ impl Channels {
                 };
                 let (reply, charge) = self.charge(reply);
                 self.counters.responses.record(code, reply.code, received, 1);
-                // A connection that has ended receives nothing.
+                // Sending fails harmlessly if the connection is closed.
                 let response = Box::new(Response { opaque, reply, permit, charge });
                 let _ = self.connection.send(ToConnection::Respond(response));
             }
         }
     }
 
-    /// Charges a reply, which may wait for a peer that reads nothing. A larger body has its charge already.
+    /// Charges a reply, which may be queued for a peer that is not reading. Large bodies are already charged.
     fn charge(&self, reply: Reply) -> (Reply, Option<Charge>) {
         let body = if has_own_charge(&reply.body) { 0 } else { reply.body.len() };
         let bytes = body + reply.ext.as_ref().map_or(0, ExtFields::text_bytes);
@@ -166,13 +223,13 @@ impl Channels {
         }
     }
 
-    /// When the first of the waiting requests must be refused. All are given the same time, so that is the first one.
+    /// The earliest deadline among the waiting requests. All have the same timeout, so it is the first one's.
     fn next_overdue(&self) -> Option<Instant> {
         self.ordered.iter().skip(1).find_map(|waiting| waiting.begin_by)
     }
 
-    /// Refuses the requests whose turn did not come in time: a registration may wait for a leader longer than a client
-    /// waits for the writes behind it.
+    /// Refuses the requests that did not start in time. A registration may wait for a leader longer than a
+    /// client waits for the writes queued behind it.
     fn refuse_overdue(&mut self, now: Instant) {
         let mut at = 1;
         while let Some(waiting) = self.ordered.get(at) {
@@ -181,52 +238,58 @@ impl Channels {
                 continue;
             }
             if let Some(overdue) = self.ordered.remove(at) {
-                let reply =
-                    Reply::error("not carried out: what came before it over the connection took too long");
+                let reply = Reply::error("timed out behind earlier requests on this connection; not applied");
                 self.schedule(overdue.context, Progress::Done(reply));
             }
         }
     }
 }
 
-/// Runs the worker of a connection. Ends when the connection has dropped its sender and all ordered requests have their
-/// outcome. It drops the concurrent requests then: they change nothing, and their responses have no receiver any more.
+/// Runs a connection's worker until the connection has dropped its sender and all ordered requests have
+/// completed. Concurrent requests are dropped when the connection closes: they change nothing, and nobody
+/// would receive their responses.
 pub(super) async fn run(
     mut tasks: mpsc::UnboundedReceiver<Task>,
     connection: mpsc::UnboundedSender<ToConnection>,
     budgets: Arc<Budgets>,
     counters: Arc<Counters>,
 ) -> PeerWait {
-    let (ordered, concurrent) = (VecDeque::new(), FuturesUnordered::new());
-    let mut channels = Channels { ordered, concurrent, connection, budgets, counters, slow_response: None };
+    let mut scheduler = Scheduler {
+        ordered: VecDeque::new(),
+        concurrent: FuturesUnordered::new(),
+        connection,
+        budgets,
+        counters,
+        slow_response: None,
+    };
     // Set when the connection ends.
     let mut peer_wait = None;
     loop {
         let open = peer_wait.is_none();
         if !open {
-            channels.concurrent.clear();
+            scheduler.concurrent.clear();
         }
-        let overdue = channels.next_overdue();
+        let overdue = scheduler.next_overdue();
         tokio::select! {
             biased;
-            Some((context, progress)) = first(&mut channels.ordered) => {
-                channels.ordered.pop_front();
-                channels.schedule(context, progress);
+            Some((context, progress)) = first(&mut scheduler.ordered) => {
+                scheduler.ordered.pop_front();
+                scheduler.schedule(context, progress);
             }
-            Some((context, progress)) = channels.concurrent.next() => channels.schedule(context, progress),
+            Some((context, progress)) = scheduler.concurrent.next() => scheduler.schedule(context, progress),
             task = tasks.recv(), if open => match task {
-                Some(Task { context, progress }) => channels.schedule(Some(context), progress),
-                None => peer_wait = Some(channels.peer_wait()),
+                Some(Task { context, progress }) => scheduler.schedule(Some(context), progress),
+                None => peer_wait = Some(scheduler.peer_wait()),
             },
             () = tokio::time::sleep_until(overdue.unwrap_or_else(Instant::now)), if overdue.is_some() => {
-                channels.refuse_overdue(Instant::now());
+                scheduler.refuse_overdue(Instant::now());
             }
             else => return peer_wait.unwrap_or(PeerWait::Short),
         }
     }
 }
 
-/// Runs the first of the ordered requests, which stays in its place; `None` when there is none.
+/// Runs the first ordered request without dequeuing it. Returns `None` if there is none.
 async fn first(ordered: &mut VecDeque<InProgress>) -> Option<(Option<RequestContext>, Progress)> {
     Some(ordered.front_mut()?.await)
 }

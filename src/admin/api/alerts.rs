@@ -1,6 +1,6 @@
-//! The alerts of a cluster: each cause once, however many nodes report it. `docs/runbooks/alerts.md` has the keys.
+//! Cluster alerts, deduplicated across the nodes that report them. `docs/runbooks/alerts.md` lists the keys.
 
-use super::node::NodeView;
+use super::cluster::NodeView;
 use super::status::StatusView;
 use raft::{AlertKey, NodeId};
 use serde::{Deserialize, Serialize, Serializer};
@@ -13,11 +13,11 @@ const STATE_MISMATCH: &str = "state-mismatch";
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AlertView {
-    /// Names the cause; ends with a node's id if it concerns one node.
+    /// Identifies the cause. Ends with a node id if it concerns one node.
     pub key: String,
     /// What is wrong, and what to do.
     pub text: String,
-    /// While an operator has acknowledged it: the seconds that are left of that.
+    /// Seconds until the acknowledgment expires, if an operator has acknowledged the alert.
     pub acknowledged_for_seconds: Option<u64>,
 }
 
@@ -87,12 +87,12 @@ impl fmt::Display for ClusterKey {
 pub struct AcknowledgeRequest {
     /// Key of the alert.
     pub key: String,
-    /// For how long; 0 takes an acknowledgement back.
+    /// Duration of the acknowledgment; 0 withdraws it.
     pub seconds: u64,
 }
 
 impl AlertView {
-    /// Key: no node that answers has a leader.
+    /// The key of the alert that no reachable node has a leader.
     pub(crate) const NO_QUORUM: &str = "no-quorum";
 
     pub(crate) fn new(key: impl Into<String>, text: String) -> Self {
@@ -100,19 +100,19 @@ impl AlertView {
     }
 }
 
-/// All alerts, the gravest first. A key may come several times.
+/// Returns all alerts, most severe first. Keys may repeat.
 pub(super) fn find(nodes: &[NodeView]) -> Vec<AlertView> {
     let statuses = || nodes.iter().filter_map(|node| node.status.as_ref());
     let has_leader = statuses().any(|status| status.leader.is_some());
     let mut alerts = Vec::new();
-    // A node that waits for its cluster has never had a leader, and a removed one cannot know.
+    // A waiting node has never had a leader, and a removed node cannot know.
     if !has_leader && statuses().any(|status| matches!(&*status.role, "voter" | "learner")) {
         let text = "no node knows a leader, so writes are refused: a majority of the voters must run and reach each \
                     other (`raft-namesrv docs lost-quorum`)";
         alerts.push(AlertView::new(AlertView::NO_QUORUM, text.to_owned()));
     }
-    alerts.extend(nodes.iter().filter_map(|node| of_condition(node, has_leader)));
-    // What the nodes say of lost contact only repeats those.
+    alerts.extend(nodes.iter().filter_map(|node| health_alert(node, has_leader)));
+    // The nodes' own alerts about lost contact would only repeat the ones above.
     let is_explained = !alerts.is_empty();
     for status in statuses() {
         let id = status.node_id;
@@ -123,21 +123,21 @@ pub(super) fn find(nodes: &[NodeView]) -> Vec<AlertView> {
                 alerts.push(said(ClusterKey::of_node_alert(&key, id).to_string(), &alert.text));
             }
         }
-        // Builds of the first cluster version give one text, without keys.
+        // Builds that know only cluster version 1 report a single text without keys.
         if status.known_version == 1 && status.alerts.is_empty() && !status.alert.is_empty() {
             alerts.push(said(format!("node-{id}"), &status.alert));
         }
     }
     for (number, a) in statuses().enumerate() {
         alerts.extend(
-            statuses().skip(number + 1).flat_map(|b| [other_state(a, b), same_address(a, b)]).flatten(),
+            statuses().skip(number + 1).flat_map(|b| [state_mismatch(a, b), same_address(a, b)]).flatten(),
         );
     }
     alerts
 }
 
-/// The alert about a node that does not serve as it should.
-fn of_condition(node: &NodeView, has_leader: bool) -> Option<AlertView> {
+/// The alert for a node that is unreachable, not ready or stale.
+fn health_alert(node: &NodeView, has_leader: bool) -> Option<AlertView> {
     let id = node.id;
     let (key, text) = match &node.status {
         None => {
@@ -159,14 +159,16 @@ fn of_condition(node: &NodeView, has_leader: bool) -> Option<AlertView> {
         }
         Some(status) if status.stale && has_leader => (
             "stale",
-            format!("node {id} does not hear the leader, so its answers may be old: check the network"),
+            format!(
+                "node {id} has lost contact with the leader, so its responses may be stale: check the network"
+            ),
         ),
         Some(_) => return None,
     };
     Some(AlertView::new(format!("{key}-{id}"), text))
 }
 
-fn other_state(a: &StatusView, b: &StatusView) -> Option<AlertView> {
+fn state_mismatch(a: &StatusView, b: &StatusView) -> Option<AlertView> {
     let revision = a.revision.filter(|_| a.revision == b.revision)?;
     let text = format!(
         "the tables of nodes {} and {} differ at revision {revision}: keep both data directories, and replace the node \

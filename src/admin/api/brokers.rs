@@ -18,17 +18,17 @@ pub struct BrokerView {
     pub address: String,
     /// HA address.
     pub ha_address: Option<String>,
-    /// Idle time: milliseconds since its last heartbeat at any node, if this node knows it.
-    /// The JSON also has it under the deprecated name `silenceMs`.
+    /// Milliseconds since its last heartbeat at any node, if known. Also serialized under the deprecated name
+    /// `silenceMs`.
     #[serde(flatten, with = "super::deprecated_fields::idle_ms")]
     pub idle_ms: Option<u64>,
-    /// Idle time after which it expires, milliseconds.
+    /// Idle time in milliseconds after which it expires.
     pub timeout_ms: u64,
-    /// Topics of its broker name.
+    /// Number of topics under its broker name.
     pub topics: usize,
 }
 
-/// All registered brokers, by cluster and address. `idle_ms` returns the idle time of a broker, milliseconds.
+/// Returns all registered brokers, sorted by cluster and address. `idle_ms` returns a broker's idle time.
 #[must_use]
 pub fn brokers(table: &RouteInfo, idle_ms: impl Fn(&BrokerKey) -> Option<u64>) -> Vec<BrokerView> {
     let view = |(key, live): (&BrokerKey, &storage::route_info::BrokerLiveInfo)| BrokerView {

@@ -1,7 +1,7 @@
-//! The whole cluster, from what its nodes say of themselves.
+//! The cluster view, assembled from each node's status.
 
 use super::alerts::{self, AlertView};
-use super::node::NodeView;
+use super::members::MemberView;
 use super::status::StatusView;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -10,18 +10,18 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterView {
-    /// Whether there is no alert but acknowledged ones.
+    /// Whether there are no unacknowledged alerts.
     pub healthy: bool,
-    /// How many more voters may fail before writes end.
+    /// How many more voters can fail without losing the quorum.
     pub failure_tolerance: usize,
-    /// Each cause once.
+    /// One alert per cause.
     pub alerts: Vec<AlertView>,
-    /// By id.
+    /// Sorted by id.
     pub nodes: Vec<NodeView>,
 }
 
 impl ClusterView {
-    /// Concludes from the answers of the nodes. `further`: alerts that only the caller can know.
+    /// Builds the view from the nodes' responses. `further` holds alerts that only the caller can detect.
     pub(crate) fn new(nodes: Vec<NodeView>, further: Vec<AlertView>) -> Self {
         let mut keys = BTreeSet::new();
         let found = alerts::find(&nodes).into_iter().chain(further);
@@ -44,13 +44,70 @@ impl ClusterView {
     }
 }
 
+/// A node with its status, or the reason why that is unavailable.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeView {
+    /// Node id.
+    pub id: u64,
+    /// Whether it is a voter.
+    pub voter: bool,
+    /// Its client address, once published.
+    pub client_address: Option<String>,
+    /// Its HTTP address, once published.
+    pub http_address: Option<String>,
+    /// Its peer address; `None` if it is not a member.
+    pub peer_address: Option<String>,
+    /// Why its status is unavailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The status that it reported.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<StatusView>,
+}
+
+impl NodeView {
+    /// Returns the node that reported `status` and all members it knows, sorted by id. The others have no
+    /// status yet.
+    pub(crate) fn all_known_to(status: StatusView) -> Vec<Self> {
+        let view = |member: &MemberView| Self {
+            id: member.id,
+            voter: member.voter,
+            peer_address: Some(member.address.clone()),
+            ..Self::default()
+        };
+        let mut nodes: Vec<Self> = status.members.iter().map(view).collect();
+        Self::add(&mut nodes, status);
+        nodes
+    }
+
+    /// Sets a node's status unless it already has one, adding the node if it is missing.
+    pub(crate) fn add(nodes: &mut Vec<Self>, status: StatusView) {
+        if nodes.iter().all(|node| node.id != status.node_id) {
+            nodes.push(Self { id: status.node_id, ..Self::default() });
+        }
+        nodes.sort_by_key(|node| node.id);
+        if let Some(node) = nodes.iter_mut().find(|node| node.id == status.node_id && node.status.is_none()) {
+            node.answered(status);
+        }
+    }
+
+    /// Stores the node's response. The addresses in it are newer than the published ones.
+    pub(crate) fn answered(&mut self, status: StatusView) {
+        self.client_address = status.client_address.clone().or(self.client_address.take());
+        self.http_address = status.http_address.clone().or(self.http_address.take());
+        self.error = None;
+        self.status = Some(status);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::admin::api::NodeAlert;
     use raft::Alert;
 
-    /// Five voters, each changed by the test: the keys of the alerts, and the tolerance.
+    /// Applies `change` to five healthy voters. Returns the alert keys and the failure tolerance.
     fn of(change: impl Fn(&mut StatusView)) -> (String, usize) {
         let node = |id| {
             let mut status = StatusView {
@@ -106,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_lags_or_is_cut_off_costs_tolerance_and_a_drained_one_does_not() {
+    fn lagging_or_isolated_voter_lowers_tolerance_but_drained_does_not() {
         let one = |change: fn(&mut StatusView)| {
             of(|s| {
                 if s.node_id == 3 {

@@ -16,16 +16,16 @@ pub struct MemberView {
     pub directory_id: String,
     /// Whether it is a voter.
     pub voter: bool,
-    /// Whether a connection to it works.
+    /// Whether this node has a working connection to it.
     pub reachable: bool,
-    /// On the leader: the newest cluster version that it knows, while it is reached.
+    /// The newest cluster version it supports. Set only on the leader, while the member is reachable.
     #[serde(default)]
     pub known_version: Option<u8>,
     /// On the leader: index of the last entry known to be in its log.
     pub matched_index: Option<u64>,
 }
 
-/// `POST /api/v1/members`: one change of the membership. The response comes once the change is done: the members.
+/// `POST /api/v1/members`: one membership change. Responds with the members once the change is complete.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", tag = "change", deny_unknown_fields)]
 pub enum MemberChangeRequest {
@@ -46,7 +46,7 @@ pub enum MemberChangeRequest {
         /// Its id.
         id: u64,
     },
-    /// Record another address of a member.
+    /// Change a member's address.
     Update {
         /// Its id.
         id: u64,

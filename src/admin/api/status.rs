@@ -2,8 +2,8 @@
 
 use super::alerts::ClusterKey;
 use super::members::MemberView;
-use super::readiness::Readiness;
 use crate::liveness::GuardStatus;
+use crate::namesrv::service::{NotReady, Ready};
 use crate::node::{RunningNode, guard_alert};
 use crate::security::access::AclMode;
 use raft::{Alert, AlertKey, Phase, Status};
@@ -19,24 +19,25 @@ use storage::{ClusterVersion, RouteInfo};
 pub struct StatusView {
     /// Version of the program.
     pub version: String,
-    /// Version of the cluster, as this node has applied it: what it may write. See `knownVersion`.
+    /// The cluster version that this node has applied, which determines what it may write. See
+    /// `knownVersion`.
     #[serde(default = "first_version")]
     pub cluster_version: u8,
-    /// The newest cluster version that this node's build knows. Once all members know a later one, the leader raises the
-    /// cluster to it.
+    /// The newest cluster version that this build supports. The leader upgrades the cluster once all members
+    /// support a newer version.
     #[serde(default = "first_version")]
     pub known_version: u8,
-    /// This node.
+    /// Id of this node.
     pub node_id: u64,
     /// Id of the cluster, hexadecimal.
     pub cluster_id: Option<String>,
     /// Id of the data directory, hexadecimal.
     pub directory_id: String,
-    /// `voter` or `learner`; for a node that is no member `waiting`, `removed` or `stopping`.
+    /// `voter` or `learner`; for a non-member, `waiting`, `removed` or `stopping`.
     pub role: String,
-    /// Whether this node answers look-ups.
+    /// Whether this node serves lookups.
     pub ready: bool,
-    /// Why not; empty when it does.
+    /// Why it is not ready; empty if it is.
     pub not_ready_because: String,
     /// The same reason as a stable code. `None` if it is ready, or runs a release without codes.
     #[serde(default)]
@@ -53,7 +54,7 @@ pub struct StatusView {
     pub since_leader_ms: Option<u64>,
     /// Index of the last applied entry.
     pub revision: Option<u64>,
-    /// Ids of removed members, which no node may take again.
+    /// Ids of removed members, which cannot be reused.
     #[serde(default)]
     pub spent_node_ids: Vec<u64>,
     /// Index of the last entry of the log.
@@ -63,14 +64,14 @@ pub struct StatusView {
     /// Entries that the leader has committed and this node has not applied.
     #[serde(default)]
     pub lag_entries: u64,
-    /// Milliseconds since this node heard that the oldest of them is committed.
+    /// Milliseconds since this node learned that the oldest unapplied entry is committed.
     #[serde(default)]
     pub lag_ms: u64,
     /// Index of the last purged entry.
     pub purged_index: Option<u64>,
     /// Index of the last entry in the newest snapshot.
     pub snapshot_index: Option<u64>,
-    /// Bytes of the log.
+    /// Size of the log.
     pub log_bytes: u64,
     /// Topics, brokers, broker names and clusters in the tables.
     pub counts: CountsView,
@@ -79,27 +80,27 @@ pub struct StatusView {
     pub state_hash: Option<String>,
     /// Members, voters first.
     pub members: Vec<MemberView>,
-    /// Nodes whose tables differed from those of this node at the same entry: an alarm.
+    /// Nodes whose tables differed from this node's at the same log index. Should always be empty.
     #[serde(default)]
     pub diverged_from: Vec<u64>,
-    /// What an operator should know or do, in a sentence; empty when all is well.
-    /// The JSON also has it under the deprecated name `notice`.
+    /// The node's alerts as one text; empty if there are none. Also serialized under the deprecated name
+    /// `notice`.
     #[serde(flatten, with = "super::deprecated_fields::alert")]
     pub alert: String,
-    /// The same one by one.
+    /// The individual alerts.
     #[serde(default)]
     pub alerts: Vec<NodeAlert>,
-    /// Keys of the cluster's alerts that an operator has acknowledged, each with the seconds that are left of that.
+    /// Keys of acknowledged cluster alerts, each with the seconds until the acknowledgment expires.
     #[serde(default)]
     pub acknowledged: BTreeMap<String, u64>,
-    /// Where clients reach this node.
+    /// The address for clients.
     pub client_address: Option<String>,
-    /// Where operators reach it.
+    /// The address of the HTTP port.
     pub http_address: Option<String>,
-    /// Whether it takes no clients, since an operator drained it or it stops.
+    /// Whether it refuses clients because it is drained or stopping.
     #[serde(default)]
     pub drained: bool,
-    /// Whether it has not caught up since its start, or does not keep up with the leader.
+    /// Whether it is still catching up after startup, or lags behind the leader.
     #[serde(default)]
     pub behind: bool,
     /// Free space on its disk.
@@ -108,12 +109,37 @@ pub struct StatusView {
     pub snapshot_age_seconds: Option<u64>,
     /// Its `aclMode`.
     pub acl_mode: Option<AclMode>,
-    /// When its certificates expire, by their use, seconds since 1970.
+    /// Expiry of its certificates by purpose, in seconds since the Unix epoch.
     #[serde(default)]
     pub certificates_not_after: BTreeMap<String, u64>,
 }
 
-/// An alert as one node has it.
+/// Whether a node is ready.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Readiness {
+    /// Whether clients should use this node.
+    pub ready: bool,
+    /// A human-readable reason; empty if the node is ready.
+    pub reason: String,
+    /// Whether it is serving without a leader, so responses may be stale.
+    pub stale: bool,
+}
+
+impl Readiness {
+    pub(crate) fn of(running: &RunningNode) -> Self {
+        Self::new(running, &running.readiness())
+    }
+
+    fn new(running: &RunningNode, verdict: &Result<(), NotReady>) -> Self {
+        Self {
+            ready: verdict.is_ok(),
+            reason: verdict.as_ref().err().map(NotReady::to_string).unwrap_or_default(),
+            stale: *running.service.ready().borrow() == Ready::Stale,
+        }
+    }
+}
+
+/// An alert of a single node.
 #[derive(Debug, Clone, Deserialize)]
 pub struct NodeAlert {
     /// See [`raft::Alert::key`].
@@ -129,7 +155,7 @@ impl Serialize for NodeAlert {
     }
 }
 
-/// What a node that does not say it has and knows.
+/// The default for nodes that do not report cluster versions.
 fn first_version() -> u8 {
     ClusterVersion::FIRST.0
 }
@@ -149,12 +175,14 @@ pub struct CountsView {
 }
 
 impl StatusView {
-    /// The status of a running node; on request with the hash of its tables, which takes long.
+    /// Returns the status of a running node. `with_hash` adds the hash of its tables, which is slow to
+    /// compute.
     pub(crate) async fn of(running: &RunningNode, with_hash: bool) -> Self {
-        // One table for the whole response, so that hash and revision belong together.
+        // Use one table for the whole response, so that the hash matches the revision.
         let table = running.node.table();
-        let (guard, addresses, now) =
-            (running.liveness.totals().guard, running.addresses(), SystemRuntime.unix_ms());
+        let guard = running.liveness.totals().guard;
+        let addresses = running.addresses();
+        let now = SystemRuntime.unix_ms();
         let acl_mode = running.server.access().mode;
         let verdict = running.readiness();
         let acknowledged = table
@@ -184,7 +212,7 @@ impl StatusView {
         view
     }
 
-    /// The part of the status that consensus and the tables know.
+    /// Builds the part of the status that comes from Raft and the tables.
     #[must_use]
     pub fn new(status: &Status, readiness: &Readiness, guard: GuardStatus, table: &RouteInfo) -> Self {
         let index = |id: Option<storage::LogId>| id.map(|id| id.index);
@@ -224,7 +252,7 @@ impl StatusView {
     }
 }
 
-/// The alert of consensus, and that of the guard.
+/// Joins the alerts of Raft and of the mass eviction guard.
 fn alert(of_consensus: &str, guard: GuardStatus) -> String {
     match guard_alert(guard).map(|alert| alert.text) {
         Some(of_guard) if of_consensus.is_empty() => of_guard,

@@ -7,11 +7,11 @@ use storage::user::Role;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UserView {
-    /// The name under which it signs.
+    /// The name that it signs requests with.
     pub access_key: String,
-    /// What it may do.
+    /// Its permissions.
     pub role: Role,
-    /// How many secret keys it has: two during a rotation.
+    /// Number of secret keys: two during a rotation.
     pub secret_count: usize,
 }
 
@@ -23,16 +23,16 @@ pub enum UserChangeRequest {
     Put {
         /// Its name.
         access_key: String,
-        /// What it may do.
+        /// Its permissions.
         role: Role,
-        /// One secret key, or two on a line each.
+        /// One or two secret keys, one per line.
         secrets: String,
     },
     /// Deletes a user.
     Delete {
         /// Its name.
         access_key: String,
-        /// Also if it is the last one.
+        /// Delete it even if it is the last user.
         #[serde(default)]
         force: bool,
     },

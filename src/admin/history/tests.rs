@@ -4,7 +4,7 @@ use storage::{Change, Command, LogId};
 
 const PEER: &str = "10.1.1.1:50000";
 
-/// Applies entries one after another, an hour after 1970 and a second apart.
+/// Applies entries one second apart, starting an hour after the Unix epoch.
 #[derive(Default)]
 struct World {
     table: RouteInfo,
@@ -64,7 +64,7 @@ fn kinds(view: &HistoryView) -> Vec<&str> {
 }
 
 #[test]
-fn a_topic_went_with_its_broker_and_the_record_says_why() {
+fn topic_history_explains_removal_of_its_broker() {
     let mut world = World::default();
     world.registers("broker-a", "10.0.0.1:10911", &["t", "u"]);
     world.registers("broker-b", "10.0.0.2:10911", &["u"]);
@@ -103,19 +103,19 @@ fn a_broker_is_found_by_name_and_by_address_and_without_its_topics() {
 }
 
 #[test]
-fn an_address_that_takes_another_id_or_name_is_there_at_the_end_of_its_history() {
+fn history_of_a_moved_address_ends_with_its_registration() {
     let mut world = World::default();
-    let place = |view: &HistoryView| view.records.last().unwrap().what.clone();
+    let last_record = |view: &HistoryView| view.records.last().unwrap().what.clone();
     for id in [0, 1, 0] {
         world.registers_as(id, "broker-a", "10.0.0.1:10911", &["t"]);
         let expected = format!("broker-a id {id} at 10.0.0.1:10911 registered in cluster c");
-        assert_eq!(place(&world.why("10.0.0.1:10911")), expected);
+        assert_eq!(last_record(&world.why("10.0.0.1:10911")), expected);
     }
     let moves = ["brokerRemoved", "brokerRegistered"].repeat(2);
     assert_eq!(kinds(&world.why("10.0.0.1:10911"))[1..], moves);
     world.registers("broker-b", "10.0.0.1:10911", &["t"]);
     assert_eq!(
-        place(&world.why("10.0.0.1:10911")),
+        last_record(&world.why("10.0.0.1:10911")),
         "broker-b id 0 at 10.0.0.1:10911 registered in cluster c"
     );
 }

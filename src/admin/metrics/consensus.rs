@@ -1,27 +1,27 @@
-//! Metrics of consensus: leaders, proposals, peers, and how long each step takes.
+//! Raft metrics: leadership, proposals, peers and latencies.
 
-use super::out::Out;
+use super::out::MetricWriter;
 use raft::{Node, Status};
 use std::fmt;
 
-pub(super) fn write(out: &mut Out<'_>, node: &Node, status: &Status) -> fmt::Result {
+pub(super) fn write(out: &mut MetricWriter<'_>, node: &Node, status: &Status) -> fmt::Result {
     members(out, node, status)?;
     proposals(out, node)?;
     durations(out, node)
 }
 
-fn members(out: &mut Out<'_>, node: &Node, status: &Status) -> fmt::Result {
+fn members(out: &mut MetricWriter<'_>, node: &Node, status: &Status) -> fmt::Result {
     let has_leader = u64::from(status.leadership.leader.is_some());
     out.gauge(
         "raft_has_leader",
-        "1 while this node has a leader with a majority, or is it",
+        "1 while this node is or follows a leader that has a quorum",
         None,
         has_leader,
     )?;
-    let help = "Terms of which this node has known the leader, the first after its start included";
+    let help = "Terms in which this node saw a leader, including the first after startup";
     out.counter("raft_leader_changes", help, None, node.metrics().leader_changes())?;
     let voters = || status.members.iter().filter(|member| member.voter);
-    out.gauge("raft_voters", "Members that vote", None, voters().count() as u64)?;
+    out.gauge("raft_voters", "Voting members", None, voters().count() as u64)?;
     let votes = voters().any(|voter| voter.member.id == status.node_id);
     out.gauge("raft_is_voter", "1 while this node is a voter", None, u64::from(votes))?;
 
@@ -30,20 +30,20 @@ fn members(out: &mut Out<'_>, node: &Node, status: &Status) -> fmt::Result {
         status.members.iter().filter(|m| status.leadership.leading && m.member.id != status.node_id);
     let lags =
         followers.map(|m| (m.member.id.to_string(), last.saturating_sub(m.matched.map_or(0, |id| id.index))));
-    let help = "At the leader: entries of its log that a member has not acknowledged";
+    let help = "On the leader: log entries that a member has not acknowledged";
     out.gauges("raft_peer_lag_entries", help, None, "peer", lags)?;
     out.histograms(
         "peer_round_trip",
-        "Time until a member answered a heartbeat, while this node led",
+        "Heartbeat round-trip time to a member, measured while this node was the leader",
         node.round_trips().iter().map(|(id, times)| ([("peer", id.to_string())], &**times)),
     )
 }
 
-fn proposals(out: &mut Out<'_>, node: &Node) -> fmt::Result {
+fn proposals(out: &mut MetricWriter<'_>, node: &Node) -> fmt::Result {
     let m = node.metrics();
-    let help = "Proposals of this node that wait for their outcome";
+    let help = "Proposals of this node awaiting their outcome";
     out.gauge("raft_proposals_pending", help, None, m.proposals_pending())?;
-    let help = "At the leader: commands that wait for a place in a log entry";
+    let help = "On the leader: commands waiting to be batched into a log entry";
     out.gauge("raft_proposals_queued", help, None, node.proposals_queued() as u64)?;
     let outcomes =
         [("done", &m.proposals_done), ("refused", &m.proposals_refused), ("unknown", &m.proposals_unknown)];
@@ -55,19 +55,19 @@ fn proposals(out: &mut Out<'_>, node: &Node) -> fmt::Result {
     )?;
     out.histograms(
         "raft_proposal_duration",
-        "Time from a proposal of this node until its outcome, the way to the leader included",
+        "Time from a proposal of this node until its outcome, including forwarding to the leader",
         outcomes.map(|(outcome, times)| ([("outcome", outcome.to_owned())], times)),
     )
 }
 
-fn durations(out: &mut Out<'_>, node: &Node) -> fmt::Result {
+fn durations(out: &mut MetricWriter<'_>, node: &Node) -> fmt::Result {
     let m = node.metrics();
     let help = "Time from an append to the log until fdatasync has made it durable";
     out.histogram("raft_log_sync_duration", help, &m.log_sync)?;
-    let help = "At the leader: time from proposing an entry until it is committed and applied";
+    let help = "On the leader: time from proposing an entry until it is committed and applied";
     out.histogram("raft_commit_duration", help, &m.commit)?;
-    out.histogram("raft_apply_duration", "Time to apply the entries that came together", &m.apply)?;
-    let help = "How late the timers of consensus were; later than an election timeout means an election";
+    out.histogram("raft_apply_duration", "Time to apply a batch of entries", &m.apply)?;
+    let help = "Delay of Raft's timers; a delay over the election timeout causes an election";
     out.histogram("raft_tick_lateness", help, &m.tick_lateness)?;
     let operations = [("build", &m.snapshot_build), ("send", &m.snapshot_send)];
     out.histograms(

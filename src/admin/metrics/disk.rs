@@ -1,6 +1,6 @@
-//! Metrics of the disk. A task of their own samples them: a scrape must answer while the disk hangs.
+//! Disk metrics. A separate task samples them, so that a scrape succeeds even while the disk hangs.
 
-use super::out::Out;
+use super::out::MetricWriter;
 use arc_swap::ArcSwapOption;
 use prometheus_client::registry::Unit;
 use std::os::unix::fs::MetadataExt;
@@ -10,12 +10,11 @@ use std::time::Duration;
 use std::{fmt, fs};
 use storage::disk::{FileSystemSpace, Space, SpaceSource};
 
-/// Between two samples.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
-/// The unit in which the system counts what a file takes.
+/// The unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
 
-/// The last sample: the room on the file system, and the bytes of the data directory.
+/// The latest sample: the file system's space, and the size of the data directory in bytes.
 #[derive(Debug, Default)]
 pub(in crate::admin) struct DiskUsage(ArcSwapOption<(Space, u64)>);
 
@@ -30,16 +29,21 @@ impl DiskUsage {
         }
     }
 
-    pub(super) fn write(&self, out: &mut Out<'_>) -> fmt::Result {
+    pub(super) fn write(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let Some((space, used)) = self.0.load().as_deref().copied() else { return Ok(()) };
         let bytes = Some(&Unit::Bytes);
-        out.gauge("disk_free", "Room on the file system of the data directory", bytes, space.free_bytes)?;
+        out.gauge(
+            "disk_free",
+            "Free space on the file system of the data directory",
+            bytes,
+            space.free_bytes,
+        )?;
         out.gauge("disk_size", "Size of the file system of the data directory", bytes, space.total_bytes)?;
-        out.gauge("data_directory", "What log, snapshots and reserve take on the disk", bytes, used)
+        out.gauge("data_directory", "Disk space used by the log, snapshots and reserve", bytes, used)
     }
 }
 
-/// Follows no link. A file that is purged meanwhile counts nothing.
+/// Returns a directory's disk usage. Does not follow symlinks, and skips files that are deleted meanwhile.
 fn bytes_below(directory: &Path) -> u64 {
     let bytes = |entry: fs::DirEntry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => bytes_below(&entry.path()),

@@ -1,4 +1,4 @@
-//! Writes metrics of each kind.
+//! Helpers that encode each type of metric.
 
 use crate::util::counter::Counter;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, NoLabelSet};
@@ -11,9 +11,9 @@ use std::fmt;
 use std::time::Duration;
 
 /// Writes one metric per call.
-pub(super) struct Out<'a>(pub(super) DescriptorEncoder<'a>);
+pub(super) struct MetricWriter<'a>(pub(super) DescriptorEncoder<'a>);
 
-impl Out<'_> {
+impl MetricWriter<'_> {
     pub(super) fn counter(&mut self, name: &str, help: &str, unit: Option<&Unit>, value: u64) -> fmt::Result {
         ConstCounter::new(value).encode(self.0.encode_descriptor(name, help, unit, MetricType::Counter)?)
     }
@@ -51,7 +51,7 @@ impl Out<'_> {
         all.into_iter().try_for_each(|(labels, times)| write_histogram(family.encode_family(&labels)?, times))
     }
 
-    /// Writes counters of the parts as one family.
+    /// Writes [`Counter`]s as one family.
     pub(super) fn counted<const N: usize>(
         &mut self,
         name: &str,
@@ -63,7 +63,7 @@ impl Out<'_> {
         self.counters(name, help, label, values)
     }
 
-    /// Writes values of now as one family.
+    /// Writes gauge values as one family.
     pub(super) fn gauges(
         &mut self,
         name: &str,
@@ -76,7 +76,7 @@ impl Out<'_> {
         write_family(family, label, values, |now| ConstGauge::new(i64::try_from(now).unwrap_or(i64::MAX)))
     }
 
-    /// Writes values as one family.
+    /// Writes counter values as one family.
     pub(super) fn counters(
         &mut self,
         name: &str,
@@ -90,7 +90,7 @@ impl Out<'_> {
 }
 
 fn write_histogram(mut encoder: MetricEncoder<'_>, times: &Histogram) -> fmt::Result {
-    // One reading for buckets and count: they must agree while other threads record.
+    // Derive the count from one read of the buckets: they must agree while other threads record.
     let buckets: Vec<(f64, u64)> = times.buckets().collect();
     let count = buckets.iter().map(|(_, count)| count).sum();
     encoder.encode_histogram::<NoLabelSet>(times.sum().as_secs_f64(), count, &buckets, None)

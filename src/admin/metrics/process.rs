@@ -1,7 +1,6 @@
-//! Metrics of the process, under the names that all Prometheus clients give them. A value that the system does not tell is
-//! left out.
+//! Process metrics, under the standard Prometheus names. Values that the OS does not provide are omitted.
 
-use super::out::Out;
+use super::out::MetricWriter;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::registry::Unit;
@@ -9,7 +8,7 @@ use rustix::process::{Resource, getrlimit};
 use std::time::Duration;
 use std::{fmt, fs};
 
-/// Linux shows the times of a process in these, whatever its own tick is.
+/// The unit of process times in `/proc`, regardless of the kernel's tick rate.
 const TICK_MS: u64 = 10;
 /// Fields of `/proc/self/stat`, as proc(5) numbers them.
 const USER_TIME: usize = 14;
@@ -21,20 +20,20 @@ pub(super) struct ProcessMetrics;
 
 impl Collector for ProcessMetrics {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut out = Out(encoder);
+        let mut out = MetricWriter(encoder);
         let [stat, status, system] = ["/proc/self/stat", "/proc/self/status", "/proc/stat"]
             .map(|path| fs::read_to_string(path).unwrap_or_default());
         if let Some((user, kernel)) = time(&stat, USER_TIME).zip(time(&stat, SYSTEM_TIME)) {
-            out.total_seconds("cpu", "Processor time, in the program and in the kernel", user + kernel)?;
+            out.total_seconds("cpu", "User and system CPU time", user + kernel)?;
         }
         if let Some((boot, start)) = number(&system, "btime").zip(time(&stat, START_TIME)) {
-            out.seconds("start_time", "Start of the process, since 1970", Duration::from_secs(boot) + start)?;
+            out.seconds("start_time", "Process start as Unix time", Duration::from_secs(boot) + start)?;
         }
         let bytes = |name| number(&status, name).map(|kib| kib << 10);
         let files = fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as u64);
         for (name, help, unit, value) in [
-            ("resident_memory", "Memory in use", Some(&Unit::Bytes), bytes("VmRSS:")),
-            ("virtual_memory", "Address space in use", Some(&Unit::Bytes), bytes("VmSize:")),
+            ("resident_memory", "Resident memory size", Some(&Unit::Bytes), bytes("VmRSS:")),
+            ("virtual_memory", "Virtual memory size", Some(&Unit::Bytes), bytes("VmSize:")),
             ("threads", "Threads", None, number(&status, "Threads:")),
             ("open_fds", "Open files and sockets", None, files),
             (
@@ -51,13 +50,13 @@ impl Collector for ProcessMetrics {
 }
 
 fn time(stat: &str, field: usize) -> Option<Duration> {
-    // The second field is the name of the program, which may hold spaces and brackets.
+    // The second field is the program name, which may contain spaces and parentheses.
     let (_, from_third) = stat.rsplit_once(')')?;
     let ticks: u64 = from_third.split_whitespace().nth(field - 3)?.parse().ok()?;
     Some(Duration::from_millis(ticks * TICK_MS))
 }
 
-/// The number behind the name with which a line begins.
+/// Returns the number on the line that starts with `name`.
 fn number(text: &str, name: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
 }

@@ -30,18 +30,18 @@ fn diverged() -> (Status, Readiness) {
 }
 
 #[derive(Debug)]
-struct OfANode(Status, Readiness);
+struct NodeCollector(Status, Readiness);
 
-impl Collector for OfANode {
+impl Collector for NodeCollector {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut out = Out(encoder);
+        let mut out = MetricWriter(encoder);
         node(&mut out, &self.0, &self.1)?;
         versions(&mut out, &self.0)
     }
 }
 
 #[test]
-fn tables_that_differ_and_versions_are_metrics() {
+fn divergence_and_versions_are_exported() {
     let (status, readiness) = diverged();
     let view = StatusView::new(&status, &readiness, GuardStatus::default(), &storage::RouteInfo::default());
     let view = serde_json::to_value(view).unwrap();
@@ -49,7 +49,7 @@ fn tables_that_differ_and_versions_are_metrics() {
     assert_eq!([&view["clusterVersion"], &view["knownVersion"]], [1, 2]);
 
     let mut registry = Registry::with_prefix("rocketmq_namesrv");
-    registry.register_collector(Box::new(OfANode(status, readiness)));
+    registry.register_collector(Box::new(NodeCollector(status, readiness)));
     let mut text = String::new();
     encode(&mut text, &registry).unwrap();
     for line in ["state_diverged 2", "cluster_version 1", "known_version 2"] {

@@ -21,7 +21,7 @@ function place() {
 async function get(path, query, cancelled) {
   const signal = AbortSignal.any([cancelled, AbortSignal.timeout(ANSWER_WITHIN_MS)]);
   const response = await fetch(`api/v1/${path}?${new URLSearchParams(query)}`, { signal, cache: 'no-store' })
-    .catch(() => Promise.reject(new Error('this node does not answer')));
+    .catch(() => Promise.reject(new Error('this node is not responding')));
   if (!response.ok) throw new Error((await response.text()).trim() || `status ${response.status}`);
   return response.json();
 }
@@ -43,7 +43,7 @@ async function refresh({ announce = false } = {}) {
     update(part('health'), health(all));
     update(part('view'), content);
     const doubt = !status.ready || status.leader == null;
-    update(part('problem'), doubt && notice('warn', `Node ${status.nodeId} serves this page, and its data may be old. `,
+    update(part('problem'), doubt && notice('warn', `Node ${status.nodeId} serves this page, and its data may be stale. `,
       status.ready ? 'It has no leader.' : 'It is not ready.'));
     update(part('updated'), `Read only. From node ${status.nodeId} at `, time(Date.now()), ' UTC.');
     if (announce) update(part('found'), part('count')?.textContent);
@@ -51,7 +51,7 @@ async function refresh({ announce = false } = {}) {
   } catch (error) {
     if (signal.aborted) return;
     update(part('health'), badge('bad', 'Unknown'));
-    update(part('problem'), notice('bad', `What you see is not current. Try the page of another node: ${error.message}.`));
+    update(part('problem'), notice('bad', `This data is out of date. Try another node: ${error.message}.`));
     part('view').classList.add('outdated');
   }
   if (part('live').checked && !document.hidden) timer = setTimeout(refresh, REFRESH_MS);

@@ -1,10 +1,10 @@
-//! `GET /`: the page. Its files are part of the program; it reads the JSON API and changes nothing.
+//! `GET /`: the read-only web page. Its files are embedded in the binary, and it uses the JSON API.
 
 use axum::Router;
 use axum::http::header;
 use axum::routing::get;
 
-/// Any client of the RocketMQ port chooses names that the page shows, so the browser runs and loads nothing else.
+/// The page shows names chosen by any RocketMQ client, so the browser must run and load only our own files.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 const SCRIPT: &str = "text/javascript; charset=utf-8";

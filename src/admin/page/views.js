@@ -30,7 +30,7 @@ function pager(view, { search = '' }, { total, offset, items }, next = { offset:
 }
 
 function nodeState({ status, error }) {
-  if (!status) return [badge('bad', 'no answer'), quiet(error)];
+  if (!status) return [badge('bad', 'unreachable'), quiet(error)];
   if (status.drained) return badge('warn', 'drained');
   if (!status.ready) return [badge('bad', 'not ready'), quiet(status.notReadyBecause)];
   return status.stale ? badge('warn', 'stale') : badge('good', 'ready');
@@ -42,8 +42,8 @@ const alertNotice = ({ key, text, acknowledgedForSeconds: seconds }) => notice(k
 const changeTable = (records) => table('Changes', records, {
   'Time (UTC)': (record) => time(record.unixMs),
   Revision: (record) => whole(record.revision),
-  What: (record) => record.what,
-  'Asked by': (record) => whole(record.peer ? `${record.peer} at node ${record.node}` : `node ${record.node}`),
+  Change: (record) => record.what,
+  'Requested by': (record) => whole(record.peer ? `${record.peer} at node ${record.node}` : `node ${record.node}`),
 });
 
 async function nodes({ api, cluster: asked }) {
@@ -70,7 +70,7 @@ async function nodes({ api, cluster: asked }) {
       'Snapshot age': ({ status }) => status && (status.snapshotAgeSeconds == null ? 'none yet' : duration(status.snapshotAgeSeconds * 1000)),
       Version: ({ status }) => status?.version,
     }),
-    heading('Last changes'),
+    heading('Recent changes'),
     changeTable(changes.items.slice(0, LAST_CHANGES)) ?? quiet('None yet.'),
   ];
 }
@@ -85,15 +85,15 @@ const named = (group) => `node${group.length > 1 ? 's' : ''} ${group.map((node) 
 
 // Nodes at different revisions may differ. At the same revision they must not.
 function agreement(groups) {
-  if (groups.length === 1) return badge('good', `${groups[0].length > 1 ? 'same at' : 'from'} ${named(groups[0])}`);
+  if (groups.length === 1) return badge('good', `${groups[0].length > 1 ? 'same on' : 'from'} ${named(groups[0])}`);
   const revisions = groups.flatMap((group) => [...new Set(group.map((node) => node.answer.revision))]);
   return new Set(revisions).size < revisions.length
-    ? badge('bad', `diverged: ${groups.map(named).join(' against ')}`)
-    : badge('warn', `differs at ${named(groups.slice(1).flat())} (behind)`);
+    ? badge('bad', `diverged: ${groups.map(named).join(' vs. ')}`)
+    : badge('warn', `differs on ${named(groups.slice(1).flat())} (behind)`);
 }
 
 const notCompared = (all) =>
-  element('div', {}, all.map((node) => node.error && notice('warn', `Node ${node.id} is not compared: ${node.error}`)));
+  element('div', {}, all.map((node) => node.error && notice('warn', `Node ${node.id} could not be compared: ${node.error}`)));
 
 // The order of the nodes' lists: by the bytes of UTF-8.
 function byBytes(...names) {
@@ -138,11 +138,11 @@ function routeRows(route) {
 // `rowsOfAll`: the rows of each different route, as a set of texts.
 function routeOf(group, rowsOfAll) {
   const { route, revision } = group[0].answer;
-  const title = heading(`At ${named(group)}, revision ${revision ?? 0}`);
+  const title = heading(`On ${named(group)}, revision ${revision ?? 0}`);
   if (!route) return element('div', {}, title, element('p', {}, 'No route.'));
   const differs = (row) => !rowsOfAll.every((rows) => rows.has(JSON.stringify(row)));
   return element('div', {}, title,
-    table(`Route at ${named(group)}`, routeRows(route), {
+    table(`Route on ${named(group)}`, routeRows(route), {
       'Broker name': (row) => [
         link('brokers', { search: row.brokerName }, row.brokerName),
         differs(row) && [' ', badge('warn', 'differs')],
@@ -153,7 +153,7 @@ function routeOf(group, rowsOfAll) {
       Permission: (row) => permission(row.perm),
       Addresses: (row) => Object.entries(row.brokerAddrs).map(([id, at]) => element('div', {}, `${at} (${role(id)})`)),
     }),
-    element('details', {}, element('summary', {}, 'As a client gets it'), element('pre', {}, JSON.stringify(route, null, 2))));
+    element('details', {}, element('summary', {}, 'Raw response'), element('pre', {}, JSON.stringify(route, null, 2))));
 }
 
 async function route({ api, query: { topic = '' } }) {
@@ -203,7 +203,7 @@ async function members({ cluster: asked }) {
   if (!status?.members.length) return element('p', {}, 'This node is not part of a cluster yet.');
   const node = (member) => cluster.nodes.find(({ id }) => id === member.id);
   return [
-    element('p', {}, `Cluster ${status.clusterId}, version ${status.clusterVersion}, as node ${status.nodeId} knows it.`),
+    element('p', {}, `Cluster ${status.clusterId}, version ${status.clusterVersion}, according to node ${status.nodeId}.`),
     table('Members', status.members, {
       Node: (member) => member.id,
       Role: (member) => [member.voter ? 'voter' : 'learner', member.id === status.leader && ', leader'],
@@ -212,8 +212,8 @@ async function members({ cluster: asked }) {
       'HTTP address': (member) => node(member)?.httpAddress,
       // Followers do not talk to each other, so only the leader can tell.
       ...(status.leading && {
-        Connection: (member) => (member.reachable ? badge('good', 'reached') : badge('bad', 'not reached')),
-        'Log up to': (member) => member.matchedIndex,
+        Connection: (member) => (member.reachable ? badge('good', 'connected') : badge('bad', 'disconnected')),
+        'Matched index': (member) => member.matchedIndex,
       }),
     }),
     quiet('To change them: ', element('code', {}, 'raft-namesrv members --help')),
@@ -242,15 +242,15 @@ async function settings({ api, query }) {
   const [cluster, node] = [all.cluster, all.node].map((list) => matching(list, query.search, ({ name }) => name));
   const Name = (setting) => whole(setting.name);
   return [
-    element('p', { id: 'count' }, `${cluster.length} of the cluster, ${node.length} of this node`),
-    heading('Of the cluster'),
-    table('Settings of the cluster', cluster, {
+    element('p', { id: 'count' }, `${cluster.length} cluster settings, ${node.length} node settings`),
+    heading('Cluster settings'),
+    table('Cluster settings', cluster, {
       Name,
       Value: (setting) => [whole(setting.value), setting.value !== setting.default && quiet(whole(`default: ${setting.default}`))],
-      Meaning: (setting) => setting.help,
+      Description: (setting) => setting.help,
     }),
-    heading('Of this node'),
-    table('Settings of this node', node, { Name, Value: (setting) => setting.value }),
+    heading('Node settings'),
+    table('Node settings', node, { Name, Value: (setting) => setting.value }),
   ];
 }
 

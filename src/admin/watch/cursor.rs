@@ -1,4 +1,4 @@
-//! A watch's place in the history. It keeps no table and no queue: a client that does not read only falls behind.
+//! A watch's position in the history. It holds no table and no queue, so a slow client only falls behind.
 
 use super::event::{START_OVER, WatchEvent};
 use crate::admin::api::{route_body, route_json};
@@ -7,11 +7,11 @@ use storage::route_info::{AuditRecord, may_lack_topics};
 use storage::{Position, RouteInfo};
 use twox_hash::XxHash3_128;
 
-/// A step ends with the revision that takes it beyond so many bytes.
+/// A step ends with the revision that takes it past this size.
 const STEP_BYTES: usize = 64 << 10;
-/// The changes of one revision are listed up to about so many bytes.
+/// Approximate limit on the listed changes of one revision.
 const REVISION_BYTES_MAX: usize = 1 << 20;
-/// What a change takes in JSON beside its sentence and the names in it, bytes.
+/// JSON overhead of one change, besides its description and the names in it.
 const CHANGE_BYTES: usize = 160;
 
 pub(super) struct Cursor {
@@ -28,7 +28,7 @@ impl Cursor {
         Self { revision, topic, route_versions: None, route_digest: None }
     }
 
-    /// Fails, with a message for the client, when the history has dropped what comes next.
+    /// Fails with a message for the client if the next records have been compacted.
     pub(super) fn check(&self, table: &RouteInfo) -> Result<(), String> {
         let oldest = table.history_complete_after();
         if self.revision >= oldest {
@@ -41,7 +41,7 @@ impl Cursor {
         ))
     }
 
-    /// The next events. Moves to the revision of the table, or a part of the way.
+    /// Returns the next events, advancing toward the table's revision.
     pub(super) fn step(&mut self, table: &RouteInfo) -> Result<Vec<WatchEvent>, String> {
         self.check(table)?;
         let subject = self.topic.as_deref().map(|topic| Subject::new(table, topic));
@@ -70,7 +70,7 @@ impl Cursor {
         Ok(events)
     }
 
-    /// Compares the route itself: it also changes in ways of which the history has no record.
+    /// Compares the route itself, because it can change without a history record.
     fn changed_route(&mut self, table: &RouteInfo) -> Option<WatchEvent> {
         let topic = self.topic.as_deref()?;
         let versions = (table.topic(topic).map(|topic| topic.version), table.brokers_version());
@@ -94,7 +94,7 @@ mod tests {
     use storage::command::{Change, Command, Origin, PutKv};
     use storage::route_info::AUDIT_RECORDS_MAX;
 
-    /// Applies one entry that puts so many new keys of a length.
+    /// Applies one entry that puts `keys` new keys, each padded to `key_bytes`.
     fn put(table: &mut RouteInfo, keys: usize, key_bytes: usize) {
         let index = table.revision().map_or(1, |id| id.index + 1);
         let put = |number| {
@@ -115,24 +115,26 @@ mod tests {
     }
 
     #[test]
-    fn steps_give_each_revision_once_and_whole() {
+    fn steps_return_each_revision_once_and_complete() {
         let (mut table, mut cursor) = (RouteInfo::default(), Cursor::new(1, None));
-        [5, 2, 0, 600, 1, 0].into_iter().for_each(|keys| put(&mut table, keys, 1));
+        for keys in [5, 2, 0, 600, 1, 0] {
+            put(&mut table, keys, 1);
+        }
         assert_eq!(step(&mut cursor, &table), [(2, 2, false), (4, 600, false)]);
         assert_eq!(step(&mut cursor, &table), [(5, 1, false)]);
         assert_eq!((step(&mut cursor, &table), cursor.revision), (vec![], 6));
     }
 
     #[test]
-    fn a_revision_that_is_too_large_is_cut_and_says_so() {
+    fn oversized_revision_is_truncated_and_marked_incomplete() {
         let mut table = RouteInfo::default();
         put(&mut table, 300, 4_000);
         assert!(matches!(step(&mut Cursor::new(0, None), &table)[..], [(1, 100..200, true)]));
     }
 
     #[test]
-    fn a_revision_of_which_a_part_was_dropped_is_compacted() {
-        // The history is full by its records, or by its bytes.
+    fn partly_dropped_revision_counts_as_compacted() {
+        // The history overflows by record count, or by size.
         for (keys, key_bytes) in [(AUDIT_RECORDS_MAX / 2 + 1, 1), (2_100, 4_000)] {
             let mut table = RouteInfo::default();
             put(&mut table, keys, key_bytes);

@@ -1,4 +1,4 @@
-//! The events of a watch, and their form as server-sent events.
+//! Watch events and their encoding as server-sent events.
 
 use crate::admin::history::RecordView;
 use serde::{Deserialize, Serialize};
@@ -15,18 +15,18 @@ pub(crate) enum WatchEvent {
     Start { revision: u64, node: u64, cluster_id: String },
     /// What one revision changed. `incomplete`: it may have changed more than is listed.
     Changes { revision: u64, changes: Vec<RecordView>, incomplete: bool },
-    /// The route of the watched topic as a client gets it; null when there is none.
+    /// The route of the watched topic as clients receive it; null if there is none.
     Route { revision: u64, topic: String, route: Value },
     /// Nothing more happened up to this revision.
     Progress { revision: u64 },
-    /// The last event: the history no longer has what comes next.
+    /// Final event: the next changes are no longer in the history.
     Compacted { message: String },
-    /// The last event: another node may go on.
+    /// Final event: the client can resume on another node.
     Unavailable { message: String },
 }
 
 impl WatchEvent {
-    /// The revision from which a client resumes that has got this event.
+    /// The revision to resume from after receiving this event.
     pub(crate) fn resume_from(&self) -> Option<u64> {
         match self {
             Self::Start { revision, .. }
@@ -37,7 +37,7 @@ impl WatchEvent {
         }
     }
 
-    /// JSON has no line break in it, so no name can forge an event.
+    /// The JSON contains no line breaks, so a crafted name cannot forge an event.
     pub(super) fn encode(&self) -> String {
         let data = serde_json::to_value(self).unwrap_or_default();
         let name = data["event"].as_str().unwrap_or_default();

@@ -1,5 +1,5 @@
-//! `GET /api/v1/watch`: what changes, as server-sent events. They come from the history, which is replicated, so a client
-//! resumes at any node, also after a restart.
+//! `GET /api/v1/watch`: streams changes as server-sent events. They come from the replicated history, so a
+//! client can resume on any node, even after a restart.
 
 mod cursor;
 mod event;
@@ -7,7 +7,7 @@ mod event;
 use event::START_OVER;
 pub(crate) use event::WatchEvent;
 
-use super::places::Running;
+use super::slots::HandlerGuard;
 use axum::body::Body;
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -24,14 +24,14 @@ use storage::RouteInfo;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Between two progress events. A client that gets nothing for much longer has lost its node.
+/// Interval between progress events. A client that receives nothing for much longer has lost its node.
 pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
-/// For the leader to confirm that this node has the newest revision.
-const BARRIER_WITHIN: Duration = Duration::from_secs(2);
-/// Between two looks at the tables, so that a watch costs the same at any rate of entries.
-const LOOK_PAUSE: Duration = Duration::from_millis(25);
-/// A client that takes nothing for so long loses its watch.
-const STALL_MAX: Duration = Duration::from_secs(30);
+/// Timeout of the read barrier.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Minimum delay between polls of the tables, so that the cost of a watch does not depend on the write rate.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// A watch is closed if the client reads nothing for this long.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// No cluster has this many entries in a row that leave no record in the history.
 const RESTORE_GAP_MIN: u64 = 10_000_000;
 
@@ -41,18 +41,18 @@ struct Watches {
     permits: Arc<Semaphore>,
 }
 
-/// Watches keep their places, so they get only half of them: probes and scrapes need the rest.
-pub(super) fn router(node: Node, places: usize) -> Router {
-    let permits = Arc::new(Semaphore::new(places / 2));
+/// Watches hold their slots, so they may use only half of them. Probes and scrapes need the rest.
+pub(super) fn router(node: Node, slots: usize) -> Router {
+    let permits = Arc::new(Semaphore::new(slots / 2));
     Router::new().route("/api/v1/watch", get(open)).with_state(Watches { node, permits })
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct WatchQuery {
-    /// The client has this revision; without it, the watch begins now.
+    /// The last revision that the client has seen. Defaults to the current one.
     from: Option<u64>,
-    /// The cluster whose revision that is.
+    /// The cluster that `from` refers to.
     cluster_id: Option<String>,
     topic: Option<String>,
 }
@@ -61,18 +61,20 @@ type Refusal = (StatusCode, String);
 
 async fn open(
     State(Watches { node, permits }): State<Watches>,
-    Extension(place): Extension<Arc<Running>>,
+    Extension(slot): Extension<Arc<HandlerGuard>>,
     Query(mut query): Query<WatchQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Refusal> {
-    // A browser resumes with the address of its first request, and this header.
+    // A browser resumes with its original URL plus this header.
     if let Some(id) = headers.get("last-event-id") {
         let revision = id.to_str().ok().and_then(|id| id.parse().ok());
-        query.from =
-            Some(revision.ok_or((StatusCode::BAD_REQUEST, "Last-Event-ID is no revision\n".to_owned()))?);
+        query.from = Some(
+            revision
+                .ok_or((StatusCode::BAD_REQUEST, "Last-Event-ID is not a valid revision\n".to_owned()))?,
+        );
     }
     let permit = permits.try_acquire_owned().map_err(|_| {
-        let why = "ask another node: this one serves as many watches as it can\n";
+        let why = "this node has too many watches; ask another node\n";
         (StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
     })?;
     let (cursor, start) = begin(&node, query).await?;
@@ -83,17 +85,17 @@ async fn open(
             () = client.closed() => {}
             _ = follow(&node, cursor, start, &client) => {}
         }
-        drop((permit, place));
+        drop((permit, slot));
     });
     let body = futures_util::stream::poll_fn(move |cx| {
         texts.poll_recv(cx).map(|text| text.map(Ok::<_, Infallible>))
     });
     let head = [(header::CONTENT_TYPE, "text/event-stream"), (header::CACHE_CONTROL, "no-store")];
-    // Without the second header nginx holds events back.
+    // Without `x-accel-buffering`, nginx buffers the events.
     Ok((head, [("x-accel-buffering", "no")], Body::from_stream(body)).into_response())
 }
 
-/// Where the watch begins, and its first event.
+/// Returns the watch's starting cursor and first event.
 async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), Refusal> {
     confirm(node).await.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why + "\n"))?;
     let (table, status) = (node.table(), node.status());
@@ -121,13 +123,14 @@ pub(crate) fn is_from_before_restore(table: &RouteInfo, revision: u64) -> bool {
     revision >= table.history_complete_after() && next.saturating_sub(revision) > RESTORE_GAP_MIN
 }
 
-/// A node that is cut off must not let its client believe that nothing changes.
+/// Confirms that this node is current. A partitioned node must not let its client believe that nothing
+/// changes.
 async fn confirm(node: &Node) -> Result<(), String> {
-    let confirmed = node.read_barrier(Instant::now() + BARRIER_WITHIN).await;
-    confirmed.map(drop).map_err(|why| format!("ask another node, since this one may miss changes: {why}"))
+    let confirmed = node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await;
+    confirmed.map(drop).map_err(|why| format!("this node may miss changes ({why}); ask another node"))
 }
 
-/// Sends events until one ends the watch; `None` when the client is gone or stalls.
+/// Sends events until a final one. Returns `None` if the client disconnects or stalls.
 async fn follow(
     node: &Node,
     mut cursor: Cursor,
@@ -135,7 +138,8 @@ async fn follow(
     client: &mpsc::Sender<String>,
 ) -> Option<()> {
     send(client, start.encode()).await?;
-    let (mut applied, mut progress_at) = (node.applied(), Instant::now() + PROGRESS_INTERVAL);
+    let mut applied = node.applied();
+    let mut progress_at = Instant::now() + PROGRESS_INTERVAL;
     loop {
         let table = node.table();
         let step = move || {
@@ -161,7 +165,7 @@ async fn follow(
             progress_at = Instant::now() + PROGRESS_INTERVAL;
         }
         if caught_up {
-            sleep(LOOK_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
             let _ = timeout_at(progress_at, applied.wait_for(|id| id.is_some_and(|id| id.index > revision)))
                 .await;
         }
@@ -169,5 +173,5 @@ async fn follow(
 }
 
 async fn send(client: &mpsc::Sender<String>, text: String) -> Option<()> {
-    client.send_timeout(text, STALL_MAX).await.ok()
+    client.send_timeout(text, STALL_TIMEOUT).await.ok()
 }

@@ -1,7 +1,8 @@
-//! The record of refused and changing requests, in the log and in the memory of this node.
+//! The audit log of refused and mutating requests, written to the log and kept in memory.
 //!
-//! It is not replicated: a refusal must cost no log entry. Each verdict has a ring and an allowance of log lines for
-//! changes, and another for reads, so that clients without credentials hide no change and no attempt at one.
+//! It is not replicated, because a refusal must not cost a Raft entry. Each verdict has separate rings and
+//! log rate limits for changes and for reads, so that a flood of unauthenticated reads cannot hide a change
+//! or an attempted one.
 
 use super::is_change;
 use super::signature::ACCESS_KEY;
@@ -16,23 +17,23 @@ use storage::command::Name;
 use storage::runtime::Runtime;
 use tokio::time::Instant;
 
-/// Of one text of a record.
+/// Maximum length of a text field in a record.
 const TEXT_BYTES_MAX: usize = 200;
-/// Log lines of one ring within [`LINES_INTERVAL`].
+/// Maximum log lines per ring and [`LINES_INTERVAL`].
 const LINES_MAX: u32 = 100;
 const LINES_INTERVAL: Duration = Duration::from_secs(10);
-/// The fields that name what a request is about. No value of a KV entry or a setting is among them.
+/// The header fields that identify a request's subject. KV and setting values are deliberately excluded.
 const SUBJECT_FIELDS: [&str; 4] = ["topic", "brokerName", "namespace", "key"];
 
-/// What the rules of access said.
+/// The outcome of the access check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Verdict {
-    /// They let it pass; its result says what came of it.
+    /// The request was allowed. It may still have failed.
     Allowed,
-    /// They refused it.
+    /// The request was refused.
     Refused,
-    /// `aclMode=warn` let it pass.
+    /// The request was allowed only because of `aclMode=warn`.
     WouldBeRefused,
 }
 
@@ -70,7 +71,8 @@ impl AuditedRequest {
         }
     }
 
-    /// A request at the RocketMQ port. An access key that was not proved gets a `?`, which no real one has.
+    /// Describes a request on the RocketMQ port. An unverified access key gets a `?` suffix, which no real
+    /// key has.
     pub(crate) fn of(command: &RemotingCommand, peer: &Name, user: Option<&Name>) -> Self {
         let claimed = || command.field(ACCESS_KEY).map(|key| format!("{}?", shortened(key)));
         let about: Vec<_> =
@@ -89,37 +91,37 @@ impl AuditedRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestRecord {
-    /// Wall clock of the node, milliseconds since 1970.
+    /// Wall clock of the node, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
-    /// The access key, with a `?` if it was not proved; or the name of the token; or empty.
+    /// The access key (with a `?` suffix if unverified), the token name, or empty.
     pub user: String,
     /// `ip:port` of the sender.
     pub peer: Name,
-    /// The request code; at the HTTP port the method.
+    /// The request code, or the HTTP method.
     pub code: String,
-    /// Topic, broker name or KV key; at the HTTP port the path.
+    /// The topic, broker name or KV key, or the HTTP path.
     pub about: String,
-    /// What the rules of access said.
+    /// The outcome of the access check.
     pub verdict: Verdict,
     /// The result code, or the HTTP status. For `wouldBeRefused`: what the request would get.
     pub result: i32,
-    /// Why, unless it succeeded.
+    /// The reason for a failure.
     pub remark: String,
 }
 
-/// Which records are wanted.
+/// A filter for audit records.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AuditQuery {
-    /// A part of the user, the peer or the subject.
+    /// A substring of the user, the peer or the subject.
     pub about: String,
-    /// Those that were, or would be, refused; otherwise the allowed ones.
+    /// Selects requests that were or would be refused, instead of allowed ones.
     pub refused: bool,
-    /// The newest so many; all if absent.
+    /// Returns only this many of the newest records; all if absent.
     pub limit: Option<usize>,
 }
 
-/// The records of this node since its start.
+/// This node's audit records since startup.
 pub struct AuditLog {
     rings: [[Mutex<Ring>; 2]; 3],
     runtime: Arc<dyn Runtime>,
@@ -129,13 +131,13 @@ pub struct AuditLog {
 struct Ring {
     records: VecDeque<RequestRecord>,
     total: u64,
-    /// The end of the current interval, and its lines.
+    /// The end of the current interval, and the lines logged in it.
     lines: Option<(Instant, u32)>,
     held_back: u64,
 }
 
 impl Ring {
-    /// Whether a line may be written now: `Some(lines held back since the last one)`.
+    /// If a line may be logged, returns how many were suppressed since the last one.
     fn allow_line(&mut self, now: Instant) -> Option<u64> {
         self.lines.take_if(|(end, _)| now >= *end);
         let (_, lines) = self.lines.get_or_insert((now + LINES_INTERVAL, 0));
@@ -155,7 +157,8 @@ impl AuditLog {
 
     pub(crate) fn record(&self, request: AuditedRequest, verdict: Verdict, result: i32, remark: &str) {
         let AuditedRequest { user, peer, code, about, is_read } = request;
-        let (unix_ms, remark) = (self.runtime.unix_ms(), shortened(remark));
+        let unix_ms = self.runtime.unix_ms();
+        let remark = shortened(remark);
         let mut ring = self.ring(verdict, is_read);
         match (ring.allow_line(Instant::now()), verdict) {
             (None, _) => {}
@@ -173,7 +176,7 @@ impl AuditLog {
         ring.records.push_back(RequestRecord { unix_ms, user, peer, code, about, verdict, result, remark });
     }
 
-    /// Oldest first.
+    /// Returns the matching records, oldest first.
     pub(crate) fn records(&self, query: &AuditQuery) -> Vec<RequestRecord> {
         let is_wanted =
             |r: &&RequestRecord| [&*r.user, &r.peer, &r.about].iter().any(|text| text.contains(&query.about));
@@ -189,7 +192,7 @@ impl AuditLog {
         found.split_off(found.len().saturating_sub(query.limit.unwrap_or(usize::MAX)))
     }
 
-    /// All records of a verdict, those that are no longer kept too.
+    /// Counts all records with this verdict, including evicted ones.
     pub(crate) fn total(&self, verdict: Verdict) -> u64 {
         [false, true].map(|is_read| self.ring(verdict, is_read).total).iter().sum()
     }
@@ -199,7 +202,7 @@ impl AuditLog {
     }
 }
 
-/// The start of a text that a peer chose.
+/// Truncates a peer-controlled text.
 pub(super) fn shortened(text: &str) -> String {
     let (start, rest) = text.split_at(text.floor_char_boundary(TEXT_BYTES_MAX));
     [start, if rest.is_empty() { "" } else { "…" }].concat()

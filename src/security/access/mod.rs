@@ -1,7 +1,8 @@
-//! Who may send which request to the RocketMQ port, and the record of what was refused or changed.
+//! Access control for the RocketMQ port, and the audit log.
 //!
-//! [`AccessRules::check`] is pure: it goes by the peer's address ([`Networks`]), the request's [`signature`], and the users
-//! in the tables. [`AuditLog`] keeps the records of this node, those of its HTTP port too.
+//! [`AccessRules::check`] is a pure function of the peer's address ([`Networks`]), the request's
+//! [`signature`], and the users in the tables. [`AuditLog`] keeps this node's records, including those of the
+//! HTTP port.
 
 mod audit;
 mod networks;
@@ -60,49 +61,50 @@ pub(crate) fn explained(remark: &str) -> String {
     known.map_or_else(|| remark.to_owned(), |denial| denial.to_string())
 }
 
-/// What becomes of a request that lacks a signature or a role, once there are users.
+/// How to treat a request without a valid signature or the required role, once users exist.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "cli", derive(clap::ValueEnum))]
 #[serde(rename_all = "lowercase")]
 pub enum AclMode {
     /// Nothing is checked.
     Off,
-    /// It is recorded, and carried out. The default, so that the first user locks no broker out.
+    /// It is audited but still executed. The default, so that adding the first user does not lock brokers
+    /// out.
     #[default]
     Warn,
     /// It is refused.
     Enforce,
 }
 
-/// The settings of a node about access to its RocketMQ port.
+/// A node's access settings for the RocketMQ port.
 #[derive(Debug, Clone, Default)]
 pub struct AccessRules {
     /// `aclMode`.
     pub mode: AclMode,
-    /// `aclOpenReads`: what the role `client` may do needs no user.
+    /// `aclOpenReads`: requests that need only the `client` role are allowed without a user.
     pub open_reads: bool,
-    /// `writeNetworks`; empty: all.
+    /// `writeNetworks`. An empty list allows every address.
     pub write_networks: Networks,
     /// `trustedProxies`.
     pub trusted_proxies: Networks,
 }
 
-/// What the rules say of a request.
+/// The result of an access check.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Checked<'t> {
-    /// The user whose signature it has.
+    /// The user who signed the request.
     pub(crate) user: Option<&'t Name>,
     /// [`Verdict::Refused`] or [`Verdict::WouldBeRefused`], with the reason.
     pub(crate) objection: Option<(Verdict, Denial)>,
 }
 
 impl AccessRules {
-    /// Whether signatures count now.
+    /// Whether signatures are checked.
     fn checks_users(&self, table: &RouteInfo) -> bool {
         self.mode != AclMode::Off && table.user_count() > 0
     }
 
-    /// Whether a new connection counts as one that may write, before it has sent anything.
+    /// Whether a new connection is presumed to have write access before it has sent anything.
     pub(crate) fn expects_writes(&self, peer: IpAddr, known: &KnownWriters, table: &RouteInfo) -> bool {
         if self.write_networks.is_empty() {
             self.mode != AclMode::Enforce || table.user_count() == 0 || known.contains(peer)
@@ -146,7 +148,7 @@ fn authenticate<'t>(command: &RemotingCommand, table: &'t RouteInfo) -> Result<(
     Ok((name, user.role))
 }
 
-/// The least role for a request code. A code that is not named here needs the highest.
+/// The minimum role for a request code. Unlisted codes need the highest role.
 fn role_for(request_code: i32) -> Role {
     match request_code {
         code::GET_ROUTEINFO_BY_TOPIC

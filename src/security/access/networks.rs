@@ -1,4 +1,4 @@
-//! A list of networks, as a setting has it.
+//! A list of IP networks in a setting.
 
 use crate::util::text;
 use ipnet::IpNet;
@@ -15,7 +15,7 @@ impl Networks {
         self.0.is_empty()
     }
 
-    /// A port that listens on IPv6 sees an IPv4 peer as `::ffff:a.b.c.d`; it counts as its IPv4 address.
+    /// Treats `::ffff:a.b.c.d`, which is how an IPv6 listener sees an IPv4 peer, as the IPv4 address.
     pub(crate) fn contains(&self, address: IpAddr) -> bool {
         self.0.iter().any(|network| network.contains(&address.to_canonical()))
     }
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_families_match_and_a_mistake_never_means_all() {
+    fn both_families_match_and_invalid_lists_are_rejected() {
         let networks: Networks = "10.0.0.0/8; 192.168.1.1,fd00::/8".parse().unwrap();
         let has = |address: &str| networks.contains(address.parse().unwrap());
         assert!(["10.255.0.1", "::ffff:10.0.0.1", "192.168.1.1", "fd12::1"].into_iter().all(has));

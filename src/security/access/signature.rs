@@ -1,7 +1,8 @@
-//! The signature of RocketMQ's ACL 1.0 and 2.0, as its `AclClientRPCHook` makes it: HMAC-SHA1 over the values of the header
-//! fields in the order of their keys, then the body, in Base64.
+//! The request signature of RocketMQ's ACL 1.0 and 2.0, as computed by `AclClientRPCHook`: the Base64 of an
+//! HMAC-SHA1 over the header values, sorted by key, followed by the body.
 //!
-//! It covers neither the request code nor a time. So it proves a user only on a connection that no attacker reads.
+//! It covers neither the request code nor a timestamp, so it authenticates a user only on a connection that
+//! attackers cannot read.
 
 use crate::limits::SIGNED_FIELDS_MAX;
 use crate::remoting::wire::codes::request::REGISTER_BROKER;
@@ -42,7 +43,7 @@ pub(crate) fn verify(command: &RemotingCommand, secret: &Secret) -> bool {
 }
 
 fn mac(command: &RemotingCommand, secret: &Secret, unsigned: &[&str]) -> Option<Hmac<Sha1>> {
-    // Of two fields with one key the last counts, as it does for the handlers.
+    // For duplicate keys the last value wins, as it does in the handlers.
     let mut fields = BTreeMap::new();
     fields.extend(command.ext.iter().flat_map(ExtFields::iter));
     let mut mac = Hmac::new_from_slice(secret.expose()).ok()?;
@@ -63,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn signatures_are_those_of_java_5_3_3() {
+    fn signatures_match_java_5_3_3() {
         let registration = "bodyCrc32=907060870 brokerAddr=127.0.0.1:10911 brokerId=0 brokerName=broker-a \
             clusterName=DefaultCluster compressed=false enableActingMaster=false haServerAddr=127.0.0.1:10912";
         let usual = ("rocketmq2", "12345678");

@@ -1,14 +1,14 @@
 //! The addresses from which a broker or an admin has signed a request.
 //!
-//! A signature covers the body, so a node must receive a frame before it knows the sender. This knowledge decides only
-//! which budget pays for that, never what is allowed.
+//! A signature covers the body, so a node must receive a whole frame before it knows the sender. This set
+//! decides only which budget is charged for the frame, never what is allowed.
 
 use crate::limits::KNOWN_WRITERS_MAX;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-/// Since the start of this node.
+/// The writers' addresses seen since startup.
 #[derive(Debug, Default)]
 pub(crate) struct KnownWriters(Mutex<BTreeSet<IpAddr>>);
 

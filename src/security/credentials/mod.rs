@@ -1,9 +1,11 @@
-//! Certificates, keys and secrets: read from files at the start, and again when the files change.
+//! Certificates, keys and secrets, loaded at startup and reloaded when their files change.
 //!
-//! - [`options`]: which files, as the settings name them. [`files`] reads them; [`pem`] and [`secrets`] parse them.
-//! - [`certificates`]: whom a trust file accepts, whether a certificate is fit for its use, and when it expires.
-//! - [`tls`] makes configurations of rustls from them; [`verifier`] has the checks that Java's switches ask for.
-//! - [`watched`] keeps a value in step with its files. [`tokens`]: the tokens of the HTTP port.
+//! - [`options`] names the files, [`files`] reads them, and [`pem`] and [`secrets`] parse them.
+//! - [`certificates`] checks trust, fitness for purpose and expiry.
+//! - [`tls`] builds rustls configurations, and [`verifier`] implements the checks that Java's settings
+//!   select.
+//! - [`watched`] reloads a value when its files change.
+//! - [`tokens`] holds the tokens of the HTTP port.
 
 mod certificates;
 pub(crate) mod files;
@@ -36,14 +38,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Shortest peer secret: a recorded handshake lets an attacker try guesses offline.
 const PEER_SECRET_BYTES_MIN: usize = 16;
 
-/// A value that a reload may replace. Each new connection takes the one of its moment.
+/// A value that a reload may replace. Each new connection uses the latest one.
 pub type Current<T> = Arc<ArcSwap<T>>;
 
-/// All that a node proves itself with.
+/// All credentials of a node.
 pub(crate) struct Credentials {
     /// For the RocketMQ port, unless TLS is disabled there.
     pub(crate) server: Option<Current<ServerConfig>>,
-    /// For notices to brokers, if they use TLS.
+    /// For notifications to brokers, if they use TLS.
     pub(crate) notices: Option<Current<ClientConfig>>,
     /// For the HTTP port, if it has a certificate.
     pub(crate) http: Option<Current<ServerConfig>>,
@@ -56,10 +58,11 @@ impl Credentials {
     /// Reads all files.
     ///
     /// # Errors
-    /// A file is missing or wrong; the text names it.
+    /// A file is missing or invalid. The message names it.
     pub(crate) fn load(options: &CredentialOptions) -> Result<Self, String> {
-        let (java, mut watched) = (&options.java, Vec::new());
-        // Each request reads the tokens again. A mistake shall show now, and not when an operator needs one.
+        let java = &options.java;
+        let mut watched = Vec::new();
+        // Tokens are read on every request. Check them here so that a mistake surfaces at startup.
         if !options.http_token_file.is_empty() {
             tokens::Tokens::read(&options.http_token_file).map_err(|why| format!("httpTokenFile: {why}"))?;
         }
@@ -79,12 +82,13 @@ impl Credentials {
         })
     }
 
-    /// Follows the files until the task is dropped. `peer_address` returns where the other nodes connect to this one.
+    /// Watches the files until the task is dropped. `peer_address` returns this node's peer address.
     pub(crate) async fn follow(self: Arc<Self>, peer_address: impl Fn() -> Option<String>) {
         self.watched.iter().for_each(|watched| watched.warn_if_unfit(peer_address().as_deref(), now()));
         while self.watched.iter().any(Watched::has_files) {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let (this, address) = (Arc::clone(&self), peer_address());
+            let this = Arc::clone(&self);
+            let address = peer_address();
             let poll =
                 move || this.watched.iter().for_each(|watched| watched.poll(address.as_deref(), now()));
             drop(tokio::task::spawn_blocking(poll).await);
@@ -96,7 +100,8 @@ impl Credentials {
         self.watched.iter().filter_map(move |watched| watched.alert(Duration::from_millis(unix_ms)))
     }
 
-    /// For each use, the earliest expiry of the certificates that it depends on, in seconds since 1970.
+    /// For each purpose, the earliest expiry of the certificates it depends on, in seconds since the Unix
+    /// epoch.
     pub(crate) fn certificate_ends(&self) -> impl Iterator<Item = (String, u64)> {
         self.watched
             .iter()
@@ -109,7 +114,8 @@ fn now() -> Duration {
 }
 
 fn rocketmq_port(options: &CredentialOptions, files: &mut files::Reader) -> Result<ServerConfig, String> {
-    let (java, versions) = (&options.java, options.java.versions());
+    let java = &options.java;
+    let versions = java.versions();
     let versions = versions.as_deref().unwrap_or(rustls::DEFAULT_VERSIONS);
     if java.test_mode {
         return tls::server_of_versions(versions, tls::self_signed()?, ClientCheck::None);
@@ -124,7 +130,8 @@ fn rocketmq_port(options: &CredentialOptions, files: &mut files::Reader) -> Resu
 }
 
 fn notices(options: &CredentialOptions, files: &mut files::Reader) -> Result<ClientConfig, String> {
-    let (java, versions) = (&options.java, options.java.versions());
+    let java = &options.java;
+    let versions = java.versions();
     let versions = versions.as_deref().unwrap_or(rustls::DEFAULT_VERSIONS);
     if java.test_mode {
         return tls::client_of_versions(versions, None, ServerCheck::None);

@@ -1,4 +1,4 @@
-//! Keeps a value in step with the files that it was made from. Wrong files leave the value as it is.
+//! Reloads a value when its source files change. Invalid files leave the value unchanged.
 
 use super::certificates::{Certificates, Role};
 use super::files::Reader;
@@ -8,7 +8,7 @@ use raft::{Alert, AlertKey};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Reads the files, and returns what makes the new value current.
+/// Reads the files, and returns a closure that installs the new value.
 type Reload = Box<dyn Fn(&mut Reader) -> Result<Box<dyn FnOnce()>, String> + Send + Sync>;
 
 /// The files of one value.
@@ -17,23 +17,23 @@ pub(super) struct Watched {
     pub(super) name: &'static str,
     role: Role,
     reload: Reload,
-    /// No lock: a file system that hangs must not hold `status` up.
+    /// Lock-free, so that a hung file system cannot block `status`.
     state: ArcSwap<State>,
 }
 
 struct State {
-    /// What the last attempt saw.
+    /// The files as read by the last load attempt.
     files: Reader,
     /// Why that attempt failed.
     error: Option<String>,
-    /// Whether the files were read, and only their certificate was unfit.
+    /// Whether the files loaded, but their certificate was rejected.
     is_rejected: bool,
-    /// Those of the current value.
+    /// The certificates of the current value.
     in_use: Certificates,
 }
 
 impl Watched {
-    /// Makes a value, and adds its watch to `all`.
+    /// Loads a value, and adds its watcher to `all`.
     pub(super) fn start<T: Send + Sync + 'static>(
         all: &mut Vec<Self>,
         (name, role): (&'static str, Role),
@@ -45,9 +45,11 @@ impl Watched {
         files.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let first = first.map_err(|why| format!("credentials for {name}: {why}"))?;
         let current = Arc::new(ArcSwap::from_pointee(first));
-        let (target, options) = (Arc::clone(&current), options.clone());
+        let target = Arc::clone(&current);
+        let options = options.clone();
         let reload: Reload = Box::new(move |files| {
-            let (new, target) = (load(&options, files)?, Arc::clone(&target));
+            let new = load(&options, files)?;
+            let target = Arc::clone(&target);
             Ok(Box::new(move || target.store(Arc::new(new))))
         });
         let state = State { in_use: files.certificates.clone(), files, error: None, is_rejected: false };
@@ -70,7 +72,7 @@ impl Watched {
         }
     }
 
-    /// Makes the value again if a file has changed, or a rejected certificate has become valid. Blocks.
+    /// Reloads the value if a file has changed or a rejected certificate has become valid. Blocks on I/O.
     pub(super) fn poll(&self, peer_address: Option<&str>, now: Duration) {
         let state = self.state.load_full();
         let check = |certificates: &Certificates| certificates.check(self.role, peer_address, now);
@@ -78,7 +80,8 @@ impl Watched {
         if !state.files.is_outdated() && !has_become_valid {
             return;
         }
-        let (name, mut files) = (self.name, Reader::default());
+        let name = self.name;
+        let mut files = Reader::default();
         let loaded = (self.reload)(&mut files);
         files.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         // The check is only a prediction, so it protects a certificate that passes it, and never blocks a repair.
@@ -103,7 +106,8 @@ impl Watched {
         self.warn_if_unfit(peer_address, now);
     }
 
-    /// What an operator must do about these files. `now`: since 1970.
+    /// Returns an alert for a failed reload or an expiring certificate. `now` is the time since the Unix
+    /// epoch.
     pub(super) fn alert(&self, now: Duration) -> Option<Alert> {
         let state = self.state.load();
         let expiry = || state.in_use.expiry_warning(now).map(|what| format!("{what}; replace it"));

@@ -1,4 +1,4 @@
-//! The stream of a connection with its two buffers.
+//! A connection's stream and its read and write buffers.
 
 use super::inbound::Inbound;
 use super::outbound::Outbound;
@@ -15,19 +15,19 @@ use std::task::{Context, Poll, Waker};
 use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
 
-/// Pieces of the outbound bytes that one write takes: the heads and the bodies of eight large replies.
+/// Maximum slices per vectored write: the headers and bodies of eight large replies.
 const WRITE_PARTS: usize = 16;
 
-/// Reads into one buffer and writes from the other. An idle connection has neither.
+/// A stream with a read buffer and a write buffer. An idle connection allocates neither.
 pub(super) struct BufferedStream<S> {
     pub(super) socket: S,
-    /// Both buffers hold plain bytes, with TLS too.
+    /// The buffers hold plaintext even when TLS is in use.
     pub(super) tls: Option<Box<TlsSession>>,
     /// Received bytes that are not decoded yet.
     pub(super) inbound: Inbound,
-    /// Responses that the socket has not taken yet.
+    /// Responses not yet written to the socket.
     pub(super) outbound: Outbound,
-    /// When a byte last moved in either direction.
+    /// When a byte was last read or written.
     pub(super) last_moved: Instant,
     counters: Arc<Counters>,
 }
@@ -44,13 +44,13 @@ impl<S: ClientStream> BufferedStream<S> {
         }
     }
 
-    /// Reads what has arrived; 0 bytes: the peer has closed. The buffer is allocated only when something has arrived, and
-    /// nothing is read while the budget has no room for more of a large frame.
+    /// Reads the available bytes; 0 means the peer has closed. The buffer is allocated only once data has
+    /// arrived, and reading pauses while the budget cannot cover more of a large frame.
     pub(super) fn poll_read(&mut self, cx: &mut Context<'_>, decoder: &Decoder) -> Poll<io::Result<usize>> {
         if self.inbound.buffer.capacity() == 0 && self.tls.as_ref().is_none_or(|tls| !tls.has_work()) {
             std::task::ready!(self.socket.poll_read_ready(cx))?;
         }
-        std::task::ready!(self.inbound.poll_room(cx, |received| decoder.front_bytes(received)));
+        std::task::ready!(self.inbound.poll_reserve(cx, |received| decoder.front_bytes(received)));
         let read = std::task::ready!(match &mut self.tls {
             None => pin!(self.socket.read_buf(&mut self.inbound.buffer)).poll(cx),
             Some(tls) => pending(tls.read(&mut Polled(&mut self.socket, cx), &mut self.inbound.buffer)),
@@ -62,7 +62,7 @@ impl<S: ClientStream> BufferedStream<S> {
         Poll::Ready(read)
     }
 
-    /// Writes once the socket takes something; pending while the outbound buffer is empty.
+    /// Writes once the socket is writable. Pending while the outbound buffer is empty.
     pub(super) fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.outbound.len() == 0 {
             return Poll::Pending;
@@ -76,7 +76,7 @@ impl<S: ClientStream> BufferedStream<S> {
         Poll::Ready(written.map(|bytes| self.written(bytes)))
     }
 
-    /// Writes as much as the socket takes now.
+    /// Writes as much as the socket accepts without blocking.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         while self.outbound.len() > 0 {
             match self.try_write() {
@@ -92,7 +92,7 @@ impl<S: ClientStream> BufferedStream<S> {
         let mut parts = [IoSlice::new(&[]); WRITE_PARTS];
         let parts = self.outbound.front(&mut parts);
         let Some(tls) = &mut self.tls else { return self.socket.try_write(parts) };
-        // No waker is needed: `poll_write` follows for what is left.
+        // No waker is needed: `poll_write` handles the remainder.
         tls.write(&mut Polled(&mut self.socket, &mut Context::from_waker(Waker::noop())), parts)
     }
 

@@ -2,8 +2,8 @@
 
 use crate::liveness::ClosedBy;
 use crate::remoting::wire::WireError;
-use crate::server::message::CloseReason;
-use crate::server::shared::Shared;
+use crate::server::ServerContext;
+use crate::server::registry::CloseReason;
 use std::net::SocketAddr;
 
 /// Why a connection ended.
@@ -11,15 +11,15 @@ use std::net::SocketAddr;
 pub(super) enum EndReason {
     /// The peer closed or reset it, or vanished.
     Peer,
-    /// No byte moved for too long.
+    /// The idle timeout expired.
     Idle,
-    /// The peer sent bytes that are no requests.
+    /// The peer sent a malformed frame.
     BrokenFrame(WireError),
-    /// TLS failed, or the mode does not allow the transport; why.
+    /// TLS failed, or the TLS mode does not allow the transport. Holds the reason.
     Tls(String),
     /// The peer does not read its responses.
     SlowReader,
-    /// A frame was not there whole in time.
+    /// A frame did not arrive in full in time.
     SlowFrame,
     /// Another task of this process closed it.
     Closed(CloseReason),
@@ -30,9 +30,9 @@ impl EndReason {
         Self::Tls(format!("TLS failed: {error}"))
     }
 
-    /// Counts and logs the end. Returns whether the peer or this node ended the connection.
-    pub(super) fn record(self, shared: &Shared, peer: SocketAddr) -> ClosedBy {
-        let (counters, warnings) = (&shared.counters, &shared.warnings);
+    /// Counts and logs the close. Returns which side closed the connection.
+    pub(super) fn record(self, context: &ServerContext, peer: SocketAddr) -> ClosedBy {
+        let (counters, warnings) = (&context.counters, &context.warnings);
         match self {
             Self::Peer => {
                 counters.closed_by_peer.add_one();
@@ -63,7 +63,7 @@ impl EndReason {
             Self::SlowFrame => {
                 counters.closed_slow_frame.add_one();
                 if let Some(held_back) = warnings.slow_frame.allow() {
-                    let limit = shared.options.limits.frame_time;
+                    let limit = context.options.limits.frame_time;
                     tracing::warn!(%peer, ?limit, held_back, "connection closed: a frame was not complete in time");
                 }
             }

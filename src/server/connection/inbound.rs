@@ -1,4 +1,4 @@
-//! Bytes that a connection has received and not decoded.
+//! The read buffer of a connection.
 
 use super::pacing::Pacing;
 use crate::util::budget::{Budget, Budgets, Charge, FREE_BYTES, SMALL_BYTES};
@@ -8,21 +8,23 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-/// Room for a read into an empty buffer, bytes.
+/// Capacity reserved for one read.
 const READ_BYTES: usize = 8 << 10;
 
-/// The buffer. It grows with the bytes that were received, to twice their number at most, and not with the length that a
-/// frame claims: only a peer that has sent a frame as large before gets all the room at once. Beyond [`FREE_BYTES`] it is
-/// charged before it grows, and given back with the frame that needed it.
+/// Received bytes that are not decoded yet.
+///
+/// The buffer grows with the bytes actually received, to at most twice that, and not with the length a frame
+/// claims. Only a peer that has already sent a frame this large gets the full capacity up front. Capacity
+/// beyond [`FREE_BYTES`] is charged before it is allocated, and released with the frame that needed it.
 pub(super) struct Inbound {
     pub(super) buffer: BytesMut,
-    /// Whether the peer is known to be allowed to write. It changes only between frames.
-    pub(super) of_writer: bool,
+    /// Whether the peer is known to have write access. Changes only between frames.
+    pub(super) is_writer: bool,
     pub(super) pacing: Pacing,
     charge: Option<Charge>,
-    /// What the last charged frame took, bytes.
+    /// Bytes charged for the last frame that needed a charge.
     last_charged: usize,
-    /// A charge that the budget has no room for now.
+    /// A charge that is waiting for budget.
     waiting: Option<Pin<Box<dyn Future<Output = Charge> + Send>>>,
     budgets: Arc<Budgets>,
 }
@@ -31,7 +33,7 @@ impl Inbound {
     pub(super) fn new(budgets: Arc<Budgets>) -> Self {
         Self {
             buffer: BytesMut::new(),
-            of_writer: false,
+            is_writer: false,
             pacing: Pacing::default(),
             charge: None,
             last_charged: 0,
@@ -40,9 +42,9 @@ impl Inbound {
         }
     }
 
-    /// Makes room for a read; pending while the budget has none. `frame_bytes`: size of the frame at the front, once its
-    /// length is known.
-    pub(super) fn poll_room(
+    /// Reserves capacity for a read; pending while the budget is exhausted. `frame_bytes` returns the size of
+    /// the first frame once its length is known.
+    pub(super) fn poll_reserve(
         &mut self,
         cx: &mut Context<'_>,
         frame_bytes: impl FnOnce(&BytesMut) -> Option<usize>,
@@ -61,21 +63,22 @@ impl Inbound {
             self.buffer.reserve(READ_BYTES);
             return Poll::Ready(());
         }
-        if self.of_writer {
+        if self.is_writer {
             std::task::ready!(self.pacing.poll_admitted(cx, &self.budgets.bodies, frame_bytes));
         }
-        let budget = match (self.of_writer, frame_bytes <= SMALL_BYTES) {
+        let budget = match (self.is_writer, frame_bytes <= SMALL_BYTES) {
             (false, _) => &self.budgets.unproven_frames,
             (true, true) => &self.budgets.small_frames,
             (true, false) => &self.budgets.frames,
         };
         std::task::ready!(poll_charge(&mut self.charge, &mut self.waiting, budget, capacity, cx));
-        // Grows in place: the kernel moves pages, and gets them back at the end.
+        // Grows in place: the kernel remaps the pages, and gets them back when the buffer is freed.
         self.buffer.reserve(capacity - received);
         Poll::Ready(())
     }
 
-    /// The frame at the front was taken: its body has the bytes now, and counts as a request in flight.
+    /// Releases the charge of a decoded frame. Its body owns the bytes from here on, and counts as a request
+    /// in flight.
     pub(super) fn frame_taken(&mut self) {
         // The next frame may belong to another budget.
         self.waiting = None;
@@ -93,7 +96,7 @@ impl Inbound {
     }
 }
 
-/// Lets a charge grow to `bytes`.
+/// Grows a charge to `bytes`.
 fn poll_charge(
     charge: &mut Option<Charge>,
     waiting: &mut Option<Pin<Box<dyn Future<Output = Charge> + Send>>>,
@@ -129,12 +132,12 @@ mod tests {
     use crate::util::budget::BudgetLimits;
     use std::task::Waker;
 
-    /// Receives a frame of this size, with reads of 1 KiB; gives the capacity that the buffer had in between.
+    /// Receives a frame in 1 KiB reads. Returns the buffer's capacity before each read.
     fn receive(inbound: &mut Inbound, frame: usize) -> Vec<usize> {
         let mut capacities = Vec::new();
         while inbound.buffer.len() < frame {
-            let room = inbound.poll_room(&mut Context::from_waker(Waker::noop()), |_| Some(frame));
-            assert!(room.is_ready());
+            let reserved = inbound.poll_reserve(&mut Context::from_waker(Waker::noop()), |_| Some(frame));
+            assert!(reserved.is_ready());
             capacities.push(inbound.buffer.capacity());
             inbound.buffer.extend_from_slice(&[7; 1 << 10]);
         }
@@ -144,17 +147,20 @@ mod tests {
     }
 
     #[test]
-    fn only_a_peer_that_has_sent_as_much_gets_the_room_at_once() {
+    fn buffer_is_preallocated_only_up_to_the_previous_frame_size() {
         let mut inbound = Inbound::new(Arc::new(Budgets::new(&BudgetLimits::default())));
         let frame = 200 << 10;
         let first = receive(&mut inbound, frame);
         assert!(
-            first.iter().zip(1..).all(|(room, kib)| *room <= ((2 * kib) << 10) + FREE_BYTES),
+            first.iter().zip(1..).all(|(capacity, kib)| *capacity <= ((2 * kib) << 10) + FREE_BYTES),
             "{first:?}"
         );
-        assert_eq!(inbound.buffer.capacity(), 0, "given back with the frame");
+        assert_eq!(inbound.buffer.capacity(), 0, "released with the frame");
         let second = receive(&mut inbound, frame);
-        assert!(second.iter().all(|room| *room >= frame && *room <= frame + 2 * READ_BYTES), "{second:?}");
+        assert!(
+            second.iter().all(|capacity| *capacity >= frame && *capacity <= frame + 2 * READ_BYTES),
+            "{second:?}"
+        );
         let larger = receive(&mut inbound, 10 * frame);
         assert!(larger[0] <= frame + 2 * READ_BYTES, "{}", larger[0]);
     }

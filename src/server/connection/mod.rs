@@ -1,5 +1,5 @@
-//! One connection: one task that reads bytes, answers look-ups at once, hands other requests to a worker, and writes
-//! the responses once per buffer.
+//! The per-connection task. It reads requests, answers lookups inline, hands other requests to a worker, and
+//! writes the responses in one batch per read buffer.
 
 mod buffered_stream;
 mod end_reason;
@@ -9,9 +9,9 @@ mod outbound;
 mod pacing;
 mod requests;
 
+use super::ServerContext;
 use super::admission::ConnectionPermit;
-use super::message::{CloseReason, Response, ToConnection};
-use super::shared::Shared;
+use super::registry::{CloseReason, Response, ToConnection};
 use super::socket::ClientStream;
 use super::worker::{PeerWait, Task};
 use crate::liveness::{ClosedBy, SessionId};
@@ -35,7 +35,6 @@ use tokio::time::{Instant, Sleep};
 /// A connection that was idle for this long frees its read buffer.
 const FREE_BUFFER_AFTER: Duration = Duration::from_secs(20);
 
-/// An event of a connection.
 enum Event {
     Message(ToConnection),
     Read(io::Result<usize>),
@@ -44,53 +43,54 @@ enum Event {
 }
 
 struct Connection<S> {
-    shared: Arc<Shared>,
+    context: Arc<ServerContext>,
     stream: BufferedStream<S>,
-    /// The other end of the socket, or the client that a trusted proxy names.
+    /// The socket's remote address, or the client address reported by a trusted proxy.
     peer: SocketAddr,
     id: SessionId,
     permit: ConnectionPermit,
     decoder: Decoder,
-    /// Made with the first request, since a PROXY header before it may name another peer.
+    /// Created on the first request, because a preceding PROXY header may change the peer address.
     session: Option<Arc<Session>>,
-    /// The revision when it was accepted.
+    /// The revision at which the connection was accepted.
     opened_at: u64,
-    /// Whether a request came that only brokers send.
-    of_broker: bool,
-    /// Whether there may be a whole frame that is not decoded.
+    /// Whether the peer has sent a request that only brokers send.
+    is_broker: bool,
+    /// Whether the read buffer may hold a complete frame.
     undecoded: bool,
-    /// When the frame began of which a part is there; `None` while the server does not read it on.
+    /// When the partially received frame began. `None` while the server has paused reading.
     frame_begun: Option<Instant>,
-    /// The revision then: a registration must not undo one that overtakes it while its frame waits.
+    /// The revision at `frame_begun`. A delayed registration must not undo one that overtook it.
     frame_revision: Option<u64>,
     messages: mpsc::UnboundedReceiver<ToConnection>,
     to_self: mpsc::UnboundedSender<ToConnection>,
-    /// Responses of the worker that wait until the peer reads.
+    /// Responses from the worker, queued until the peer reads.
     responses: VecDeque<Response>,
     worker: Option<(mpsc::UnboundedSender<Task>, JoinHandle<PeerWait>)>,
     timer: Pin<Box<Sleep>>,
 }
 
-/// Serves a connection to its end, and reports the end to liveness once all its registrations have their outcome. Other
-/// tasks can close the connection from this call on, before the future is first polled.
+/// Serves a connection until it closes, and reports the close to liveness once all its registrations have
+/// completed. Other tasks can close the connection as soon as this returns, before the future is first
+/// polled.
 pub(super) fn serve<S: ClientStream>(
-    shared: Arc<Shared>,
+    context: Arc<ServerContext>,
     stream: S,
     peer: SocketAddr,
     id: SessionId,
     permit: ConnectionPermit,
 ) -> impl Future<Output = ()> + Send {
     let (to_self, messages) = mpsc::unbounded_channel();
-    shared.registry.add(id, to_self.clone());
+    context.registry.add(id, to_self.clone());
     async move {
         let mut connection = Connection {
-            stream: BufferedStream::new(stream, Arc::clone(&shared.counters), shared.service.budgets()),
-            decoder: Decoder::new(shared.options.limits.frame_bytes),
-            timer: Box::pin(tokio::time::sleep(FREE_BUFFER_AFTER.min(shared.options.limits.idle))),
+            stream: BufferedStream::new(stream, Arc::clone(&context.counters), context.service.budgets()),
+            decoder: Decoder::new(context.options.limits.frame_bytes),
+            timer: Box::pin(tokio::time::sleep(FREE_BUFFER_AFTER.min(context.options.limits.idle))),
             session: None,
-            opened_at: shared.service.revision(),
+            opened_at: context.service.revision(),
             worker: None,
-            of_broker: false,
+            is_broker: false,
             undecoded: false,
             frame_begun: None,
             frame_revision: None,
@@ -100,7 +100,7 @@ pub(super) fn serve<S: ClientStream>(
             messages,
             to_self,
             responses: VecDeque::new(),
-            shared,
+            context,
         };
         let reason = connection.run().await;
         connection.end(reason).await;
@@ -112,7 +112,7 @@ impl<S: ClientStream> Connection<S> {
         loop {
             match poll_fn(|cx| self.poll(cx)).await {
                 Event::Message(message) => {
-                    if let Err(reason) = self.take_messages(message) {
+                    if let Err(reason) = self.handle_messages(message) {
                         return reason;
                     }
                 }
@@ -123,36 +123,35 @@ impl<S: ClientStream> Connection<S> {
                 Event::Read(Ok(_)) => self.undecoded = true,
                 Event::Written(Ok(())) => {}
                 Event::Timer => {
-                    if let Some(reason) = self.check_time() {
+                    if let Some(reason) = self.check_timeouts() {
                         return reason;
                     }
                 }
             }
-            if let Err(reason) = self.go_on() {
+            if let Err(reason) = self.make_progress() {
                 return reason;
             }
-            self.watch_deadline();
+            self.arm_deadline();
         }
     }
 
-    /// Writes the responses of the worker and takes the requests that have arrived, those that had to wait among them, as
-    /// far as the peer reads.
-    fn go_on(&mut self) -> Result<(), EndReason> {
+    /// Writes the worker's responses and processes buffered requests, until the peer stops reading.
+    fn make_progress(&mut self) -> Result<(), EndReason> {
         if !self.decoder.has_begun() {
             self.open()?;
         }
         self.stream.flush().map_err(|_| EndReason::Peer)?;
         while !self.is_blocked() && (self.undecoded || !self.responses.is_empty()) {
             self.write_responses();
-            let taken = if self.undecoded { self.take_requests() } else { Ok(()) };
+            let decoded = if self.undecoded { self.process_requests() } else { Ok(()) };
             let flushed = self.stream.flush();
-            taken.map_err(EndReason::BrokenFrame)?;
+            decoded.map_err(EndReason::BrokenFrame)?;
             flushed.map_err(|_| EndReason::Peer)?;
         }
         Ok(())
     }
 
-    /// Waits for the next event. Responses of the worker go before new requests.
+    /// Polls for the next event. The worker's responses have priority over new requests.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Event> {
         if let Poll::Ready(Some(message)) = self.messages.poll_recv(cx) {
             return Poll::Ready(Event::Message(message));
@@ -168,13 +167,14 @@ impl<S: ClientStream> Connection<S> {
         self.timer.as_mut().poll(cx).map(|()| Event::Timer)
     }
 
-    /// Whether the peer has left too many responses unread: then none of its requests is read or decoded.
+    /// Whether the peer has too many unread responses. If so, its requests are neither read nor decoded.
     fn is_blocked(&self) -> bool {
         let outbound = &self.stream.outbound;
-        outbound.len() > self.shared.options.limits.write_buffer_bytes || !outbound.is_covered()
+        outbound.len() > self.context.options.limits.write_buffer_bytes || !outbound.is_covered()
     }
 
-    /// Writes responses of the worker while the peer reads. The others keep their permits and charges.
+    /// Writes the worker's responses until the connection is blocked. The rest keep their permits and
+    /// charges.
     fn write_responses(&mut self) {
         while !self.is_blocked()
             && let Some(Response { opaque, reply, permit, charge }) = self.responses.pop_front()
@@ -184,13 +184,13 @@ impl<S: ClientStream> Connection<S> {
         }
     }
 
-    /// Takes the messages of other tasks, mostly responses of the worker.
-    fn take_messages(&mut self, first: ToConnection) -> Result<(), EndReason> {
+    /// Handles all queued messages from other tasks, mostly responses from the worker.
+    fn handle_messages(&mut self, first: ToConnection) -> Result<(), EndReason> {
         let mut next = Some(first);
         while let Some(message) = next {
             match message {
                 ToConnection::Respond(response) => self.responses.push_back(*response),
-                ToConnection::CloseUnlessBroker(_) | ToConnection::CloseIfQuiet(_) if self.of_broker => {}
+                ToConnection::CloseUnlessBroker(_) | ToConnection::CloseIfQuiet(_) if self.is_broker => {}
                 ToConnection::CloseIfQuiet(attempt) if self.is_in_use(attempt.quiet) => {
                     let _ = attempt.stays.try_send(());
                 }
@@ -206,15 +206,15 @@ impl<S: ClientStream> Connection<S> {
         Ok(())
     }
 
-    /// Whether a request or a response is under way, or was within `quiet`.
+    /// Whether a request or response is in progress, or was within the last `quiet`.
     fn is_in_use(&self, quiet: Duration) -> bool {
         let buffered = self.stream.inbound.buffer.len() + self.stream.outbound.len();
         buffered > 0 || self.permit.has_requests() || self.stream.last_moved.elapsed() < quiet
     }
 
-    /// The timer went off: frees the read buffer, ends a connection on which nothing moved, and sets the timer again.
-    fn check_time(&mut self) -> Option<EndReason> {
-        let limits = &self.shared.options.limits;
+    /// Handles the timer: checks the timeouts, frees an idle read buffer, and rearms the timer.
+    fn check_timeouts(&mut self) -> Option<EndReason> {
+        let limits = &self.context.options.limits;
         let last_moved = self.stream.last_moved;
         let idle = last_moved.elapsed();
         if idle >= limits.idle {
@@ -227,22 +227,22 @@ impl<S: ClientStream> Connection<S> {
             return Some(EndReason::SlowFrame);
         }
         if self.handshake_due().is_some_and(|due| Instant::now() >= due) {
-            return Some(EndReason::Tls("the TLS handshake was not complete in time".into()));
+            return Some(EndReason::Tls("the TLS handshake timed out".into()));
         }
         if idle >= FREE_BUFFER_AFTER {
             self.stream.inbound.free_if_empty();
         }
         let next = if idle < FREE_BUFFER_AFTER { limits.idle.min(FREE_BUFFER_AFTER) } else { limits.idle };
         self.timer.as_mut().reset(last_moved + next);
-        self.watch_deadline();
+        self.arm_deadline();
         None
     }
 
-    /// Makes sure that the timer goes off when the peer has read nothing for too long, or a frame takes too long.
-    fn watch_deadline(&mut self) {
-        let limits = &self.shared.options.limits;
+    /// Moves the timer up to the write-stall, frame or handshake deadline, if one applies.
+    fn arm_deadline(&mut self) {
+        let limits = &self.context.options.limits;
         let due = if self.is_blocked() {
-            // The server reads nothing: the peer cannot complete its frame.
+            // The server is not reading, so the peer cannot complete its frame.
             self.frame_begun = None;
             self.stream.last_moved + limits.write_stall
         } else if let Some(begun) = self.frame_begun {
@@ -257,26 +257,28 @@ impl<S: ClientStream> Connection<S> {
         }
     }
 
-    /// Closes the socket at once, and reports the end to liveness when all ordered requests have their outcome.
+    /// Closes the socket immediately, and reports the close to liveness once all ordered requests have
+    /// completed.
     async fn end(self, reason: EndReason) {
-        let Self { shared, stream, peer, id, session, worker, of_broker, permit, messages, .. } = self;
+        let Self { context, stream, peer, id, session, worker, is_broker, permit, messages, .. } = self;
         if let (EndReason::Peer, Some(session)) = (&reason, session) {
             session.record_close_by_peer();
         }
-        shared.registry.remove(id);
-        // Counted before the socket closes, so that a peer that sees the close finds it counted.
-        let mut by = reason.record(&shared, peer);
+        context.registry.remove(id);
+        // Count first, so that a peer that observes the close also sees the updated counter.
+        let mut by = reason.record(&context, peer);
         stream.close();
         drop(messages);
         if let Some((tasks, running)) = worker {
             drop(tasks);
-            // A broker closes a connection on which a request timed out. That is our fault, and no sign of its death.
+            // A broker closes its connection when a request times out. That is our fault, and does not mean
+            // that the broker is dead.
             if running.await.is_ok_and(|wait| wait == PeerWait::Long) {
                 by = ClosedBy::ThisNode;
             }
         }
-        if of_broker {
-            shared.service.closed(id, by);
+        if is_broker {
+            context.service.closed(id, by);
         }
         drop(permit);
     }

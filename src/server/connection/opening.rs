@@ -1,4 +1,4 @@
-//! The first bytes of a connection: a PROXY header or none, then TLS or none.
+//! The start of a connection: an optional PROXY header, then optional TLS.
 
 use super::Connection;
 use super::end_reason::EndReason;
@@ -8,18 +8,21 @@ use crate::server::tls_session::TlsSession;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// For a TLS handshake, as in Java.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+/// TLS handshake timeout, as in Java.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl<S: ClientStream> Connection<S> {
-    /// Finds the peer's address and the transport, once enough bytes are there.
+    /// Determines the peer's address and the transport, once enough bytes have arrived.
     pub(super) fn open(&mut self) -> Result<(), EndReason> {
         let begun = self.decoder.begin(&mut self.stream.inbound.buffer).map_err(EndReason::BrokenFrame)?;
         let Some(transport) = begun else { return Ok(()) };
-        self.take_proxied_address();
-        let options = &self.shared.options;
-        self.stream.inbound.of_writer =
-            options.access.expects_writes(self.peer.ip(), &self.shared.writers, &self.shared.service.table());
+        self.apply_proxy_header();
+        let options = &self.context.options;
+        self.stream.inbound.is_writer = options.access.expects_writes(
+            self.peer.ip(),
+            &self.context.writers,
+            &self.context.service.table(),
+        );
         match (transport, &options.tls) {
             (Transport::Plain, _) if options.tls_only => {
                 Err(EndReason::Tls("the peer does not use TLS, and tls.server.mode is enforcing".into()))
@@ -32,25 +35,26 @@ impl<S: ClientStream> Connection<S> {
                 let early = std::mem::take(&mut self.stream.inbound.buffer).freeze();
                 let session = TlsSession::new(config.load_full(), early).map_err(EndReason::of_tls)?;
                 self.stream.tls = Some(Box::new(session));
-                self.shared.counters.tls_connections.add_one();
+                self.context.counters.tls_connections.add_one();
                 Ok(())
             }
         }
     }
 
-    /// When a TLS handshake that is under way must be over. Its bytes do not count as moved, so the peer cannot delay this.
+    /// The deadline of a TLS handshake in progress. Handshake bytes do not count as activity, so the peer
+    /// cannot extend it.
     pub(super) fn handshake_due(&self) -> Option<Instant> {
-        let limit = HANDSHAKE_MAX.min(self.shared.options.limits.frame_time);
+        let limit = HANDSHAKE_TIMEOUT.min(self.context.options.limits.frame_time);
         self.stream.tls.as_ref().filter(|tls| tls.is_handshaking()).map(|_| self.stream.last_moved + limit)
     }
 
-    fn take_proxied_address(&mut self) {
+    fn apply_proxy_header(&mut self) {
         let Some(claimed) = self.decoder.proxied() else { return };
-        if self.shared.options.access.trusted_proxies.contains(self.peer.ip()) {
+        if self.context.options.access.trusted_proxies.contains(self.peer.ip()) {
             self.peer = claimed;
-        } else if let Some(held_back) = self.shared.warnings.proxy.allow() {
+        } else if let Some(held_back) = self.context.warnings.proxy.allow() {
             let peer = self.peer;
-            tracing::warn!(%peer, %claimed, held_back, "a PROXY header is ignored: if the peer is a proxy, add it to trustedProxies");
+            tracing::warn!(%peer, %claimed, held_back, "ignoring a PROXY header: if the peer is a proxy, add it to trustedProxies");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Replies that the socket has not taken.
+//! The write buffer of a connection.
 
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::Serialization;
@@ -8,14 +8,14 @@ use std::collections::VecDeque;
 use std::io::IoSlice;
 use std::sync::Arc;
 
-/// A body from this size on goes to the socket from where it is, bytes. It is never free of charge, since it may keep memory
-/// that the route cache has let go.
+/// Bodies of at least this size are written without copying. They are always charged, because they may keep
+/// memory alive that the route cache has evicted.
 const SHARED_BYTES_MIN: usize = FREE_BYTES;
 
-/// The unsent replies of a connection. A large body stays where it is; all else is copied into one buffer. What holds no
-/// charge of its own is charged here, beyond [`FREE_BYTES`].
+/// The unsent replies of a connection. Large bodies are referenced; everything else is copied into one
+/// buffer. Bytes without a charge of their own are charged here once they exceed [`FREE_BYTES`].
 pub(super) struct Outbound {
-    /// What goes before `buffer`.
+    /// Sent before `buffer`.
     chunks: VecDeque<Chunk>,
     buffer: BytesMut,
     /// Bytes of the chunks that hold their own charge.
@@ -23,7 +23,7 @@ pub(super) struct Outbound {
     /// Bytes of the other chunks.
     uncharged_bytes: usize,
     charge: Option<Charge>,
-    /// Whether the buffer is charged as far as it must be.
+    /// Whether `charge` covers all bytes that need a charge.
     covered: bool,
     budgets: Arc<Budgets>,
 }
@@ -46,12 +46,12 @@ impl Outbound {
         }
     }
 
-    /// Bytes that are unsent.
+    /// The number of unsent bytes.
     pub(super) fn len(&self) -> usize {
         self.charged_bytes + self.uncharged_bytes + self.buffer.len()
     }
 
-    /// Puts the bytes that are sent next into `parts`, and gives those that it has filled.
+    /// Fills `parts` with the next bytes to send, and returns the filled prefix.
     pub(super) fn front<'a, 'p>(&'a self, parts: &'p mut [IoSlice<'a>]) -> &'p [IoSlice<'a>] {
         let all = self.chunks.iter().map(|chunk| &*chunk.bytes).chain([&*self.buffer]);
         let mut filled = 0;
@@ -62,8 +62,8 @@ impl Outbound {
         parts.get(..filled).unwrap_or_default()
     }
 
-    /// The socket has taken so many bytes of the front. With the last one the buffer is freed: the next connection of this
-    /// thread gets the same memory, which the processor's cache still has.
+    /// Consumes bytes that were written to the socket. An empty buffer is freed, so that the next connection
+    /// on this thread reuses the memory while it is still in the CPU cache.
     pub(super) fn advance(&mut self, mut bytes: usize) {
         while bytes > 0
             && let Some(chunk) = self.chunks.front_mut()
@@ -83,11 +83,13 @@ impl Outbound {
         self.buffer.advance(bytes);
         self.covered |= self.uncharged() <= FREE_BYTES;
         if self.len() == 0 {
-            (self.buffer, self.chunks, self.charge) = (BytesMut::new(), VecDeque::new(), None);
+            self.buffer = BytesMut::new();
+            self.chunks = VecDeque::new();
+            self.charge = None;
         }
     }
 
-    /// Appends a response, and charges what is unsent then, if the budget has room.
+    /// Appends a response, and charges the unsent bytes if the budget allows.
     pub(super) fn push(&mut self, opaque: i32, reply: &Reply, serialization: Serialization) {
         if self.len() == 0 {
             self.buffer.reserve(FREE_BYTES);
@@ -116,12 +118,12 @@ impl Outbound {
         self.uncharged_bytes + self.buffer.len()
     }
 
-    /// Whether more may be added. If not, the budget is full.
+    /// Whether more may be appended. If not, the budget is exhausted.
     pub(super) fn is_covered(&self) -> bool {
         self.covered
     }
 
-    /// Charges what is unsent, if the budget has room.
+    /// Charges the unsent bytes if the budget allows.
     pub(super) fn cover(&mut self) {
         let bytes = self.uncharged();
         let before = self.covered;
@@ -133,7 +135,7 @@ impl Outbound {
 
     fn charge_for(&mut self, bytes: usize) -> bool {
         match &mut self.charge {
-            // In few steps: threads share the budget.
+            // Grow in powers of two to limit contention on the shared budget.
             Some(charge) => charge.bytes() >= bytes || charge.try_grow_to(bytes.next_power_of_two()),
             none => {
                 *none = self.budgets.small_replies.try_charge(bytes.next_power_of_two());
@@ -154,7 +156,7 @@ mod tests {
         (Outbound::new(Arc::clone(&budgets)), budgets)
     }
 
-    /// A socket takes so many bytes at most.
+    /// Simulates a socket that accepts at most `bytes_max` bytes.
     fn send(outbound: &mut Outbound, bytes_max: usize, sent: &mut Vec<u8>) {
         let before = sent.len();
         outbound.front(&mut [IoSlice::new(&[]); 3]).iter().for_each(|part| sent.extend_from_slice(part));
@@ -164,13 +166,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn replies_arrive_whole_and_in_order_wherever_the_socket_stops(
+        fn partial_writes_keep_replies_intact_and_in_order(
             steps in prop::collection::vec(
                 (prop::sample::select(vec![0, 100, SHARED_BYTES_MIN, SMALL_BYTES + 1]), prop_oneof![0..300usize, 0..100_000usize]),
                 1..12,
             ),
         ) {
-            let ((mut outbound, budgets), mut expected, mut sent) = (outbound(), BytesMut::new(), Vec::new());
+            let (mut outbound, budgets) = outbound();
+            let mut expected = BytesMut::new();
+            let mut sent = Vec::new();
             for (number, (body_bytes, taken)) in (0u8..).zip(steps) {
                 let reply = Reply::with_body(vec![number; body_bytes].into());
                 reply.encode(number.into(), Serialization::Json, &mut expected);
@@ -188,7 +192,8 @@ mod tests {
 
     #[test]
     fn a_large_route_is_charged_but_not_copied() {
-        let ((mut outbound, budgets), reply) = (outbound(), Reply::with_body(vec![7; 50_000].into()));
+        let (mut outbound, budgets) = outbound();
+        let reply = Reply::with_body(vec![7; 50_000].into());
         outbound.push(1, &reply, Serialization::Json);
         let mut parts = [IoSlice::new(&[]); 3];
         let [_head, body] = outbound.front(&mut parts) else { panic!("not a head and a body") };

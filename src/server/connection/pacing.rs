@@ -1,5 +1,5 @@
-//! Large frames are read a few at a time. When hundreds of brokers register at once, their bodies wait in their sockets,
-//! and not in the memory of a node that can parse only a few at one time.
+//! Limits how many large frames are read concurrently. When hundreds of brokers register at once, their
+//! bodies wait in the socket buffers rather than in the memory of a node that can parse only a few at a time.
 
 use crate::util::budget::{Budget, Charge, hold};
 use bytes::Bytes;
@@ -10,17 +10,17 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Smaller frames are read at once.
+/// Smaller frames are never delayed.
 const PACED_BYTES_MIN: usize = 256 << 10;
-/// Then a connection is read in any case, and for as long again. Heartbeats wait behind its frames, and brokers with acting
-/// masters expire after ten seconds.
+/// Longest wait for budget; after that, reads are unthrottled for the same duration. Heartbeats queue behind
+/// the delayed frames, and brokers with acting masters expire after ten seconds.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Paces one connection.
 #[derive(Default)]
 pub(super) struct Pacing {
     front: FrameState,
-    /// Frames that follow each other share it.
+    /// ServerContext by consecutive frames.
     deadline: Option<Instant>,
 }
 
@@ -30,7 +30,7 @@ enum FrameState {
     #[default]
     NotAsked,
     Waiting(BoxFuture<'static, Option<Charge>>),
-    /// Without a charge if it has waited too long.
+    /// Holds no charge if the wait timed out.
     Admitted(Option<Charge>),
 }
 
@@ -55,7 +55,7 @@ impl Pacing {
         Poll::Ready(())
     }
 
-    /// The frame was decoded: its body keeps the charge for as long as it lives.
+    /// Moves the charge of a decoded frame to its body, which holds it until dropped.
     pub(super) fn pass_to(&mut self, body: &mut Bytes) {
         if let FrameState::Admitted(Some(charge)) = std::mem::take(&mut self.front) {
             *body = hold(std::mem::take(body), charge);
@@ -71,8 +71,9 @@ mod tests {
     use tokio::time::sleep;
 
     #[tokio::test(start_paused = true)]
-    async fn a_large_frame_waits_for_the_bodies_before_it_but_not_for_ever() {
-        let (large, second) = (PACED_BYTES_MIN, Duration::from_secs(1));
+    async fn large_frame_waits_for_budget_up_to_a_deadline() {
+        let large = PACED_BYTES_MIN;
+        let second = Duration::from_secs(1);
         let budget =
             Budgets::new(&BudgetLimits { parsed_registrations: large, ..BudgetLimits::default() }).bodies;
         let mut pacing = Pacing::default();

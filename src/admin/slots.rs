@@ -1,0 +1,228 @@
+//! Connection slots of the HTTP port.
+//!
+//! A connection is either waiting (for a request, or for its client to read the response) or running a
+//! handler. When all slots are taken, new connections queue in the kernel, and a connection that has waited
+//! for a while is evicted. A burst of requests is thus served in turn, and an idle client cannot lock others
+//! out.
+
+use crate::util::counter::Counter;
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+/// How long a new connection is safe from eviction: its request may be in transit, or not read yet.
+const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
+/// The grace period after a response, and during a flood of silent connections.
+const SHORT_GRACE: Duration = Duration::from_millis(20);
+/// A flood is assumed for this long after a silent connection is evicted.
+const FLOOD_DURATION: Duration = Duration::from_secs(1);
+/// New connections are refused when every slot has been running the same handler for this long.
+const STUCK_AFTER: Duration = Duration::from_secs(1);
+/// Delay between attempts to get a slot.
+const RETRY_DELAY: Duration = Duration::from_millis(2);
+
+/// The connection slots of one port.
+#[derive(Debug)]
+pub(super) struct ConnectionSlots {
+    max: usize,
+    state: Mutex<State>,
+    /// Connections evicted in favor of a new one.
+    pub(super) evicted: Counter,
+    /// Connections refused because every slot was running a handler.
+    pub(super) refused: Counter,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    next: u64,
+    running: usize,
+    /// Longest-waiting first.
+    waiting: VecDeque<Waiting>,
+    /// When a handler last started.
+    handler_started: Option<Instant>,
+    /// When a connection that had sent no request was last evicted.
+    silent_evicted: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    number: u64,
+    evicted: CancellationToken,
+    since: Instant,
+    /// It has sent no request yet.
+    is_silent: bool,
+}
+
+/// A connection's slot, released on drop.
+#[derive(Debug)]
+pub(super) struct Slot {
+    slots: Arc<ConnectionSlots>,
+    number: u64,
+    evicted: CancellationToken,
+}
+
+/// Protects a slot from eviction while a handler runs.
+#[derive(Debug)]
+pub(super) struct HandlerGuard(Arc<Slot>);
+
+impl ConnectionSlots {
+    pub(super) fn new(max: usize) -> Arc<Self> {
+        Arc::new(Self {
+            max,
+            state: Mutex::default(),
+            evicted: Counter::default(),
+            refused: Counter::default(),
+        })
+    }
+
+    /// Waits for a slot for a new connection. Returns `None` if all are stuck in handlers.
+    pub(super) async fn acquire(self: &Arc<Self>) -> Option<Arc<Slot>> {
+        loop {
+            if let Some(slot) = self.try_acquire() {
+                return Some(slot);
+            }
+            if self.state().is_stuck() {
+                self.refused.add_one();
+                return None;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    fn try_acquire(self: &Arc<Self>) -> Option<Arc<Slot>> {
+        let mut state = self.state();
+        if state.waiting.len() + state.running >= self.max {
+            state.evict()?;
+            self.evicted.add_one();
+        }
+        state.next += 1;
+        let number = state.next;
+        let evicted = CancellationToken::new();
+        state.waiting.push_back(Waiting {
+            number,
+            evicted: evicted.clone(),
+            since: Instant::now(),
+            is_silent: true,
+        });
+        Some(Arc::new(Slot { slots: Arc::clone(self), number, evicted }))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
+    }
+}
+
+impl State {
+    /// Evicts the longest-waiting connection whose grace period is over.
+    fn evict(&mut self) -> Option<()> {
+        let is_flooded = self.silent_evicted.is_some_and(|at| at.elapsed() < FLOOD_DURATION);
+        let grace = |waiting: &Waiting| {
+            if waiting.is_silent && !is_flooded { FIRST_REQUEST_GRACE } else { SHORT_GRACE }
+        };
+        let at = self.waiting.iter().position(|waiting| waiting.since.elapsed() >= grace(waiting))?;
+        let victim = self.waiting.remove(at)?;
+        victim.evicted.cancel();
+        if victim.is_silent {
+            self.silent_evicted = Some(Instant::now());
+        }
+        Some(())
+    }
+
+    fn is_stuck(&self) -> bool {
+        self.waiting.is_empty() && self.handler_started.is_some_and(|at| at.elapsed() >= STUCK_AFTER)
+    }
+
+    /// Removes a connection from the waiting list. Returns whether it was on it.
+    fn remove_waiting(&mut self, number: u64) -> bool {
+        let at = self.waiting.iter().position(|waiting| waiting.number == number);
+        at.is_some_and(|at| self.waiting.remove(at).is_some())
+    }
+}
+
+impl Slot {
+    /// Waits until the connection is evicted.
+    pub(super) async fn evicted(&self) {
+        self.evicted.cancelled().await;
+    }
+
+    /// Marks the start of a handler. Returns `None` if the connection was evicted meanwhile.
+    pub(super) fn run(self: &Arc<Self>) -> Option<HandlerGuard> {
+        let mut state = self.slots.state();
+        if !state.remove_waiting(self.number) {
+            return None;
+        }
+        state.running += 1;
+        state.handler_started = Some(Instant::now());
+        Some(HandlerGuard(Arc::clone(self)))
+    }
+}
+
+impl Drop for HandlerGuard {
+    fn drop(&mut self) {
+        let Slot { slots, number, evicted } = &*self.0;
+        let mut state = slots.state();
+        state.running -= 1;
+        state.waiting.push_back(Waiting {
+            number: *number,
+            evicted: evicted.clone(),
+            since: Instant::now(),
+            is_silent: false,
+        });
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.slots.state().remove_waiting(self.number);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn longest_waiting_connection_is_evicted_but_never_a_running_one() {
+        let slots = ConnectionSlots::new(2);
+        let (first, second) = (slots.acquire().await.unwrap(), slots.acquire().await.unwrap());
+        let running = first.run().unwrap();
+        let third = slots.acquire().await.unwrap();
+        assert!(second.evicted.is_cancelled() && second.run().is_none());
+        let also_running = third.run().unwrap();
+        assert!(slots.acquire().await.is_none(), "both are running");
+        drop((running, also_running));
+        drop(second);
+        let _fourth = slots.acquire().await.unwrap();
+        assert!(first.evicted.is_cancelled() && !third.evicted.is_cancelled(), "the first has waited longer");
+        drop(third);
+        let _fifth = slots.acquire().await.unwrap();
+        assert_eq!((slots.evicted.get(), slots.refused.get()), (2, 1));
+        assert_eq!(slots.state().waiting.len(), 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_burst_waits_until_the_requests_before_it_are_read() {
+        let slots = ConnectionSlots::new(1);
+        let first = slots.acquire().await.unwrap();
+        let request = async {
+            sleep(FIRST_REQUEST_GRACE / 2).await;
+            first.run().is_some()
+        };
+        let (second, was_served) = tokio::join!(slots.acquire(), request);
+        assert!(was_served && second.is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_of_silent_connections_gets_the_long_grace_only_once() {
+        let slots = ConnectionSlots::new(10);
+        let started = Instant::now();
+        let mut flood = Vec::new();
+        for _ in 0..100 {
+            flood.push(slots.acquire().await.unwrap());
+        }
+        assert_eq!(started.elapsed(), FIRST_REQUEST_GRACE + 8 * SHORT_GRACE);
+    }
+}

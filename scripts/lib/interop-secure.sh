@@ -114,5 +114,5 @@ check_forgeries() {
   check "a recorded look-up of that client passes again, but not for another topic or as a deletion" prints '^0 16 16$' \
     python3 "$interop/replay_signed.py" "${address[0]}" "$work/go-client" FlowGo
   check 'a broker with a wrong secret is refused' eventually 60 prints 'broker\? .* 103 +broker-forged .*signature does not match' refusals
-  check '  which is not in the table' prints 'nothing is known' over_http why broker-forged
+  check '  which is not in the table' prints 'no record of' over_http why broker-forged
 }

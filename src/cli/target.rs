@@ -207,9 +207,9 @@ mod tests {
             ("", "no address"),
             (";", "no address"),
             ("a", "no port"),
-            ("a:b", "no number"),
+            ("a:b", "must be a number"),
             (":1", "no host"),
-            ("a:70000", "no number"),
+            ("a:70000", "must be a number"),
             ("::1:9876", "brackets"),
             ("a:1,a:1", "twice"),
         ] {

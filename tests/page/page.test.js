@@ -74,13 +74,13 @@ test('nodes and members of a healthy cluster', async () => {
   await row(/^\d ready leader 127.0.0.1:\d+ \d+ \d+ 0 [\d.]+ .iB/);
   await inspect('nodes');
   await open('members');
-  await row(new RegExp(`^1 voter.* ${address} .* reached`));
+  await row(new RegExp(`^1 voter.* ${address} .* connected`));
   await inspect('members');
 });
 
 test('topics come in pages', async () => {
   await open('topics');
-  await row(/^play-topic-0 3 12 12 same at nodes 1, 2, 3/);
+  await row(/^play-topic-0 3 12 12 same on nodes 1, 2, 3/);
   await inspect('topics');
   await page.getByRole('link', { name: 'Next page' }).click();
   await text('51 to 100 of 1,200');
@@ -106,7 +106,7 @@ test('the keyboard leads to a route, and a refresh keeps focus and what is unfol
   const before = await page.locator('h2').first().textContent();
   await write('kv', 'put', 'ORDER_TOPIC_CONFIG', 'orders', 'play-broker-0:4');
   await page.getByText(before, { exact: true }).waitFor({ state: 'detached' });
-  assert.equal(await focused(), 'As a client gets it');
+  assert.equal(await focused(), 'Raw response');
   await text('"queueDatas"');
 });
 
@@ -173,18 +173,18 @@ test('routes that differ at one revision are called diverged', async (t) => {
   await page.route('**/cluster/topics*', (route) => route.fulfill({ json: [answer(1, 'a'), answer(2, 'b'), answer(3, 'a')] }));
   t.after(() => page.unrouteAll());
   await open('topics');
-  await text('diverged: nodes 1, 3 against node 2');
+  await text('diverged: nodes 1, 3 vs. node 2');
 });
 
 test('a dead node is an alert', async () => {
   await open('nodes');
   await nodes('kill', '3');
   await health('Degraded');
-  await row(/^3 no answer/);
+  await row(/^3 unreachable/);
   await text(/Alert \S+-3/);
   await inspect('node-down');
   await open('topics');
-  await text('Node 3 is not compared');
+  await text('Node 3 could not be compared');
 });
 
 test('without a majority the page says so, and without its node it keeps what it had', async (t) => {
@@ -199,8 +199,8 @@ test('without a majority the page says so, and without its node it keeps what it
   await health('No leader');
   await inspect('no-leader');
   await nodes('kill', '1');
-  await page.getByRole('alert').getByText('not current').waitFor();
-  await row(/^2 no answer/);
+  await page.getByRole('alert').getByText('out of date').waitFor();
+  await row(/^2 unreachable/);
   await inspect('no-answer');
 });
 
@@ -213,14 +213,14 @@ test('the page finds its node again, and shows where a node that is behind disag
       '--members', members, '--listen', `127.0.0.1:${Number(BASE_PORT) + id - 1}`], { stdio: 'ignore' });
     t.after(() => node.kill('SIGKILL'));
   }
-  await page.getByRole('alert').getByText('may be old').waitFor();
+  await page.getByRole('alert').getByText('may be stale').waitFor();
   await open('topics');
-  await row(/^play-topic-0 4 .* differs at node 3/);
-  await row(/^play-topic-10 3 .* same at nodes 1, 3/);
+  await row(/^play-topic-0 4 .* differs on node 3/);
+  await row(/^play-topic-10 3 .* same on nodes 1, 3/);
   await inspect('topics-disagree');
   await page.getByRole('link', { name: 'play-topic-0' }).click();
-  await page.getByRole('table', { name: 'Route at node 1' }).getByText('play-broker-7 differs').waitFor();
-  await page.getByRole('table', { name: 'Route at node 3' }).waitFor();
+  await page.getByRole('table', { name: 'Route on node 1' }).getByText('play-broker-7 differs').waitFor();
+  await page.getByRole('table', { name: 'Route on node 3' }).waitFor();
   await inspect('route-disagrees');
 });
 

@@ -2,7 +2,7 @@
 
 use crate::process::{Node, cluster, failure_of, free_address, program, run, stdout_of, until};
 
-const ADVICE: &str = "is it running? --addr or NAMESRV_ADDR";
+const ADVICE: &str = "is it running? Set the address with --addr or NAMESRV_ADDR";
 
 /// During an outage, the operator still needs the responses of the remaining nodes.
 #[test]

@@ -38,7 +38,7 @@ fn failed_requests_fail_the_benchmark() {
     let node = Node::start(dir.path(), &[]);
     let (code, message) =
         failure_of(&["bench", "lookups", "--brokers", "0", "--seconds", "1", "-n", &node.at()]);
-    assert!(code == 1 && message.contains("look-ups failed; the first:"), "{message}");
+    assert!(code == 1 && message.contains("look-ups failed; first error:"), "{message}");
     let (code, message) = failure_of(&["bench", "lookups", "-n", &free_address()]);
     assert!(code == 1 && message.contains("cannot connect"), "{message}");
 }

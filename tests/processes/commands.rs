@@ -84,7 +84,7 @@ fn why_shows_topic_creation_and_broker_removal() {
 
     let (code, text) = failure_of(&["why", "no-such-topic", "-n", &at]);
     assert_eq!(code, 1);
-    assert!(text.contains("nothing is known of no-such-topic; the history begins at 20"), "{text}");
+    assert!(text.contains("no record of no-such-topic; the history begins at 20"), "{text}");
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn kv_entries_are_edited_and_round_trip_through_javas_file() {
     let (code, text) = failure_of(&["kv", "get", "-n", &at, "NS1", "k1"]);
     assert_eq!(code, 1);
     assert!(text.contains("NS1/k1"), "{text}");
-    assert_eq!(stdout_of(&["kv", "import", "-n", &at, file.to_str().unwrap()]), "2 entries put\n");
+    assert_eq!(stdout_of(&["kv", "import", "-n", &at, file.to_str().unwrap()]), "2 entries imported\n");
     assert_eq!(stdout_of(&["kv", "get", "-n", &at, "NS1", "k1"]), "v1\n");
     assert_eq!(stdout_of(&["kv", "delete", "-n", &at, "NS1", "k1"]), "");
 
@@ -146,7 +146,7 @@ fn only_replicated_settings_can_be_set() {
     assert_eq!(stdout_of(&["settings", "get", "enableTopicList", "-n", &at]), "enableTopicList=false\n");
 
     for (key, value, why) in [
-        ("listenPort", "1", "a setting of each node"),
+        ("listenPort", "1", "a per-node setting"),
         ("noSuchKey", "1", "no setting is named noSuchKey"),
         ("waitSecondsForService", "soon", "is not a number"),
         ("configStorePath", "/tmp/x", "code 16"),
@@ -226,7 +226,7 @@ fn second_node_joins_is_promoted_and_replaces_the_first() {
     let (code, text) = failure_of(&["members", "remove", "1", "-n", &first.at()]);
     assert_eq!(code, 1);
     assert!(text.contains("transfer"), "removing the leader must suggest a transfer: {text}");
-    assert_eq!(stdout_of(&["transfer", "--to", "2", "-n", &first.at()]), "node 2 leads\n");
+    assert_eq!(stdout_of(&["transfer", "--to", "2", "-n", &first.at()]), "node 2 is the leader\n");
     // The forwarding connection stays open after the node is removed.
     until("the old leader forwards a write", || {
         program_succeeds(&["kv", "put", "-n", &first.at(), "NS", "other", "value"])
@@ -250,7 +250,7 @@ fn hung_node_does_not_delay_member_commands() {
     for action in [&["list"][..], &["remove", "2"], &["add", "2=127.0.0.1:1"]] {
         let (code, text) =
             failure_of(&[&["members"], action, &["-n", &hung.at(), "--timeout-ms", "100"]].concat());
-        assert!(code == 1 && text.contains("no answer in 100 ms"), "{action:?}: {code}: {text}");
+        assert!(code == 1 && text.contains("timed out after 100 ms"), "{action:?}: {code}: {text}");
     }
     // A change goes to the node that responds.
     let (_, text) = failure_of(&["members", "remove", "7", "-n", &both, "--timeout-ms", ONE_HOUR_MS]);

@@ -151,7 +151,7 @@ fn running_clone_is_fenced_and_the_original_continues() {
     put(&[&nodes[0], &node], "a");
     let clone = start_on_other_ports(&stopped, &copied);
     until_alerted([&clone], &[&format!("another process ran as node {id}"), "stop this process"]);
-    until_alerted(&nodes, &[&format!("two processes call themselves node {id}"), "Stop the one"]);
+    until_alerted(&nodes, &[&format!("two processes claim to be node {id}"), "Stop the one"]);
     crate::operator::until_prints(
         5,
         &format!("alerts --http {}", nodes[0].http()),

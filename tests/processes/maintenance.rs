@@ -158,7 +158,7 @@ fn drain_finishes_requests_closes_clients_and_transfers() {
         .unwrap();
     client.send(&request(code::GET_BROKER_CLUSTER_INFO, &[])).unwrap();
     client.next().unwrap();
-    until_prints(0, &drain, "has no clients and does not lead");
+    until_prints(0, &drain, "has no clients and is not the leader");
     assert!(client.next().is_ok() && client.next().is_err());
     assert!(Client::connect(node.address).is_err());
     assert_eq!(alerted(node, &[&format!("drained-{}", at + 1)])["failureTolerance"], 1);

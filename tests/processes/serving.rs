@@ -181,7 +181,7 @@ fn serve_help_lists_all_settings() {
         assert!(help.contains(line), "{line} in {help}");
     }
     assert!(printed.lines().count() > 25, "{printed}");
-    assert!(help.contains("RAFT_NAMESRV_LOG says how much"), "{help}");
+    assert!(help.contains("RAFT_NAMESRV_LOG sets the level"), "{help}");
 
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("printed.conf");

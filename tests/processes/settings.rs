@@ -11,7 +11,7 @@ fn has_setting(node: &Node, wanted: &str) -> bool {
 
 /// Returns the log lines that warn of an ignored setting.
 fn warnings(log: &[String]) -> Vec<&String> {
-    log.iter().filter(|line| line.contains("does not count")).collect()
+    log.iter().filter(|line| line.contains("settings file is ignored")).collect()
 }
 
 #[test]
@@ -25,7 +25,7 @@ fn differing_file_value_warns_once_and_both_values_are_shown() {
             has_setting(node, "orderMessageEnable=true")
                 && has_setting(node, "configFile.orderMessageEnable=true")
         );
-        let warned = !warnings(&node.startup_log).is_empty() || node.has_logged("does not count");
+        let warned = !warnings(&node.startup_log).is_empty() || node.has_logged("settings file is ignored");
         assert!(!warned, "a new cluster takes its settings from the file");
     }
 
@@ -36,16 +36,16 @@ fn differing_file_value_warns_once_and_both_values_are_shown() {
     // The warning may come just before or just after the node starts serving.
     let mut log = node.startup_log.clone();
     if warnings(&log).is_empty() {
-        log.extend(node.logged_until("does not count"));
+        log.extend(node.logged_until("settings file is ignored"));
     }
     assert!(
         has_setting(&node, "orderMessageEnable=true")
             && has_setting(&node, "configFile.orderMessageEnable=false")
     );
     let [warning] = warnings(&log)[..] else { panic!("{log:#?}") };
-    let text = "orderMessageEnable=false in the settings file does not count: the cluster has true";
+    let text = "orderMessageEnable=false in the settings file is ignored: the cluster has true";
     assert!(warning.contains("WARN") && warning.contains(text), "{warning}");
-    assert!(!node.has_logged("does not count"));
+    assert!(!node.has_logged("settings file is ignored"));
 }
 
 /// Java's paths have no effect, but code 319 echoes them from the file.

@@ -132,7 +132,7 @@ fn watches_are_not_evicted_and_leave_slots_for_probes() {
     let dir = tempfile::tempdir().unwrap();
     let node = Node::start(dir.path(), &[]);
     let mut watches: Vec<_> = (0..16).map(|_| Stream::open(&node, "", "").unwrap()).collect();
-    assert!(get(&node.http(), "/api/v1/watch?from=99999").contains("as many watches as it can"));
+    assert!(get(&node.http(), "/api/v1/watch?from=99999").contains("too many watches"));
     let _idle: Vec<_> = (0..64).map(|_| TcpStream::connect(node.http()).unwrap()).collect();
     assert!(get(&node.http(), "/livez").ends_with("alive\n"));
     put(&node, "k");

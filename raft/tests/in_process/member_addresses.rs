@@ -183,8 +183,8 @@ async fn address_is_updated_only_once_it_is_reachable() {
     let unused = free_address();
     let of_leader = cluster.address(leader);
     for (id, address, why) in [
-        (follower, "0.0.0.0:9976", "the address of no host".to_owned()),
-        (follower, "[::]:9976", "the address of no host".to_owned()),
+        (follower, "0.0.0.0:9976", "a wildcard address".to_owned()),
+        (follower, "[::]:9976", "a wildcard address".to_owned()),
         (follower, "a.example:0", "port 0".to_owned()),
         (follower, "a b:9976", "no spaces".to_owned()),
         (follower, &unused, format!("node {leader} cannot reach node {follower} at {unused}")),

@@ -191,7 +191,7 @@ async fn older_build_rejects_newer_entries_until_upgraded() {
         cluster.start(3).await;
         eventually("the node reports why it is stuck", || {
             let alerts = cluster.node(3).status().alerts;
-            alerts.contains("node 3, this one, follows the leader no further")
+            alerts.contains("this node (3) has stopped following the leader")
                 && alerts.contains("and this build knows 1: run a build of raft-namesrv that knows version 2")
         })
         .await;

@@ -117,7 +117,7 @@ fn acl_modes_ignore_record_or_reject() {
     assert!(
         failure_of(&["settings", "set", "aclMode", "off", "-n", &files.node("").at()])
             .1
-            .contains("of each node")
+            .contains("per-node setting")
     );
     for (flags, results, recorded) in [
         ("-DaclMode=off", [0, 0], [0, 0]),

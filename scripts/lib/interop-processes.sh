@@ -1,12 +1,12 @@
 # shellcheck shell=bash disable=SC2034,SC2154  # variables of interop.sh
-# Sourced by interop.sh and migration-test.sh: how nameservers, brokers and clients are built, started and spoken to.
+# Sourced by interop.sh, migration-test.sh and soak.sh: how nameservers, brokers and clients are built, started and spoken to.
 
 interop=$repository/tests/interop
 work=$(mktemp -d)
 cleanup() {
   # The JVMs have nothing to save.
   end_all KILL
-  [ "$nameserver" = java ] || nodes stop >/dev/null
+  [ "$nameserver" != ours ] || nodes stop >/dev/null
   if [ "$keep" = yes ]; then echo "logs are in $work"; else rm -rf "$work"; fi
 }
 trap cleanup EXIT

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154  # variables of interop.sh
-# Sourced by interop.sh and migration-test.sh: the nodes are restarted one after the other, as an upgrade does, while clients look up and send.
+# Sourced by interop.sh, migration-test.sh and soak.sh: lookups and sends while the nodes restart one after another.
 
 check_rolling_restart() {
   local node

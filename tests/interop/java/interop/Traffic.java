@@ -15,6 +15,8 @@ final class Traffic {
 
     private final String nameservers;
     private final String topic;
+    /** The consumer group and the prefix of the keys, so that nothing of an earlier attempt counts. */
+    private final String name = "interop_traffic_" + Long.toUnsignedString(System.nanoTime());
     private final Set<String> sent = ConcurrentHashMap.newKeySet();
     private final Set<String> received = ConcurrentHashMap.newKeySet();
     private final ConcurrentLinkedQueue<String> failures = new ConcurrentLinkedQueue<>();
@@ -28,34 +30,54 @@ final class Traffic {
         this.topic = topic;
     }
 
-    /** True once messages flow from end to end. */
+    /** True once messages flow from end to end. Otherwise its clients are stopped, and a new instance can try again. */
     boolean start(PrintStream out) throws Exception {
+        consumer = Exchange.startConsumer(nameservers, topic, name, message -> {
+            if (message.getKeys().startsWith(name)) {
+                received.add(message.getKeys());
+            }
+        });
         producer = Exchange.startProducer(nameservers);
-        consumer = Exchange.startConsumer(nameservers, topic, "interop_traffic_java",
-            message -> received.add(message.getKeys()));
         sender = new Thread(this::send, "traffic");
         sender.setDaemon(true);
         sender.start();
-        boolean flowing = await(START_TIMEOUT_MS, () -> !received.isEmpty());
-        out.println("sent " + sent.size() + " received " + received.size() + " failed " + failures.size());
-        return flowing && failures.isEmpty();
+        boolean decided = await(START_TIMEOUT_MS, () -> !received.isEmpty() || !failures.isEmpty());
+        boolean flowing = decided && failures.isEmpty();
+        if (!flowing) {
+            stopSending();
+            shutDown();
+        }
+        report(out);
+        return flowing;
     }
 
     /** True when no send failed and all that was acknowledged has arrived. */
     boolean stop(PrintStream out) throws Exception {
+        stopSending();
+        boolean complete = await(DRAIN_TIMEOUT_MS, () -> received.containsAll(sent));
+        shutDown();
+        report(out);
+        return complete && failures.isEmpty() && !sent.isEmpty();
+    }
+
+    private void stopSending() throws InterruptedException {
         stopping = true;
         sender.join();
-        boolean complete = await(DRAIN_TIMEOUT_MS, () -> received.containsAll(sent));
+    }
+
+    private void shutDown() {
         producer.shutdown();
         consumer.shutdown();
+    }
+
+    private void report(PrintStream out) {
         failures.stream().limit(5).forEach(out::println);
         out.println("sent " + sent.size() + " received " + received.size() + " failed " + failures.size());
-        return complete && failures.isEmpty() && !sent.isEmpty();
     }
 
     private void send() {
         for (long number = 0; !stopping; number++) {
-            String key = "traffic-" + number;
+            String key = name + "-" + number;
             try {
                 producer.send(Exchange.message(topic, key));
                 sent.add(key);

@@ -49,8 +49,13 @@ struct Run {
 
 impl Run {
     fn start(faults: &str, out: &Path) -> Self {
+        Self::start_with(faults, out, &[])
+    }
+
+    fn start_with(faults: &str, out: &Path, more: &[&str]) -> Self {
         let mut command = program();
         command.args(["chaos", "--seconds", "600", "--seed", "1", "--faults", faults, "--out"]).arg(out);
+        command.args(more);
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
         Self { lines: follow(child.stdout.take().unwrap()), child }
     }
@@ -110,6 +115,66 @@ fn partitioned_leader_is_deposed() {
     let first = victim();
     until("another node has become the leader", || victim() != first);
     chaos.finish();
+}
+
+#[test]
+fn data_of_a_replaced_node_is_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut chaos = Run::start("replace", dir.path());
+    let id = chaos.await_line("replace: node ").split(' ').rev().nth(1).unwrap().to_owned();
+    chaos.await_line("replace: node ");
+    assert!(dir.path().join(format!("node-{id}.log")).exists());
+    assert!(dir.path().join("data").exists() && !dir.path().join(format!("data/node-{id}")).exists());
+    chaos.finish();
+}
+
+#[test]
+fn user_commands_get_the_node_and_an_interrupt_heals_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let (node, calls) = (Node::start(&dir.path().join("node"), &[]), dir.path().join("calls"));
+    let [pause, resume] = ["STOP", "CONT"].map(|signal| {
+        let (pid, calls) = (node.process(), calls.display());
+        format!("kill -{signal} {pid} && echo {signal} $CHAOS_NODE $CHAOS_HOST:$CHAOS_PORT >>'{calls}'")
+    });
+    let at = node.at();
+    let more = ["-n", &at, "--yes", "--pause-command", &pause, "--resume-command", &resume];
+    let mut chaos = Run::start_with("pause", &dir.path().join("out"), &more);
+    chaos.await_line("paused");
+    chaos.finish();
+    let calls = std::fs::read_to_string(calls).unwrap();
+    assert!(calls.ends_with(&format!("STOP 1 {at}\nCONT 1 {at}\n")), "{calls}");
+}
+
+#[test]
+fn stop_command_that_fails_or_stops_nothing_is_inconclusive() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("node"), &[]);
+    for (stop, why) in [("false", "`false` failed for node 1"), ("true", "node 1 still answers")] {
+        let more = ["-n", &node.at(), "--yes", "--stop-command", stop, "--start-command", "true"];
+        let mut chaos = Run::start_with("kill-leader", &dir.path().join(stop), &more);
+        let line = chaos.await_line("no more faults");
+        assert!(line.contains(why), "{line}");
+        chaos.await_line("inconclusive: ");
+        assert_eq!(exit_status(&mut chaos.child).code(), Some(INCONCLUSIVE));
+    }
+}
+
+#[test]
+fn faults_are_refused_without_the_http_port() {
+    let dir = tempfile::tempdir().unwrap();
+    let hidden = [
+        "--listen",
+        "127.2.0.1:0",
+        "--http-listen",
+        "127.2.0.2:0",
+        "--advertise-http-address",
+        "127.2.0.1:1",
+    ];
+    let (node, out) = (Node::start(&dir.path().join("node"), &hidden), dir.path().join("out"));
+    let arguments = ["chaos", "-n", &node.at(), "--yes", "--out", out.to_str().unwrap()];
+    let (code, stderr) =
+        failure_of(&[&arguments[..], &["--stop-command", "true", "--start-command", "true"]].concat());
+    assert!(code == 1 && stderr.contains("cannot reach the HTTP port") && !out.exists(), "{stderr}");
 }
 
 #[test]

@@ -97,9 +97,9 @@ pub(super) enum Outcome {
     Ok,
     /// There was no connection.
     NotSent,
-    /// The node answered with an error that rules out any effect.
+    /// The node answered a read with an error, or a write with a code that rules out any effect.
     Failed,
-    /// The connection broke, or the error says that the request may still take effect.
+    /// The connection broke, or a write got any other error.
     Unknown,
     /// The client gave up and closed the connection. The effect is unknown too.
     TimedOut,

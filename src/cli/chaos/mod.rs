@@ -54,6 +54,9 @@ fn check(file: &Path, page: Option<&Path>) -> Result<(), Failure> {
     let (exit_code, message) = match verdict.conclusion() {
         Conclusion::Pass => return Ok(printed?),
         Conclusion::Violation => (VIOLATION, "the history violates a rule. Keep it for the bug report."),
+        Conclusion::Inconclusive if !history.problems.is_empty() => {
+            (INCONCLUSIVE, "the run is inconclusive. Fix the problem that it reports, and run it again.")
+        }
         Conclusion::Inconclusive => {
             (INCONCLUSIVE, "the run is inconclusive. Run it longer, or on a less busy machine.")
         }

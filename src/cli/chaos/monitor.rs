@@ -16,22 +16,42 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const GUARD_ALERT: &str = "eviction guard";
 
 pub(super) struct Monitor {
-    latest: Arc<Mutex<Vec<Status>>>,
+    nodes: Arc<Mutex<Vec<Observed>>>,
     _polls: JoinSet<()>,
+}
+
+struct Observed {
+    latest: Status,
+    /// When a poll last failed.
+    unreachable_at: Option<Micros>,
+}
+
+impl Observed {
+    fn update(&mut self, status: Status) {
+        if status.role == Role::Unreachable {
+            self.unreachable_at = Some(status.end);
+        }
+        self.latest = status;
+    }
 }
 
 impl Monitor {
     pub(super) fn start(target: &Arc<Target>, recorder: &Arc<Recorder>) -> Self {
         let slots = 1..=target.addresses().len();
-        let latest = slots.clone().map(|node| Status { node, ..Status::default() });
-        let latest = Arc::new(Mutex::new(latest.collect()));
-        let polls = slots.map(|slot| poll(slot, target.clone(), recorder.clone(), latest.clone()));
-        Self { _polls: polls.collect(), latest }
+        let unknown = |node| Observed { latest: Status { node, ..Status::default() }, unreachable_at: None };
+        let nodes = Arc::new(Mutex::new(slots.clone().map(unknown).collect()));
+        let polls = slots.map(|slot| poll(slot, target.clone(), recorder.clone(), nodes.clone()));
+        Self { _polls: polls.collect(), nodes }
     }
 
     /// The latest status of each node, in slot order.
     pub(super) fn statuses(&self) -> Vec<Status> {
-        lock(&self.latest).clone()
+        lock(&self.nodes).iter().map(|node| node.latest.clone()).collect()
+    }
+
+    /// Whether a poll of the node has failed after the time `since`.
+    pub(super) fn was_unreachable(&self, node: Slot, since: Micros) -> bool {
+        lock(&self.nodes)[node - 1].unreachable_at >= Some(since)
     }
 
     /// The leader, if every node has been found ready and led after the time `since`.
@@ -44,7 +64,7 @@ impl Monitor {
     }
 }
 
-async fn poll(node: Slot, target: Arc<Target>, recorder: Arc<Recorder>, latest: Arc<Mutex<Vec<Status>>>) {
+async fn poll(node: Slot, target: Arc<Target>, recorder: Arc<Recorder>, nodes: Arc<Mutex<Vec<Observed>>>) {
     let http = loop {
         match target.http_address(node, TIMEOUT).await {
             Some(http) => break http,
@@ -57,7 +77,7 @@ async fn poll(node: Slot, target: Arc<Target>, recorder: Arc<Recorder>, latest: 
         let status = answer.map_or_else(|_| Status::default(), |found| summarize(&found.status));
         let status = Status { start, end: recorder.now(), node, ..status };
         recorder.record(&Record::Status(status.clone()));
-        lock(&latest)[node - 1] = status;
+        lock(&nodes)[node - 1].update(status);
         sleep(PERIOD).await;
     }
 }

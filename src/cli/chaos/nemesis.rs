@@ -1,7 +1,7 @@
 //! Injects faults one after another, and heals each of them.
 
 use super::display::Display;
-use super::history::{Effect, Fault, Impact, Record, Slot};
+use super::history::{Effect, Fault, Impact, Micros, Record, Slot};
 use super::monitor::Monitor;
 use super::recorder::Recorder;
 use super::target::{Action, Link, Links, Target};
@@ -22,6 +22,9 @@ const FAULT_MILLIS: Range<u64> = 1500..4500;
 const LONG_FAULT_MILLIS: Range<u64> = 11_000..13_000;
 const QUIET_MILLIS: Range<u64> = 700..1500;
 const DELAY_MILLIS: Range<u64> = 50..400;
+/// How long a node may still answer after the command that stops or pauses it has exited.
+const EFFECT_WAIT: Duration = Duration::from_secs(15);
+const POLL_PERIOD: Duration = Duration::from_millis(50);
 const RECOVERY_WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -118,9 +121,26 @@ impl Nemesis<'_> {
             if Instant::now() > deadline {
                 return Err(format!("the cluster did not recover within {} s", RECOVERY_WAIT.as_secs()));
             }
-            self.wait(Duration::from_millis(50)).await;
+            self.wait(POLL_PERIOD).await;
         }
         Ok(None)
+    }
+
+    /// Waits until each of the nodes has failed to answer. A user's command can succeed and hit nothing, or another node.
+    async fn silenced(&self, nodes: &[Slot], since: Micros) -> Result<(), String> {
+        let deadline = Instant::now() + EFFECT_WAIT;
+        for &node in nodes {
+            while !self.stop.is_cancelled() && !self.monitor.was_unreachable(node, since) {
+                if Instant::now() > deadline {
+                    return Err(format!(
+                        "node {node} still answers {} s after the command to stop or pause it; check that command and the order of --addr",
+                        EFFECT_WAIT.as_secs()
+                    ));
+                }
+                self.wait(POLL_PERIOD).await;
+            }
+        }
+        Ok(())
     }
 
     async fn inject(&self, kind: Kind, leader: Slot, random: &mut StdRng) -> Result<(), String> {
@@ -231,9 +251,10 @@ impl Round<'_> {
         [inject, heal]: [Action; 2],
         length: Duration,
     ) -> Result<(), String> {
-        let injected = self.apply(inject, nodes).await;
+        let since = self.nemesis.recorder.now();
+        let mut injected = self.apply(inject, nodes).await;
         if injected.is_ok() {
-            self.nemesis.wait(length).await;
+            (injected, ()) = tokio::join!(self.nemesis.silenced(nodes, since), self.nemesis.wait(length));
         }
         injected.and(self.apply(heal, nodes).await)
     }

@@ -10,7 +10,7 @@ use super::target::{Action, Children, Target};
 use super::workload::{BROKER_TIMEOUT, Workload};
 use crate::cli::client::Client;
 use crate::cli::dev::stop_signal;
-use crate::cli::{Failure, output};
+use crate::cli::{Failure, http, output};
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -48,6 +48,9 @@ pub(super) async fn run(args: &Args) -> Result<(PathBuf, Arc<Target>), Failure> 
     if let Some(addresses) = &args.addr {
         for address in &addresses.0 {
             Client::connect(address, CONNECT_WAIT).await?;
+            if !kinds.is_empty() {
+                require_http_port(address).await?;
+            }
         }
         confirm(args, &addresses.to_string(), &kinds, &name)?;
     }
@@ -84,6 +87,15 @@ pub(super) async fn run(args: &Args) -> Result<(PathBuf, Arc<Target>), Failure> 
     target.shut_down().await;
     result.and(recorder.finish().map_err(unwritable))?;
     Ok((directory, target))
+}
+
+/// Without roles and readiness, no fault could be injected.
+async fn require_http_port(address: &str) -> Result<(), Failure> {
+    http::locate(address, CONNECT_WAIT).await.map(drop).map_err(|_| {
+        Failure::refused(format!(
+            "cannot reach the HTTP port of {address}, which faults need. Set the node's httpListen or advertiseHttpAddress, or pass --faults none."
+        ))
+    })
 }
 
 fn default_directory(seed: u64) -> PathBuf {

@@ -8,7 +8,7 @@ use crate::cli::chaos::history::{
 };
 use std::collections::{BTreeMap, HashMap};
 
-/// A request without an answer is considered gone once its node has acknowledged a write that was sent this much later.
+/// A request with an unknown outcome is considered gone once its node has acknowledged a write that was sent this much later.
 const LINGER: Micros = 10 * SECOND;
 
 /// A successful lookup.

@@ -70,6 +70,10 @@ impl Children {
         self.directory.join("data")
     }
 
+    pub(super) fn data_of(&self, id: u64) -> PathBuf {
+        self.data().join(format!("node-{id}"))
+    }
+
     pub(super) fn start(&self, slot: Slot) -> Result<(), String> {
         let mut nodes = lock(&self.nodes);
         let members =
@@ -83,7 +87,7 @@ impl Children {
             let log = File::options().create(true).append(true).open(self.log(node.id))?;
             Command::new(std::env::current_exe()?)
                 .args(["serve", "-DhttpTrustLoopback=true", "--data"])
-                .arg(self.data().join(format!("node-{}", node.id)))
+                .arg(self.data_of(node.id))
                 .arg(format!("--node-id={}", node.id))
                 .arg(format!("--members={members}"))
                 .arg(format!("--listen={}", socket(self.host, slot, 0)))

@@ -100,7 +100,11 @@ impl Target {
             // The request resumes an interrupted replacement, and fails until the new node listens.
             let request = http::api_at(member, Method::POST, "/api/v1/members", body.clone(), REPLACE_WAIT);
             match request.await.map(drop::<Vec<MemberView>>) {
-                Ok(()) => return Ok(()),
+                Ok(()) => {
+                    // Each node reserves disk space, so a long run would fill the disk with former members.
+                    drop(std::fs::remove_dir_all(children.data_of(old)));
+                    return Ok(());
+                }
                 Err(failure) if Instant::now() > deadline => {
                     return Err(format!("cannot replace node {old}: {}", failure.message));
                 }

@@ -16,8 +16,6 @@ use tokio::time::Instant;
 /// As Java's brokers and clients.
 const TIMEOUT: Duration = Duration::from_secs(3);
 pub(in crate::cli::chaos) const BROKER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Starts the remark of a write that certainly has no effect.
-const REFUSED: &str = "refused: ";
 
 /// What all clients of a run share.
 pub(super) struct Shared {
@@ -239,9 +237,34 @@ fn interpret(shared: &Shared, op: &mut Op, answer: &RemotingCommand) {
             op.revision = answer.field("__REVISION").and_then(|revision| revision.parse().ok());
         }
         Err(error) => {
-            let is_refused = answer.remark.as_ref().is_some_and(|remark| remark.starts_with(REFUSED));
-            op.outcome = if op.is_write() && !is_refused { Outcome::Unknown } else { Outcome::Failed };
+            op.outcome = outcome_of_error(op.is_write(), answer.code);
             op.error = Some(error);
+        }
+    }
+}
+
+/// `SYSTEM_ERROR` also answers a write that has reached the leader, and `SYSTEM_BUSY` can replace a large response, so neither
+/// rules out an effect.
+fn outcome_of_error(is_write: bool, code: i32) -> Outcome {
+    let is_rejected = matches!(code, result::REQUEST_CODE_NOT_SUPPORTED | result::NO_PERMISSION);
+    if is_write && !is_rejected { Outcome::Unknown } else { Outcome::Failed }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn write_fails_only_by_a_code_that_rules_out_an_effect() {
+        for (code, outcome) in [
+            (result::SYSTEM_ERROR, Outcome::Unknown),
+            (result::SYSTEM_BUSY, Outcome::Unknown),
+            (9999, Outcome::Unknown),
+            (result::REQUEST_CODE_NOT_SUPPORTED, Outcome::Failed),
+            (result::NO_PERMISSION, Outcome::Failed),
+        ] {
+            assert_eq!(outcome_of_error(true, code), outcome, "code {code}");
+            assert_eq!(outcome_of_error(false, code), Outcome::Failed, "code {code}");
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::nodes::{PATIENCE, until};
 use bytes::BytesMut;
+use raft_namesrv::LocalCluster;
 use raft_namesrv::wire::{Decoder, RemotingCommand, codes::request as code, encode};
 use serde_json::{Value, json};
 use std::io::ErrorKind;
@@ -38,6 +39,11 @@ impl Client {
         let stream = TcpStream::connect(to).await.unwrap();
         stream.set_nodelay(true).unwrap();
         Self { stream, decoder: Decoder::for_client(), received: BytesMut::new() }
+    }
+
+    /// Connects to a running node of a cluster.
+    pub(crate) async fn at(cluster: &LocalCluster, id: u64) -> Self {
+        Self::connect(cluster.node(id).unwrap().address()).await
     }
 
     /// Tries until the node listens.

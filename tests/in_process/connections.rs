@@ -2,6 +2,7 @@
 
 use super::client::{Broker, Client, bytes_of, request};
 use super::nodes::{Node, PATIENCE, simulated, until};
+use raft_namesrv::LocalCluster;
 use raft_namesrv::credentials::TlsMode;
 use raft_namesrv::wire::codes::request as code;
 use std::time::Duration;
@@ -11,8 +12,8 @@ use tokio::time::{Instant, timeout};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_frame_may_come_in_any_pieces() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     let frame = bytes_of(&request(code::GET_NAMESRV_CONFIG, &[]));
     for split in 1..frame.len() {
         client.send_bytes(&frame[..split]).await;
@@ -24,7 +25,7 @@ async fn a_frame_may_come_in_any_pieces() {
         client.send_bytes(&[*byte]).await;
     }
     assert_eq!(client.next().await.unwrap().code, 0);
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 /// Behind a load balancer all connections come from one address.
@@ -51,8 +52,8 @@ async fn the_client_of_a_proxy_header_is_the_peer_of_its_requests() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_requests_in_one_write_are_all_answered() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     let requests: Vec<_> = (0..2_000).map(|_| request(code::GET_NAMESRV_CONFIG, &[])).collect();
     let bytes: Vec<u8> = requests.iter().flat_map(bytes_of).collect();
     let (mut read, mut write) = tokio::io::split(&mut client.stream);
@@ -72,7 +73,7 @@ async fn many_requests_in_one_write_are_all_answered() {
         }
     };
     timeout(PATIENCE, futures_util::future::join(sending, receiving)).await.expect("not all answered");
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -189,8 +190,8 @@ async fn writes_keep_their_order_and_look_ups_do_not_wait_for_them() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn oneway_requests_are_carried_out_and_never_answered() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "k"), ("value", "v")]).oneway();
     client.send(&put).await;
     client.send(&request(code::PUT_KV_CONFIG, &[]).oneway()).await;
@@ -198,7 +199,7 @@ async fn oneway_requests_are_carried_out_and_never_answered() {
     client.done(&request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "l"), ("value", "v")])).await;
     let get = request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "k")]);
     assert_eq!(client.done(&get).await.field("value"), Some("v"), "the oneway put came before");
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 /// Their bytes are the same but for the opaque, so from the third on they are not read; each counts for its own broker.
@@ -241,9 +242,9 @@ async fn heartbeats_that_repeat_count_each_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_was_sent_before_a_close_is_carried_out() {
-    let node = Node::alone().await;
-    let mut other = Client::connect(node.address()).await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut other = Client::at(&cluster, 1).await;
+    let mut client = Client::at(&cluster, 1).await;
     let put = |key| request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", key), ("value", "v")]);
     let entry = |code, key| request(code, &[("namespace", "n"), ("key", key)]);
     client.done(&put("first")).await;
@@ -253,7 +254,7 @@ async fn what_was_sent_before_a_close_is_carried_out() {
     until("the put is applied", async || other.ask(&entry(code::GET_KV_CONFIG, "second")).await.code == 0)
         .await;
     assert_eq!(other.ask(&entry(code::GET_KV_CONFIG, "first")).await.code, 22);
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,4 +1,7 @@
 //! Nodes in this process, each on free ports with a directory of its own, started and stopped as the program does.
+//!
+//! They are for tests that read a node's internals, kill it, need a revision that only they change, or make writes so large
+//! that a busy machine would miss the default deadlines. Other tests use [`LocalCluster`].
 
 pub(crate) mod simulated;
 
@@ -7,7 +10,7 @@ use raft_namesrv::liveness::Liveness;
 use raft_namesrv::min_broker_id::NoticeCounters;
 use raft_namesrv::server::{Listening, Port, Server};
 use raft_namesrv::service::{Ready, Service};
-use raft_namesrv::{Listeners, NodeConfig, RunError, RunningNode, run};
+use raft_namesrv::{Listeners, LocalCluster, NodeConfig, RunError, RunningNode, run};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
@@ -304,6 +307,15 @@ impl Stopped {
             }
         }
     }
+}
+
+/// Three nodes behind the public API, with election timeouts that a busy machine does not reach.
+pub(crate) async fn stable_local_cluster() -> LocalCluster {
+    let cluster = LocalCluster::start_with(3, |node| {
+        node.set("electionTimeoutMinMillis", PATIENT_TIMING.election_min_ms)
+            .set("electionTimeoutMaxMillis", PATIENT_TIMING.election_max_ms)
+    });
+    cluster.await.unwrap()
 }
 
 /// Several nodes of one cluster, ready.

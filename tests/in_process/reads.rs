@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_at_least_at_a_revision_sees_what_was_written_at_another_node() {
-    let nodes = nodes::cluster(3).await;
-    let mut writer = Client::connect(nodes[0].address()).await;
+    let cluster = nodes::stable_local_cluster().await;
+    let mut writer = Client::at(&cluster, 1).await;
     for n in 0..20 {
         let value = n.to_string();
         let put = request(
@@ -19,8 +19,8 @@ async fn a_read_at_least_at_a_revision_sees_what_was_written_at_another_node() {
         );
         let answer = writer.done(&put).await;
         let revision = answer.field("__REVISION").expect("a write tells its revision when asked").to_owned();
-        for (at, node) in nodes.iter().enumerate() {
-            let mut reader = Client::connect(node.address()).await;
+        for at in 1..=3 {
+            let mut reader = Client::at(&cluster, at).await;
             let key = [("namespace", "n"), ("key", "k")];
             let at_least = request(code::GET_KV_CONFIG, &[key[0], key[1], ("__MIN_REVISION", &revision)]);
             let answer = reader.done(&at_least).await;
@@ -33,9 +33,7 @@ async fn a_read_at_least_at_a_revision_sees_what_was_written_at_another_node() {
     }
     let plain = writer.done(&request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "k")])).await;
     assert_eq!(plain.field("__REVISION"), None, "nothing that Java does not send, unless asked");
-    for node in nodes {
-        node.stop().await;
-    }
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

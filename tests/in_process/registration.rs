@@ -2,6 +2,7 @@
 
 use super::client::{Broker, Client, bytes_of, request};
 use super::nodes::{self, Node, simulated};
+use raft_namesrv::LocalCluster;
 use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -50,8 +51,8 @@ async fn one_changed_topic_is_proposed_as_a_difference() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_known_digest_is_no_heartbeat_once_the_broker_name_was_touched() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     let broker = Broker::new("b", 3);
     client.done(&broker.register()).await;
     client.done(&broker.register()).await;
@@ -62,7 +63,7 @@ async fn a_known_digest_is_no_heartbeat_once_the_broker_name_was_touched() {
     client.done(&broker.unregister()).await;
     client.done(&broker.register()).await;
     assert!(client.route("b_t0").await.is_ok());
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,8 +88,8 @@ async fn a_bad_checksum_is_refused_before_anything_else() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_first_registration_with_one_topic_is_refused_and_leaves_nothing() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     let whole = Broker::new("b", 5);
     let single = Broker { topics: whole.topics[..1].to_vec(), ..whole.clone() };
     let answer = client.ask(&single.register()).await;
@@ -99,7 +100,7 @@ async fn a_first_registration_with_one_topic_is_refused_and_leaves_nothing() {
     for topic in 0..5 {
         assert!(client.route(&format!("b_t{topic}")).await.is_ok());
     }
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -223,8 +224,8 @@ async fn a_registration_that_waited_never_undoes_a_later_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_broker_that_starts_over_is_taken_with_a_lower_version() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     let broker = Broker { counter: 9, ..Broker::new("b", 2) };
     client.done(&broker.register()).await;
     let topics = vec![("b_t0".to_owned(), 7), ("b_t1".to_owned(), 4)];
@@ -232,23 +233,21 @@ async fn a_broker_that_starts_over_is_taken_with_a_lower_version() {
     client.done(&over.register()).await;
     let route = client.route("b_t0").await.unwrap();
     assert_eq!(route["queueDatas"][0]["readQueueNums"].as_i64(), Some(7));
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_registration_at_every_node_is_answered_from_its_own_table() {
-    let nodes = nodes::cluster(3).await;
-    for (at, node) in nodes.iter().enumerate() {
-        let mut client = Client::connect(node.address()).await;
+    let cluster = nodes::stable_local_cluster().await;
+    for at in 1..=3 {
+        let mut client = Client::at(&cluster, at).await;
         let broker = Broker::new(&format!("b{at}"), 3);
         client.done(&broker.register()).await;
         assert!(client.route(&format!("b{at}_t0")).await.is_ok(), "written through node {at}, read there");
         // The connection stays open until the end: its close would remove the broker.
         std::mem::forget(client);
     }
-    for node in nodes {
-        node.stop().await;
-    }
+    cluster.shutdown().await.unwrap();
 }
 
 /// Topics with long names fill a frame nearly to its limit: the entry is large, and reaches every node.

@@ -2,13 +2,14 @@
 
 use super::client::{Broker, Client, json_of, request};
 use super::nodes::Node;
+use raft_namesrv::LocalCluster;
 use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_broker_registers_is_found_and_leaves() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     let broker = Broker::new("b", 3);
     assert_eq!(client.route("b_t0").await, Err(17));
     let answer = client.done(&broker.register()).await;
@@ -29,20 +30,20 @@ async fn a_broker_registers_is_found_and_leaves() {
         String::from_utf8_lossy(&answer.body),
         r#"{"brokerMemberGroup":{"brokerAddrs":{0:"b.test:10911",1:"slave.test:10911"},"brokerName":"b","cluster":"C"}}"#
     );
-    let cluster = client.done(&request(code::GET_BROKER_CLUSTER_INFO, &[])).await;
-    assert!(String::from_utf8_lossy(&cluster.body).contains(r#""clusterAddrTable":{"C":["b"]}"#));
+    let info = client.done(&request(code::GET_BROKER_CLUSTER_INFO, &[])).await;
+    assert!(String::from_utf8_lossy(&info.body).contains(r#""clusterAddrTable":{"C":["b"]}"#));
 
     client.done(&broker.unregister()).await;
     assert!(client.route("b_t0").await.is_ok(), "the slave is left");
     client.done(&slave.unregister()).await;
     assert_eq!(client.route("b_t0").await, Err(17));
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_data_version_is_compared_with_identity() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     let broker = Broker::new("b", 3);
     let changed = |answer: raft_namesrv::wire::RemotingCommand| answer.field("changed").map(str::to_owned);
     let answer = client.done(&broker.query_data_version()).await;
@@ -64,13 +65,13 @@ async fn a_data_version_is_compared_with_identity() {
     for missing in [code::BROKER_HEARTBEAT, code::QUERY_DATA_VERSION] {
         assert_eq!(client.ask(&request(missing, &[("brokerName", "b")])).await.code, 1);
     }
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn topics_are_listed_registered_and_deleted() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     client.done(&Broker::new("b", 2).register()).await;
     let topics = |answer: &raft_namesrv::wire::RemotingCommand| json_of(answer)["topicList"].clone();
     let all = request(code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, &[]);
@@ -105,13 +106,13 @@ async fn topics_are_listed_registered_and_deleted() {
     client.done(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "new")])).await;
     client.done(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "never was")])).await;
     assert_eq!(client.route("new").await, Err(17));
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn write_permission_is_wiped_and_added() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     client.done(&Broker::new("b", 2).register()).await;
     let wipe = request(code::WIPE_WRITE_PERM_OF_BROKER, &[("brokerName", "b")]);
     assert_eq!(client.done(&wipe).await.field("wipeTopicCount"), Some("2"));
@@ -125,13 +126,13 @@ async fn write_permission_is_wiped_and_added() {
         let wipe = request(code::WIPE_WRITE_PERM_OF_BROKER, unknown);
         assert_eq!(client.done(&wipe).await.field("wipeTopicCount"), Some("0"));
     }
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kv_entries_are_put_read_listed_and_deleted() {
-    let node = Node::alone().await;
-    let mut client = Client::connect(node.address()).await;
+    let cluster = LocalCluster::start(1).await.unwrap();
+    let mut client = Client::at(&cluster, 1).await;
     let key = [("namespace", "n"), ("key", "k")];
     let answer = client.ask(&request(code::GET_KV_CONFIG, &key)).await;
     assert_eq!((answer.code, answer.remark.as_deref()), (22, Some("No config item, Namespace: n Key: k")));
@@ -147,7 +148,7 @@ async fn kv_entries_are_put_read_listed_and_deleted() {
     assert_eq!(json_of(&client.done(&list).await), json!({"table": {}}), "an emptied namespace stays known");
     let answer = client.ask(&request(code::PUT_KV_CONFIG, &[("namespace", "n")])).await;
     assert_eq!((answer.code, answer.remark.as_deref()), (1, Some("namespace or key is null")));
-    node.stop().await;
+    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

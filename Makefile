@@ -4,11 +4,14 @@ CARGO ?= cargo
 # The RocketMQ release that `make interop` starts.
 JAVA_RELEASE ?= 5.5.0
 # The seeds that `make sim` runs: so many from FIRST on, or only SEED, with all that happens in it.
+# SEED is also the seed of `make chaos` and `make soak`, which is random otherwise.
 COUNT ?= 1000
 FIRST ?= 0
 SEED ?=
-# How long `make chaos` kills, and `make fuzz` tries each target, seconds.
+# How long `make chaos` injects faults, and `make fuzz` tries each target, seconds.
 DURATION_S ?= 60
+# How long messages flow in `make soak`.
+SOAK_MINUTES ?= 10
 
 .DEFAULT_GOAL := help
 .PHONY: help
@@ -58,8 +61,13 @@ sim: ## simulated clusters under faults, COUNT=n seeds; SEED=n runs one again an
 	RUSTFLAGS="--cfg tokio_unstable" SIM_COUNT=$(COUNT) SIM_FIRST=$(FIRST) SIM_SEED=$(SEED) \
 	  $(CARGO) test --release --target-dir target/sim --test sim -- --nocapture
 
-.PHONY: soak
-soak: ## minutes of full load with snapshots on three logs of a real disk, under which the core must live
+.PHONY: soak soak-raft soak-brokers
+soak: soak-raft soak-brokers ## both soak tests
+
+soak-brokers: ## a real broker, producer and consumer under the chaos mix, for SOAK_MINUTES minutes
+	scripts/soak.sh --release $(JAVA_RELEASE) --seconds $$(($(SOAK_MINUTES) * 60)) $(if $(SEED),--seed $(SEED))
+
+soak-raft: ## minutes of full load with snapshots on three logs of a real disk, under which the core must live
 	$(CARGO) test --release --locked -p raft --test in_process sustained -- --ignored --nocapture
 
 .PHONY: monitoring-test
@@ -104,9 +112,8 @@ manifests: ## write the plain Kubernetes manifests from the chart
 	  printf '%s\n' '# Written by `make manifests`. README.md says how to use it.' "$$rendered" | grep . >$(MANIFESTS)
 
 .PHONY: chaos dead-host power-cut
-chaos: ## kill -9 under load, for DURATION_S seconds
-	scripts/chaos/kill-leader.sh
-	scripts/chaos/kill-random.sh --seconds $(DURATION_S)
+chaos: ## every kind of fault under load for DURATION_S seconds, with a checked history
+	scripts/chaos/mix.sh --seconds $(DURATION_S) $(if $(SEED),--seed $(SEED))
 
 dead-host: ## a broker's host vanishes without a word (as root)
 	scripts/dead-host-test.sh

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # `docker compose up` in a fresh copy of the repository, with a Docker daemon of the test's own: the image is built once,
-# three nodes become healthy, agree, lose their leader, go on, and the restart policy brings it back. Then the same file
-# with docker-compose 1 and the legacy builder.
+# three nodes become healthy, agree, lose their leader, go on, and the restart policy brings it back; `chaos` attaches to
+# them. Then the same file with docker-compose 1 and the legacy builder.
 #   scripts/compose-test.sh [--compile] [--keep | --help]
 # --compile  compile in the image's build stage, with this machine's Rust toolchain and downloaded crates. Without it, a
 #            stand-in for cargo delivers BIN, which must be in this checkout's target directory (default: the release build)
@@ -119,6 +119,17 @@ kill_node() { kill -9 "$(docker inspect --format '{{.State.Pid}}' "$(compose ps 
 
 restarted() { [ "$(docker inspect --format '{{.RestartCount}}' "$(compose ps -q "node$1")")" -ge 1 ]; }
 
+# The example of docs/chaos.md. So short a run may be inconclusive, so this checks what the run did rather than its verdict.
+chaos_attaches() {
+  local status=0 history=$work/chaos/history.jsonl
+  # shellcheck disable=SC2016  # expanded by the shell that chaos starts
+  inside env -C "$clone" "$BIN" chaos -n "$(address 1),$(address 2),$(address 3)" --yes --seed 1 --seconds 15 --out "$work/chaos" \
+    --stop-command 'docker compose kill node$CHAOS_NODE' --start-command 'docker compose start node$CHAOS_NODE' || status=$?
+  [[ "$status" =~ ^(0|7)$ ]] && grep -q '^{"fault":' "$history" && ! grep '^{"problem":' "$history"
+}
+
+no_brokers() { prints '"brokers": ?0' namesrv status --json --addr "$(address 1)"; }
+
 nothing_left() { [ -z "$(docker ps --all --quiet)$(docker volume ls --quiet)" ]; }
 
 builds_once() { [ "$(compose config | grep -c '^ *build:')" = 1 ]; }
@@ -157,6 +168,10 @@ check '  with what it missed' wait_until 5 value_at second 2 1 2 3
 
 check 'a change through the published port needs a token' prints 401 namesrv transfer --addr "$(address 1)"
 check '  and none inside a container' eventually 20 compose exec -T node1 raft-namesrv transfer
+
+check 'chaos attaches, and kills and starts containers' chaos_attaches
+check '  and leaves no broker behind' eventually 20 no_brokers
+check '  and the keys of others alone' value_at second 2 1 2 3
 
 check 'node 1 is stopped' compose stop node1
 check '  and node 3 shows that, with its published address' wait_until 20 status_shows 3 "$(address 1) .* no answer"

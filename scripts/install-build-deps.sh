@@ -6,7 +6,7 @@
 #         recordings  nothing; accepted for older callers
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
 #         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
-#         interop     JDK 17, Maven, Go, Python 3, OpenSSL, for scripts/interop.sh
+#         interop     JDK 17, Maven, Go, Python 3, OpenSSL, for scripts/interop.sh and scripts/soak.sh
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
 #         compose     Compose 2 (conda-forge, by micromamba), for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh

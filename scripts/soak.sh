@@ -31,9 +31,10 @@ if ! [[ "$seconds" =~ ^[1-9][0-9]*$ ]] || [ "$seconds" -lt 60 ]; then die "--sec
 . "$repository/scripts/lib/interop-checks.sh"
 . "$repository/scripts/lib/interop-rolling-restart.sh"
 
-# The bounds for each node. The data directory has 64 MiB of reserve, and log segments of 16 MiB.
+# The bounds for each node. The data directory has a reserve of 64 MiB, up to two log segments of 16 MiB, and up to four
+# snapshots of 8 MiB: two that are kept, one that is written and one that is received.
 memory_max=$((128 << 20))
-directory_max=$((128 << 20))
+directory_max=$((144 << 20))
 log_max=$((1 << 20))
 open_files_max=128
 # With the default of 50,000 entries, a node would not purge its log for half an hour.

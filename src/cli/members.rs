@@ -1,5 +1,6 @@
 //! `members`: lists the Raft group's members and changes them one at a time.
 
+use super::cause::Cause;
 use super::http::{self, SURVEY_TIMEOUT};
 use super::{Failure, output, output::Format, target::Target};
 use crate::admin::api::{MemberChangeRequest, MemberView};
@@ -158,7 +159,7 @@ async fn request(body: String, target: &Target) -> Result<(String, Vec<MemberVie
         Err(Failure::refused(format!(
             "{address}: timed out after {} ms; the change may have been applied, so check `raft-namesrv members list`",
             limit.as_millis()
-        )))
+        )).with(Some(Cause::OutcomeUnknown)))
     })?;
     Ok((address, members))
 }

@@ -38,7 +38,7 @@ fn node_with_a_full_disk_shows_its_lag_and_recovers() {
     rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, bytes).unwrap();
     alerted(&first, &["not-ready-2", "disk-space-2"]);
     until_exits(0, &format!("kv put n k v -n {}", first.at()));
-    let table = until_prints(5, &check, "no: takes no entries from the leader\n");
+    let table = until_prints(5, &check, "no: disk-full\n");
     let lag = table.lines().nth(2).unwrap().split_whitespace().nth(5).unwrap();
     assert!(lag.parse::<u64>().unwrap() > 0, "{table}");
     until("the leader reports the lag", || {

@@ -99,5 +99,5 @@ fn node_restarted_alone_reports_the_missing_voters() {
     until("the status names the missing voters", || {
         status(&node)["notReadyBecause"].to_string().contains(&missing)
     });
-    until_prints(5, &format!("status --http {}", node.http()), "no: waits for a leader\n");
+    until_prints(5, &format!("status --http {}", node.http()), "no: no-leader\n");
 }

@@ -1,8 +1,9 @@
 //! The cluster view, assembled from each node's status.
 
-use super::alerts::{self, AlertView};
+use super::alerts::{AlertView, ClusterKey, STATE_MISMATCH};
 use super::members::MemberView;
 use super::status::StatusView;
+use raft::AlertKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -24,7 +25,7 @@ impl ClusterView {
     /// Builds the view from the nodes' responses. `further` holds alerts that only the caller can detect.
     pub(crate) fn new(nodes: Vec<NodeView>, further: Vec<AlertView>) -> Self {
         let mut keys = BTreeSet::new();
-        let found = alerts::find(&nodes).into_iter().chain(further);
+        let found = find_alerts(&nodes).into_iter().chain(further);
         let mut alerts: Vec<_> = found.filter(|alert| keys.insert(alert.key.clone())).collect();
         let newest =
             nodes.iter().filter_map(|node| node.status.as_ref()).max_by_key(|status| status.revision);
@@ -99,6 +100,93 @@ impl NodeView {
         self.error = None;
         self.status = Some(status);
     }
+}
+
+/// Returns all alerts, most severe first. Keys may repeat.
+fn find_alerts(nodes: &[NodeView]) -> Vec<AlertView> {
+    let statuses = || nodes.iter().filter_map(|node| node.status.as_ref());
+    let has_leader = statuses().any(|status| status.leader.is_some());
+    let mut alerts = Vec::new();
+    // A waiting node has never had a leader, and a removed node cannot know.
+    if !has_leader && statuses().any(|status| matches!(&*status.role, "voter" | "learner")) {
+        let text = "no node knows a leader, so writes are refused: a majority of the voters must run and reach each \
+                    other (`raft-namesrv docs lost-quorum`)";
+        alerts.push(AlertView::new(AlertView::NO_QUORUM, text.to_owned()));
+    }
+    alerts.extend(nodes.iter().filter_map(|node| health_alert(node, has_leader)));
+    // The nodes' own alerts about lost contact would only repeat the ones above.
+    let is_explained = !alerts.is_empty();
+    for status in statuses() {
+        let id = status.node_id;
+        let said = |key, text: &str| AlertView::new(key, format!("node {id} reports: {text}"));
+        for alert in &status.alerts {
+            let key = AlertKey::decode(&alert.key);
+            if !(is_explained && matches!(key, AlertKey::NoLeader | AlertKey::Unreached)) {
+                alerts.push(said(ClusterKey::of_node_alert(&key, id).to_string(), &alert.text));
+            }
+        }
+        // Builds that know only cluster version 1 report a single text without keys.
+        if status.known_version == 1 && status.alerts.is_empty() && !status.alert.is_empty() {
+            alerts.push(said(format!("node-{id}"), &status.alert));
+        }
+    }
+    for (number, a) in statuses().enumerate() {
+        alerts.extend(
+            statuses().skip(number + 1).flat_map(|b| [state_mismatch(a, b), same_address(a, b)]).flatten(),
+        );
+    }
+    alerts
+}
+
+/// The alert for a node that is unreachable, not ready or stale.
+fn health_alert(node: &NodeView, has_leader: bool) -> Option<AlertView> {
+    let id = node.id;
+    let (key, text) = match &node.status {
+        None => {
+            let why = node.error.as_deref().unwrap_or("its address is unknown");
+            (
+                "unreachable",
+                format!("node {id} is unreachable ({why}). Start it, or replace it if it is lost"),
+            )
+        }
+        Some(status) if !status.ready && status.drained => {
+            let http = status.http_address.as_deref().unwrap_or("HOST:PORT");
+            (
+                "drained",
+                format!("node {id} is drained or stopping. To undo: raft-namesrv drain --undo --http {http}"),
+            )
+        }
+        Some(status) if !status.ready => {
+            ("not-ready", format!("node {id} is not ready: {}", status.not_ready_because))
+        }
+        Some(status) if status.stale && has_leader => (
+            "stale",
+            format!(
+                "node {id} has lost contact with the leader, so its responses may be stale: check the network"
+            ),
+        ),
+        Some(_) => return None,
+    };
+    Some(AlertView::new(format!("{key}-{id}"), text))
+}
+
+fn state_mismatch(a: &StatusView, b: &StatusView) -> Option<AlertView> {
+    let revision = a.revision.filter(|_| a.revision == b.revision)?;
+    let text = format!(
+        "the tables of nodes {} and {} differ at revision {revision}: keep both data directories, and replace the node \
+         that disagrees with the majority",
+        a.node_id, b.node_id
+    );
+    (a.state_hash.as_ref()? != b.state_hash.as_ref()?).then(|| AlertView::new(STATE_MISMATCH, text))
+}
+
+fn same_address(a: &StatusView, b: &StatusView) -> Option<AlertView> {
+    let address = a.client_address.as_ref().filter(|_| a.client_address == b.client_address)?;
+    let text = format!(
+        "nodes {} and {} both publish {address} for clients: give each its own advertiseAddress",
+        a.node_id, b.node_id
+    );
+    Some(AlertView::new("same-address", text))
 }
 
 #[cfg(test)]

@@ -32,7 +32,11 @@ accepts, see [Settings](settings.md).
 A command reports each address that does not respond on stderr, and continues with the others.
 
 With `--json`, stdout has one JSON document, even after a failure: the result if there is one, otherwise an
-object with `error`, `advice` and `exitCode`. `watch` prints one document per line.
+object with `error`, `code`, `advice` and `exitCode`. `watch` prints one document per line.
+
+Messages may change, but `code` is stable: `usage`, `unreachable`, `port-closed`, `http-port-not-found`,
+`wrong-port`, `token-required`, `signature-required`, `no-leader`, `outcome-unknown`, `watch-gap` or `alerts`,
+and otherwise `failed`.
 ";
 
 /// The options of every command that contacts a nameserver.

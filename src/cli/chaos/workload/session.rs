@@ -3,6 +3,7 @@
 use crate::cli::chaos::history::{Broker, Group, Op, Outcome, Record, Request, Route, Slot};
 use crate::cli::chaos::recorder::{Recorder, lock};
 use crate::cli::client::Client;
+use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
 use serde::Deserialize;
@@ -237,7 +238,12 @@ fn interpret(shared: &Shared, op: &mut Op, answer: &RemotingCommand) {
             op.revision = answer.field("__REVISION").and_then(|revision| revision.parse().ok());
         }
         Err(error) => {
-            op.outcome = outcome_of_error(op.is_write(), answer.code);
+            // A registration has several steps, so the failure of its last one proves nothing about the others.
+            let code = answer.field(REPLY_FIELD).and_then(ErrorCode::decode);
+            let is_refused = matches!(op.request, Request::Write { .. })
+                && matches!(code, Some(ErrorCode::Refused | ErrorCode::NoLeader));
+            op.outcome =
+                if is_refused { Outcome::Failed } else { outcome_of_error(op.is_write(), answer.code) };
             op.error = Some(error);
         }
     }

@@ -36,7 +36,8 @@ if ! [[ "$seconds" =~ ^[1-9][0-9]*$ ]] || [ "$seconds" -lt 60 ]; then die "--sec
 memory_max=$((128 << 20))
 directory_max=$((144 << 20))
 log_max=$((1 << 20))
-open_files_max=128
+# A node that resumes after a long pause accepts all the connections that have queued up.
+open_files_max=256
 # With the default of 50,000 entries, a node would not purge its log for half an hour.
 snapshot_entries=500
 # The faults start before the broker does. This script ends them; their own limit only has to be later.

@@ -1,48 +1,53 @@
 //! Consensus for raft-namesrv: one Raft group over the log and the tables of `storage`.
 //!
-//! The only crate that names openraft, and its API hides it: [`Node`] is the handle of a running node.
-//! It is not a general Raft library: its state machine is `storage::RouteInfo`, and its errors and alerts
-//! mention brokers and `raft-namesrv` commands. It does not parse the RocketMQ protocol.
+//! This is the only crate that depends on openraft, and its API hides it: [`Node`] is the handle to a running
+//! node. It is not a general Raft library: its state machine is `storage::RouteInfo`, and its errors and
+//! alerts mention brokers and `raft-namesrv` commands. It does not parse the RocketMQ protocol.
 //!
 //! Each module depends only on those below it:
 //!
 //! | module | responsibility |
 //! | --- | --- |
 //! | [`node`] | the public handle; builds the components and starts their tasks |
-//! | [`offline`] | the state in the files of a stopped node; the first state of a restored cluster |
+//! | [`offline`] | reads a stopped node's state; writes the initial state of a restored cluster |
 //! | [`rpc_handlers`] | requests from other nodes |
-//! | [`observer`] | watches openraft's metrics and notifies the other components |
 //! | [`health`] | status, disk watch, state check, truncated tail |
-//! | [`membership`] | bootstrap, changes of the members, leadership transfer |
-//! | [`proposals`] | a command's way into the log, the request to the leader, read barriers |
-//! | [`snapshots`] | when snapshots are made and installed, and the log is purged |
-//! | [`leader`] | the leader, its lease, the contact with it; whether this node has caught up, and keeps up |
+//! | [`membership`] | bootstrap, membership changes, leadership transfer |
+//! | [`proposals`] | the write path, forwarding to the leader, read barriers |
+//! | [`snapshots`] | snapshot scheduling and installation, log purging |
+//! | [`monitor`] | the node's state: leader, lease, contact, catch-up and lag |
 //! | [`consensus`] | the adapters between openraft and this project |
 //! | [`peer`] | the peer protocol: streams, handshake, frames, messages, channels, the peer port |
 //! | [`local`] | this node's identity, members, alerts, tasks |
+//! | [`limits`] | limits on queues, connections and buffers |
 //! | [`api`] | the public types |
+//! | [`util`] | general utilities: a clock, offloading, log limits |
 
 #![forbid(unsafe_code)]
 
 mod api;
+mod consensus;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]
-pub mod checks;
-mod consensus;
+pub mod fuzzing;
 mod health;
-mod leader;
+mod limits;
 mod local;
 mod membership;
+mod monitor;
 mod node;
-mod observer;
 mod offline;
 mod peer;
 mod proposals;
 mod rpc_handlers;
 mod snapshots;
+#[doc(hidden)]
+pub mod util;
 
 pub use api::*;
-pub use local::{SlowLog, WarnLimit, WarnLimits, background, niceness, set_niceness};
+pub use monitor::state::{CONTACT_TIMEOUT, NodeState};
 pub use node::{Node, Parts};
 pub use offline::{NewCluster, StoredState};
 pub use peer::{BoxedStream, NetworkFuture, PeerNetwork, PeerStream, TcpPeers, server_name};
+#[doc(hidden)]
+pub use util::{Histogram, SlowLog, WarnLimit, WarnLimits, background, niceness, set_niceness};

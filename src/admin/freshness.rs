@@ -1,8 +1,9 @@
-//! What the JSON API does when this node's tables may be stale.
+//! Staleness handling in the JSON API.
 
 use super::api::Readiness;
+use super::error::ApiError;
+use crate::namesrv::service::Ready;
 use crate::node::RunningNode;
-use crate::service::Ready;
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::Response;
@@ -12,31 +13,30 @@ use std::time::Duration;
 use storage::RouteInfo;
 use tokio::time::Instant;
 
-/// For the leader's confirmation.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How fresh a whole table must be. By default, as fresh as the lookups of a node that serves.
+/// How fresh the returned tables must be. By default, as fresh as a ready node's lookups.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Freshness {
-    /// Whatever this node has, even if it is not ready.
+    /// Accept the local state even if this node is not ready.
     stale: bool,
-    /// With every acknowledged write.
+    /// Include every acknowledged write.
     linearizable: bool,
 }
 
 impl Freshness {
-    /// The tables, or the response that refuses them. Those of a node that is not ready may be empty.
-    pub(super) async fn table(&self, running: &RunningNode) -> Result<Arc<RouteInfo>, (StatusCode, String)> {
-        let unavailable = |why| (StatusCode::SERVICE_UNAVAILABLE, why);
+    /// Returns the tables if they are fresh enough. The tables of a node that is not ready may be empty.
+    pub(super) async fn table(&self, running: &RunningNode) -> Result<Arc<RouteInfo>, ApiError> {
         let ready = *running.service.ready().borrow();
         if !self.stale && matches!(ready, Ready::No | Ready::Behind) {
-            return Err(unavailable(format!("this node is not ready: {}\n", Readiness::of(running).reason)));
+            let message = format!("this node is not ready: {}", Readiness::of(running).reason);
+            return Err(ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, message));
         }
         if self.linearizable {
             running.node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(|error| {
-                unavailable(format!(
-                    "this node may lack acknowledged changes (`--stale` accepts that): {error}\n"
+                ApiError::of_read(&error).with_message(format!(
+                    "this node may lack acknowledged changes (`--stale` accepts that): {error}"
                 ))
             })?;
         }

@@ -1,10 +1,11 @@
-//! `/api/v1/users`: lists and changes the users of the RocketMQ port. No answer holds a secret.
+//! `/api/v1/users`: lists and changes the users of the RocketMQ port. Responses never contain secrets.
 
 use super::api::{UserChangeRequest, UserView};
 use super::authorize::Operator;
+use super::error::ApiError;
 use super::freshness::Freshness;
-use crate::credentials::secrets::{SecretFile, USER_SECRET_BYTES_MIN};
 use crate::node::RunningNode;
+use crate::security::credentials::secrets::{SecretFile, USER_SECRET_BYTES_MIN};
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -16,8 +17,8 @@ use storage::user::User;
 use storage::{Change, Command, Outcome, RouteInfo};
 use tokio::time::Instant;
 
-/// For the proposal.
-const CHANGE_MAX: Duration = Duration::from_millis(2500);
+/// Timeout for proposing a change.
+const CHANGE_TIMEOUT: Duration = Duration::from_millis(2500);
 
 pub(super) async fn list(State(running): State<RunningNode>, Query(freshness): Query<Freshness>) -> Response {
     freshness.table(&running).await.map(|table| views(&table)).into_response()
@@ -36,25 +37,31 @@ pub(super) async fn change(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
     Json(request): Json<UserChangeRequest>,
-) -> Result<Json<Vec<UserView>>, (StatusCode, String)> {
-    let set = parse(request).map_err(|why| (StatusCode::BAD_REQUEST, why + "\n"))?;
-    carry_out(&running, operator, set).await.map_err(|why| (StatusCode::CONFLICT, why + "\n"))?;
+) -> Result<Json<Vec<UserView>>, ApiError> {
+    let set = parse(request).map_err(|why| ApiError::refused(StatusCode::BAD_REQUEST, why))?;
+    propose(&running, operator, set).await?;
     Ok(views(&running.node.table()))
 }
 
-async fn carry_out(running: &RunningNode, operator: Operator, set: SetUser) -> Result<(), String> {
-    let (node, key, deletes) = (&running.node, set.access_key.clone(), set.user.is_none());
+async fn propose(running: &RunningNode, operator: Operator, set: SetUser) -> Result<(), ApiError> {
+    let node = &running.node;
+    let key = set.access_key.clone();
+    let deletes = set.user.is_none();
     let command = Command { origin: operator.origin(node), change: Change::SetUser(set) };
-    let done = node.propose(command, Instant::now() + CHANGE_MAX).await.map_err(|error| error.to_string())?;
+    let done = node
+        .propose(command, Instant::now() + CHANGE_TIMEOUT)
+        .await
+        .map_err(|error| ApiError::of_write(&error, node))?;
+    let conflict = |message| Err(ApiError::refused(StatusCode::CONFLICT, message));
     if !deletes || done.outcome == (Outcome::Done { changed: true }) {
         Ok(())
     } else if node.table().user(&key).is_some() {
-        Err(format!(
+        conflict(format!(
             "{key} is the last user, and without any the port is open to all: add another first, or use --force"
         ))
     } else {
-        // A misspelt name must not look like a revocation.
-        Err(format!("there is no user {key}"))
+        // A misspelled name must not look like a successful revocation.
+        conflict(format!("there is no user {key}"))
     }
 }
 
@@ -66,7 +73,7 @@ fn parse(request: UserChangeRequest) -> Result<SetUser, String> {
             file.check("the user", USER_SECRET_BYTES_MIN)?;
             let secrets = file.secrets;
             if secrets.iter().any(|secret| secret.expose().len() > USER_KEY_BYTES_MAX) {
-                return Err(format!("a secret key has at most {USER_KEY_BYTES_MAX} bytes"));
+                return Err(format!("a secret key must have at most {USER_KEY_BYTES_MAX} bytes"));
             }
             (access_key, Some(User { role, secrets }), false)
         }
@@ -74,7 +81,7 @@ fn parse(request: UserChangeRequest) -> Result<SetUser, String> {
     let is_plain = access_key.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'?');
     if !is_plain || !(1..=USER_KEY_BYTES_MAX).contains(&access_key.len()) {
         return Err(format!(
-            "an access key has 1 to {USER_KEY_BYTES_MAX} ASCII characters, without spaces and '?'"
+            "an access key must have 1 to {USER_KEY_BYTES_MAX} ASCII characters, without spaces and '?'"
         ));
     }
     Ok(SetUser { access_key: access_key.into(), user, force })

@@ -1,7 +1,7 @@
-//! How long a node's last vote took. A vote is synced before it counts, so an election is as slow as the voters' disks,
-//! whatever the election timeout is.
+//! How long a node's last vote took. A vote is synced before it counts, so an election is as slow as the
+//! voters' disks, whatever the election timeout is.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -20,8 +20,8 @@ impl VoteLatency {
         *self.lock() = Some((Instant::now(), started.elapsed()));
     }
 
-    /// Whether the election of that vote may still be running. Two more syncs follow a vote: the winner's of its victory,
-    /// and the voter's of its new leader.
+    /// Whether the election of that vote may still be running. Two more syncs follow a vote: the winner's of
+    /// its victory, and the voter's of its new leader.
     pub(crate) fn is_election_running(&self) -> bool {
         self.lock().is_some_and(|(at, latency)| at.elapsed() < (2 * latency).min(VOTE_TIMEOUT))
     }
@@ -33,6 +33,6 @@ impl VoteLatency {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<(Instant, Duration)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -1,8 +1,9 @@
-//! The whole cluster, from what its nodes say of themselves.
+//! The cluster view, assembled from each node's status.
 
-use super::alerts::{self, AlertView};
-use super::node::NodeView;
+use super::alerts::{AlertView, ClusterKey, STATE_MISMATCH};
+use super::members::MemberView;
 use super::status::StatusView;
+use raft::AlertKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -10,21 +11,21 @@ use std::collections::BTreeSet;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterView {
-    /// Whether there is no alert but acknowledged ones.
+    /// Whether there are no unacknowledged alerts.
     pub healthy: bool,
-    /// How many more voters may fail before writes end.
+    /// How many more voters can fail without losing the quorum.
     pub failure_tolerance: usize,
-    /// Each cause once.
+    /// One alert per cause.
     pub alerts: Vec<AlertView>,
-    /// By id.
+    /// Sorted by id.
     pub nodes: Vec<NodeView>,
 }
 
 impl ClusterView {
-    /// Concludes from the answers of the nodes. `further`: alerts that only the caller can know.
+    /// Builds the view from the nodes' responses. `further` holds alerts that only the caller can detect.
     pub(crate) fn new(nodes: Vec<NodeView>, further: Vec<AlertView>) -> Self {
         let mut keys = BTreeSet::new();
-        let found = alerts::find(&nodes).into_iter().chain(further);
+        let found = find_alerts(&nodes).into_iter().chain(further);
         let mut alerts: Vec<_> = found.filter(|alert| keys.insert(alert.key.clone())).collect();
         let newest =
             nodes.iter().filter_map(|node| node.status.as_ref()).max_by_key(|status| status.revision);
@@ -44,13 +45,157 @@ impl ClusterView {
     }
 }
 
+/// A node with its status, or the reason why that is unavailable.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeView {
+    /// Node id.
+    pub id: u64,
+    /// Whether it is a voter.
+    pub voter: bool,
+    /// Its client address, once published.
+    pub client_address: Option<String>,
+    /// Its HTTP address, once published.
+    pub http_address: Option<String>,
+    /// Its peer address; `None` if it is not a member.
+    pub peer_address: Option<String>,
+    /// Why its status is unavailable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The status that it reported.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status: Option<StatusView>,
+}
+
+impl NodeView {
+    /// Returns the node that reported `status` and all members it knows, sorted by id. The others have no
+    /// status yet.
+    pub(crate) fn all_known_to(status: StatusView) -> Vec<Self> {
+        let view = |member: &MemberView| Self {
+            id: member.id,
+            voter: member.voter,
+            peer_address: Some(member.address.clone()),
+            ..Self::default()
+        };
+        let mut nodes: Vec<Self> = status.members.iter().map(view).collect();
+        Self::add(&mut nodes, status);
+        nodes
+    }
+
+    /// Sets a node's status unless it already has one, adding the node if it is missing.
+    pub(crate) fn add(nodes: &mut Vec<Self>, status: StatusView) {
+        if nodes.iter().all(|node| node.id != status.node_id) {
+            nodes.push(Self { id: status.node_id, ..Self::default() });
+        }
+        nodes.sort_by_key(|node| node.id);
+        if let Some(node) = nodes.iter_mut().find(|node| node.id == status.node_id && node.status.is_none()) {
+            node.answered(status);
+        }
+    }
+
+    /// Stores the node's response. The addresses in it are newer than the published ones.
+    pub(crate) fn answered(&mut self, status: StatusView) {
+        self.client_address = status.client_address.clone().or(self.client_address.take());
+        self.http_address = status.http_address.clone().or(self.http_address.take());
+        self.error = None;
+        self.status = Some(status);
+    }
+}
+
+/// Returns all alerts, most severe first. Keys may repeat.
+fn find_alerts(nodes: &[NodeView]) -> Vec<AlertView> {
+    let statuses = || nodes.iter().filter_map(|node| node.status.as_ref());
+    let has_leader = statuses().any(|status| status.leader.is_some());
+    let mut alerts = Vec::new();
+    // A waiting node has never had a leader, and a removed node cannot know.
+    if !has_leader && statuses().any(|status| matches!(&*status.role, "voter" | "learner")) {
+        let text = "no node knows a leader, so writes are refused: a majority of the voters must run and reach each \
+                    other (`raft-namesrv docs lost-quorum`)";
+        alerts.push(AlertView::new(AlertView::NO_QUORUM, text.to_owned()));
+    }
+    alerts.extend(nodes.iter().filter_map(|node| health_alert(node, has_leader)));
+    // The nodes' own alerts about lost contact would only repeat the ones above.
+    let is_explained = !alerts.is_empty();
+    for status in statuses() {
+        let id = status.node_id;
+        let said = |key, text: &str| AlertView::new(key, format!("node {id} reports: {text}"));
+        for alert in &status.alerts {
+            let key = AlertKey::decode(&alert.key);
+            if !(is_explained && matches!(key, AlertKey::NoLeader | AlertKey::Unreached)) {
+                alerts.push(said(ClusterKey::of_node_alert(&key, id).to_string(), &alert.text));
+            }
+        }
+        // Builds that know only cluster version 1 report a single text without keys.
+        if status.known_version == 1 && status.alerts.is_empty() && !status.alert.is_empty() {
+            alerts.push(said(format!("node-{id}"), &status.alert));
+        }
+    }
+    for (number, a) in statuses().enumerate() {
+        alerts.extend(
+            statuses().skip(number + 1).flat_map(|b| [state_mismatch(a, b), same_address(a, b)]).flatten(),
+        );
+    }
+    alerts
+}
+
+/// The alert for a node that is unreachable, not ready or stale.
+fn health_alert(node: &NodeView, has_leader: bool) -> Option<AlertView> {
+    let id = node.id;
+    let (key, text) = match &node.status {
+        None => {
+            let why = node.error.as_deref().unwrap_or("its address is unknown");
+            (
+                "unreachable",
+                format!("node {id} is unreachable ({why}). Start it, or replace it if it is lost"),
+            )
+        }
+        Some(status) if !status.ready && status.drained => {
+            let http = status.http_address.as_deref().unwrap_or("HOST:PORT");
+            (
+                "drained",
+                format!("node {id} is drained or stopping. To undo: raft-namesrv drain --undo --http {http}"),
+            )
+        }
+        Some(status) if !status.ready => {
+            ("not-ready", format!("node {id} is not ready: {}", status.not_ready_because))
+        }
+        Some(status) if status.stale && has_leader => (
+            "stale",
+            format!(
+                "node {id} has lost contact with the leader, so its responses may be stale: check the network"
+            ),
+        ),
+        Some(_) => return None,
+    };
+    Some(AlertView::new(format!("{key}-{id}"), text))
+}
+
+fn state_mismatch(a: &StatusView, b: &StatusView) -> Option<AlertView> {
+    let revision = a.revision.filter(|_| a.revision == b.revision)?;
+    let text = format!(
+        "the tables of nodes {} and {} differ at revision {revision}: keep both data directories, and replace the node \
+         that disagrees with the majority",
+        a.node_id, b.node_id
+    );
+    (a.state_hash.as_ref()? != b.state_hash.as_ref()?).then(|| AlertView::new(STATE_MISMATCH, text))
+}
+
+fn same_address(a: &StatusView, b: &StatusView) -> Option<AlertView> {
+    let address = a.client_address.as_ref().filter(|_| a.client_address == b.client_address)?;
+    let text = format!(
+        "nodes {} and {} both publish {address} for clients: give each its own advertiseAddress",
+        a.node_id, b.node_id
+    );
+    Some(AlertView::new("same-address", text))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::admin::api::NodeAlert;
     use raft::Alert;
 
-    /// Five voters, each changed by the test: the keys of the alerts, and the tolerance.
+    /// Applies `change` to five healthy voters. Returns the alert keys and the failure tolerance.
     fn of(change: impl Fn(&mut StatusView)) -> (String, usize) {
         let node = |id| {
             let mut status = StatusView {
@@ -96,7 +241,17 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_lags_or_is_cut_off_costs_tolerance_and_a_drained_one_does_not() {
+    fn json_has_the_code_and_the_node_of_an_alert() {
+        let json = |key: &str| serde_json::json!(AlertView::new(key, String::new()));
+        let parts = |key| (json(key)["code"].clone(), json(key)["node"].as_u64());
+        assert_eq!(parts("disk-space-12"), ("disk-space".into(), Some(12)));
+        assert_eq!(parts("no-quorum"), ("no-quorum".into(), None));
+        let of_node = NodeAlert { key: "start of node 2".into(), text: String::new() };
+        assert_eq!(serde_json::json!(of_node)["code"], "identity");
+    }
+
+    #[test]
+    fn lagging_or_isolated_voter_lowers_tolerance_but_drained_does_not() {
         let one = |change: fn(&mut StatusView)| {
             of(|s| {
                 if s.node_id == 3 {

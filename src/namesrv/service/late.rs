@@ -1,0 +1,120 @@
+//! Decides whether a broker's request is *late*, meaning that it may be older than the state that it would
+//! overwrite. A broker sends each request to all nodes, and any copy can be delayed indefinitely.
+//!
+//! A request is late if its connection is closed, or if it would overwrite something written after the
+//! earliest revision at which it could have been sent, unless its versions prove it newer. When in doubt, a
+//! request is treated as late: its other copies and the broker's next registration compensate, whereas a
+//! wrong write reaches all nodes.
+//!
+//! `docs/design/registration.md` has the reasoning.
+
+use super::sender::{Age, Sender};
+use storage::RouteInfo;
+use storage::command::{Cause, DataVersion, Name, RegisterTopic, Registration};
+use storage::deliberate_bug::Bug;
+use storage::outcome::{Event, RemovedBy};
+use storage::route_info::{BrokerKey, BrokerLiveInfo, RegistrationCheck};
+
+pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Registration) -> bool {
+    if Bug::LateRegistration.is_on() {
+        return false;
+    }
+    let key = BrokerKey { cluster: sent.cluster.clone(), address: sent.address.clone() };
+    let own = table.live(&key).or_else(|| registered_at(table, &sent.broker, &sent.address));
+    let holder = table.group(&sent.broker).and_then(|group| group.address(sent.id));
+    let holder = holder.filter(|address| **address != sent.address);
+    let holder = holder.and_then(|address| registered_at(table, &sent.broker, address));
+    sender.session.is_closed_by_peer()
+        || own
+            .map_or_else(|| was_removed(sender.age, table, &key), |own| is_overtaken(sender, &key, sent, own))
+        || holder.is_some_and(|holder| is_succeeded(sender, &key, sent, holder))
+}
+
+/// Returns whether the table already contains everything in a late registration except its version.
+/// `difference` is the registration's difference from the table.
+pub(super) fn is_superseded(table: &RouteInfo, key: &BrokerKey, difference: &Registration) -> bool {
+    let Some(live) = table.live(key) else { return false };
+    let rest = Registration { data_version: live.data_version, ..difference.clone() };
+    difference.topics.is_empty()
+        && difference.static_infos.is_empty()
+        && matches!(table.check_registration(&rest), RegistrationCheck::Unchanged)
+}
+
+/// Returns whether an UNREGISTER may predate the registration that it would remove.
+pub(super) fn is_late_unregister(sender: &Sender, key: &BrokerKey, live: &BrokerLiveInfo) -> bool {
+    let since = match sender.claim(key) {
+        Some(claim) => sender.age.sent_after.max(claim.revision),
+        None if sender.session.has_heartbeats() => sender.age.sent_after,
+        // An admin tool's connection, which may have been idle for a long time.
+        None => sender.age.arrived_after,
+    };
+    sender.session.is_closed_by_peer() || live.incarnation.index > since
+}
+
+/// Returns whether a REGISTER_TOPIC_IN_NAMESRV is late. It carries no version, so this relies on the history.
+pub(super) fn is_late_topic(sender: &Sender, table: &RouteInfo, sent: &RegisterTopic) -> bool {
+    let overwrites = |broker: &Name| {
+        sent.queues
+            .iter()
+            .any(|(name, queues)| name == broker && table.queue(&sent.topic, name) != Some(*queues))
+    };
+    let origin = sender.origin();
+    let mut by_others =
+        table.audit_after(sender.age.sent_after).filter(|record| record.origin.peer != origin);
+    sender.session.is_closed_by_peer()
+        || by_others.any(|record| match &record.event {
+            Event::TopicNew { topic, broker, .. } | Event::TopicChanged { topic, broker, .. } => {
+                *topic == sent.topic && overwrites(broker)
+            }
+            _ => false,
+        })
+}
+
+fn registered_at<'t>(table: &'t RouteInfo, broker: &str, address: &Name) -> Option<&'t BrokerLiveInfo> {
+    table.live(&table.broker_key(broker, address)?)
+}
+
+/// Returns whether the table's registration for the same address may be newer.
+fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &BrokerLiveInfo) -> bool {
+    let claim = sender.claim(key);
+    // Within one broker process, a lower state version without a newer timestamp predates a role change. A
+    // new process uses a new connection, and may have an empty store.
+    let highest = claim.map(|claim| claim.state_version.min(own.data_version.state_version));
+    if highest.is_some_and(|highest| sent.data_version.state_version < highest)
+        && sent.data_version.timestamp <= own.data_version.timestamp
+    {
+        return true;
+    }
+    let since = sender.age.sent_after.max(claim.map_or(0, |claim| claim.revision));
+    own.incarnation.index > since
+        && !(own.broker == sent.broker && is_newer(sent.data_version, own.data_version))
+}
+
+/// Returns whether the broker that holds this id at another address may have claimed it more recently.
+fn is_succeeded(sender: &Sender, key: &BrokerKey, sent: &Registration, holder: &BrokerLiveInfo) -> bool {
+    // A promotion must take effect without waiting for the next registration, but a repeated claim can wait.
+    let repeats =
+        sender.claim(key).map_or_else(|| sender.session.has_heartbeats(), |claim| claim.id == sent.id);
+    let since = if repeats { sender.age.sent_after } else { sender.age.arrived_after };
+    holder.incarnation.index > since && sent.data_version.state_version <= holder.data_version.state_version
+}
+
+/// Returns whether the broker was removed while its registration was waiting on this node.
+fn was_removed(age: Age, table: &RouteInfo, key: &BrokerKey) -> bool {
+    table.audit_after(age.arrived_after).any(|record| match &record.event {
+        Event::BrokerRemoved { address, cause, .. } if *address == key.address => {
+            // In all other cases, the registration is fresh and disproves the expiry or disconnect.
+            age.waited_through_pause || *cause == RemovedBy::Removal(Cause::Asked)
+        }
+        _ => false,
+    })
+}
+
+/// A broker process advances all parts of its version together. Versions whose parts disagree come from
+/// different processes and are unordered.
+fn is_newer(sent: DataVersion, held: DataVersion) -> bool {
+    sent != held
+        && sent.state_version >= held.state_version
+        && sent.timestamp >= held.timestamp
+        && sent.counter >= held.counter
+}

@@ -1,0 +1,403 @@
+//! Executes requests: reads the tables, waits for read barriers and proposes changes. Requests reach Raft
+//! only through this module.
+//!
+//! - [`Service::begin`] starts a request, and completes it immediately if the local tables suffice.
+//! - `reader` executes reads, `proposer` proposes writes, and `registration` handles REGISTER_BROKER.
+//! - `sender` records where a write came from, and `late` decides whether it is too old to apply.
+//! - `repairs` remembers topic changes that this node failed to apply.
+//! - `readiness` decides whether this node may serve lookups.
+
+mod adoption;
+mod late;
+mod proposer;
+mod reader;
+mod readiness;
+mod registration;
+mod repairs;
+mod sender;
+mod session;
+
+pub use adoption::Adoption;
+pub(crate) use readiness::{Conditions, NotReady};
+pub use readiness::{PortState, ReadinessOptions, Ready};
+pub use registration::RegistrationCounters;
+pub(crate) use sender::Source;
+pub(crate) use session::Session;
+
+use crate::liveness::{ClosedBy, Liveness, SessionId, SessionsFull, Strength};
+use crate::namesrv::handlers::{self, NodeSettings, Plan, ReplyShape, replies};
+use crate::namesrv::route_cache::RouteCache;
+use crate::remoting::protocol::registration::{RegistrationHeader, RegistrationLimits};
+use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
+use crate::remoting::wire::RemotingCommand;
+use crate::security::access::AuditLog;
+use crate::util::budget::{BudgetLimits, Budgets};
+use crate::util::counter::Counter;
+use proposer::Proposer;
+use raft::Node;
+use reader::{DelayedRead, Reader};
+use readiness::ReadGate;
+use registration::{Arrival, Registrar};
+use sender::Sender;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use storage::RouteInfo;
+use storage::command::Change;
+use storage::deliberate_bug::Bug;
+use storage::limits::BROKER_KEY_BYTES_MAX;
+use storage::route_info::BrokerKey;
+use storage::runtime::Runtime;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// Protocol versions of RocketMQ 4, whose brokers close the connection if a registration takes more than 6 s.
+const ROCKETMQ_4: std::ops::Range<i32> = 1..412;
+const ROCKETMQ_4_REGISTRATION_DEADLINE: Duration = Duration::from_secs(5);
+/// How long a miss waits for entries that are committed but not applied here.
+const MISS_DEADLINE: Duration = Duration::from_millis(500);
+
+/// Settings for request execution.
+#[derive(Debug, Clone)]
+pub struct ServiceOptions {
+    /// This node's id.
+    pub node_id: raft::NodeId,
+    /// The mode of reads that do not specify one.
+    pub read_mode: ReadMode,
+    /// When this node serves lookups.
+    pub readiness: ReadinessOptions,
+    /// Whether the node starts by waiting for the brokers of other nameservers. See [`Adoption`].
+    pub adopting: bool,
+    /// The size of the route cache in bytes.
+    pub route_cache_bytes: usize,
+    /// Memory limits shared by all client connections.
+    pub budgets: BudgetLimits,
+    /// Limits on a single registration.
+    pub registration: RegistrationLimits,
+    /// The timeout for writes, and for reads that have to wait.
+    pub request_deadline: Duration,
+    /// The timeout for registrations. RocketMQ 5 brokers wait 24 s; older brokers get a shorter timeout.
+    pub registration_deadline: Duration,
+}
+
+impl ServiceOptions {
+    /// Returns the default options for a node.
+    #[must_use]
+    pub fn new(node_id: raft::NodeId) -> Self {
+        Self {
+            node_id,
+            read_mode: ReadMode::Local,
+            readiness: ReadinessOptions::default(),
+            adopting: false,
+            route_cache_bytes: 64 << 20,
+            budgets: BudgetLimits::default(),
+            registration: RegistrationLimits::default(),
+            request_deadline: Duration::from_millis(2_500),
+            registration_deadline: Duration::from_secs(15),
+        }
+    }
+}
+
+/// The state of a request, and how its remaining work is scheduled relative to other requests on its
+/// connection.
+pub(crate) enum Progress {
+    Done(Reply),
+    /// The remaining work runs concurrently with other requests.
+    Concurrent(Work),
+    /// The remaining work runs after the connection's earlier writes.
+    Ordered(Work),
+    /// Like `Ordered`, but if the work has not started by the deadline, the request is refused without being
+    /// executed.
+    OrderedUntil(Instant, Work),
+}
+
+/// The remaining work of a request.
+pub(crate) type Work = Pin<Box<dyn Future<Output = Progress> + Send>>;
+
+/// Executes requests on one node.
+pub struct Service {
+    node: Node,
+    liveness: Liveness,
+    options: ServiceOptions,
+    gate: Arc<ReadGate>,
+    is_stopping: AtomicBool,
+    reader: Arc<Reader>,
+    proposer: Arc<Proposer>,
+    registrar: Arc<Registrar>,
+    budgets: Arc<Budgets>,
+    /// The audit log of refused requests and of requests that changed state.
+    pub audit: Arc<AuditLog>,
+    /// Outcomes of registrations.
+    pub registrations: Arc<RegistrationCounters>,
+    /// BROKER_HEARTBEAT requests from brokers that are not in this node's table.
+    pub heartbeats_unknown: Counter,
+}
+
+impl Service {
+    /// Creates the service. The caller must also run [`Service::follow`].
+    #[must_use]
+    pub fn new(
+        node: Node,
+        liveness: Liveness,
+        runtime: Arc<dyn Runtime>,
+        settings: NodeSettings,
+        options: ServiceOptions,
+    ) -> Self {
+        let gate = Arc::new(ReadGate::default());
+        let audit = Arc::new(AuditLog::new(Arc::clone(&runtime)));
+        let proposer = Arc::new(Proposer::new(node.clone(), options.node_id, runtime));
+        let registrations = Arc::new(RegistrationCounters::default());
+        let budgets = Arc::new(Budgets::new(&options.budgets));
+        let registrar = Registrar::new(
+            node.clone(),
+            liveness.clone(),
+            Arc::clone(&proposer),
+            options.registration,
+            Arc::clone(&budgets),
+            Arc::clone(&registrations),
+            Arc::clone(&audit),
+        );
+        let reader = Reader {
+            node: node.clone(),
+            liveness: liveness.clone(),
+            settings,
+            gate: Arc::clone(&gate),
+            adoption: Adoption::new(options.adopting),
+            routes: RouteCache::new(options.route_cache_bytes),
+            budgets: Arc::clone(&budgets),
+            started: Instant::now(),
+            repairs: Arc::clone(&registrar.repairs),
+            has_large_replies: AtomicBool::new(false),
+        };
+        Self {
+            node,
+            liveness,
+            options,
+            gate,
+            is_stopping: AtomicBool::new(false),
+            reader: Arc::new(reader),
+            proposer,
+            registrar: Arc::new(registrar),
+            budgets,
+            audit,
+            registrations,
+            heartbeats_unknown: Counter::default(),
+        }
+    }
+
+    /// Keeps [`Service::ready`] up to date. Must run for the lifetime of the service.
+    pub async fn follow(&self) {
+        self.gate.follow(&self.node, &self.options.readiness).await;
+    }
+
+    /// Subscribes to whether this node serves lookups.
+    #[must_use]
+    pub fn ready(&self) -> watch::Receiver<Ready> {
+        self.gate.ready.subscribe()
+    }
+
+    /// Subscribes to the desired state of the RocketMQ port. Changes are not debounced, so a state may last
+    /// only as long as an election.
+    #[must_use]
+    pub fn port(&self) -> watch::Receiver<PortState> {
+        self.gate.port.subscribe()
+    }
+
+    /// Returns whether this node is currently ready, or why not.
+    pub(crate) fn readiness(&self, conditions: &Conditions) -> Result<(), NotReady> {
+        let state = self.node.state().borrow().clone();
+        readiness::decide(&state, conditions, &self.options.readiness, Instant::now())
+    }
+
+    /// Refuses all further writes because the node is shutting down. Lookups continue while consensus runs.
+    pub fn stop(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns the memory budgets that client connections share.
+    #[must_use]
+    pub fn budgets(&self) -> &Arc<Budgets> {
+        &self.budgets
+    }
+
+    /// Returns the state of adopting brokers from other nameservers.
+    #[must_use]
+    pub fn adoption(&self) -> &Adoption {
+        &self.reader.adoption
+    }
+
+    /// Returns the cache of encoded routes.
+    #[must_use]
+    pub fn routes(&self) -> &RouteCache {
+        &self.reader.routes
+    }
+
+    /// Returns a snapshot of the current tables.
+    pub(crate) fn table(&self) -> Arc<RouteInfo> {
+        self.node.table()
+    }
+
+    /// Returns the last applied index.
+    pub(crate) fn revision(&self) -> u64 {
+        revision_of(&self.node.table())
+    }
+
+    pub(crate) fn uptime(&self) -> Duration {
+        self.reader.started.elapsed()
+    }
+
+    /// Reports to liveness that a connection has ended.
+    pub(crate) fn closed(&self, session: SessionId, by: ClosedBy) {
+        if !Bug::LostDisconnect.is_on() {
+            self.liveness.close(session, by);
+        }
+    }
+
+    /// Starts a request, and completes it immediately if the local tables suffice.
+    pub(crate) fn begin(&self, source: Source<'_>, command: RemotingCommand, table: &RouteInfo) -> Progress {
+        let request = match Request::parse(&command) {
+            Ok(request) => request,
+            Err(reply) => return Progress::Done(reply),
+        };
+        if let Err(SessionsFull) = self.note_sender(source.session, &request, table) {
+            return Progress::Done(replies::unavailable(&request, Reply::busy()));
+        }
+        if asks_only_for_addresses(&command) {
+            return Progress::Done(self.reader.settings.addresses());
+        }
+        let options = ReadOptions::of(&command);
+        let sender = || Sender::new(source, table, self.liveness.revision_before_pause());
+        match handlers::plan(request, &self.reader.settings) {
+            Plan::Reply(reply) => Progress::Done(reply),
+            Plan::Read(request) => {
+                // A broker's heartbeat must not fail just because there is no leader.
+                let is_heartbeat = matches!(request, Request::QueryDataVersion(_));
+                let mut mode = options.mode.unwrap_or(if is_heartbeat {
+                    ReadMode::Local
+                } else {
+                    self.options.read_mode
+                });
+                let large = self.reader.is_large(&request, table);
+                let mut timeout = self.options.request_deadline;
+                if mode == ReadMode::Local && !large {
+                    match self.reader.read_now(&request, options, table) {
+                        Ok(reply) => return Progress::Done(reply),
+                        Err(committed) => {
+                            mode = ReadMode::MinRevision(committed);
+                            timeout = MISS_DEADLINE;
+                        }
+                    }
+                }
+                drop(request);
+                let session = Arc::clone(source.session);
+                let deadline = Instant::now() + timeout;
+                let read = DelayedRead { session, command, mode, options, deadline, large };
+                Progress::Concurrent(Box::pin(Arc::clone(&self.reader).read_later(read)))
+            }
+            Plan::Propose(..) | Plan::Register(_) if self.is_stopping.load(Ordering::Relaxed) => {
+                Progress::Done(Reply::error("the node is stopping"))
+            }
+            Plan::Propose(change, shape) => self.write(sender(), change, shape, options),
+            Plan::Register(header) => self.register(sender(), header, command, options),
+        }
+    }
+
+    /// Serves an in-process read under the same rules as a read from a connection.
+    pub(crate) async fn read_locally(&self, command: RemotingCommand, address: SocketAddr) -> Reply {
+        // Liveness never sees this session id, because only broker requests reach it.
+        let session = &Arc::new(Session::new(SessionId(u64::MAX), address, self.revision()));
+        let source =
+            Source { session, user: None, enforces_users: false, frame_revision: None, is_oneway: false };
+        let mut progress = self.begin(source, command, &self.table());
+        loop {
+            progress = match progress {
+                Progress::Done(reply) => return reply,
+                Progress::Concurrent(work) | Progress::Ordered(work) | Progress::OrderedUntil(_, work) => {
+                    work.await
+                }
+            };
+        }
+    }
+
+    fn write(&self, sender: Sender, change: Change, shape: ReplyShape, options: ReadOptions) -> Progress {
+        let deadline = Instant::now() + self.options.request_deadline;
+        let proposer = Arc::clone(&self.proposer);
+        let node = self.node.clone();
+        let write = async move {
+            let reply = match proposer.propose(&sender, change, deadline).await {
+                Ok(done) => {
+                    let reply = replies::of_outcome(&done.outcome, shape);
+                    with_revision(reply, options, Some(done.position.index))
+                }
+                Err(error) => replies::of_failed_write(&error, &node),
+            };
+            proposer.record_answer(&sender);
+            Progress::Done(reply)
+        };
+        Progress::OrderedUntil(deadline, Box::pin(write))
+    }
+
+    fn register(
+        &self,
+        sender: Sender,
+        header: RegistrationHeader,
+        command: RemotingCommand,
+        options: ReadOptions,
+    ) -> Progress {
+        let mut timeout = self.options.registration_deadline;
+        if ROCKETMQ_4.contains(&header.version) {
+            timeout = timeout.min(ROCKETMQ_4_REGISTRATION_DEADLINE);
+        }
+        let arrival =
+            Arrival { sender, header, body: command.body, options, deadline: Instant::now() + timeout };
+        registration::begin(&self.registrar, arrival)
+    }
+
+    /// Records a broker's request as a heartbeat, whatever its reply, and counts UNREGISTER requests.
+    fn note_sender(
+        &self,
+        session: &Session,
+        request: &Request<'_>,
+        table: &RouteInfo,
+    ) -> Result<(), SessionsFull> {
+        let (cluster, address) = match request {
+            Request::UnregisterBroker(_) => {
+                session.count_unregister();
+                return Ok(());
+            }
+            Request::BrokerHeartbeat(ask) => (ask.cluster, ask.address),
+            Request::QueryDataVersion(ask) => (ask.cluster, ask.address),
+            _ => return Ok(()),
+        };
+        let broker = BrokerKey { cluster: cluster.into(), address: address.into() };
+        if is_key_too_long(&broker) {
+            return Ok(());
+        }
+        session.record_heartbeat();
+        if matches!(request, Request::BrokerHeartbeat(_)) && table.live(&broker).is_none() {
+            self.heartbeats_unknown.add_one();
+        }
+        self.liveness.heartbeat(session.id, &broker, Strength::Weak)
+    }
+}
+
+/// Adds the revision at which the reply was built, if the client asked for it.
+fn with_revision(reply: Reply, options: ReadOptions, revision: Option<u64>) -> Reply {
+    if options.wants_revision {
+        return reply.with("__REVISION", &revision.unwrap_or(0).to_string());
+    }
+    reply
+}
+
+/// Returns a table's revision, or 0 before its first entry.
+fn revision_of(table: &RouteInfo) -> u64 {
+    table.revision().map_or(0, |id| id.index)
+}
+
+/// Returns whether the cluster name and address exceed their limit. Nodes report every broker that they hear
+/// from to the leader, so without the limit one client could flood the reports.
+fn is_key_too_long(broker: &BrokerKey) -> bool {
+    broker.name_bytes() > BROKER_KEY_BYTES_MAX
+}

@@ -1,0 +1,101 @@
+//! Turns requests into commands and proposes them to Raft. All client writes pass through here.
+
+use super::sender::Sender;
+use super::{late, revision_of};
+use raft::{Node, NodeId, ProposeError, Proposed, WarnLimit};
+use std::sync::Arc;
+use storage::command::{Change, Origin, RemoveBrokers};
+use storage::runtime::Runtime;
+use storage::{Command, Outcome, Position, RouteInfo};
+use tokio::time::Instant;
+
+/// Proposes changes on behalf of this node.
+pub(super) struct Proposer {
+    node: Node,
+    node_id: NodeId,
+    /// Supplies the wall-clock time, which commands carry for display only.
+    runtime: Arc<dyn Runtime>,
+}
+
+impl Proposer {
+    pub(super) fn new(node: Node, node_id: NodeId, runtime: Arc<dyn Runtime>) -> Self {
+        Self { node, node_id, runtime }
+    }
+
+    /// Proposes a change and waits until this node has applied it. Refuses the change if the sender has lost
+    /// its permission or the request is late. For registrations, the caller checks lateness.
+    pub(super) async fn propose(
+        &self,
+        sender: &Sender,
+        mut change: Change,
+        deadline: Instant,
+    ) -> Result<Proposed, ProposeError> {
+        if sender.is_enforced() || matches!(change, Change::RemoveBrokers(_) | Change::RegisterTopic(_)) {
+            let fresh = self.node.read_barrier(deadline).await;
+            fresh.map_err(|error| ProposeError::Refused(error.to_string()))?;
+            if let Some(done) = check(sender, &mut change, &self.node.table())? {
+                return Ok(done);
+            }
+        }
+        let origin = Origin { node: self.node_id, peer: sender.origin(), unix_ms: self.runtime.unix_ms() };
+        self.node.propose(Command { origin, change }, deadline).await
+    }
+
+    /// Records that the sender's write is being answered.
+    pub(super) fn record_answer(&self, sender: &Sender) {
+        if !sender.is_oneway {
+            sender.session.record_answer(revision_of(&self.node.table()));
+        }
+    }
+}
+
+/// Checks a change against a table that includes all acknowledged writes. Returns the outcome if nothing is
+/// left to propose.
+fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Option<Proposed>, ProposeError> {
+    if !sender.is_permitted(table) {
+        return Err(ProposeError::Refused(
+            "the users changed after the request was authorized; send it again".into(),
+        ));
+    }
+    match change {
+        Change::RegisterTopic(topic) if late::is_late_topic(sender, table, topic) => Err(refuse_late(sender)),
+        Change::RemoveBrokers(removals) => {
+            bind_incarnations(sender, removals, table)?;
+            let position = Position { index: revision_of(table), number: 0 };
+            Ok(removals
+                .brokers
+                .is_empty()
+                .then_some(Proposed { position, outcome: Outcome::Removed { count: 0 } }))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Binds each removal to the current registration, so that a delayed proposal cannot remove a successor.
+/// Drops removals of unknown brokers.
+fn bind_incarnations(
+    sender: &Sender,
+    removals: &mut RemoveBrokers,
+    table: &RouteInfo,
+) -> Result<(), ProposeError> {
+    for removal in &mut removals.brokers {
+        let Some(key) = table.broker_key(&removal.broker, &removal.address) else { continue };
+        let Some(live) = table.live(&key) else { continue };
+        if late::is_late_unregister(sender, &key, live) {
+            return Err(refuse_late(sender));
+        }
+        removal.incarnation = Some(live.incarnation);
+        sender.session.forget_claim(&key);
+    }
+    removals.brokers.retain(|removal| removal.incarnation.is_some());
+    Ok(())
+}
+
+/// Logs a late request, and returns the error for it.
+pub(super) fn refuse_late(sender: &Sender) -> ProposeError {
+    static LATE: WarnLimit = WarnLimit::new();
+    if let Some(held_back) = LATE.allow() {
+        tracing::info!(peer = %sender.session.peer, held_back, "refused a broker's request that arrived late");
+    }
+    ProposeError::Refused("a newer request may have overtaken this one; send it again".into())
+}

@@ -1,0 +1,143 @@
+//! Asks the leader about a body digest, so that a large body is parsed once per cluster rather than once per
+//! node.
+//!
+//! A broker sends the same bytes to all nodes. Whether a body is a no-op at a group version depends only on
+//! the log, so one node's finding holds on all nodes, even after a leader change. A node that gets no answer
+//! parses the body itself.
+
+use super::digest_cache::DigestCache;
+use crate::peer_messages::DIGEST_CHANNEL;
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use raft::{Node, NodeId, PeerMessages};
+use serde::{Deserialize, Serialize};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use storage::route_info::BrokerKey;
+use storage::{Position, format};
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long the leader waits for its own copy of a body, and how often it polls a body in progress.
+const COPY_WAIT: Duration = Duration::from_millis(10);
+/// The longest that the leader holds a query. The follower then asks again, if the leader is unchanged.
+const HOLD_MAX: Duration = Duration::from_millis(100);
+/// The timeout for one query. Waiting longer for the leader would save no time.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(350);
+
+/// A follower's query. The digest comes first so that the encoding never starts with a liveness format
+/// number: nodes that know only cluster version 1 pass this channel's messages to liveness.
+#[derive(Debug, Serialize, Deserialize)]
+struct DigestQuery {
+    digest: u128,
+    broker: BrokerKey,
+}
+
+/// The reply to a [`DigestQuery`]. New variants go at the end.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum DigestStatus {
+    Unknown,
+    /// The node is parsing or proposing the body.
+    InProgress,
+    /// The body changes nothing at this group version.
+    Unchanged(Position),
+    /// Equivalent to `Unchanged`. Only older versions send it.
+    Applied(Position),
+}
+
+/// Answers digest queries from other nodes.
+struct DigestQueryHandler {
+    /// Weak, because the node owns its handlers.
+    node: Weak<Node>,
+    cache: Arc<DigestCache>,
+}
+
+/// Registers the handler for digest queries.
+pub(super) fn register_handler(node: &Arc<Node>, cache: Arc<DigestCache>) {
+    node.answer_channel(DIGEST_CHANNEL, Arc::new(DigestQueryHandler { node: Arc::downgrade(node), cache }));
+}
+
+impl PeerMessages for DigestQueryHandler {
+    fn handle(&self, _: NodeId, message: Bytes) -> BoxFuture<'_, Bytes> {
+        Box::pin(async move {
+            let answer = match (self.node.upgrade(), format::decode("digest question", &message)) {
+                (Some(node), Ok(query)) => hold(&node, &self.cache, query).await,
+                _ => DigestStatus::Unknown,
+            };
+            format::encode("digest answer", &answer).unwrap_or_default().into()
+        })
+    }
+}
+
+/// Holds a query while its body is being parsed and applied.
+async fn hold(node: &Node, cache: &DigestCache, DigestQuery { digest, broker }: DigestQuery) -> DigestStatus {
+    let mut applied = node.applied();
+    let asked = Instant::now();
+    loop {
+        // The order matters: a digest is cached before it stops being in progress.
+        let in_progress = cache.is_in_progress(digest);
+        let table = node.table();
+        if let Some(version) = cache.unchanged_by(&table, &broker, digest) {
+            return DigestStatus::Unchanged(version);
+        }
+        drop(table);
+        match (in_progress, asked.elapsed()) {
+            (true, held) if held >= HOLD_MAX => return DigestStatus::InProgress,
+            (false, held) if held >= COPY_WAIT => return DigestStatus::Unknown,
+            _ => drop(timeout(COPY_WAIT, applied.changed()).await),
+        }
+    }
+}
+
+/// Returns a group version at which the body is a no-op, if another node is the leader and finds one before
+/// the deadline.
+pub(super) async fn ask(
+    node: &Node,
+    broker: &BrokerKey,
+    digest: u128,
+    deadline: Instant,
+) -> Option<Position> {
+    let query = DigestQuery { digest, broker: broker.clone() };
+    let began = Instant::now();
+    while Instant::now() < deadline {
+        let leader = node.other_leader()?;
+        let query = format::encode("digest question", &query).ok()?;
+        let answer = node.message(leader, DIGEST_CHANNEL, query.into(), Instant::now() + QUERY_TIMEOUT);
+        match format::decode("digest answer", &answer.await.ok()?).ok()? {
+            DigestStatus::Unchanged(version) | DigestStatus::Applied(version) => return Some(version),
+            DigestStatus::Unknown => return None,
+            // The leader is busy, so back off in proportion to the time spent waiting.
+            DigestStatus::InProgress => sleep(began.elapsed() / 4).await,
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn unanswerable_query_gets_unknown() {
+        let handler = DigestQueryHandler { node: Weak::new(), cache: Arc::default() };
+        for message in [&b""[..], b"\x09", b"\x01\x07\x01c\x01a"] {
+            let answer = handler.handle(2, Bytes::from_static(message)).await;
+            assert_eq!(format::decode::<DigestStatus>("answer", &answer).unwrap(), DigestStatus::Unknown);
+        }
+    }
+
+    /// These bytes must not change, because different versions communicate during an upgrade.
+    #[test]
+    fn golden_bytes() {
+        let query = DigestQuery { digest: 7, broker: BrokerKey { cluster: "c".into(), address: "a".into() } };
+        assert_eq!(format::encode("question", &query).unwrap(), b"\x01\x07\x01c\x01a");
+        let at = Position { index: 5, number: 1 };
+        let answers = [
+            DigestStatus::Unknown,
+            DigestStatus::InProgress,
+            DigestStatus::Unchanged(at),
+            DigestStatus::Applied(at),
+        ];
+        let encoded = answers.map(|answer| format::encode("answer", &answer).unwrap());
+        assert_eq!(encoded, [&[1, 0][..], &[1, 1], &[1, 2, 5, 1], &[1, 3, 5, 1]]);
+    }
+}

@@ -1,0 +1,219 @@
+//! A received registration body, which is either recognized by its digest or parsed and compared with the
+//! table.
+
+use super::Registrar;
+use super::digest_cache::InProgress;
+use super::leader_digests;
+use super::parsed::{Comparison, KnownTopics, ParsedRegistration};
+use crate::namesrv::service::is_key_too_long;
+use crate::remoting::protocol::registration::{RegistrationHeader, inflated_bytes};
+use crate::remoting::protocol::{Reply, remarks};
+use crate::util::budget::Charge;
+use bytes::Bytes;
+use raft::util::{Cost, Priority, offload};
+use std::sync::{Arc, OnceLock};
+use storage::Position;
+use storage::command::Name;
+use storage::limits::BROKER_KEY_BYTES_MAX;
+use storage::route_info::{BrokerKey, RegistrationCheck};
+use tokio::time::Instant;
+
+/// Roughly the most topics in a body that does not count as large.
+const FEW_TOPICS: usize = 200;
+/// The assumed expansion of a compressed body. Topic tables are very repetitive.
+const COMPRESSION_RATIO: usize = 64;
+
+/// Header and body of a registration.
+pub(super) struct ReceivedRegistration {
+    header: Arc<RegistrationHeader>,
+    body: Bytes,
+    digest: OnceLock<u128>,
+    /// Held while the registration is parsed, compared and proposed.
+    charge: Option<Charge>,
+}
+
+impl ReceivedRegistration {
+    pub(super) fn new(header: RegistrationHeader, body: Bytes) -> Self {
+        Self { header: Arc::new(header), body, digest: OnceLock::new(), charge: None }
+    }
+
+    pub(super) fn key(&self) -> &BrokerKey {
+        &self.header.key
+    }
+
+    pub(super) fn broker(&self) -> &Name {
+        &self.header.broker
+    }
+
+    /// Checks the length of the broker's key. As in Java, a bad checksum is reported first.
+    ///
+    /// # Errors
+    /// Returns the reply that refuses the registration.
+    pub(super) fn check_key(&self) -> Result<(), Reply> {
+        if !is_key_too_long(self.key()) {
+            return Ok(());
+        }
+        self.check_crc()?;
+        let bytes = self.key().name_bytes();
+        Err(Reply::error(remarks::too_many_bytes("clusterName and brokerAddr", bytes, BROKER_KEY_BYTES_MAX)))
+    }
+
+    pub(super) fn check_crc(&self) -> Result<(), Reply> {
+        self.header.check_crc(&self.body)
+    }
+
+    /// Returns the body digest, computing it on first use.
+    pub(super) fn digest(&self) -> u128 {
+        *self.digest.get_or_init(|| self.header.body_digest(&self.body))
+    }
+
+    /// Returns the current group version if the digest is known to be a no-op at that version.
+    pub(super) fn known_at(&self, registrar: &Registrar) -> Option<Position> {
+        registrar.digests.unchanged_by(&registrar.table(), self.key(), self.digest())
+    }
+
+    /// Asks the leader about a large body, to avoid parsing it. Returns the current group version if the
+    /// leader knows the body to be a no-op at that version.
+    pub(super) async fn ask_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Position> {
+        if !self.is_large() {
+            return None;
+        }
+        // Reserve half of the remaining time for parsing and proposing locally.
+        let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
+        let version = leader_digests::ask(&registrar.node, self.key(), self.digest(), deadline).await?;
+        registrar.node.wait_applied(version.index, deadline).await.ok()?;
+        let table = registrar.table();
+        registrar.digests.insert(&table, self.key(), self.digest(), version, None);
+        (table.group_version(self.broker()) == version).then_some(version)
+    }
+
+    /// Reports the body as in progress to other nodes until the returned guard is dropped.
+    pub(super) fn begin(&self, registrar: &Registrar) -> InProgress {
+        registrar.digests.begin(self.digest())
+    }
+
+    /// Returns the topics that parsing may skip.
+    fn known_topics(&self, registrar: &Registrar) -> Option<Arc<KnownTopics>> {
+        let known = registrar.digests.known_topics(self.key());
+        known.filter(|known| !self.header.compressed && known.is_usable(&registrar.table()))
+    }
+
+    /// Charges the memory needed for parsing, waiting for the budget if necessary. Small bodies are not
+    /// charged.
+    ///
+    /// # Errors
+    /// Returns a refusal if the body is too large or invalid, or SYSTEM_BUSY if the deadline passes first.
+    pub(super) async fn charge(&mut self, registrar: &Registrar, deadline: Instant) -> Result<(), Reply> {
+        if !self.is_large() || self.charge.is_some() {
+            return Ok(());
+        }
+        let header = Arc::clone(&self.header);
+        let body = self.body.clone();
+        let limits = registrar.limits;
+        let bytes = if header.compressed {
+            compute(self.parse_cost(), move || inflated_bytes(&header, &body, limits)).await??
+        } else {
+            body.len() as u64
+        };
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        self.charge = registrar.budgets.registrations.charge_by(deadline, bytes).await;
+        if self.charge.is_some() { Ok(()) } else { Err(Reply::busy()) }
+    }
+
+    /// Releases the charge if very little was parsed. A small change that is waiting for a slow disk must not
+    /// keep others from being batched into its log entry.
+    pub(super) fn release_charge_if_mostly_skipped(&mut self, parsed: &ParsedRegistration) {
+        let read = parsed.registration();
+        if !parsed.is_whole() && read.topics.len() <= FEW_TOPICS && read.static_infos.is_empty() {
+            self.release_charge();
+        }
+    }
+
+    /// Releases the charge. Call this once the parsed body is no longer needed.
+    pub(super) fn release_charge(&mut self) {
+        self.charge = None;
+    }
+
+    /// Returns whether the body may hold more than a few topics, allowing for compression.
+    pub(super) fn is_large(&self) -> bool {
+        self.parse_cost().is_high()
+    }
+
+    fn parse_cost(&self) -> Cost {
+        let ratio = if self.header.compressed { COMPRESSION_RATIO } else { 1 };
+        Cost::parse(self.body.len().saturating_mul(ratio))
+    }
+
+    /// Returns the cost of comparing the parsed topics with the table.
+    fn compare_cost(&self, parsed: &ParsedRegistration) -> Cost {
+        if parsed.is_whole() { self.parse_cost() } else { Cost::rows(parsed.registration().topics.len()) }
+    }
+
+    /// Parses the body, skipping topics that the table is known to contain.
+    pub(super) async fn parse(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
+        let header = Arc::clone(&self.header);
+        let body = self.body.clone();
+        let limits = registrar.limits;
+        let known = self.known_topics(registrar);
+        // Known topics are only hashed.
+        let cost = if known.is_some() { Cost::copy(body.len()) } else { self.parse_cost() };
+        let parse = move || ParsedRegistration::new(&header, &body, known, limits);
+        compute(cost, parse).await?
+    }
+
+    pub(super) async fn parse_whole(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
+        let header = Arc::clone(&self.header);
+        let body = self.body.clone();
+        let limits = registrar.limits;
+        let parse = move || ParsedRegistration::new(&header, &body, None, limits);
+        compute(self.parse_cost(), parse).await?
+    }
+
+    /// Compares the registration with the table, and caches its digest if it is a no-op. Reparses the body in
+    /// full if necessary.
+    pub(super) async fn compare(
+        &mut self,
+        registrar: &Registrar,
+        parsed: &mut Arc<ParsedRegistration>,
+        deadline: Instant,
+    ) -> Result<Comparison, Reply> {
+        loop {
+            let table = registrar.table();
+            let sent = Arc::clone(parsed);
+            let compared = compute(self.compare_cost(parsed), move || sent.compare(&table)).await?;
+            let Some(mut comparison) = compared else {
+                self.charge(registrar, deadline).await?;
+                *parsed = Arc::new(self.parse_whole(registrar).await?);
+                continue;
+            };
+            if comparison.check == RegistrationCheck::Unchanged {
+                let table = registrar.table();
+                let topics = comparison.known_topics.take();
+                registrar.digests.insert(&table, self.key(), self.digest(), comparison.version, topics);
+            }
+            return Ok(comparison);
+        }
+    }
+
+    /// Caches the digest of a registration that was applied at `position`.
+    pub(super) async fn remember(
+        &self,
+        registrar: &Registrar,
+        position: Position,
+        parsed: &Arc<ParsedRegistration>,
+    ) {
+        let table = registrar.table();
+        let sent = Arc::clone(parsed);
+        let topics = compute(self.compare_cost(parsed), move || sent.known_topics_at(&table, position)).await;
+        let table = registrar.table();
+        let topics = topics.ok().flatten();
+        registrar.digests.insert(&table, &self.header.key, self.digest(), position, topics);
+    }
+}
+
+async fn compute<T: Send + 'static>(
+    cost: Cost,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Reply> {
+    offload(cost, Priority::Low, work).await.map_err(|_| Reply::error("the registration was aborted"))
+}

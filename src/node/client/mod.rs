@@ -1,0 +1,24 @@
+//! Clients for other nameservers, used by commands and by nodes that adopt brokers or replace a pod.
+
+pub(crate) mod http;
+mod identity;
+mod rocketmq;
+
+pub use identity::ClientCredentials;
+pub(crate) use identity::{Identity, read_secrets};
+pub(crate) use rocketmq::Connection;
+
+use std::time::Duration;
+
+/// A request that failed without a response.
+pub(crate) type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// Runs one step of a request with a timeout, and converts any error to a message.
+pub(crate) async fn within<T>(
+    timeout: Duration,
+    step: impl Future<Output = Result<T, Error>>,
+) -> Result<T, String> {
+    let done = tokio::time::timeout(timeout, step).await;
+    done.map_err(|_| format!("timed out after {} ms", timeout.as_millis()))?
+        .map_err(|error| error.to_string())
+}

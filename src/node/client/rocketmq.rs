@@ -1,0 +1,103 @@
+//! A connection to the RocketMQ port of raft-namesrv or a Java nameserver.
+
+use super::{Error, Identity};
+use crate::remoting::wire::{Decoder, RemotingCommand, Serialization, encode};
+use crate::security::credentials::tls;
+use bytes::{Buf, BytesMut};
+use raft::BoxedStream;
+use std::io;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+/// Buffer space reserved for each read.
+const READ_BYTES: usize = 64 << 10;
+
+/// A RocketMQ connection. Its methods have no timeouts.
+pub(crate) struct Connection {
+    stream: BoxedStream,
+    identity: Identity,
+    decoder: Decoder,
+    received: BytesMut,
+    opaque: i32,
+    /// A description of the port, if its first bytes belong to another protocol.
+    pub(crate) other_port: Option<&'static str>,
+}
+
+impl Connection {
+    /// Connects to `host:port`.
+    pub(crate) async fn open(address: &str, identity: &Identity) -> io::Result<Self> {
+        Ok(Self {
+            stream: tls::connect(address, identity.rocketmq_tls.clone()).await?,
+            identity: identity.clone(),
+            decoder: Decoder::for_client(),
+            received: BytesMut::new(),
+            opaque: 0,
+            other_port: None,
+        })
+    }
+
+    /// Creates a request with the next request ID.
+    pub(crate) fn request(&mut self, code: i32) -> RemotingCommand {
+        self.opaque = self.opaque.wrapping_add(1);
+        RemotingCommand::request(code, self.opaque)
+    }
+
+    /// Signs and sends a request.
+    pub(crate) async fn send(&mut self, command: &RemotingCommand) -> io::Result<()> {
+        let command = self.identity.sign(command);
+        let mut out = BytesMut::new();
+        encode(&command.head(), &command.body, Serialization::Json, &mut out);
+        self.send_encoded(out).await
+    }
+
+    /// Sends pre-encoded requests.
+    pub(crate) async fn send_encoded(&mut self, mut frames: impl Buf) -> io::Result<()> {
+        self.stream.write_all_buf(&mut frames).await?;
+        self.stream.flush().await
+    }
+
+    /// Sends a request and returns the response, whatever its code.
+    pub(crate) async fn call(&mut self, command: &RemotingCommand) -> Result<RemotingCommand, Error> {
+        self.send(command).await?;
+        loop {
+            while let Some(response) = self.decoder.next(&mut self.received)? {
+                // Skip late responses to requests that have timed out.
+                if response.is_response() && response.opaque == command.opaque {
+                    return Ok(response);
+                }
+            }
+            self.read().await?;
+        }
+    }
+
+    /// Waits for the next response. Returns `None` for a success without parsing it, because a benchmark must
+    /// use less CPU than the server.
+    pub(crate) async fn receive_unless_success(&mut self) -> Result<Option<RemotingCommand>, Error> {
+        loop {
+            if let Some(bytes) = self.decoder.front_bytes(&self.received)
+                && self.received.get(8..bytes).is_some_and(|header| header.starts_with(br#"{"code":0,"#))
+            {
+                self.received.advance(bytes);
+                return Ok(None);
+            }
+            if let Some(response) = self.decoder.next(&mut self.received)? {
+                return Ok(Some(response));
+            }
+            self.read().await?;
+        }
+    }
+
+    async fn read(&mut self) -> Result<(), Error> {
+        self.received.reserve(READ_BYTES);
+        if self.stream.read_buf(&mut self.received).await? == 0 {
+            let may_need_tls = self.opaque == 1 && self.identity.rocketmq_tls.is_none();
+            let hint = if may_need_tls { "; does the node need --tls?" } else { "" };
+            return Err(format!("the connection was closed{hint}").into());
+        }
+        self.other_port = match self.received.as_ref() {
+            [b'H', b'T', b'T', b'P', ..] => Some("an HTTP port; use --http"),
+            [_, _, _, _, _, b'R', b'N', b'S', b'P', ..] => Some("a peer port"),
+            _ => None,
+        };
+        Ok(())
+    }
+}

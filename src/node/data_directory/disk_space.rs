@@ -1,0 +1,71 @@
+//! Monitors free space on the data directory's disk.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
+use storage::disk::{DiskGuard, SpaceLevel};
+use tokio::sync::watch::Sender;
+use tokio::time::sleep;
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The most recently sampled level, shared between the sampling task and consensus. Clones share the value.
+#[derive(Debug, Clone)]
+pub(super) struct SharedLevel(Arc<AtomicU8>);
+
+impl SharedLevel {
+    pub(super) fn new(level: SpaceLevel) -> Self {
+        Self(Arc::new(AtomicU8::new(to_byte(level))))
+    }
+
+    pub(super) fn get(&self) -> SpaceLevel {
+        match self.0.load(Ordering::Relaxed) {
+            0 => SpaceLevel::Ok,
+            1 => SpaceLevel::Low,
+            _ => SpaceLevel::Min,
+        }
+    }
+
+    /// Sets the level and returns whether it changed.
+    fn set(&self, level: SpaceLevel) -> bool {
+        let byte = to_byte(level);
+        self.0.swap(byte, Ordering::Relaxed) != byte
+    }
+}
+
+/// Samples the free space until the task is dropped.
+pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel, free_bytes: Sender<Option<u64>>) {
+    loop {
+        let sampling = tokio::task::spawn_blocking(move || {
+            let sampled = guard.sample();
+            (guard, sampled)
+        });
+        let Ok((returned, sampled)) = sampling.await else { return };
+        guard = returned;
+        match sampled {
+            Ok(status) => {
+                free_bytes.send_replace(Some(status.free_bytes));
+                if level.set(status.level) {
+                    let free_bytes = status.free_bytes;
+                    match status.level {
+                        SpaceLevel::Ok => tracing::info!(free_bytes, "the disk has enough space again"),
+                        SpaceLevel::Low => tracing::warn!(free_bytes, "the disk is low on space"),
+                        SpaceLevel::Min => {
+                            tracing::warn!(free_bytes, "the disk has no space for more entries")
+                        }
+                    }
+                }
+            }
+            Err(error) => tracing::warn!(%error, "failed to query free disk space"),
+        }
+        sleep(SAMPLE_INTERVAL).await;
+    }
+}
+
+fn to_byte(level: SpaceLevel) -> u8 {
+    match level {
+        SpaceLevel::Ok => 0,
+        SpaceLevel::Low => 1,
+        SpaceLevel::Min => 2,
+    }
+}

@@ -1,0 +1,229 @@
+//! Opens a node's data directory: the log, snapshots, marker and disk guard. For a stopped node, `inspection`
+//! verifies the directory and `new_cluster` replaces its contents.
+
+mod access;
+mod disk_space;
+mod inspection;
+mod marked_snapshots;
+mod new_cluster;
+mod raft_directory;
+
+pub(crate) use inspection::{Inspection, LockedDirectory};
+
+pub(crate) use access::give_to_owner_of;
+
+use crate::node::RunError;
+use disk_space::SharedLevel;
+use marked_snapshots::MarkedSnapshots;
+use raft::NodeId;
+use raft_directory::RaftDirectory;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use storage::directory::{Directory, OpenError, Opened};
+use storage::disk::{DiskGuard, FileSystemSpace, SpaceLimits};
+use storage::files::SystemFiles;
+use storage::log::{Log, LogOptions, LogState};
+use storage::runtime::Runtime;
+use storage::snapshots::{RUNBOOK, SledSnapshots, SnapshotError, Snapshots};
+use storage::{ClusterVersion, LogId};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
+
+/// How long to wait for another process to release the directory.
+const LOCK_WAIT: Duration = Duration::from_secs(1);
+/// Delay between attempts to lock the directory.
+const LOCK_PAUSE: Duration = Duration::from_millis(20);
+
+/// An open data directory, which provides the storage for consensus.
+pub(crate) struct DataDirectory {
+    /// Random id of this directory.
+    pub(crate) id: u128,
+    pub(crate) log: Arc<dyn Log>,
+    pub(crate) snapshots: Arc<dyn Snapshots>,
+    /// The marker and the free space level, behind the interface that consensus uses.
+    pub(crate) state: Arc<dyn raft::Directory>,
+    /// The most recent free space sample.
+    pub(crate) free_bytes: watch::Receiver<Option<u64>>,
+    _space_watch: AbortOnDropHandle<()>,
+}
+
+/// Opens a node's data directory, creating it if necessary.
+pub(crate) async fn open(
+    data: &Path,
+    node_id: NodeId,
+    known_version: ClusterVersion,
+    runtime: Arc<dyn Runtime>,
+    log: LogOptions,
+) -> Result<DataDirectory, RunError> {
+    let started = Instant::now();
+    loop {
+        let path = data.to_owned();
+        let runtime = Arc::clone(&runtime);
+        let log = log.clone();
+        let wait_for_lock = started.elapsed() < LOCK_WAIT;
+        let opening = move || {
+            let checked = Directory::check_version(&path, &SystemFiles, known_version);
+            checked.map_err(|error| refused(&path, error))?;
+            OpenedFiles::open(&path, node_id, runtime, log, wait_for_lock)
+        };
+        let opening = tokio::task::spawn_blocking(opening).await;
+        match opening.map_err(|error| RunError::Failed(error.to_string()))?? {
+            Some(opening) => return Ok(opening.start()),
+            None => sleep(LOCK_PAUSE).await,
+        }
+    }
+}
+
+impl DataDirectory {
+    /// Stops the log writer.
+    pub(crate) async fn close(&self) {
+        let log = Arc::clone(&self.log);
+        let _ = tokio::task::spawn_blocking(move || log.close()).await;
+    }
+}
+
+/// The opened files, before any task is spawned.
+struct OpenedFiles {
+    opened: Opened,
+    snapshots: SledSnapshots,
+    guard: DiskGuard,
+}
+
+impl OpenedFiles {
+    /// Returns `None` if the directory is locked and `wait_for_lock` is set, since the holder may be about to
+    /// exit.
+    fn open(
+        path: &Path,
+        node_id: NodeId,
+        runtime: Arc<dyn Runtime>,
+        log: LogOptions,
+        wait_for_lock: bool,
+    ) -> Result<Option<Self>, RunError> {
+        // On a full disk, the guard must release the reserve before anything else can be opened. A directory
+        // without a reserve is new, and must still be empty when the node creates its files.
+        let early = path.join(DiskGuard::RESERVE_FILE).exists().then(|| guard(path)).transpose()?;
+        let opened = match Directory::open(path, node_id, Arc::new(SystemFiles), runtime, log) {
+            Err(OpenError::Locked { .. }) if wait_for_lock => return Ok(None),
+            opened => opened.map_err(|error| refused(path, error))?,
+        };
+        access::keep_private(path);
+        let guard = early.map_or_else(|| guard(path), Ok)?;
+        let snapshots = SledSnapshots::open(&opened.directory.snapshots());
+        let snapshots = snapshots.map_err(|error| snapshots_refused(path, error))?;
+        check_snapshot(&opened, &snapshots)?;
+        Ok(Some(Self { opened, snapshots, guard }))
+    }
+
+    fn start(self) -> DataDirectory {
+        let Self { opened, snapshots, guard } = self;
+        let level = SharedLevel::new(guard.level());
+        let marker = Arc::clone(opened.directory.marker());
+        let (samples, free_bytes) = watch::channel(None);
+        DataDirectory {
+            id: opened.directory.id(),
+            log: opened.log,
+            snapshots: Arc::new(MarkedSnapshots::new(snapshots, Arc::clone(&marker))),
+            state: Arc::new(RaftDirectory::new(marker, level.clone())),
+            _space_watch: AbortOnDropHandle::new(tokio::spawn(disk_space::watch(guard, level, samples))),
+            free_bytes,
+        }
+    }
+}
+
+fn guard(path: &Path) -> Result<DiskGuard, RunError> {
+    let source = Arc::new(FileSystemSpace::new(PathBuf::from(path)));
+    DiskGuard::open(path, SpaceLimits::default(), source).map_err(|error| {
+        access::explain(
+            path,
+            error.kind(),
+            format!("cannot check the disk space of {}: {error}", path.display()),
+        )
+    })
+}
+
+fn refused(path: &Path, error: OpenError) -> RunError {
+    match &error {
+        OpenError::Io { source, .. } => access::explain(path, source.kind(), error.to_string()),
+        _ => RunError::Refused(error.to_string()),
+    }
+}
+
+fn snapshots_refused(path: &Path, error: SnapshotError) -> RunError {
+    match &error {
+        SnapshotError::Io { source, .. } => access::explain(path, source.kind(), error.to_string()),
+        _ => RunError::Refused(error.to_string()),
+    }
+}
+
+/// Checks that the snapshots cover every entry purged from the log. If an operator removed a corrupt newest
+/// snapshot, the older one plus the log after it yield the same tables.
+fn check_snapshot(opened: &Opened, snapshots: &SledSnapshots) -> Result<(), RunError> {
+    let newest = snapshots.latest().map(|meta| meta.last);
+    let log = opened.log.state();
+    let marked = opened.directory.marker().get().snapshot;
+    let directory = opened.directory.snapshots();
+    check_complete(&directory, newest, &log, marked)?;
+    if newest < marked {
+        tracing::warn!(
+            directory = %directory.display(),
+            newest = %show(newest),
+            expected = %show(marked),
+            "the newest snapshot is missing; recovering from an older state and the log"
+        );
+    }
+    Ok(())
+}
+
+fn check_complete(
+    directory: &Path,
+    newest: Option<LogId>,
+    log: &LogState,
+    marked: Option<LogId>,
+) -> Result<(), RunError> {
+    if !is_complete(newest, log, marked) {
+        return Err(RunError::Refused(format!(
+            "entries are missing between the snapshots in {} and the log: the newest snapshot is at {}, and the log \
+             starts after {} and ends at {}, but this node had every entry up to {}; nothing was changed; \
+             see {RUNBOOK} or `raft-namesrv docs damaged-snapshot`",
+            directory.display(),
+            show(newest),
+            show(log.purged),
+            show(log.last),
+            show(marked.max(log.purged)),
+        )));
+    }
+    Ok(())
+}
+
+fn show(id: Option<LogId>) -> String {
+    id.map_or("none".to_owned(), |id| id.to_string())
+}
+
+/// Returns whether the newest snapshot and the log together cover every entry that this node has ever had.
+/// `marked` is the newest snapshot that was ever durable.
+fn is_complete(newest: Option<LogId>, log: &LogState, marked: Option<LogId>) -> bool {
+    newest >= log.purged && newest.max(log.last) >= marked
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn at(index: u64) -> Option<LogId> {
+        Some(LogId { term: 1, index })
+    }
+
+    #[test]
+    fn snapshot_and_log_must_cover_every_entry() {
+        let log = |purged, last| LogState { purged, last, ..LogState::default() };
+        assert!(is_complete(None, &log(None, None), None));
+        assert!(is_complete(at(40), &log(at(20), at(45)), at(40)));
+        assert!(is_complete(at(20), &log(at(20), at(45)), at(40)), "older snapshot plus the log");
+        assert!(is_complete(at(40), &log(at(20), at(30)), at(40)), "snapshot installed, log not yet purged");
+        assert!(!is_complete(at(20), &log(at(30), at(45)), at(40)), "a gap");
+        assert!(!is_complete(at(20), &log(at(20), at(30)), at(40)), "installed snapshot is lost");
+        assert!(!is_complete(None, &log(at(20), at(45)), at(40)));
+    }
+}

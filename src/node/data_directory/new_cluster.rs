@@ -1,0 +1,188 @@
+//! Turns a data directory into a new single-node cluster. This is the last step of `restore` and `recover`.
+//!
+//! The new files are staged in a subdirectory, because the data directory may be a mount point, and then
+//! renamed into place. The old marker is moved out first and the new one is moved in last. A node refuses a
+//! directory without a marker, so after a crash it finds the old cluster, the new cluster, or an error, but
+//! never a mixture.
+
+use super::access;
+use super::inspection::LockedDirectory;
+use super::marked_snapshots::MarkedSnapshots;
+use crate::node::RunError;
+use raft::NewCluster;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io};
+use storage::directory::{Directory, LOCK_FILE, LOG_DIR, Opened, SNAPSHOTS_DIR, STAGING_DIR, is_leftover};
+use storage::files::{Files, SystemFiles};
+use storage::log::LogOptions;
+use storage::marker::MARKER_FILE;
+use storage::runtime::{Runtime, SystemRuntime};
+use storage::snapshots::{SledSnapshots, Snapshots};
+
+/// The files that belong to a cluster, in the order they are moved out.
+const CLUSTER_FILES: [&str; 3] = [MARKER_FILE, LOG_DIR, SNAPSHOTS_DIR];
+
+impl LockedDirectory {
+    /// Locks an empty directory, creating it if necessary.
+    pub(crate) fn empty(path: &Path) -> Result<Self, RunError> {
+        SystemFiles.create_dir(path).map_err(|error| failed(path, &error))?;
+        // Check before locking, to avoid creating a lock file at a mistyped path, and again after, in case a
+        // node started in between.
+        check_empty(path)?;
+        let locked = Self::lock(path)?;
+        check_empty(path).map(|()| locked)
+    }
+
+    /// Writes the new cluster and moves the existing files to [`Self::old_files`]. Returns the new cluster
+    /// id.
+    pub(crate) fn begin_cluster(&self, cluster: NewCluster) -> Result<u128, RunError> {
+        let cluster_id = self.stage(cluster).map_err(|error| {
+            // The disk may be full. The next attempt removes anything left over.
+            let _ = fs::remove_dir_all(self.staging());
+            failed(&self.path, &error)
+        })?;
+        self.finish(cluster_id).map(|()| cluster_id)
+    }
+
+    /// Returns the new cluster's id if a `recover` was interrupted between its renames.
+    pub(crate) fn interrupted(&self) -> Option<u128> {
+        let cluster_id = Directory::read_marker(&self.staging(), &SystemFiles).ok()??.cluster_id?;
+        self.old_files(cluster_id).join(MARKER_FILE).exists().then_some(cluster_id)
+    }
+
+    /// Performs the remaining renames.
+    pub(crate) fn finish(&self, cluster_id: u128) -> Result<(), RunError> {
+        let renamed = self.renames(cluster_id).iter().try_for_each(|(from, to)| rename(from, to));
+        let removed = renamed.and_then(|()| fs::remove_dir_all(self.staging()));
+        removed.map_err(|error| failed(&self.path, &error))
+    }
+
+    /// Returns the directory that holds the previous cluster's files.
+    pub(crate) fn old_files(&self, cluster_id: u128) -> PathBuf {
+        self.path.join(format!("before-{cluster_id:032x}"))
+    }
+
+    fn staging(&self) -> PathBuf {
+        self.path.join(STAGING_DIR)
+    }
+
+    fn stage(&self, cluster: NewCluster) -> io::Result<u128> {
+        let staging = self.staging();
+        if staging.exists() {
+            fs::remove_dir_all(&staging)?;
+        }
+        let cluster_id = write(&staging, cluster)?;
+        let mut created = vec![staging, self.path.join(LOCK_FILE)];
+        let mut model = self.path.join(MARKER_FILE);
+        if model.exists() {
+            SystemFiles.create_dir(&self.old_files(cluster_id))?;
+            created.push(self.old_files(cluster_id));
+        } else {
+            model.clone_from(&self.path);
+        }
+        created.iter().try_for_each(|path| access::give_to_owner_of(&model, path))?;
+        Ok(cluster_id)
+    }
+
+    /// Returns the remaining renames as `(from, to)`, in order. A file that is no longer staged is already in
+    /// place.
+    fn renames(&self, cluster_id: u128) -> Vec<(PathBuf, PathBuf)> {
+        let staging = self.staging();
+        let old = self.old_files(cluster_id);
+        let staged = CLUSTER_FILES.into_iter().filter(|part| staging.join(part).exists());
+        let outgoing = staged.clone().map(|part| (self.path.join(part), old.join(part)));
+        let incoming = staged.rev().map(|part| (staging.join(part), self.path.join(part)));
+        outgoing.filter(|(from, _)| from.exists()).chain(incoming).collect()
+    }
+}
+
+fn check_empty(path: &Path) -> Result<(), RunError> {
+    let names = SystemFiles.list(path).map_err(|error| failed(path, &error))?;
+    match names.iter().find(|name| !is_leftover(name)) {
+        None => Ok(()),
+        Some(name) => Err(RunError::Refused(format!(
+            "data directory {} is not empty (it contains {name}), so nothing was restored; move its contents away, or use a different --data",
+            path.display()
+        ))),
+    }
+}
+
+/// Writes and syncs a complete data directory. Returns its cluster id.
+fn write(path: &Path, cluster: NewCluster) -> io::Result<u128> {
+    let files = Arc::new(SystemFiles);
+    let runtime = Arc::new(SystemRuntime);
+    let opened = Directory::open(path, cluster.member.id, files, runtime, LogOptions::default());
+    let Opened { directory, log, .. } = opened.map_err(io::Error::other)?;
+    let snapshots = SledSnapshots::open(&directory.snapshots())?;
+    let snapshots: Arc<dyn Snapshots> =
+        Arc::new(MarkedSnapshots::new(snapshots, Arc::clone(directory.marker())));
+    cluster.write(directory.id(), &*log, &snapshots, SystemRuntime.unix_ms())?;
+    let cluster_id = SystemRuntime.random_id();
+    directory.marker().set_cluster_id(cluster_id).map(|()| cluster_id)
+}
+
+/// Renames durably, so that renames survive a crash in order.
+fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    [to, from].iter().filter_map(|path| path.parent()).try_for_each(|dir| SystemFiles.sync_dir(dir))
+}
+
+fn failed(path: &Path, error: &io::Error) -> RunError {
+    access::explain(
+        path,
+        error.kind(),
+        format!("cannot write a new cluster into {}: {error}", path.display()),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raft::Member;
+    use storage::{LogId, RouteInfo};
+
+    fn cluster(index: u64) -> NewCluster {
+        let member = Member { id: 1, address: "a:1".into() };
+        NewCluster { table: RouteInfo::default(), revision: LogId { term: 1, index }, member }
+    }
+
+    fn cluster_and_revision(directory: &LockedDirectory) -> (u128, u64) {
+        let found = directory.inspect().unwrap();
+        (found.marker.cluster_id.unwrap(), found.state.table.revision().unwrap().index)
+    }
+
+    #[test]
+    fn crash_after_any_rename_is_recoverable() {
+        const RENAMES: usize = 2 * CLUSTER_FILES.len();
+        for done in 0..=RENAMES {
+            let dir = tempfile::tempdir().unwrap();
+            let directory = LockedDirectory::empty(dir.path()).unwrap();
+            let old = directory.begin_cluster(cluster(10)).unwrap();
+            let mut new = directory.stage(cluster(20)).unwrap();
+            for (from, to) in &directory.renames(new)[..done] {
+                rename(from, to).unwrap();
+            }
+            match done {
+                0 => {
+                    assert_eq!(
+                        (directory.interrupted(), cluster_and_revision(&directory)),
+                        (None, (old, 10))
+                    );
+                    new = directory.begin_cluster(cluster(20)).unwrap();
+                }
+                RENAMES => assert_eq!(directory.interrupted(), None),
+                _ => {
+                    let refusal = Directory::read_marker(dir.path(), &SystemFiles).unwrap_err().to_string();
+                    assert!(refusal.contains("was interrupted"), "{refusal}");
+                    directory.finish(directory.interrupted().unwrap()).unwrap();
+                }
+            }
+            assert_eq!(cluster_and_revision(&directory), (new, 20), "after {done} renames");
+            assert_eq!(
+                cluster_and_revision(&LockedDirectory::existing(&directory.old_files(new)).unwrap()),
+                (old, 10)
+            );
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! The settings of a node, parsed and checked.
+
+use super::Advertised;
+use crate::liveness::LivenessOptions;
+use crate::namesrv::handlers::NodeSettings;
+use crate::namesrv::service::ServiceOptions;
+use crate::security::credentials::CredentialOptions;
+use crate::server::ServerOptions;
+use raft::{Member, NodeId, SnapshotPolicy, Timing};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use storage::log::LogOptions;
+use storage::{ClusterVersion, Command};
+
+/// The key under which code 319 shows the id of the data directory: node ids repeat from cluster to cluster.
+pub const DIRECTORY_ID_KEY: &str = "directoryId";
+
+/// The complete configuration of a node.
+#[derive(Debug, Clone)]
+pub struct NodeConfig {
+    /// Id of this node.
+    pub node_id: NodeId,
+    /// Its data directory.
+    pub data: PathBuf,
+    /// The members that bootstrap the cluster, including this node. Empty for a single-node cluster.
+    pub members: Vec<Member>,
+    /// The addresses that it publishes.
+    pub advertised: Advertised,
+    /// Its certificates, secrets and tokens.
+    pub credentials: CredentialOptions,
+    /// Raft's heartbeats and elections.
+    pub timing: Timing,
+    /// When the node takes snapshots.
+    pub snapshots: SnapshotPolicy,
+    /// Maximum commands per log entry.
+    pub batch_commands_max: usize,
+    /// Memory limit of the tables. Beyond it, this node refuses writes that grow them while it is the leader.
+    pub state_bytes_max: usize,
+    /// The newest cluster version that the node supports. Only tests override it.
+    pub known_version: ClusterVersion,
+    /// Size of the in-memory cache of recent log entries.
+    pub recent_log_bytes: usize,
+    /// The first commands of a new cluster: the replicated settings from the settings file.
+    pub bootstrap: Vec<Command>,
+    /// Settings of this node that code 319 shows and code 318 does not change.
+    pub settings: NodeSettings,
+    /// All settings of this node, as `serve -p` prints them.
+    pub shown_settings: BTreeMap<&'static str, String>,
+    /// Options for request execution.
+    pub service: ServiceOptions,
+    /// Options for the RocketMQ port. Its TLS settings are derived from `credentials`.
+    pub server: ServerOptions,
+    /// Maximum open HTTP connections.
+    pub http_connections_max: usize,
+    /// Maximum concurrent connections for min-broker-id notifications, one per broker.
+    pub notice_connections_max: usize,
+    /// When brokers expire.
+    pub liveness: LivenessOptions,
+}
+
+impl NodeConfig {
+    /// Default of `http_connections_max`. Idle connections are evicted, so it only has to cover concurrent
+    /// requests.
+    pub const HTTP_CONNECTIONS_MAX: usize = 32;
+    /// Default of `notice_connections_max`.
+    pub const NOTICE_CONNECTIONS_MAX: usize = 1_024;
+
+    /// A one-node cluster with the defaults.
+    #[must_use]
+    pub fn new(node_id: NodeId, data: PathBuf) -> Self {
+        Self {
+            node_id,
+            data,
+            members: Vec::new(),
+            advertised: Advertised::default(),
+            credentials: CredentialOptions::default(),
+            timing: Timing::default(),
+            snapshots: SnapshotPolicy::default(),
+            batch_commands_max: raft::Options::BATCH_COMMANDS_MAX,
+            state_bytes_max: raft::Options::STATE_BYTES_MAX,
+            known_version: ClusterVersion::KNOWN,
+            recent_log_bytes: LogOptions::default().cache_bytes,
+            bootstrap: Vec::new(),
+            settings: NodeSettings::default(),
+            shown_settings: BTreeMap::new(),
+            service: ServiceOptions::new(node_id),
+            server: ServerOptions::default(),
+            http_connections_max: Self::HTTP_CONNECTIONS_MAX,
+            notice_connections_max: Self::NOTICE_CONNECTIONS_MAX,
+            liveness: LivenessOptions::new(node_id),
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! Response bodies, encoded from the tables exactly as Java encodes them. Lists are sorted by name.
+
+mod brokers;
+mod listed_brokers;
+mod lists;
+mod route;
+mod writer;
+
+pub use brokers::{cluster_info, member_group};
+pub use listed_brokers::brokers_of_cluster_info;
+pub use lists::{data_version, kv_table, topic_list};
+pub(crate) use route::{RouteEntry, RouteView};
+
+// Released paths of the route rules.
+#[doc(hidden)]
+pub use crate::namesrv::handlers::route::{route, route_follows_from_queues};
+
+/// The KV namespace that configures ordered topics. It is included in routes and in registration responses.
+pub const ORDER_TOPIC_NAMESPACE: &str = "ORDER_TOPIC_CONFIG";
+
+#[cfg(test)]
+mod tests;

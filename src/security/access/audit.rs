@@ -1,0 +1,233 @@
+//! The audit log of refused and mutating requests, written to the log and kept in memory.
+//!
+//! It is not replicated, because a refusal must not cost a Raft entry. Each verdict has separate rings and
+//! log rate limits for changes and for reads, so that a flood of unauthenticated reads cannot hide a change
+//! or an attempted one.
+
+use super::is_change;
+use super::signature::ACCESS_KEY;
+use crate::limits::AUDIT_RECORDS_MAX;
+use crate::remoting::wire::RemotingCommand;
+use parking_lot::{Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+use storage::command::Name;
+use storage::runtime::Runtime;
+use tokio::time::Instant;
+
+/// Maximum length of a text field in a record.
+const TEXT_BYTES_MAX: usize = 200;
+/// Maximum log lines per ring and [`LINES_INTERVAL`].
+const LINES_MAX: u32 = 100;
+const LINES_INTERVAL: Duration = Duration::from_secs(10);
+/// The header fields that identify a request's subject. KV and setting values are deliberately excluded.
+const SUBJECT_FIELDS: [&str; 4] = ["topic", "brokerName", "namespace", "key"];
+
+/// The outcome of the access check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Verdict {
+    /// The request was allowed. It may still have failed.
+    Allowed,
+    /// The request was refused.
+    Refused,
+    /// The request was allowed only because of `aclMode=warn`.
+    WouldBeRefused,
+}
+
+impl Verdict {
+    pub(crate) const ALL: [Self; 3] = [Self::Allowed, Self::Refused, Self::WouldBeRefused];
+
+    pub(crate) fn text(self) -> &'static str {
+        match self {
+            Self::Allowed => "allowed",
+            Self::Refused => "refused",
+            Self::WouldBeRefused => "would be refused",
+        }
+    }
+}
+
+/// A request that has no result yet.
+#[derive(Debug)]
+pub(crate) struct AuditedRequest {
+    user: String,
+    peer: Name,
+    code: String,
+    about: String,
+    is_read: bool,
+}
+
+impl AuditedRequest {
+    /// An empty `user` stands for none.
+    pub(crate) fn new(user: &str, peer: Name, code: &str, about: &str) -> Self {
+        Self {
+            user: shortened(user),
+            peer,
+            code: shortened(code),
+            about: shortened(about),
+            is_read: matches!(code, "GET" | "HEAD"),
+        }
+    }
+
+    /// Describes a request on the RocketMQ port. An unverified access key gets a `?` suffix, which no real
+    /// key has.
+    pub(crate) fn of(command: &RemotingCommand, peer: &Name, user: Option<&Name>) -> Self {
+        let claimed = || command.field(ACCESS_KEY).map(|key| format!("{}?", shortened(key)));
+        let about: Vec<_> =
+            SUBJECT_FIELDS.iter().filter_map(|key| command.field(key)).map(shortened).collect();
+        Self {
+            user: user.map(ToString::to_string).or_else(claimed).unwrap_or_default(),
+            peer: Name::clone(peer),
+            code: command.code.to_string(),
+            about: shortened(&about.join("/")),
+            is_read: !is_change(command.code),
+        }
+    }
+}
+
+/// An element of `GET /api/v1/requests`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RequestRecord {
+    /// Wall clock of the node, in milliseconds since the Unix epoch.
+    pub unix_ms: u64,
+    /// The access key (with a `?` suffix if unverified), the token name, or empty.
+    pub user: String,
+    /// `ip:port` of the sender.
+    pub peer: Name,
+    /// The request code, or the HTTP method.
+    pub code: String,
+    /// The topic, broker name or KV key, or the HTTP path.
+    pub about: String,
+    /// The outcome of the access check.
+    pub verdict: Verdict,
+    /// The result code, or the HTTP status. For `wouldBeRefused`: what the request would get.
+    pub result: i32,
+    /// The reason for a failure.
+    pub remark: String,
+}
+
+/// A filter for audit records.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AuditQuery {
+    /// A substring of the user, the peer or the subject.
+    pub about: String,
+    /// Selects requests that were or would be refused, instead of allowed ones.
+    pub refused: bool,
+    /// Returns only this many of the newest records; all if absent.
+    pub limit: Option<usize>,
+}
+
+/// This node's audit records since startup.
+pub struct AuditLog {
+    rings: [[Mutex<Ring>; 2]; 3],
+    runtime: Arc<dyn Runtime>,
+}
+
+#[derive(Default)]
+struct Ring {
+    records: VecDeque<RequestRecord>,
+    total: u64,
+    /// The end of the current interval, and the lines logged in it.
+    lines: Option<(Instant, u32)>,
+    held_back: u64,
+}
+
+impl Ring {
+    /// If a line may be logged, returns how many were suppressed since the last one.
+    fn allow_line(&mut self, now: Instant) -> Option<u64> {
+        self.lines.take_if(|(end, _)| now >= *end);
+        let (_, lines) = self.lines.get_or_insert((now + LINES_INTERVAL, 0));
+        if *lines == LINES_MAX {
+            self.held_back += 1;
+            return None;
+        }
+        *lines += 1;
+        Some(std::mem::take(&mut self.held_back))
+    }
+}
+
+impl AuditLog {
+    pub(crate) fn new(runtime: Arc<dyn Runtime>) -> Self {
+        Self { rings: Default::default(), runtime }
+    }
+
+    pub(crate) fn record(&self, request: AuditedRequest, verdict: Verdict, result: i32, remark: &str) {
+        let AuditedRequest { user, peer, code, about, is_read } = request;
+        let unix_ms = self.runtime.unix_ms();
+        let remark = shortened(remark);
+        let mut ring = self.ring(verdict, is_read);
+        match (ring.allow_line(Instant::now()), verdict) {
+            (None, _) => {}
+            (Some(held_back), Verdict::Allowed) => {
+                tracing::info!(user, %peer, %code, about, result, remark, held_back, "audit: allowed");
+            }
+            (Some(held_back), _) => {
+                tracing::warn!(user, %peer, %code, about, result, remark, held_back, "audit: {}", verdict.text());
+            }
+        }
+        if ring.records.len() == AUDIT_RECORDS_MAX {
+            ring.records.pop_front();
+        }
+        ring.total += 1;
+        ring.records.push_back(RequestRecord { unix_ms, user, peer, code, about, verdict, result, remark });
+    }
+
+    /// Returns the matching records, oldest first.
+    pub(crate) fn records(&self, query: &AuditQuery) -> Vec<RequestRecord> {
+        let is_wanted =
+            |r: &&RequestRecord| [&*r.user, &r.peer, &r.about].iter().any(|text| text.contains(&query.about));
+        let mut found = Vec::new();
+        for verdict in
+            Verdict::ALL.into_iter().filter(|verdict| (*verdict != Verdict::Allowed) == query.refused)
+        {
+            for is_read in [false, true] {
+                found.extend(self.ring(verdict, is_read).records.iter().filter(is_wanted).cloned());
+            }
+        }
+        found.sort_by_key(|record| record.unix_ms);
+        found.split_off(found.len().saturating_sub(query.limit.unwrap_or(usize::MAX)))
+    }
+
+    /// Counts all records with this verdict, including evicted ones.
+    pub(crate) fn total(&self, verdict: Verdict) -> u64 {
+        [false, true].map(|is_read| self.ring(verdict, is_read).total).iter().sum()
+    }
+
+    fn ring(&self, verdict: Verdict, is_read: bool) -> MutexGuard<'_, Ring> {
+        self.rings[verdict as usize][usize::from(is_read)].lock()
+    }
+}
+
+/// Truncates a peer-controlled text.
+pub(super) fn shortened(text: &str) -> String {
+    let (start, rest) = text.split_at(text.floor_char_boundary(TEXT_BYTES_MAX));
+    [start, if rest.is_empty() { "" } else { "…" }].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_of_refusals_is_bounded_and_hides_no_change() {
+        let log = AuditLog::new(Arc::new(storage::runtime::SystemRuntime));
+        log.record(AuditedRequest::new("ops", "a:1".into(), "216", "t"), Verdict::Allowed, 0, "");
+        let long = "ü".repeat(10_000);
+        for _ in 0..3 * AUDIT_RECORDS_MAX {
+            log.record(AuditedRequest::new(&long, "b:1".into(), "216", &long), Verdict::Refused, 16, &long);
+        }
+        let refused = log.records(&AuditQuery { refused: true, ..AuditQuery::default() });
+        assert_eq!((refused.len(), log.total(Verdict::Refused)), (AUDIT_RECORDS_MAX, 3_000));
+        assert!(serde_json::to_vec(&refused).unwrap().len() < 1 << 20);
+        assert_eq!(log.records(&AuditQuery::default())[0].user, "ops");
+        assert_eq!(log.ring(Verdict::Allowed, false).allow_line(Instant::now()), Some(0));
+        assert_eq!(
+            log.ring(Verdict::Refused, false).allow_line(Instant::now() + LINES_INTERVAL),
+            Some(2_900)
+        );
+    }
+}

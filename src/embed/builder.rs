@@ -88,7 +88,7 @@ impl NodeBuilder {
         Self { config_file: Some(path.into()), ..self }
     }
 
-    /// Sets any key of `raft-namesrv docs settings`. A cluster setting counts only when the cluster is bootstrapped.
+    /// Sets any key listed by `raft-namesrv docs settings`. Cluster settings apply only at bootstrap.
     pub fn set(mut self, key: &str, value: impl Display) -> Self {
         self.settings.push((key.to_owned(), value.to_string()));
         self
@@ -114,7 +114,7 @@ impl NodeBuilder {
     fn config(&self) -> Result<Config, String> {
         let mut file = self.config_file.as_deref().map(PropertiesFile::read).transpose()?.unwrap_or_default();
         for (key, value) in &self.settings {
-            // A file gets only warnings for these mistakes, because Java starts with such a file.
+            // In a file, these mistakes only cause warnings, because Java accepts such a file.
             if Settings::kind(key) != SettingKind::Unknown {
                 parse_replicated(key, value)?;
             } else if settings().all(|setting| setting.key != key) {

@@ -36,7 +36,7 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct LocalCluster {
     members: BTreeMap<u64, Member>,
-    /// Each running node holds it too, so the data outlives a node that is still stopping.
+    /// Shared with each running node, so that the data outlives a node that is still stopping.
     directory: Arc<TempDir>,
 }
 
@@ -46,7 +46,7 @@ struct Member {
     /// The RocketMQ, peer and HTTP addresses.
     addresses: [SocketAddr; 3],
     node: Option<Node>,
-    /// Keeps the ports of a stopped node from other processes. They refuse connections.
+    /// Reserves the ports of a stopped node. They refuse connections.
     reserved: Vec<Port>,
 }
 
@@ -59,7 +59,7 @@ impl LocalCluster {
         Self::start_with(size, |builder| builder).await
     }
 
-    /// The same with other settings: `configure` gets the builder of each node.
+    /// Like [`LocalCluster::start`], but calls `configure` on each node's builder.
     ///
     /// # Errors
     /// As [`LocalCluster::start`].
@@ -106,7 +106,7 @@ impl LocalCluster {
         self.members.values().map(address).collect::<Vec<_>>().join(";")
     }
 
-    /// A node, unless it is stopped or there is no such id.
+    /// Returns a node, or `None` if it is stopped or the id is unknown.
     #[must_use]
     pub fn node(&self, id: u64) -> Option<&Node> {
         self.members.get(&id)?.node.as_ref()
@@ -191,7 +191,7 @@ impl Member {
     async fn stop(&mut self) -> Result<(), Error> {
         let Some(node) = self.node.take() else { return Ok(()) };
         let result = node.shutdown().await;
-        // If another process was faster, the next start reports it.
+        // If another process grabbed the port first, the next restart reports it.
         self.reserved = self.addresses.iter().filter_map(|address| Port::bind(*address).ok()).collect();
         result
     }

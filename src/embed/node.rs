@@ -27,7 +27,7 @@ pub struct Node {
     ended: Ended,
 }
 
-/// How the node's task has ended, once it has.
+/// The result of the node's task, once it has finished.
 #[derive(Clone)]
 struct Ended(watch::Receiver<Option<Result<(), Error>>>);
 
@@ -37,7 +37,7 @@ impl Ended {
         result.unwrap_or_else(|| Err(Error::Failed("the node's task was cancelled or panicked".to_owned())))
     }
 
-    /// The error for a request to a node that has ended.
+    /// The error for a request to a stopped node.
     async fn error(self) -> Error {
         self.wait().await.err().unwrap_or(Error::Stopped)
     }
@@ -54,7 +54,7 @@ impl Node {
         let (stop, stopped) = oneshot::channel();
         let (started, starting) = oneshot::channel();
         let (end, ended) = watch::channel(None);
-        // The limit belongs to the program, so it is not raised.
+        // The limit belongs to the host program, so it is not raised.
         let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         tokio::spawn(async move {
             let shutdown = async { drop(stopped.await) };
@@ -76,38 +76,39 @@ impl Node {
         self.running.node.status().node_id
     }
 
-    /// Where it listens for brokers and clients. That port refuses connections while the node is not ready.
+    /// The address for brokers and clients. It refuses connections while the node is not ready.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.running.address
     }
 
-    /// Where it listens for the other nodes.
+    /// The address for the other nodes.
     #[must_use]
     pub fn peer_address(&self) -> SocketAddr {
         self.running.peer_address
     }
 
-    /// Where it serves probes, metrics, the web page and the HTTP API.
+    /// The address for probes, metrics, the web page and the HTTP API.
     #[must_use]
     pub fn http_address(&self) -> SocketAddr {
         // Only `run` can start a node without that port.
         self.running.http_address.unwrap_or(self.running.address)
     }
 
-    /// Whether it serves clients now, as `/readyz` reports it.
+    /// Whether the node is serving clients, as reported by `/readyz`.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         Readiness::of(&self.running).ready
     }
 
-    /// Whether it is the leader, and in contact with a majority.
+    /// Whether the node is the leader and in contact with a majority.
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.running.node.status().leadership.leading
     }
 
-    /// Waits until it [is ready](Node::is_ready). A new cluster needs all its members for that, so there is no timeout.
+    /// Waits until the node [is ready](Node::is_ready). There is no timeout, because a new cluster must wait
+    /// for all its members.
     ///
     /// # Errors
     /// The node has stopped.
@@ -122,13 +123,13 @@ impl Node {
         Ok(())
     }
 
-    /// The last revision that it has applied.
+    /// The last applied revision.
     #[must_use]
     pub fn revision(&self) -> u64 {
         self.running.service.revision()
     }
 
-    /// Its role, leader, members and alerts, as `/api/v1/status` reports them.
+    /// Returns the node's role, leader, members and alerts, as reported by `/api/v1/status`.
     pub async fn status(&self) -> StatusView {
         StatusView::of(&self.running, false).await
     }

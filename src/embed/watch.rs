@@ -14,7 +14,7 @@ use storage::route_info::may_lack_topics;
 use storage::{LogId, RouteInfo};
 use tokio::sync::watch;
 
-/// What one revision changed.
+/// The changes of one revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Changes {
@@ -35,11 +35,11 @@ pub enum Event {
     BrokerRegistered { broker: String, id: i64, address: String },
     /// A broker unregistered, died or was replaced.
     BrokerRemoved { broker: String, id: i64, address: String },
-    /// A group got a topic.
+    /// A topic was added to a group.
     TopicAdded { topic: String, broker: String },
     /// A topic's queue counts or permissions changed in a group.
     TopicChanged { topic: String, broker: String },
-    /// A topic left a group, or all groups if `broker` is `None`.
+    /// A topic was removed from a group, or from all groups if `broker` is `None`.
     TopicRemoved { topic: String, broker: Option<String> },
     /// All topics of a group lost or regained their write permission.
     WritePermissionChanged { broker: String, writable: bool },

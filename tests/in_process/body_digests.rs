@@ -1,4 +1,4 @@
-//! A body is parsed once in the cluster.
+//! A registration body is parsed only once per cluster.
 
 use super::client::{Broker, Client, request};
 use super::nodes::{self, Node, simulated};
@@ -17,7 +17,7 @@ fn parsed_by(nodes: &[Node]) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn followers_leave_a_change_that_comes_to_all_nodes_at_once_to_the_leader() {
+async fn only_the_leader_parses_a_change_sent_to_all_nodes() {
     let (nodes, mut clients) = cluster().await;
     let mut broker = Broker::new("b", 300);
     let waited =
@@ -25,14 +25,16 @@ async fn followers_leave_a_change_that_comes_to_all_nodes_at_once_to_the_leader(
     for client in &mut clients {
         client.done(&broker.register()).await;
     }
-    // A copy or an answer may be late; then a follower parses, and another round follows.
+    // If a request or response is late, a follower parses the body too, and the test tries again.
     nodes::until("one node parses and two wait for it", async || {
-        let (parsed, known, topic) = (parsed_by(&nodes), waited(), format!("new{}", broker.topics.len()));
+        let parsed = parsed_by(&nodes);
+        let known = waited();
+        let topic = format!("new{}", broker.topics.len());
         broker.topics.push((topic.clone(), 4));
         let changed = broker.register();
         join_all(clients.iter_mut().map(async |client| {
             client.done(&changed).await;
-            assert!(client.route(&topic).await.is_ok(), "success before this node had the change");
+            assert!(client.route(&topic).await.is_ok(), "acknowledged before this node applied the change");
         }))
         .await;
         (parsed_by(&nodes), waited()) == (parsed + 1, known + 2)
@@ -41,9 +43,10 @@ async fn followers_leave_a_change_that_comes_to_all_nodes_at_once_to_the_leader(
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_node_parses_what_a_follower_has_registered_until_the_table_changes() {
+async fn body_registered_at_a_follower_is_cached_until_the_table_changes() {
     let (nodes, mut clients) = cluster().await;
-    let (broker, follower) = (Broker::new("b", 300), (nodes::leader(&nodes).await + 1) % 3);
+    let broker = Broker::new("b", 300);
+    let follower = (nodes::leader(&nodes).await + 1) % 3;
     clients[follower].done(&broker.register()).await;
     nodes::same_revision(&nodes).await;
     let parsed = parsed_by(&nodes);
@@ -57,12 +60,12 @@ async fn no_node_parses_what_a_follower_has_registered_until_the_table_changes()
     for client in &mut clients {
         client.done(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", topic)])).await;
         client.done(&broker.register()).await;
-        assert!(client.route(topic).await.is_ok(), "the digest was known at a former group version only");
+        assert!(client.route(topic).await.is_ok(), "the digest is valid only for the previous group version");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_node_parses_nothing_again() {
+async fn body_digests_survive_a_restart() {
     let (node, broker) = (Node::alone().await, Broker::new("b", 300));
     node.settled().await;
     let mut before = Client::connect(node.address()).await;

@@ -1,4 +1,4 @@
-//! Answers and delays that real brokers would misread.
+//! Responses and delays that real brokers would misinterpret.
 
 use crate::client::{Broker, Client, request};
 use crate::nodes::{self, simulated};
@@ -8,7 +8,7 @@ use raft_namesrv::wire::codes::request as code;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The protocol version of 4.9.8, and how long its brokers wait for a registration.
+/// The protocol version of RocketMQ 4.9.8, and the registration timeout of its brokers.
 const VERSION_4: i32 = 409;
 const TIMEOUT_4: Duration = Duration::from_secs(6);
 
@@ -20,31 +20,38 @@ fn member_queries() -> [RemotingCommand; 2] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_of_rocketmq_4_is_answered_before_it_gives_up() {
+async fn rocketmq_4_broker_gets_a_response_before_its_timeout() {
     let nodes = simulated::cluster(3).await;
     let mut connection = Client::connect(nodes[0].address()).await;
-    nodes.iter().for_each(|node| node.hang_disk(true));
-    let (registration, sent) =
-        (RemotingCommand { version: VERSION_4, ..Broker::new("b", 2).register() }, Instant::now());
+    for node in &nodes {
+        node.hang_disk(true);
+    }
+    let registration = RemotingCommand { version: VERSION_4, ..Broker::new("b", 2).register() };
+    let sent = Instant::now();
     assert_eq!(connection.ask(&registration).await.code, 1);
-    // On the paused clock.
+    // Measured on the paused clock.
     assert!(sent.elapsed() < TIMEOUT_4, "{:?}", sent.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_close_after_a_timeout_of_ours_removes_no_broker() {
-    let (nodes, broker) = (simulated::cluster(3).await, Broker::new("b", 2));
+async fn disconnect_caused_by_a_slow_node_removes_no_broker() {
+    let nodes = simulated::cluster(3).await;
+    let broker = Broker::new("b", 2);
     let mut connection = Client::connect(nodes[0].address()).await;
     connection.done(&broker.register()).await;
-    nodes.iter().for_each(|node| node.hang_disk(true));
+    for node in &nodes {
+        node.hang_disk(true);
+    }
     connection.send(&Broker { counter: 2, ..broker }.register()).await;
     sleep(TIMEOUT_4).await;
     drop(connection);
     nodes::until("the close is read", async || nodes[0].running.server.counters().closed_by_peer.get() == 1)
         .await;
-    nodes.iter().for_each(|node| node.hang_disk(false));
+    for node in &nodes {
+        node.hang_disk(false);
+    }
 
-    // A broker that dies later is removed later.
+    // Removals are ordered: once a later death is processed, so is the close above.
     let mut witness = Client::connect(nodes[0].address()).await;
     witness.done(&Broker::new("witness", 2).register()).await;
     drop(witness);
@@ -54,7 +61,7 @@ async fn a_close_after_a_timeout_of_ours_removes_no_broker() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_may_lack_a_member_closes_the_connection() {
+async fn stale_node_closes_the_connection_on_a_member_query() {
     let mut nodes = simulated::cluster(2).await;
     let mut master = Broker::new("b", 2);
     master.topics.push(("rmq_sys_SYNC_BROKER_MEMBER_b".into(), 1));
@@ -66,7 +73,7 @@ async fn a_node_that_may_lack_a_member_closes_the_connection() {
 
     let _stopped = nodes.pop().unwrap().stop().await;
     nodes[0].becomes(Ready::Stale).await;
-    nodes::until("it is no longer current", async || !nodes[0].running.node.is_current()).await;
+    nodes::until("the node is no longer current", async || !nodes[0].running.node.is_current()).await;
     let linearizable = member_queries().map(|query| query.with("__READ_MODE", "linearizable"));
     for query in member_queries().iter().chain(&linearizable) {
         let mut connection = Client::connect(nodes[0].address()).await;
@@ -76,15 +83,16 @@ async fn a_node_that_may_lack_a_member_closes_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_without_sessions_left_asks_for_a_registration_instead_of_failing() {
+async fn node_at_its_session_limit_asks_for_a_registration() {
     let node = simulated::alone_with(|config| config.liveness.sessions_max = 0).await;
     let answer = Client::connect(node.address()).await.done(&Broker::new("b", 2).query_data_version()).await;
     assert_eq!(answer.field("changed"), Some("true"));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_registers_only_on_request_is_asked_to_after_a_restart() {
-    let (node, broker) = (simulated::alone_with(|_| {}).await, Broker::new("b", 2));
+async fn restarted_node_asks_the_broker_to_register_again() {
+    let node = simulated::alone_with(|_| {}).await;
+    let broker = Broker::new("b", 2);
     let mut connection = Client::connect(node.address()).await;
     connection.done(&broker.register()).await;
     let node = node.stop().await.start().await;
@@ -95,6 +103,8 @@ async fn a_broker_that_registers_only_on_request_is_asked_to_after_a_restart() {
     connection.done(&broker.register()).await;
     assert_eq!(connection.done(&broker.query_data_version()).await.field("changed"), Some("false"));
     drop(connection);
-    nodes::until("its death is noticed", async || node.running.liveness.totals().counters.disconnected == 1)
-        .await;
+    nodes::until("the disconnect is detected", async || {
+        node.running.liveness.totals().counters.disconnected == 1
+    })
+    .await;
 }

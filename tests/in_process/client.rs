@@ -1,4 +1,4 @@
-//! A client or broker as tests need it: raw bytes when they matter, requests and answers otherwise.
+//! A test client and broker that can send either raw bytes or whole requests.
 
 use super::nodes::{PATIENCE, until};
 use bytes::BytesMut;
@@ -21,13 +21,13 @@ pub(crate) struct Client {
 
 static OPAQUE: AtomicI32 = AtomicI32::new(1);
 
-/// A request with a number of its own.
+/// Builds a request with a unique opaque.
 pub(crate) fn request(code: i32, fields: &[(&str, &str)]) -> RemotingCommand {
     let command = RemotingCommand::request(code, OPAQUE.fetch_add(1, Ordering::Relaxed));
     fields.iter().fold(command, |command, (key, value)| command.with(key, value))
 }
 
-/// Its bytes.
+/// Encodes a command as a frame.
 pub(crate) fn bytes_of(command: &RemotingCommand) -> Vec<u8> {
     let mut out = BytesMut::new();
     encode(&command.head(), &command.body, command.serialization, &mut out);
@@ -46,13 +46,13 @@ impl Client {
         Self::connect(cluster.node(id).unwrap().address()).await
     }
 
-    /// Tries until the node listens.
-    pub(crate) async fn once_it_listens(to: SocketAddr) -> Self {
-        until("it listens", async || !Self::is_refused(to).await).await;
+    /// Connects as soon as the node listens.
+    pub(crate) async fn connect_when_listening(to: SocketAddr) -> Self {
+        until("the node listens", async || !Self::is_refused(to).await).await;
         Self::connect(to).await
     }
 
-    /// Whether a client would go on to the next node at once.
+    /// Whether the connection is refused, which makes a client fail over to the next node immediately.
     pub(crate) async fn is_refused(to: SocketAddr) -> bool {
         TcpStream::connect(to).await.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
     }
@@ -65,48 +65,48 @@ impl Client {
         self.send_bytes(&bytes_of(command)).await;
     }
 
-    /// The next answer; `None` when the server closed the connection.
+    /// Returns the next response, or `None` if the server closed the connection.
     pub(crate) async fn next(&mut self) -> Option<RemotingCommand> {
         loop {
             if let Some(command) = self.decoder.next(&mut self.received).unwrap() {
                 return Some(command);
             }
             let read = timeout(PATIENCE, self.stream.read_buf(&mut self.received)).await;
-            if read.expect("neither an answer nor a close").unwrap_or(0) == 0 {
+            if read.expect("timed out waiting for a response or a close").unwrap_or(0) == 0 {
                 return None;
             }
         }
     }
 
-    /// Sends a request and takes the next answer, which must be its own.
+    /// Sends a request and returns the next response, which must match it.
     pub(crate) async fn ask(&mut self, command: &RemotingCommand) -> RemotingCommand {
         self.send(command).await;
         let answer = self.next().await.expect("the server closed the connection");
-        assert_eq!(answer.opaque, command.opaque, "an answer to another request");
+        assert_eq!(answer.opaque, command.opaque, "the response belongs to another request");
         assert_eq!(answer.flag, 1);
         answer
     }
 
-    /// As `ask`, and the answer must be a success.
+    /// Like [`Self::ask`], but asserts success.
     pub(crate) async fn done(&mut self, command: &RemotingCommand) -> RemotingCommand {
         let answer = self.ask(command).await;
         assert_eq!((answer.code, answer.remark.as_deref()), (0, None), "code {}", command.code);
         answer
     }
 
-    /// The route of a topic; the code when there is none.
+    /// Returns the route of a topic, or the error code.
     pub(crate) async fn route(&mut self, topic: &str) -> Result<Value, i32> {
         let answer = self.ask(&request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", topic)])).await;
         if answer.code == 0 { Ok(json_of(&answer)) } else { Err(answer.code) }
     }
 
-    /// Whether the server closes the connection without another answer.
+    /// Whether the server closes the connection without another response.
     pub(crate) async fn is_closed(&mut self) -> bool {
         self.next().await.is_none()
     }
 }
 
-/// An answer's body.
+/// Parses a response body.
 pub(crate) fn json_of(answer: &RemotingCommand) -> Value {
     serde_json::from_slice(&answer.body).unwrap()
 }
@@ -162,7 +162,7 @@ impl Broker {
         json!({"filterServerList": [], "topicConfigSerializeWrapper": wrapper}).to_string().into_bytes()
     }
 
-    /// REGISTER_BROKER with any body.
+    /// Builds a `REGISTER_BROKER` request with an arbitrary body.
     pub(crate) fn register_with(&self, body: Vec<u8>) -> RemotingCommand {
         let crc = (crc32fast::hash(&body) & 0x7FFF_FFFF).to_string();
         let command = request(

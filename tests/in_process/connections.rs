@@ -1,4 +1,4 @@
-//! Connections of clients: frames in pieces, limits, ends.
+//! Client connections: fragmented frames, limits and closing.
 
 use super::client::{Broker, Client, bytes_of, request};
 use super::nodes::{Node, PATIENCE, simulated, until};
@@ -11,7 +11,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, timeout};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_frame_may_come_in_any_pieces() {
+async fn frame_may_be_split_anywhere() {
     let cluster = LocalCluster::start(1).await.unwrap();
     let mut client = Client::at(&cluster, 1).await;
     let frame = bytes_of(&request(code::GET_NAMESRV_CONFIG, &[]));
@@ -30,7 +30,7 @@ async fn a_frame_may_come_in_any_pieces() {
 
 /// Behind a load balancer all connections come from one address.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_client_of_a_proxy_header_is_the_peer_of_its_requests() {
+async fn proxy_header_sets_the_peer_address_of_requests() {
     let node =
         Node::alone_with(|config| config.server.access.trusted_proxies = "127.0.0.1".parse().unwrap()).await;
     let mut header = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c".to_vec();
@@ -38,7 +38,7 @@ async fn the_client_of_a_proxy_header_is_the_peer_of_its_requests() {
     header.extend([40_000_u16, 9876].map(u16::to_be_bytes).concat());
     let bytes = [header, bytes_of(&Broker::new("b", 2).register())].concat();
     let mut client = Client::connect(node.address()).await;
-    // In two pieces, the first with a part of the header.
+    // Split the write inside the header.
     client.send_bytes(&bytes[..20]).await;
     tokio::task::yield_now().await;
     client.send_bytes(&bytes[20..]).await;
@@ -69,15 +69,17 @@ async fn many_requests_in_one_write_are_all_answered() {
                 let read = tokio::io::AsyncReadExt::read_buf(&mut read, &mut buffer).await.unwrap();
                 assert!(read > 0, "closed");
             };
-            assert_eq!(answer.opaque, request.opaque, "look-ups are answered in order");
+            assert_eq!(answer.opaque, request.opaque, "lookups must be answered in order");
         }
     };
-    timeout(PATIENCE, futures_util::future::join(sending, receiving)).await.expect("not all answered");
+    timeout(PATIENCE, futures_util::future::join(sending, receiving))
+        .await
+        .expect("timed out waiting for the responses");
     cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn broken_bytes_end_their_own_connection_only() {
+async fn invalid_bytes_close_only_their_own_connection() {
     let node = Node::alone_with(|config| config.credentials.java.mode = TlsMode::Disabled).await;
     let mut other = Client::connect(node.address()).await;
     let http = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n".to_vec();
@@ -116,7 +118,7 @@ async fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_connection_too_many_is_closed_at_once() {
+async fn connection_over_the_limit_is_closed_immediately() {
     let node = Node::alone_with(|config| config.server.limits.connections = 2).await;
     let mut first = Client::connect(node.address()).await;
     let mut second = Client::connect(node.address()).await;
@@ -126,13 +128,16 @@ async fn one_connection_too_many_is_closed_at_once() {
     assert!(Client::connect(node.address()).await.is_closed().await);
     assert_eq!(node.running.server.counters().connections_refused.get(), 1);
     drop(first);
-    until("a place is given back", async || node.running.server.counters().connections_now.get() == 1).await;
+    until("the connection slot is released", async || {
+        node.running.server.counters().connections_now.get() == 1
+    })
+    .await;
     Client::connect(node.address()).await.done(&request(code::GET_NAMESRV_CONFIG, &[])).await;
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_peer_that_takes_no_answers_is_closed() {
+async fn peer_that_reads_no_responses_is_disconnected() {
     let node = Node::alone_with(|config| {
         config.server.limits.write_buffer_bytes = 64 << 10;
         config.server.limits.write_stall = Duration::from_millis(200);
@@ -141,14 +146,14 @@ async fn a_peer_that_takes_no_answers_is_closed() {
     let mut client = Client::connect(node.address()).await;
     let bytes: Vec<u8> = (0..1_000).flat_map(|_| bytes_of(&request(code::GET_NAMESRV_CONFIG, &[]))).collect();
     let flood = async { while client.stream.write_all(&bytes).await.is_ok() {} };
-    timeout(PATIENCE, flood).await.expect("it was not closed");
+    timeout(PATIENCE, flood).await.expect("the connection was not closed");
     until("the close is counted", async || node.running.server.counters().closed_slow_reader.get() == 1)
         .await;
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn too_many_writes_under_way_are_answered_busy() {
+async fn too_many_writes_in_flight_get_system_busy() {
     let node = simulated::alone_with(|config| config.server.limits.in_flight_per_connection = 4).await;
     let mut client = Client::connect(node.address()).await;
     let puts: Vec<_> = (0..50)
@@ -168,20 +173,20 @@ async fn too_many_writes_under_way_are_answered_busy() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn writes_keep_their_order_and_look_ups_do_not_wait_for_them() {
+async fn writes_stay_ordered_and_do_not_block_lookups() {
     let node = simulated::alone_with(|_| {}).await;
     let mut client = Client::connect(node.address()).await;
     let puts: Vec<_> = (0..100)
         .map(|n| request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "k"), ("value", &n.to_string())]))
         .collect();
-    let look_up = request(code::GET_NAMESRV_CONFIG, &[]);
-    let frames = puts.iter().chain([&look_up]);
+    let lookup = request(code::GET_NAMESRV_CONFIG, &[]);
+    let frames = puts.iter().chain([&lookup]);
     client.send_bytes(&frames.flat_map(bytes_of).collect::<Vec<u8>>()).await;
     let mut order = Vec::new();
     for _ in 0..=puts.len() {
         order.push(client.next().await.unwrap().opaque);
     }
-    assert_eq!(order[0], look_up.opaque, "the look-up came last and is answered first");
+    assert_eq!(order[0], lookup.opaque, "the lookup must overtake the writes");
     assert!(order[1..].iter().eq(puts.iter().map(|put| &put.opaque)), "writes are answered in order");
     let get = request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "k")]);
     assert_eq!(client.done(&get).await.field("value"), Some("99"));
@@ -189,7 +194,7 @@ async fn writes_keep_their_order_and_look_ups_do_not_wait_for_them() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn oneway_requests_are_carried_out_and_never_answered() {
+async fn oneway_requests_are_executed_but_never_answered() {
     let cluster = LocalCluster::start(1).await.unwrap();
     let mut client = Client::at(&cluster, 1).await;
     let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "k"), ("value", "v")]).oneway();
@@ -198,13 +203,14 @@ async fn oneway_requests_are_carried_out_and_never_answered() {
     client.send(&request(9_999, &[]).oneway()).await;
     client.done(&request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "l"), ("value", "v")])).await;
     let get = request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "k")]);
-    assert_eq!(client.done(&get).await.field("value"), Some("v"), "the oneway put came before");
+    assert_eq!(client.done(&get).await.field("value"), Some("v"), "the earlier oneway put must be applied");
     cluster.shutdown().await.unwrap();
 }
 
-/// Their bytes are the same but for the opaque, so from the third on they are not read; each counts for its own broker.
+/// The frames differ only in the opaque, so from the third on they are not parsed. Each must still count for
+/// the right broker.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn heartbeats_that_repeat_count_each_time() {
+async fn repeated_heartbeats_are_all_counted() {
     let node = Node::alone().await;
     let brokers = [Broker::new("a", 2), Broker::new("b", 2)];
     let mut client = Client::connect(node.address()).await;
@@ -223,15 +229,15 @@ async fn heartbeats_that_repeat_count_each_time() {
     };
     let (beats, heartbeats) = counted();
     for (round, sends) in (1..).zip([0, 0, 0, 0, 1, 1, 1, 0]) {
-        until("both are idle for a moment", async || brokers.iter().all(|broker| idle_ms(broker) >= 40))
+        until("both brokers are briefly idle", async || brokers.iter().all(|broker| idle_ms(broker) >= 40))
             .await;
-        // With an opaque of its own each, the last one in two pieces, and a look-up in between.
+        // Each round has a new opaque. The last frame is split in two and follows a lookup.
         let frame = bytes_of(&brokers[sends].heartbeat().oneway());
-        let look_up = request(code::GET_NAMESRV_CONFIG, &[]);
+        let lookup = request(code::GET_NAMESRV_CONFIG, &[]);
         client
-            .send_bytes(&[frame.as_slice(), &frame, &bytes_of(&look_up), &frame[..frame.len() - 1]].concat())
+            .send_bytes(&[frame.as_slice(), &frame, &bytes_of(&lookup), &frame[..frame.len() - 1]].concat())
             .await;
-        assert_eq!(client.next().await.unwrap().opaque, look_up.opaque);
+        assert_eq!(client.next().await.unwrap().opaque, lookup.opaque);
         client.send_bytes(&frame[frame.len() - 1..]).await;
         client.done(&request(code::GET_NAMESRV_CONFIG, &[])).await;
         assert_eq!(counted(), (beats + 3 * round, heartbeats + 3 * round));
@@ -241,7 +247,7 @@ async fn heartbeats_that_repeat_count_each_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_sent_before_a_close_is_carried_out() {
+async fn requests_sent_before_a_close_are_executed() {
     let cluster = LocalCluster::start(1).await.unwrap();
     let mut other = Client::at(&cluster, 1).await;
     let mut client = Client::at(&cluster, 1).await;
@@ -258,7 +264,7 @@ async fn what_was_sent_before_a_close_is_carried_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopping_node_answers_what_is_under_way_and_closes() {
+async fn stopping_node_answers_requests_in_flight_and_then_closes() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     let puts: Vec<_> = (0..20)
@@ -269,16 +275,16 @@ async fn a_stopping_node_answers_what_is_under_way_and_closes() {
     assert_eq!(first.code, 0);
     let stopping = tokio::spawn(node.stop());
     for _ in 1..puts.len() {
-        let answer = client.next().await.expect("a request under way was not answered");
+        let answer = client.next().await.expect("a request in flight was not answered");
         assert_eq!(answer.code, 0, "{:?}", answer.remark);
     }
     assert!(client.is_closed().await);
     stopping.await.unwrap();
 }
 
-/// One byte now and then keeps a connection from being idle.
+/// An occasional byte defeats the idle timeout, so frames have their own deadline.
 #[tokio::test(start_paused = true)]
-async fn a_frame_that_trickles_in_loses_its_place_and_whole_frames_keep_theirs() {
+async fn only_connections_that_miss_the_frame_deadline_are_closed() {
     let frame_time = Duration::from_millis(400);
     let node = simulated::alone_with(|config| {
         config.server.limits.connections = 3;
@@ -308,7 +314,7 @@ async fn a_frame_that_trickles_in_loses_its_place_and_whole_frames_keep_theirs()
         }
     };
     let all = futures_util::future::join3(trickle(), trickle(), keep_busy);
-    timeout(PATIENCE, all).await.expect("they keep their places");
+    timeout(PATIENCE, all).await.expect("the slow connections were not closed");
     let counters = node.running.server.counters();
     assert_eq!((counters.closed_slow_frame.get(), counters.closed_by_peer.get()), (2, 0));
     assert_eq!(
@@ -318,30 +324,30 @@ async fn a_frame_that_trickles_in_loses_its_place_and_whole_frames_keep_theirs()
     node.stop().await;
 }
 
-/// Its answers fill the sockets, one of them waits in the node, and the other requests wait for that.
+/// The responses fill the socket buffers, one more is buffered in the node, and the remaining requests wait.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn requests_of_a_peer_that_reads_late_wait_and_are_all_answered() {
+async fn slow_reader_gets_backpressure_and_all_its_responses() {
     let node = Node::alone_with(|config| config.server.limits.write_buffer_bytes = 64 << 10).await;
     let mut other = Client::connect(node.address()).await;
-    // A list of up to 256 KiB is made by the connection's task, in the order of the requests.
+    // The connection's own task builds lists of up to 256 KiB, in request order.
     other.done(&Broker::new(&"b".repeat(200), 1_200).register()).await;
     let list = request(code::GET_ALL_TOPIC_LIST_FROM_NAMESERVER, &[]);
     let list_bytes = other.done(&list).await.body.len() as u64;
-    // Few enough for one read: no later one brings the server back to those that wait.
+    // The requests fit in one read, so no later read wakes the server for the queued ones.
     let requests: Vec<_> =
         (0..60).map(|n| if n < 50 { list.clone() } else { request(code::GET_NAMESRV_CONFIG, &[]) }).collect();
     let mut late = Client::connect(node.address()).await;
     late.send_bytes(&requests.iter().flat_map(bytes_of).collect::<Vec<u8>>()).await;
     let budgets = node.running.service.budgets();
-    until("an answer waits", async || budgets.replies.bytes() > list_bytes / 2).await;
+    until("a response is buffered", async || budgets.replies.bytes() > list_bytes / 2).await;
     for _ in 0..10 {
         other.done(&request(code::GET_NAMESRV_CONFIG, &[])).await;
-        assert!(budgets.replies.bytes() < 2 * list_bytes, "more than one answer waits");
+        assert!(budgets.replies.bytes() < 2 * list_bytes, "more than one response is buffered");
     }
     for request in &requests {
-        let answer = late.next().await.expect("it was closed");
+        let answer = late.next().await.expect("the connection was closed");
         assert_eq!((answer.opaque, answer.code), (request.opaque, 0));
     }
-    until("all is given back", async || budgets.replies.bytes() == 0).await;
+    until("the budget is released", async || budgets.replies.bytes() == 0).await;
     node.stop().await;
 }

@@ -1,4 +1,4 @@
-//! The API for embedders, used as they would use it.
+//! Tests of the embedding API through its public interface.
 
 use crate::client::{Broker, Client, request};
 use crate::nodes::{PATIENCE, until};
@@ -17,10 +17,10 @@ async fn alone(builder: NodeBuilder) -> Node {
     node
 }
 
-/// Registers a broker, which stays while the connection is open.
+/// Registers a broker, which stays registered while the returned connection is open.
 async fn register(node: &Node, broker: &Broker) -> Client {
     let mut client = Client::connect(node.address()).await;
-    until("it is registered", async || client.ask(&broker.register()).await.code == 0).await;
+    until("the broker is registered", async || client.ask(&broker.register()).await.code == 0).await;
     client
 }
 
@@ -38,7 +38,8 @@ async fn await_event(watch: &mut Watch, matches: impl Fn(&Event) -> bool) -> u64
 async fn routes_and_changes_are_typed() {
     let dir = tempfile::tempdir().unwrap();
     let node = alone(on_free_ports(dir.path())).await;
-    let (mut watch, broker) = (node.watch(node.revision()), Broker::new("b", 2));
+    let mut watch = node.watch(node.revision());
+    let broker = Broker::new("b", 2);
     until("the topic is known to be missing", async || node.route("b_t0").await == Ok(None)).await;
 
     let connection = register(&node, &broker).await;
@@ -56,7 +57,7 @@ async fn routes_and_changes_are_typed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_or_dropped_node_releases_its_directory_despite_a_watch() {
+async fn stopped_or_dropped_node_releases_its_directory_despite_a_watch() {
     let dir = tempfile::tempdir().unwrap();
     let node = alone(on_free_ports(dir.path())).await;
     let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", "k"), ("value", "v")]);
@@ -69,7 +70,7 @@ async fn a_stopped_or_dropped_node_releases_its_directory_despite_a_watch() {
     let mut watch = node.watch(0);
     await_event(&mut watch, |event| matches!(event, Event::KvChanged { deleted: false, .. })).await;
     drop(node);
-    until("it has stopped", async || match on_free_ports(dir.path()).start().await {
+    until("the node has stopped", async || match on_free_ports(dir.path()).start().await {
         Ok(node) => node.shutdown().await.is_ok(),
         Err(_) => false,
     })
@@ -77,7 +78,7 @@ async fn a_stopped_or_dropped_node_releases_its_directory_despite_a_watch() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_ports_are_free_as_soon_as_a_node_has_stopped() {
+async fn ports_are_free_as_soon_as_a_node_has_stopped() {
     let mut cluster = LocalCluster::start(1).await.unwrap();
     for _ in 0..30 {
         cluster.restart(1).await.unwrap();
@@ -108,15 +109,16 @@ async fn invalid_settings_are_reported_before_anything_is_created() {
 #[tokio::test]
 async fn an_embedded_node_adopts_brokers() {
     let dir = tempfile::tempdir().unwrap();
-    let (old, broker) = (alone(on_free_ports(&dir.path().join("old"))).await, Broker::new("b", 2));
+    let old = alone(on_free_ports(&dir.path().join("old"))).await;
+    let broker = Broker::new("b", 2);
     let _at_old = register(&old, &broker).await;
     let new = on_free_ports(&dir.path().join("new")).adopt_from([old.address()]).start().await.unwrap();
-    until("it names the broker", async || {
+    until("an alert names the broker", async || {
         new.status().await.alerts.iter().any(|alert| alert.text.contains(&broker.address))
     })
     .await;
     assert!(!new.is_ready() && matches!(new.route("b_t0").await, Err(Error::Unavailable(_))));
-    Client::once_it_listens(new.address()).await;
+    Client::connect_when_listening(new.address()).await;
     let _at_new = register(&new, &broker).await;
     timeout(PATIENCE, new.ready()).await.unwrap().unwrap();
     assert!(new.route("b_t0").await.unwrap().is_some());
@@ -130,9 +132,10 @@ async fn an_embedded_pod_gets_its_id_from_its_name() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_local_cluster_survives_restarts_and_a_watch_resumes_at_another_node() {
+async fn local_cluster_survives_restarts_and_a_watch_resumes_elsewhere() {
     let mut cluster = LocalCluster::start_with(3, |node| node.set("orderMessageEnable", true)).await.unwrap();
-    let (addresses, leader) = (cluster.namesrv_addr(), cluster.leader().await.unwrap());
+    let addresses = cluster.namesrv_addr();
+    let leader = cluster.leader().await.unwrap();
     let follower = leader % 3 + 1;
     let mut watch = cluster.node(leader).unwrap().watch(0);
     let seen = await_event(&mut watch, |event| matches!(event, Event::SettingsChanged { .. })).await;

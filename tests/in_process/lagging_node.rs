@@ -1,4 +1,4 @@
-//! A follower whose disk hangs knows of writes that it has not applied. It must not act as if they had not happened.
+//! A follower with a stalled disk knows of commits that it has not applied, and must not ignore them.
 
 use crate::client::{Client, request};
 use crate::nodes::{self, Node, PATIENCE, simulated};
@@ -25,7 +25,7 @@ async fn leader_and_follower(nodes: &[Node]) -> (&Node, &Node) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_reports_no_miss_while_committed_entries_are_not_applied() {
+async fn follower_reports_no_miss_while_commits_are_unapplied() {
     let nodes = simulated::cluster(3).await;
     let (leader, follower) = leader_and_follower(&nodes).await;
     let mut client = Client::connect(follower.address()).await;
@@ -38,13 +38,16 @@ async fn it_reports_no_miss_while_committed_entries_are_not_applied() {
         let put = PutKv { namespace: "n".into(), key: key.into(), value: Some("v".into()) };
         revision = commit(leader, Change::PutKv(put)).await;
     }
-    nodes::until("it knows of the commit", async || follower.running.node.known_commit() >= revision).await;
+    nodes::until("the follower knows of the commit", async || {
+        follower.running.node.known_commit() >= revision
+    })
+    .await;
     assert!(follower.revision() < revision && follower.running.node.is_current());
     assert_eq!(client.ask(&read).await.code, 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_forwards_no_write_of_a_deleted_user() {
+async fn follower_forwards_no_write_of_a_deleted_user() {
     let nodes = simulated::cluster_with(3, |config| config.server.access.mode = AclMode::Enforce).await;
     let (leader, follower) = leader_and_follower(&nodes).await;
     let secret = Secret::new("a long secret");

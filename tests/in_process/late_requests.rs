@@ -1,5 +1,5 @@
-//! A broker's request that is delayed must not override what came after it. A node cannot see when a request was sent, so
-//! a request on an old connection stands for one that was delayed there.
+//! A delayed broker request must not override later ones. A node cannot see when a request was sent, so these
+//! tests simulate a delay by sending the request on an old connection.
 
 use crate::client::{Broker, Client, request};
 use crate::nodes::{self, Node, simulated};
@@ -7,7 +7,7 @@ use raft_namesrv::wire::RemotingCommand;
 use raft_namesrv::wire::codes::request as code;
 use serde_json::json;
 
-/// A connection on which the broker has registered. All nodes have applied that.
+/// Registers the broker at node `at`, waits until all nodes have applied that, and returns the connection.
 async fn registered(nodes: &[Node], at: usize, broker: &Broker) -> Client {
     let mut connection = Client::connect(nodes[at].address()).await;
     connection.done(&broker.register()).await;
@@ -34,7 +34,7 @@ fn at(address: &str, id: i64) -> Broker {
     Broker { address: address.into(), id, ..Broker::new("b", 2) }
 }
 
-/// The broker after a change of one topic, and the increment that registers it.
+/// Changes one topic. Returns the updated broker and the incremental registration for the change.
 fn changed(broker: &Broker, topic: usize, queues: i32) -> (Broker, RemotingCommand) {
     let mut after = Broker { counter: broker.counter + 1, ..broker.clone() };
     after.topics[topic].1 = queues;
@@ -43,20 +43,20 @@ fn changed(broker: &Broker, topic: usize, queues: i32) -> (Broker, RemotingComma
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_registration_does_not_replace_the_successor() {
+async fn late_registration_does_not_replace_the_successor() {
     let nodes = simulated::cluster(3).await;
     let mut old = registered(&nodes, 0, &at("old:1", 0)).await;
     let _new = registered(&nodes, 1, &at("new:1", 0)).await;
     assert_eq!(old.ask(&at("old:1", 0).register()).await.code, 1);
     assert_eq!(members(&nodes).await, [(0, "new:1".into())]);
 
-    // Whoever read that refusal is alive.
+    // A broker that retries after reading the rejection is alive.
     old.done(&at("old:1", 0).register()).await;
     assert_eq!(members(&nodes).await, [(0, "old:1".into())]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_are_late_on_a_connection_that_has_carried_only_heartbeats() {
+async fn late_requests_are_detected_on_a_heartbeat_only_connection() {
     for (successor, late) in [("new:1", at("old:1", 0).register()), ("old:1", at("old:1", 0).unregister())] {
         let nodes = simulated::cluster(3).await;
         let mut old = Client::connect(nodes[0].address()).await;
@@ -77,9 +77,10 @@ async fn a_promoted_slave_takes_over_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_unregister_does_not_remove_a_successor_at_the_same_address() {
+async fn late_unregister_spares_a_successor_at_the_same_address() {
     let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
-    let (mut late, mut prompt) = (registered(&nodes, 0, &broker).await, registered(&nodes, 1, &broker).await);
+    let mut late = registered(&nodes, 0, &broker).await;
+    let mut prompt = registered(&nodes, 1, &broker).await;
     prompt.done(&broker.unregister()).await;
     let _successor = registered(&nodes, 1, &broker).await;
     assert_eq!(late.ask(&broker.unregister()).await.code, 1);
@@ -88,11 +89,11 @@ async fn a_late_unregister_does_not_remove_a_successor_at_the_same_address() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_registration_does_not_undo_a_change_of_role() {
-    // DLedger changes the id alone; a controller raises the state version too.
+    // DLedger changes only the id; a controller also raises the state version.
     for state_version in [0, 1] {
         let (nodes, master) = (simulated::cluster(3).await, at("a:1", 0));
-        let (mut late, mut prompt) =
-            (registered(&nodes, 0, &master).await, registered(&nodes, 1, &master).await);
+        let mut late = registered(&nodes, 0, &master).await;
+        let mut prompt = registered(&nodes, 1, &master).await;
         prompt.done(&Broker { state_version, ..at("a:1", 1) }.register()).await;
         nodes::same_revision(&nodes).await;
         assert_eq!(late.ask(&master.register()).await.code, 1);
@@ -122,21 +123,26 @@ async fn a_lower_state_version_needs_a_newer_timestamp_or_a_new_process() {
 #[tokio::test(start_paused = true)]
 async fn a_oneway_request_does_not_make_the_next_one_look_fresh() {
     let (nodes, master) = (simulated::cluster(3).await, at("a:1", 0));
-    let (mut late, mut prompt) = (registered(&nodes, 0, &master).await, registered(&nodes, 1, &master).await);
+    let mut late = registered(&nodes, 0, &master).await;
+    let mut prompt = registered(&nodes, 1, &master).await;
     prompt.done(&at("a:1", 1).register()).await;
     nodes::same_revision(&nodes).await;
     late.send(&at("a:1", 2).register().oneway()).await;
-    nodes::until("it is refused", async || nodes[0].running.service.registrations.refused.get() == 1).await;
+    nodes::until("the registration is rejected", async || {
+        nodes[0].running.service.registrations.refused.get() == 1
+    })
+    .await;
     assert_eq!(late.ask(&master.register()).await.code, 1);
     assert_eq!(members(&nodes).await, [(1, "a:1".into())]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unchanged_registration_does_not_undo_the_next_one_of_its_connection() {
+async fn unchanged_registration_does_not_undo_the_next_on_its_connection() {
     let nodes = simulated::cluster(3).await;
     let follower = (nodes::leader(&nodes).await + 1) % 3;
     let mut connection = registered(&nodes, follower, &at("a:1", 1)).await;
-    // The node has not applied this yet when it reads both, so the first one is compared again after the second.
+    // The follower reads both registrations before it applies this one, so it compares the first again after
+    // the second.
     nodes[follower].hang_disk(true);
     let mut elsewhere = Client::connect(nodes[(follower + 1) % 3].address()).await;
     elsewhere.done(&at("other:1", 2).register()).await;
@@ -153,38 +159,45 @@ async fn an_unchanged_registration_does_not_undo_the_next_one_of_its_connection(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_late_registration_succeeds_only_if_the_table_has_all_that_it_says() {
+async fn late_registration_succeeds_only_if_it_changes_nothing() {
     let (nodes, old) = (simulated::cluster(3).await, at("a:1", 0));
-    let (mut same, mut other) = (registered(&nodes, 0, &old).await, registered(&nodes, 1, &old).await);
+    let mut same = registered(&nodes, 0, &old).await;
+    let mut other = registered(&nodes, 1, &old).await;
     let _new = registered(&nodes, 2, &Broker { counter: 2, ..old.clone() }).await;
     same.done(&old.register()).await;
     assert_eq!(other.ask(&Broker { timeout_ms: Some(77_000), ..old }.register()).await.code, 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_that_are_read_after_their_connection_closed_change_nothing() {
+async fn requests_read_after_their_connection_closed_change_nothing() {
     let nodes = simulated::cluster(3).await;
     let _alive = registered(&nodes, 1, &at("alive:1", 0)).await;
     for (number, late) in [at("dead:1", 0).register(), at("alive:1", 0).unregister()].iter().enumerate() {
         let counters = nodes[0].running.server.counters();
-        let (key, closed) = (number.to_string(), counters.closed_by_peer.get());
-        // It waits behind a write that cannot commit.
-        nodes.iter().for_each(|node| node.hang_disk(true));
+        let key = number.to_string();
+        let closed = counters.closed_by_peer.get();
+        // Queue the request behind a write that cannot commit.
+        for node in &nodes {
+            node.hang_disk(true);
+        }
         let mut dead = Client::connect(nodes[0].address()).await;
         dead.send(&request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", &key), ("value", "v")])).await;
         dead.send(late).await;
         drop(dead);
         nodes::until("the close is read", async || counters.closed_by_peer.get() > closed).await;
-        nodes.iter().for_each(|node| node.hang_disk(false));
-        nodes::until("the connection has ended", async || counters.connections_now.get() == 0).await;
+        for node in &nodes {
+            node.hang_disk(false);
+        }
+        nodes::until("the connection is closed", async || counters.connections_now.get() == 0).await;
         assert_eq!(members(&nodes).await, [(0, "alive:1".into())]);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_overtaken_increment_is_not_acknowledged_and_the_next_full_registration_repairs_it() {
+async fn overtaken_increment_fails_and_a_full_registration_repairs_it() {
     let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
-    let (mut late, mut prompt) = (registered(&nodes, 0, &broker).await, registered(&nodes, 1, &broker).await);
+    let mut late = registered(&nodes, 0, &broker).await;
+    let mut prompt = registered(&nodes, 1, &broker).await;
     let (broker, first) = changed(&broker, 0, 2);
     let (broker, second) = changed(&broker, 1, 16);
     prompt.done(&second).await;
@@ -198,7 +211,7 @@ async fn an_overtaken_increment_is_not_acknowledged_and_the_next_full_registrati
     assert_eq!(topics(&nodes).await, [(2, 6), (16, 6)]);
     assert_eq!(late.done(&broker.query_data_version()).await.field("changed"), Some("false"));
 
-    // From here on an unchanged version changes no topic again.
+    // After the repair, a registration with an unchanged version leaves the topics alone again.
     prompt.done(&request(code::WIPE_WRITE_PERM_OF_BROKER, &[("brokerName", "b")])).await;
     late.done(&broker.register()).await;
     assert_eq!(topics(&nodes).await, [(2, 4), (16, 4)]);
@@ -206,7 +219,8 @@ async fn an_overtaken_increment_is_not_acknowledged_and_the_next_full_registrati
 
 #[tokio::test(start_paused = true)]
 async fn an_increment_that_failed_without_a_majority_is_repaired() {
-    let (mut nodes, broker) = (simulated::cluster(2).await, at("a:1", 0));
+    let mut nodes = simulated::cluster(2).await;
+    let broker = at("a:1", 0);
     let mut connection = registered(&nodes, 0, &broker).await;
     let (broker, first) = changed(&broker, 0, 2);
     let (broker, second) = changed(&broker, 1, 16);
@@ -224,7 +238,8 @@ async fn an_increment_that_failed_without_a_majority_is_repaired() {
 #[tokio::test(start_paused = true)]
 async fn a_late_topic_registration_does_not_undo_a_newer_one() {
     let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
-    let (mut late, mut prompt) = (registered(&nodes, 0, &broker).await, registered(&nodes, 1, &broker).await);
+    let mut late = registered(&nodes, 0, &broker).await;
+    let mut prompt = registered(&nodes, 1, &broker).await;
     let with_queues = |queues: i32| {
         let queues = json!({"brokerName": "b", "perm": 6, "readQueueNums": queues, "writeQueueNums": queues});
         let body = json!({"queueDatas": [queues]}).to_string();

@@ -1,4 +1,4 @@
-//! Names and values have limits in bytes: what is over them is refused in words, and changes nothing.
+//! Byte limits on names and values. A request over a limit is rejected with an explanation and has no effect.
 
 use super::client::{Broker, Client, json_of, request};
 use super::nodes::{self, Node};
@@ -12,7 +12,7 @@ use storage::limits::{
 const ORDER: &str = "ORDER_TOPIC_CONFIG";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_kv_namespace_that_is_full_still_fits_the_reply_to_a_registration() {
+async fn full_kv_namespace_fits_in_a_registration_response() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     let value = "v".repeat(KV_VALUE_BYTES_MAX);
@@ -30,7 +30,7 @@ async fn a_kv_namespace_that_is_full_still_fits_the_reply_to_a_registration() {
         remark.contains(ORDER) && remark.contains(&format!("at most {KV_NAMESPACE_BYTES_MAX}")),
         "{remark}"
     );
-    // What takes twice the bytes in JSON counts twice.
+    // The limit applies to the JSON encoding, so escaped characters count twice.
     assert_eq!(client.ask(&put("one more", &"\"".repeat(KV_VALUE_BYTES_MAX / 2))).await.code, 1);
     client.done(&put("small", "v")).await;
 
@@ -43,7 +43,7 @@ async fn a_kv_namespace_that_is_full_still_fits_the_reply_to_a_registration() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_over_a_limit_is_refused_and_changes_nothing() {
+async fn request_over_a_limit_is_rejected_without_effect() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     let broker = Broker::new("b", 2);
@@ -61,7 +61,7 @@ async fn what_is_over_a_limit_is_refused_and_changes_nothing() {
     let remark = answer.remark.unwrap();
     let expected = format!("has {} bytes, at most {TOPIC_BYTES_MAX} are allowed", TOPIC_BYTES_MAX + 1);
     assert!(remark.starts_with("topic \"ttt") && remark.ends_with(&expected), "{remark}");
-    assert_eq!(node.running.node.status().last, revision, "nothing was appended");
+    assert_eq!(node.running.node.status().last, revision, "no entry may be appended");
     let longest = "t".repeat(TOPIC_BYTES_MAX);
     let mut with_longest = Broker { counter: 3, ..broker };
     with_longest.topics.push((longest.clone(), 4));
@@ -70,7 +70,7 @@ async fn what_is_over_a_limit_is_refused_and_changes_nothing() {
     node.stop().await;
 }
 
-/// Every writing request, with `text` in the place of each of its names and values in turn.
+/// Returns every kind of write request, with `text` substituted for each name and value in turn.
 fn writes_with(text: &str) -> Vec<RemotingCommand> {
     let brokers = [
         Broker { name: text.into(), ..Broker::new("c", 2) },
@@ -100,7 +100,7 @@ fn writes_with(text: &str) -> Vec<RemotingCommand> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_follower_takes_at_the_limits_reaches_a_node_that_catches_up_by_snapshot() {
+async fn writes_at_the_limits_survive_forwarding_and_snapshot_transfer() {
     let mut nodes = nodes::cluster_with(3, |config| config.snapshots.entries = 20).await;
     nodes::leader(&nodes).await;
     nodes.sort_by_key(|node| !node.running.node.status().leadership.leading);
@@ -115,7 +115,7 @@ async fn what_a_follower_takes_at_the_limits_reaches_a_node_that_catches_up_by_s
         }
     }
     let (written, mut number) = (nodes::same_revision(&nodes).await, 0);
-    nodes::until("the log has none of it", async || {
+    nodes::until("the writes are purged from the log", async || {
         number += 1;
         let fields = [("namespace", "n"), ("key", "filler"), ("value", &number.to_string())];
         client.ask(&request(code::PUT_KV_CONFIG, &fields)).await;
@@ -124,7 +124,10 @@ async fn what_a_follower_takes_at_the_limits_reaches_a_node_that_catches_up_by_s
     .await;
     nodes.push(away.start().await);
     let hash = |node: &Node| node.running.node.table().state_hash();
-    nodes::until("all have one state", async || nodes.iter().all(|node| hash(node) == hash(&nodes[0]))).await;
+    nodes::until("all nodes have the same state", async || {
+        nodes.iter().all(|node| hash(node) == hash(&nodes[0]))
+    })
+    .await;
     assert_eq!(nodes[2].running.node.table().kv("n", "k").map(|value| value.len()), Some(KV_VALUE_BYTES_MAX));
     for node in nodes {
         node.stop().await;

@@ -1,5 +1,5 @@
-//! One to five nodes in this process: what they answer, and what they do when nodes stop, die or join. A test
-//! that depends on a timeout or an election runs on paused time, with `nodes::simulated`.
+//! Tests of one to five nodes in this process: their responses, and their behavior when nodes stop, crash or
+//! join. Tests that depend on a timeout or an election use `nodes::simulated` on paused time.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 

@@ -1,7 +1,8 @@
-//! Nodes in this process, each on free ports with a directory of its own, started and stopped as the program does.
+//! In-process nodes, each with its own ports and data directory, started and stopped as in the binary.
 //!
-//! They are for tests that read a node's internals, kill it, need a revision that only they change, or make writes so large
-//! that a busy machine would miss the default deadlines. Other tests use [`LocalCluster`].
+//! Use them in tests that inspect a node's internals, kill it, need exclusive control of the revision, or
+//! make writes so large that a busy machine would miss the default deadlines. Other tests use
+//! [`LocalCluster`].
 
 pub(crate) mod simulated;
 
@@ -24,13 +25,12 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Guards against hangs only: such waits end at once on an idle machine, and may take long on a busy one.
+/// Only guards against hangs. These waits are instant on an idle machine, but can be long on a busy one.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Election timeouts for real time, which a busy machine does not reach. Only clusters need them.
+/// Real-time election timeouts that do not expire on a busy machine. Only multi-node clusters need them.
 const PATIENT_TIMING: Timing = Timing { heartbeat_ms: 100, election_min_ms: 1_000, election_max_ms: 2_000 };
 
-/// A running node.
 pub(crate) struct Node {
     pub(crate) running: Running,
     /// Dropping it stops the node.
@@ -40,7 +40,7 @@ pub(crate) struct Node {
     pub(crate) config: NodeConfig,
 }
 
-/// The parts of a [`RunningNode`] that simulated nodes have too.
+/// The fields of a [`RunningNode`] that simulated nodes also have.
 #[derive(Clone)]
 pub(crate) struct Running {
     pub(crate) address: SocketAddr,
@@ -64,12 +64,12 @@ impl From<RunningNode> for Running {
 
 /// Where a node runs.
 enum Host {
-    /// With its data, which is removed when this is dropped.
+    /// The data directory is removed on drop.
     Real(Machine, TempDir),
     Simulated(simulated::Host),
 }
 
-/// Settings for real time: a write succeeds however slow a busy machine makes it.
+/// Real-time settings with deadlines long enough for writes to succeed on a busy machine.
 fn patient_config(id: u64, dir: &TempDir) -> NodeConfig {
     let mut config = NodeConfig::new(id, dir.path().join("data"));
     config.service.request_deadline = PATIENCE / 2;
@@ -78,7 +78,7 @@ fn patient_config(id: u64, dir: &TempDir) -> NodeConfig {
     config
 }
 
-/// The runtime of a node's tasks, so that all can end at once as those of a killed process do.
+/// A dedicated runtime per node, so that all its tasks can be aborted at once, as in a killed process.
 struct Machine(Option<Runtime>);
 
 impl Machine {
@@ -90,7 +90,7 @@ impl Machine {
         self.0.as_ref().unwrap().spawn(work)
     }
 
-    /// Ends every task where it is, and waits for their ends.
+    /// Aborts all tasks and waits for them to finish.
     async fn halt(mut self) {
         let runtime = self.0.take().unwrap();
         tokio::task::spawn_blocking(move || runtime.shutdown_timeout(PATIENCE)).await.unwrap();
@@ -99,7 +99,7 @@ impl Machine {
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        // Waiting is not allowed here.
+        // Must not block, because this runs in an async context.
         if let Some(runtime) = self.0.take() {
             runtime.shutdown_background();
         }
@@ -107,12 +107,12 @@ impl Drop for Machine {
 }
 
 impl Node {
-    /// A cluster of one, ready.
+    /// Starts a single-node cluster and waits until it is ready.
     pub(crate) async fn alone() -> Self {
         Self::alone_with(|_| {}).await
     }
 
-    /// A cluster of one with other settings, ready.
+    /// Like [`Self::alone`], with modified settings.
     pub(crate) async fn alone_with(change: impl FnOnce(&mut NodeConfig)) -> Self {
         let dir = TempDir::new().unwrap();
         let mut config = patient_config(1, &dir);
@@ -122,7 +122,7 @@ impl Node {
         node
     }
 
-    /// A cluster of one on the directory `data` that is in `dir` already, ready.
+    /// Like [`Self::alone`], on the existing `data` directory in `dir`.
     pub(crate) async fn on(dir: TempDir) -> Self {
         let config = patient_config(1, &dir);
         let node = Self::start(config, dir, client_port(), free_port().await).await;
@@ -130,7 +130,7 @@ impl Node {
         node
     }
 
-    /// A node with an empty directory that knows one node of a cluster, and waits to be added.
+    /// Starts an empty node that knows one cluster member and waits to be added.
     pub(crate) async fn joining(id: u64, contact: &Self) -> Self {
         let dir = TempDir::new().unwrap();
         let mut config = patient_config(id, &dir);
@@ -140,10 +140,10 @@ impl Node {
 
     async fn start(config: NodeConfig, dir: TempDir, clients: Port, peers: TcpListener) -> Self {
         let started = Self::try_start(config, dir, clients, peers).await;
-        started.unwrap_or_else(|ended| panic!("the node did not start: {ended:?}"))
+        started.unwrap_or_else(|ended| panic!("the node failed to start: {ended:?}"))
     }
 
-    /// Gives how it ended when it did not start.
+    /// Returns the result of `run` as the error if the node fails to start.
     async fn try_start(
         config: NodeConfig,
         dir: TempDir,
@@ -152,9 +152,9 @@ impl Node {
     ) -> Result<Self, Result<(), RunError>> {
         let (stop, stopped) = oneshot::channel::<()>();
         let (started, starting) = oneshot::channel();
-        let mut with = config.clone();
-        // Each start has another HTTP port: to publish that would change the tables that tests compare.
-        with.advertised.http = "http.test:1".to_owned();
+        let mut run_config = config.clone();
+        // The HTTP port differs on every boot. Publishing it would change the tables that tests compare.
+        run_config.advertised.http = "http.test:1".to_owned();
         let http = free_port().await;
         let machine = Machine::new();
         let task = machine.spawn(async move {
@@ -162,105 +162,106 @@ impl Node {
                 let _ = stopped.await;
             };
             let listeners = Listeners { clients, peers, http: Some(http) };
-            run(with, listeners, shutdown, |running| drop(started.send(running.clone()))).await
+            run(run_config, listeners, shutdown, |running| drop(started.send(running.clone()))).await
         });
         let Ok(running) = starting.await else { return Err(task.await.unwrap()) };
         Ok(Self { running: running.into(), stop, task, host: Host::Real(machine, dir), config })
     }
 
-    /// Where brokers and clients connect to.
+    /// The address for brokers and clients.
     pub(crate) fn address(&self) -> SocketAddr {
         self.running.address
     }
 
-    /// Waits until it answers look-ups with a leader known.
+    /// Waits until the node serves lookups and knows a leader.
     pub(crate) async fn ready(&self) {
         self.becomes(Ready::Yes).await;
         self.listens(true).await;
     }
 
-    /// Waits until it is ready and has written what it writes by itself: from then on each entry is the
-    /// test's own.
+    /// Waits until the node is ready and has finished its startup writes, so that every later entry comes
+    /// from the test.
     pub(crate) async fn settled(&self) {
         self.ready().await;
-        let (table, address) = (|| self.running.node.table(), self.address().to_string());
+        let table = || self.running.node.table();
+        let address = self.address().to_string();
         let is_published =
             || table().addresses_of(self.config.node_id).is_some_and(|at| *at.client == address);
-        until("it has settled", async || match self.host {
+        until("the node has settled", async || match self.host {
             Host::Real(..) => self.config.known_version == ClusterVersion::FIRST || is_published(),
             Host::Simulated(_) => table().cluster_version() == self.config.known_version,
         })
         .await;
     }
 
-    /// Waits until it is this, whether clients can connect already or not.
+    /// Waits for a readiness state, whether or not the client port is open yet.
     pub(crate) async fn becomes(&self, wanted: Ready) {
         let mut ready = self.running.service.ready();
         let waiting = ready.wait_for(|ready| *ready == wanted);
         let in_time = tokio::time::timeout(PATIENCE, waiting).await;
-        in_time.unwrap_or_else(|_| panic!("not {wanted:?} in time")).unwrap();
+        in_time.unwrap_or_else(|_| panic!("timed out waiting for readiness {wanted:?}")).unwrap();
     }
 
-    /// Waits until clients can connect to it, or cannot.
+    /// Waits until the client port is open (`true`) or closed (`false`).
     pub(crate) async fn listens(&self, wanted: bool) {
         let mut listening = self.running.server.listening();
         let waiting = listening.wait_for(|now| (*now == Listening::Yes) == wanted);
         let in_time = tokio::time::timeout(PATIENCE, waiting).await;
-        in_time.unwrap_or_else(|_| panic!("not in time: that it listens is {wanted}")).unwrap();
+        in_time.unwrap_or_else(|_| panic!("timed out waiting for listening = {wanted}")).unwrap();
     }
 
-    /// From now on its disk completes no write (`true`), or all of them (`false`). Only for simulated nodes.
+    /// Stalls (`true`) or resumes (`false`) all disk writes. Only for simulated nodes.
     pub(crate) fn hang_disk(&self, hang: bool) {
         let Host::Simulated(host) = &self.host else { panic!("a real disk cannot hang") };
         host.log.hang(hang);
     }
 
-    /// The last entry that it applied.
+    /// The index of the last applied entry.
     pub(crate) fn revision(&self) -> u64 {
         self.running.node.table().revision().map_or(0, |id| id.index)
     }
 
-    /// Stops it as SIGTERM does; gives what a later start needs.
+    /// Stops the node gracefully, like SIGTERM.
     pub(crate) async fn stop(self) -> Stopped {
         let Self { running, stop, task, host, config } = self;
         drop(stop);
-        tokio::time::timeout(PATIENCE, task).await.expect("it did not stop").unwrap().unwrap();
-        let remains = match host {
-            Host::Real(_, dir) => Remains::Real(dir),
-            Host::Simulated(host) => Remains::Simulated { host, dying: None },
+        tokio::time::timeout(PATIENCE, task).await.expect("the node did not stop").unwrap().unwrap();
+        let state = match host {
+            Host::Real(_, dir) => DurableState::Real(dir),
+            Host::Simulated(host) => DurableState::Simulated { host, dying: None },
         };
-        Stopped { config, remains, addresses: (running.address, running.peer_address) }
+        Stopped { config, state, addresses: (running.address, running.peer_address) }
     }
 
-    /// Ends it as kill -9 does: it sends nothing, transfers no leadership, and its connections are closed.
+    /// Kills the node, like `kill -9`: its connections close without a last message or a leadership transfer.
     pub(crate) async fn kill(self) -> Stopped {
-        // If it were dropped before, `stop` would end the node gracefully.
+        // Keep `stop` alive, because dropping it would start a graceful shutdown.
         let Self { running, stop: _stop, task, host, config } = self;
-        let remains = match host {
+        let state = match host {
             Host::Real(machine, dir) => {
                 machine.halt().await;
-                Remains::Real(dir)
+                DurableState::Real(dir)
             }
             Host::Simulated(host) => {
                 host.unplugged.cancel();
-                Remains::Simulated { host, dying: Some(task) }
+                DurableState::Simulated { host, dying: Some(task) }
             }
         };
-        // Liveness and the node hold each other, and so files and ports would stay open.
+        // Break the reference cycle between liveness and the node, which would keep files and ports open.
         running.liveness.stop();
-        Stopped { config, remains, addresses: (running.address, running.peer_address) }
+        Stopped { config, state, addresses: (running.address, running.peer_address) }
     }
 }
 
-/// A node that was stopped.
+/// A stopped node that can be restarted.
 pub(crate) struct Stopped {
     config: NodeConfig,
-    remains: Remains,
+    state: DurableState,
     addresses: (SocketAddr, SocketAddr),
 }
 
-/// What it starts again from.
-enum Remains {
+/// The state that survives a restart.
+enum DurableState {
     Real(TempDir),
     /// A killed node stops in the background, cut off from the others.
     Simulated {
@@ -270,36 +271,37 @@ enum Remains {
 }
 
 impl Stopped {
-    /// Its data directory.
+    /// The data directory.
     pub(crate) fn data(&self) -> &Path {
         &self.config.data
     }
 
-    /// The same, to be started as a build that knows these cluster versions.
-    pub(crate) fn knowing(mut self, known: ClusterVersion) -> Self {
+    /// Makes the node restart as a build that supports cluster versions up to `known`.
+    pub(crate) fn with_known_version(mut self, known: ClusterVersion) -> Self {
         self.config.known_version = known;
         self
     }
 
-    /// Why it does not start again. Its data stay.
+    /// Asserts that the node refuses to restart, and returns the reason. The data directory is kept.
     pub(crate) async fn refusal(&self) -> String {
-        let (config, nothing) = (self.config.clone(), TempDir::new().unwrap());
-        match Node::try_start(config, nothing, client_port(), free_port().await).await {
+        let config = self.config.clone();
+        let unused_dir = TempDir::new().unwrap();
+        match Node::try_start(config, unused_dir, client_port(), free_port().await).await {
             Err(Err(RunError::Refused(why))) => why,
-            Err(ended) => panic!("it ended otherwise: {ended:?}"),
-            Ok(_) => panic!("it started"),
+            Err(ended) => panic!("expected a refusal, got {ended:?}"),
+            Ok(_) => panic!("expected a refusal, but the node started"),
         }
     }
 
-    /// Starts it again on its ports. Does not wait until it is ready.
+    /// Restarts the node on the same ports, without waiting for readiness.
     pub(crate) async fn start(self) -> Node {
         let (clients, peers) = self.addresses;
-        match self.remains {
-            Remains::Real(dir) => {
+        match self.state {
+            DurableState::Real(dir) => {
                 let peers = TcpListener::bind(peers).await.unwrap();
                 Node::start(self.config, dir, Port::bind(clients).unwrap(), peers).await
             }
-            Remains::Simulated { host, dying } => {
+            DurableState::Simulated { host, dying } => {
                 if let Some(dying) = dying {
                     dying.await.unwrap().unwrap();
                 }
@@ -309,7 +311,7 @@ impl Stopped {
     }
 }
 
-/// Three nodes behind the public API, with election timeouts that a busy machine does not reach.
+/// Starts three nodes through the public API, with election timeouts that do not expire on a busy machine.
 pub(crate) async fn stable_local_cluster() -> LocalCluster {
     let cluster = LocalCluster::start_with(3, |node| {
         node.set("electionTimeoutMinMillis", PATIENT_TIMING.election_min_ms)
@@ -318,12 +320,12 @@ pub(crate) async fn stable_local_cluster() -> LocalCluster {
     cluster.await.unwrap()
 }
 
-/// Several nodes of one cluster, ready.
+/// Starts a cluster and waits until all nodes are ready.
 pub(crate) async fn cluster(nodes: u64) -> Vec<Node> {
     cluster_with(nodes, |_| {}).await
 }
 
-/// Several nodes of one cluster with other settings, ready.
+/// Like [`cluster`], with modified settings.
 pub(crate) async fn cluster_with(nodes: u64, change: impl Fn(&mut NodeConfig)) -> Vec<Node> {
     let nodes = start(nodes, change).await;
     for node in &nodes {
@@ -354,7 +356,7 @@ async fn start(nodes: u64, change: impl Fn(&mut NodeConfig)) -> Vec<Node> {
     futures_util::future::join_all(starting).await
 }
 
-/// The place of the node that leads.
+/// Waits for a leader and returns its index in `nodes`.
 pub(crate) async fn leader(nodes: &[Node]) -> usize {
     let found = async {
         loop {
@@ -365,33 +367,33 @@ pub(crate) async fn leader(nodes: &[Node]) -> usize {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, found).await.expect("no leader in time")
+    tokio::time::timeout(PATIENCE, found).await.expect("timed out waiting for a leader")
 }
 
-/// Transfers the leadership to this node, and gives its term.
-pub(crate) async fn let_lead(node: &Node) -> u64 {
+/// Transfers leadership to `node` and returns its term.
+pub(crate) async fn make_leader(node: &Node) -> u64 {
     let leads = async {
         loop {
             if let Some(term) = node.running.node.is_leader_with_lease() {
                 return term;
             }
-            // Refused while there is no leader.
+            // Fails while there is no leader.
             let deadline = Instant::now() + Duration::from_secs(1);
             let _ = node.running.node.transfer(Some(node.config.node_id), deadline).await;
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, leads).await.expect("it does not lead in time")
+    tokio::time::timeout(PATIENCE, leads).await.expect("timed out waiting for the leadership transfer")
 }
 
-/// Kills a node while it leads. Gives how long the others were without a leader, once they have one.
+/// Makes `node` the leader and kills it. The returned task measures how long the others have no leader.
 pub(crate) async fn kill_leader(node: Node, others: &[Node]) -> (Stopped, JoinHandle<Duration>) {
-    let term = let_lead(&node).await;
+    let term = make_leader(&node).await;
     let others: Vec<_> = others.iter().map(|node| node.running.node.clone()).collect();
     let killed = Instant::now();
     let watching = tokio::spawn(async move {
         while others.iter().filter_map(raft::Node::is_leader_with_lease).all(|newer| newer <= term) {
-            assert!(killed.elapsed() < PATIENCE, "no leader in time");
+            assert!(killed.elapsed() < PATIENCE, "timed out waiting for a leader");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         killed.elapsed()
@@ -399,34 +401,35 @@ pub(crate) async fn kill_leader(node: Node, others: &[Node]) -> (Stopped, JoinHa
     (node.kill().await, watching)
 }
 
-/// Asserts that the leader was elected and got no transfer, which takes some milliseconds.
-pub(crate) async fn was_elected(leaderless: JoinHandle<Duration>) {
-    /// The last heartbeat of the former leader is at most an interval old, and no election begins before its timeout.
+/// Asserts that the new leader won an election. A leadership transfer would take only milliseconds.
+pub(crate) async fn assert_elected(leaderless: JoinHandle<Duration>) {
+    /// The old leader's last heartbeat is at most one interval old, and no election starts before it times
+    /// out.
     const ELECTION_MIN: Duration = Duration::from_millis(100);
     let took = leaderless.await.unwrap();
-    assert!(took >= ELECTION_MIN, "the next one led after {took:?}: the leadership was transferred");
+    assert!(took >= ELECTION_MIN, "a new leader after only {took:?} implies a transfer, not an election");
 }
 
-/// Waits until all nodes have applied the highest revision of all.
+/// Waits until all nodes have applied the highest current revision, and returns it.
 pub(crate) async fn same_revision(nodes: &[Node]) -> u64 {
-    let furthest = nodes.iter().map(Node::revision).max().unwrap();
-    until("all have that revision", async || nodes.iter().all(|node| node.revision() >= furthest)).await;
-    furthest
+    let highest = nodes.iter().map(Node::revision).max().unwrap();
+    until("all nodes have caught up", async || nodes.iter().all(|node| node.revision() >= highest)).await;
+    highest
 }
 
-/// Waits for a condition that other tasks bring about.
+/// Polls until a condition holds.
 pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let begun = Instant::now();
     while !holds().await {
-        assert!(begun.elapsed() < PATIENCE, "not in time: {what}");
-        // A long wait polls less often.
+        assert!(begun.elapsed() < PATIENCE, "timed out waiting until {what}");
+        // Back off during long waits.
         let pause = (begun.elapsed() / 10).clamp(Duration::from_millis(5), Duration::from_millis(100));
         tokio::time::sleep(pause).await;
     }
 }
 
-/// Any port of a loopback address that nothing else in this process uses, so that no other test takes the
-/// port while its node is down.
+/// Returns port 0 on a loopback address that is unique in this process, so that no other test can bind a
+/// node's port while the node is down.
 fn own_address() -> SocketAddr {
     static NEXT: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
     SocketAddr::from((Ipv4Addr::from_bits(NEXT.fetch_add(1, Ordering::Relaxed)), 0))

@@ -1,14 +1,14 @@
-//! Reads: which nodes answer look-ups, and how stale the answers may be.
+//! Which nodes serve lookups, and how stale the results may be.
 
 use super::client::{Broker, Client, request};
-use super::liveness::{assert_stays, gone, let_another_pass};
+use super::liveness::{assert_stays, gone, removal_barrier};
 use super::nodes::{self, Node, PATIENCE, simulated};
 use raft_namesrv::wire::codes::request as code;
 use std::time::Duration;
 use tokio::time::Instant;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_read_at_least_at_a_revision_sees_what_was_written_at_another_node() {
+async fn min_revision_read_sees_a_write_made_at_another_node() {
     let cluster = nodes::stable_local_cluster().await;
     let mut writer = Client::at(&cluster, 1).await;
     for n in 0..20 {
@@ -18,7 +18,8 @@ async fn a_read_at_least_at_a_revision_sees_what_was_written_at_another_node() {
             &[("namespace", "n"), ("key", "k"), ("value", &value), ("__READ_MODE", "local")],
         );
         let answer = writer.done(&put).await;
-        let revision = answer.field("__REVISION").expect("a write tells its revision when asked").to_owned();
+        let revision =
+            answer.field("__REVISION").expect("a write must return its revision on request").to_owned();
         for at in 1..=3 {
             let mut reader = Client::at(&cluster, at).await;
             let key = [("namespace", "n"), ("key", "k")];
@@ -32,24 +33,24 @@ async fn a_read_at_least_at_a_revision_sees_what_was_written_at_another_node() {
         }
     }
     let plain = writer.done(&request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", "k")])).await;
-    assert_eq!(plain.field("__REVISION"), None, "nothing that Java does not send, unless asked");
+    assert_eq!(plain.field("__REVISION"), None, "extension fields are sent only on request");
     cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_revision_that_is_not_reached_is_an_error_in_time() {
+async fn read_of_an_unreached_revision_times_out() {
     let node = simulated::alone_with(|_| {}).await;
     let mut client = Client::connect(node.address()).await;
     let begun = Instant::now();
     let far = request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "t"), ("__MIN_REVISION", "1000000")]);
     let answer = client.ask(&far).await;
-    assert_eq!(answer.code, 1, "never TOPIC_NOT_EXIST from a table that is too old");
+    assert_eq!(answer.code, 1, "a stale table must never yield TOPIC_NOT_EXIST");
     assert!((2_000..3_000).contains(&begun.elapsed().as_millis()), "{:?}", begun.elapsed());
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_restarted_node_without_a_leader_is_not_ready_and_then_serves_what_it_has() {
+async fn restarted_node_waits_for_a_leader_and_then_serves_stale_data() {
     let mut nodes = simulated::cluster_with(3, |config| {
         config.service.readiness.recovery_wait = Some(Duration::from_secs(2));
     })
@@ -65,15 +66,15 @@ async fn a_restarted_node_without_a_leader_is_not_ready_and_then_serves_what_it_
     let node = stopped.pop().unwrap().start().await;
     let begun = Instant::now();
     assert!(Client::is_refused(node.address()).await);
-    let mut client = Client::once_it_listens(node.address()).await;
+    let mut client = Client::connect_when_listening(node.address()).await;
     assert!(client.route("b_t0").await.is_ok());
-    assert!(begun.elapsed() >= Duration::from_millis(500), "it waited for a leader first");
+    assert!(begun.elapsed() >= Duration::from_millis(500), "the node must wait for a leader first");
     assert_eq!(*node.running.service.ready().borrow(), raft_namesrv::service::Ready::Stale);
     node.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_quorum_look_ups_go_on_and_writes_are_errors_in_time() {
+async fn without_a_quorum_lookups_succeed_and_writes_fail_promptly() {
     let mut nodes = simulated::cluster(3).await;
     let mut client = Client::connect(nodes[0].address()).await;
     let broker = Broker::new("b", 3);
@@ -85,21 +86,21 @@ async fn without_a_quorum_look_ups_go_on_and_writes_are_errors_in_time() {
     }
     let begun = Instant::now();
     let answer = client.ask(&broker.unregister()).await;
-    assert_ne!(answer.code, 0, "never success before commit");
+    assert_ne!(answer.code, 0, "an uncommitted write must not succeed");
     assert!(begun.elapsed() < Duration::from_secs(3), "{:?}", begun.elapsed());
     assert!(client.route("b_t0").await.is_ok());
     nodes.remove(0).stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_node_takes_no_brokers_with_it_and_a_closing_broker_is_gone_everywhere() {
+async fn broker_survives_a_node_shutdown_but_not_its_own_disconnect() {
     let mut nodes = nodes::cluster(3).await;
     let mut broker_connection = Client::connect(nodes[0].address()).await;
     let broker = Broker::new("b", 3);
     broker_connection.done(&broker.register()).await;
     nodes::same_revision(&nodes).await;
     nodes.remove(0).stop().await;
-    let_another_pass(&nodes, "other").await;
+    removal_barrier(&nodes, "other").await;
     assert_stays(&nodes, &broker).await;
 
     let mut other_node = Client::connect(nodes[1].address()).await;
@@ -112,7 +113,7 @@ async fn a_stopped_node_takes_no_brokers_with_it_and_a_closing_broker_is_gone_ev
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_set_to_linearizable_reads_answers_none_without_a_quorum() {
+async fn linearizable_read_mode_fails_reads_without_a_quorum() {
     let mut nodes = simulated::cluster_with(3, |config| {
         config.service.read_mode = raft_namesrv::protocol::ReadMode::Linearizable;
     })
@@ -125,12 +126,12 @@ async fn a_node_set_to_linearizable_reads_answers_none_without_a_quorum() {
     }
     assert_eq!(client.route("b_t0").await, Err(1));
     let local = request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "b_t0"), ("__READ_MODE", "local")]);
-    assert_eq!(client.ask(&local).await.code, 0, "unless a request asks for less");
+    assert_eq!(client.ask(&local).await.code, 0, "a request may ask for a weaker read mode");
     nodes.remove(0).stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_list_is_whole() {
+async fn large_topic_list_is_complete() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     client.done(&Broker::new("b", 6_000).register()).await;
@@ -140,32 +141,32 @@ async fn a_large_list_is_whole() {
     node.stop().await;
 }
 
-/// How often a node is started again.
+/// The number of restarts.
 const ROUNDS: usize = 20;
-/// Environment variable of the process that does it.
-const ALONE: &str = "STARTS_AGAIN_ALONE";
+/// The environment variable that marks the child process.
+const CHILD_ENV: &str = "STARTS_AGAIN_ALONE";
 
-/// Start and stop many times on the same ports and directory: nothing is left behind, nothing is lost. In a process of
-/// its own, whose files and threads are those of the node and this test.
+/// Repeated restarts on the same ports and directory leak nothing and lose no data. Runs in a child process,
+/// so that other tests do not affect the counts of files and threads.
 #[test]
-fn a_node_starts_again_on_its_ports_and_directory_with_all_it_had() {
-    if std::env::var_os(ALONE).is_some() {
+fn restarts_keep_all_data_and_leak_nothing() {
+    if std::env::var_os(CHILD_ENV).is_some() {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        return runtime.unwrap().block_on(start_again_and_again());
+        return runtime.unwrap().block_on(restart_repeatedly());
     }
-    let me = "reads::a_node_starts_again_on_its_ports_and_directory_with_all_it_had";
+    let test_name = "reads::restarts_keep_all_data_and_leak_nothing";
     let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
-    let alone = alone.args([me, "--exact", "--nocapture"]).env(ALONE, "1").output().unwrap();
+    let alone = alone.args([test_name, "--exact", "--nocapture"]).env(CHILD_ENV, "1").output().unwrap();
     let stdout = String::from_utf8_lossy(&alone.stdout);
     let failed = String::from_utf8_lossy(&alone.stderr);
     assert!(alone.status.success() && stdout.contains("1 passed"), "{stdout}\n{failed}");
 }
 
-async fn start_again_and_again() {
-    // Each start waits for an election.
+async fn restart_repeatedly() {
+    // Short timeouts, because every restart waits for an election.
     let timing = raft::Timing { heartbeat_ms: 20, election_min_ms: 50, election_max_ms: 100 };
     let mut node = Node::alone_with(|config| config.timing = timing).await;
-    let mut at_first = None;
+    let mut baseline = None;
     for round in 0..ROUNDS {
         let mut client = Client::connect(node.address()).await;
         let value = round.to_string();
@@ -181,24 +182,25 @@ async fn start_again_and_again() {
             let get = request(code::GET_KV_CONFIG, &[("namespace", "n"), ("key", &key)]);
             assert_eq!(client.done(&get).await.field("value"), Some(&*key), "round {round}");
         }
-        at_first.get_or_insert_with(files_and_threads);
+        baseline.get_or_insert_with(files_and_threads);
     }
-    let (files, threads) = at_first.unwrap();
+    let (files, threads) = baseline.unwrap();
     let begun = Instant::now();
-    // Other tasks may take a moment to end; tokio decides how many threads wait for blocking work.
+    // Tasks may take a moment to finish, and tokio controls the size of its blocking pool.
     loop {
         let (files_now, threads_now) = files_and_threads();
         if files_now <= files && threads_now <= threads + ROUNDS / 2 {
             break;
         }
-        let grown = format!("{files_now} files after {files}, {threads_now} threads after {threads}");
+        let grown =
+            format!("{files_now} files (initially {files}), {threads_now} threads (initially {threads})");
         assert!(begun.elapsed() < PATIENCE, "{grown}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     node.stop().await;
 }
 
-/// How many of each this process has.
+/// Counts this process's open files and threads.
 fn files_and_threads() -> (usize, usize) {
     let count = |what| std::fs::read_dir(format!("/proc/self/{what}")).unwrap().count();
     (count("fd"), count("task"))

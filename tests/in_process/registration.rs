@@ -1,4 +1,4 @@
-//! Registrations: unchanged, refused, superseded, large.
+//! Unchanged, rejected, superseded and large registrations.
 
 use super::client::{Broker, Client, bytes_of, request};
 use super::nodes::{self, Node, simulated};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unchanged_registration_writes_no_entry_and_is_known_by_its_bytes() {
+async fn unchanged_registration_is_recognized_by_digest_and_writes_no_entry() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     let broker = Broker::new("b", 1_000);
@@ -21,7 +21,7 @@ async fn an_unchanged_registration_writes_no_entry_and_is_known_by_its_bytes() {
     let counted = &node.running.service.registrations;
     assert_eq!((counted.differences.get(), counted.known_digest.get()), (1, 10));
 
-    // Other bytes of the same registration are parsed once; their digest is known from then on.
+    // A different encoding of the same registration is parsed once, then recognized by its digest.
     let mut body: Value = serde_json::from_slice(&broker.body()).unwrap();
     body["somethingNew"] = json!(1);
     for _ in 0..3 {
@@ -33,7 +33,7 @@ async fn an_unchanged_registration_writes_no_entry_and_is_known_by_its_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_changed_topic_is_proposed_as_a_difference() {
+async fn one_changed_topic_is_proposed_as_a_diff() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     let mut broker = Broker::new("b", 1_000);
@@ -50,7 +50,7 @@ async fn one_changed_topic_is_proposed_as_a_difference() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_known_digest_is_no_heartbeat_once_the_broker_name_was_touched() {
+async fn known_digest_is_invalidated_by_a_change_to_the_group() {
     let cluster = LocalCluster::start(1).await.unwrap();
     let mut client = Client::at(&cluster, 1).await;
     let broker = Broker::new("b", 3);
@@ -59,7 +59,7 @@ async fn a_known_digest_is_no_heartbeat_once_the_broker_name_was_touched() {
     client.done(&request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "b_t1")])).await;
     assert_eq!(client.route("b_t1").await, Err(17));
     client.done(&broker.register()).await;
-    assert!(client.route("b_t1").await.is_ok(), "a topic that is missing is taken again, as in Java");
+    assert!(client.route("b_t1").await.is_ok(), "a missing topic is registered again, as in Java");
     client.done(&broker.unregister()).await;
     client.done(&broker.register()).await;
     assert!(client.route("b_t0").await.is_ok());
@@ -67,7 +67,7 @@ async fn a_known_digest_is_no_heartbeat_once_the_broker_name_was_touched() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_bad_checksum_is_refused_before_anything_else() {
+async fn bad_checksum_is_rejected_first() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     let broker = Broker::new("b", 3);
@@ -79,15 +79,15 @@ async fn a_bad_checksum_is_refused_before_anything_else() {
     let answer = client.ask(&damaged).await;
     assert_eq!((answer.code, answer.remark.as_deref()), (1, Some("crc32 not match")));
     let answer = client.ask(&damaged).await;
-    assert_eq!(answer.code, 1, "and what was refused is not remembered");
+    assert_eq!(answer.code, 1, "a rejected body must not be cached");
     let answer = client.ask(&broker.register().with("bodyCrc32", "7")).await;
-    assert_eq!(answer.code, 1, "a body that is known has its checksum, and no other");
+    assert_eq!(answer.code, 1, "the checksum of a known body must still be verified");
     assert_eq!(node.revision(), revision);
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_first_registration_with_one_topic_is_refused_and_leaves_nothing() {
+async fn first_registration_with_one_topic_is_rejected_without_effect() {
     let cluster = LocalCluster::start(1).await.unwrap();
     let mut client = Client::at(&cluster, 1).await;
     let whole = Broker::new("b", 5);
@@ -104,7 +104,7 @@ async fn a_first_registration_with_one_topic_is_refused_and_leaves_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_registration_that_loses_opens_no_session() {
+async fn superseded_registration_opens_no_session() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     let winner = Broker { state_version: 2, ..Broker::new("b", 3) };
@@ -119,9 +119,9 @@ async fn a_registration_that_loses_opens_no_session() {
     node.stop().await;
 }
 
-/// Bodies and fields that are not what they should be: taken whole or refused whole, and the connection goes on.
+/// A malformed body is accepted or rejected as a whole, and the connection stays open.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn odd_registrations_are_taken_whole_or_change_nothing() {
+async fn malformed_registration_is_all_or_nothing() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     let broker = Broker::new("b", 3);
@@ -129,7 +129,7 @@ async fn odd_registrations_are_taken_whole_or_change_nothing() {
     let whole: Value = serde_json::from_slice(&broker.body()).unwrap();
     let odd =
         [Value::Null, json!([]), json!({}), json!(""), json!(-1), json!("x"), json!(true), json!(1e300)];
-    let places = [
+    let pointers = [
         "/topicConfigSerializeWrapper",
         "/topicConfigSerializeWrapper/dataVersion",
         "/topicConfigSerializeWrapper/dataVersion/counter",
@@ -140,16 +140,16 @@ async fn odd_registrations_are_taken_whole_or_change_nothing() {
         "/topicConfigSerializeWrapper/topicQueueMappingInfoMap",
         "/filterServerList",
     ];
-    for place in places {
+    for pointer in pointers {
         for value in &odd {
             let mut body = whole.clone();
-            *body.pointer_mut(place).unwrap() = value.clone();
+            *body.pointer_mut(pointer).unwrap() = value.clone();
             let before = node.revision();
             let answer = client.ask(&broker.register_with(body.to_string().into_bytes())).await;
-            assert!([0, 1].contains(&answer.code), "{place} = {value}: code {}", answer.code);
+            assert!([0, 1].contains(&answer.code), "{pointer} = {value}: code {}", answer.code);
             if answer.code == 1 {
                 assert!(answer.remark.is_some());
-                assert_eq!(node.revision(), before, "{place} = {value} was refused and written");
+                assert_eq!(node.revision(), before, "{pointer} = {value} was rejected but written");
             }
             client.done(&broker.register()).await;
         }
@@ -187,10 +187,10 @@ async fn three_copies_of_a_registration_are_one_change() {
     }
 }
 
-/// Two registrations of a broker are under way through different nodes. When the older one finds that the newer one was
-/// carried out, it is refused.
+/// Two registrations of one broker are in flight through different nodes. The older one is rejected if the
+/// newer one has already been applied.
 #[tokio::test(start_paused = true)]
-async fn a_registration_that_waited_never_undoes_a_later_one() {
+async fn delayed_registration_never_overwrites_a_newer_one() {
     const ROUNDS: i64 = 20;
     let nodes = simulated::cluster(3).await;
     let mut early = Client::connect(nodes[0].address()).await;
@@ -201,10 +201,11 @@ async fn a_registration_that_waited_never_undoes_a_later_one() {
         ..Broker::new("b", 0)
     };
     early.done(&state(1).register()).await;
-    let mut seen = 0;
+    let mut rejected = 0;
     for round in 1..=ROUNDS {
-        let (older, newer) = (state(round * 2).register(), state(round * 2 + 1).register());
-        // Some of these delays let it arrive after the newer one was proposed, and before that is applied.
+        let older = state(round * 2).register();
+        let newer = state(round * 2 + 1).register();
+        // With some of these delays, it arrives after the newer one is proposed but before that is applied.
         let delayed = async {
             tokio::time::sleep(Duration::from_millis(round.unsigned_abs() % 10)).await;
             early.ask(&older).await
@@ -213,46 +214,50 @@ async fn a_registration_that_waited_never_undoes_a_later_one() {
         nodes::same_revision(&nodes).await;
         let route = late.route("b_t0").await.unwrap();
         let queues = route["queueDatas"][0]["readQueueNums"].as_i64();
-        assert_eq!(queues, Some(round * 2 + 1), "round {round}: the older one took the newer one back");
-        seen += answer.code;
+        assert_eq!(
+            queues,
+            Some(round * 2 + 1),
+            "round {round}: the older registration overwrote the newer one"
+        );
+        rejected += answer.code;
     }
-    assert!(seen > 0, "in {ROUNDS} rounds the older one never came second");
+    assert!(rejected > 0, "the older registration never came second in {ROUNDS} rounds");
     for node in nodes {
         node.stop().await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broker_that_starts_over_is_taken_with_a_lower_version() {
+async fn restarted_broker_may_register_a_lower_version() {
     let cluster = LocalCluster::start(1).await.unwrap();
     let mut client = Client::at(&cluster, 1).await;
     let broker = Broker { counter: 9, ..Broker::new("b", 2) };
     client.done(&broker.register()).await;
     let topics = vec![("b_t0".to_owned(), 7), ("b_t1".to_owned(), 4)];
-    let over = Broker { counter: 1, topics, ..broker };
-    client.done(&over.register()).await;
+    let restarted = Broker { counter: 1, topics, ..broker };
+    client.done(&restarted.register()).await;
     let route = client.route("b_t0").await.unwrap();
     assert_eq!(route["queueDatas"][0]["readQueueNums"].as_i64(), Some(7));
     cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_registration_at_every_node_is_answered_from_its_own_table() {
+async fn registration_is_visible_at_the_node_that_acknowledged_it() {
     let cluster = nodes::stable_local_cluster().await;
     for at in 1..=3 {
         let mut client = Client::at(&cluster, at).await;
         let broker = Broker::new(&format!("b{at}"), 3);
         client.done(&broker.register()).await;
-        assert!(client.route(&format!("b{at}_t0")).await.is_ok(), "written through node {at}, read there");
-        // The connection stays open until the end: its close would remove the broker.
+        assert!(client.route(&format!("b{at}_t0")).await.is_ok(), "node {at} must read its own write");
+        // Keep the connection open, because closing it would remove the broker.
         std::mem::forget(client);
     }
     cluster.shutdown().await.unwrap();
 }
 
-/// Topics with long names fill a frame nearly to its limit: the entry is large, and reaches every node.
+/// Long topic names fill a frame almost to its limit, which produces a large log entry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_registration_just_under_the_frame_limit_reaches_all_nodes_and_one_over_it_none() {
+async fn largest_registration_replicates_and_an_oversized_one_is_rejected() {
     const FRAME: usize = 16 << 20;
     let nodes = nodes::cluster(3).await;
     let mut client = Client::connect(nodes[0].address()).await;
@@ -263,7 +268,7 @@ async fn a_registration_just_under_the_frame_limit_reaches_all_nodes_and_one_ove
         broker.register()
     };
     let [two, three] = [2, 3].map(|count| super::client::bytes_of(&with_topics(count)).len());
-    // The checksum in the header has some digits more or less.
+    // Leave slack for the checksum in the header, whose number of digits varies.
     let largest = 2 + (FRAME - two - 16) / (three - two);
     client.done(&with_topics(largest)).await;
     let revision = nodes::same_revision(&nodes).await;
@@ -273,7 +278,7 @@ async fn a_registration_just_under_the_frame_limit_reaches_all_nodes_and_one_ove
     }
     let mut other = Client::connect(nodes[0].address()).await;
     let too_large = super::client::bytes_of(&with_topics(largest + 1));
-    // The connection may be reset before all of it is sent.
+    // The connection may be reset before the whole frame is sent.
     let _ = tokio::io::AsyncWriteExt::write_all(&mut other.stream, &too_large).await;
     assert!(other.is_closed().await);
     assert_eq!(nodes[0].running.server.counters().closed_broken_frame.get(), 1);
@@ -283,9 +288,9 @@ async fn a_registration_just_under_the_frame_limit_reaches_all_nodes_and_one_ove
     }
 }
 
-/// A broker that sends its table in pieces, with rising and with equal versions: all of it is routed.
+/// A broker may split its topic table across registrations, with increasing or equal versions.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_table_in_pieces_is_routed_whole() {
+async fn split_registration_routes_all_topics() {
     let node = Node::alone().await;
     let mut client = Client::connect(node.address()).await;
     let whole = Broker::new("b", 60);
@@ -302,20 +307,20 @@ async fn a_table_in_pieces_is_routed_whole() {
         }
     }
     let counted = &node.running.service.registrations;
-    assert!(counted.known_digest.get() >= 3, "pieces at one version are known by their bytes");
+    assert!(counted.known_digest.get() >= 3, "parts with the same version must be recognized by digest");
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_registration_that_is_parsed_for_long_never_undoes_a_later_one() {
+async fn slowly_parsed_registration_never_overwrites_a_newer_one() {
     let node = Node::alone().await;
-    let (mut early, mut late) =
-        (Client::connect(node.address()).await, Client::connect(node.address()).await);
+    let mut early = Client::connect(node.address()).await;
+    let mut late = Client::connect(node.address()).await;
     late.done(&Broker::new("b", 2).register()).await;
     let (service, revision) = (&node.running.service, node.revision());
     early.send(&Broker { counter: 8, ..Broker::new("b", 30_000) }.register()).await;
-    let has_begun = async || service.budgets().registrations.bytes() > 0 || node.revision() > revision;
-    nodes::until("the node parses the older one", has_begun).await;
+    let has_started = async || service.budgets().registrations.bytes() > 0 || node.revision() > revision;
+    nodes::until("the node is parsing the older registration", has_started).await;
     let topics = vec![("b_t0".to_owned(), 7), ("b_t1".to_owned(), 4)];
     late.done(&Broker { counter: 9, topics, ..Broker::new("b", 0) }.register()).await;
     let is_acknowledged = early.next().await.unwrap().code == 0;
@@ -325,7 +330,7 @@ async fn a_registration_that_is_parsed_for_long_never_undoes_a_later_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_registration_that_gets_system_busy_is_a_heartbeat_all_the_same() {
+async fn registration_rejected_as_busy_still_counts_as_a_heartbeat() {
     let node = Node::alone_with(|config| config.server.limits.in_flight_bytes = 16 << 10).await;
     let mut client = Client::connect(node.address()).await;
     client.done(&Broker::new("b", 2).register()).await;
@@ -337,19 +342,17 @@ async fn a_registration_that_gets_system_busy_is_a_heartbeat_all_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_registration_whose_frame_takes_long_never_undoes_a_later_one() {
+async fn slowly_received_registration_never_overwrites_a_newer_one() {
     let node = Node::alone().await;
-    let (mut early, mut late) =
-        (Client::connect(node.address()).await, Client::connect(node.address()).await);
-    let (frame, bodies) = (
-        bytes_of(&Broker { counter: 8, ..Broker::new("b", 3_000) }.register()),
-        &node.running.service.budgets().bodies,
-    );
+    let mut early = Client::connect(node.address()).await;
+    let mut late = Client::connect(node.address()).await;
+    let frame = bytes_of(&Broker { counter: 8, ..Broker::new("b", 3_000) }.register());
+    let bodies = &node.running.service.budgets().bodies;
     early.send_bytes(&frame[..100_000]).await;
     nodes::until("the whole frame is charged", async || bodies.bytes() >= frame.len() as u64).await;
     late.done(&Broker { counter: 9, ..Broker::new("b", 2) }.register()).await;
     early.send_bytes(&frame[100_000..]).await;
     assert_eq!(early.next().await.unwrap().code, 1);
-    assert!(late.route("b_t2").await.is_err(), "the older one was carried out");
-    nodes::until("the charge is given back", async || bodies.bytes() == 0).await;
+    assert!(late.route("b_t2").await.is_err(), "the older registration was applied");
+    nodes::until("the budget is released", async || bodies.bytes() == 0).await;
 }

@@ -7,7 +7,7 @@ use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_broker_registers_is_found_and_leaves() {
+async fn broker_registers_is_routed_and_unregisters() {
     let cluster = LocalCluster::start(1).await.unwrap();
     let mut client = Client::at(&cluster, 1).await;
     let broker = Broker::new("b", 3);
@@ -34,14 +34,14 @@ async fn a_broker_registers_is_found_and_leaves() {
     assert!(String::from_utf8_lossy(&info.body).contains(r#""clusterAddrTable":{"C":["b"]}"#));
 
     client.done(&broker.unregister()).await;
-    assert!(client.route("b_t0").await.is_ok(), "the slave is left");
+    assert!(client.route("b_t0").await.is_ok(), "the slave must remain");
     client.done(&slave.unregister()).await;
     assert_eq!(client.route("b_t0").await, Err(17));
     cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_data_version_is_compared_with_identity() {
+async fn data_version_query_also_compares_the_broker_identity() {
     let cluster = LocalCluster::start(1).await.unwrap();
     let mut client = Client::at(&cluster, 1).await;
     let broker = Broker::new("b", 3);
@@ -182,7 +182,7 @@ async fn settings_are_shown_changed_and_guarded() {
     let revision = node.revision();
     let remark = client.ask(&update("listenPort=1\n")).await.remark.unwrap();
     assert!(remark.starts_with("not changed: listenPort"), "{remark}");
-    assert_eq!(node.revision(), revision, "what changes nothing writes nothing");
+    assert_eq!(node.revision(), revision, "a no-op update must write no entry");
 
     assert_eq!(client.ask(&update("enableAllTopicList=false\nserverWorkerThreads=3\n")).await.code, 0);
     let after = shown(client.done(&request(code::GET_NAMESRV_CONFIG, &[])).await);

@@ -1,4 +1,4 @@
-//! Lost snapshots: what a node starts from, by the steps of the runbook of damaged snapshots.
+//! Recovery from lost snapshots, following the runbook for damaged snapshots.
 
 use super::client::{Broker, Client, request};
 use super::nodes::{self, Node, PATIENCE, Stopped};
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 /// Entries between two snapshots.
 const ENTRIES: u64 = 20;
 
-fn often(config: &mut NodeConfig) {
+fn frequent_snapshots(config: &mut NodeConfig) {
     config.snapshots = SnapshotPolicy { entries: ENTRIES, log_bytes_max: 1, ..SnapshotPolicy::default() };
 }
 
@@ -23,15 +23,19 @@ async fn put(client: &mut Client, n: u64) {
     client.done(&request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", &key), ("value", &value)])).await;
 }
 
-async fn until_status(node: &Node, what: &str, is_so: impl Fn(&Status) -> bool) {
+async fn until_status(node: &Node, what: &str, condition: impl Fn(&Status) -> bool) {
     let begun = Instant::now();
-    while !is_so(&node.running.node.status()) {
-        assert!(begun.elapsed() < PATIENCE, "never {what}: {:?}", node.running.node.status());
+    while !condition(&node.running.node.status()) {
+        assert!(
+            begun.elapsed() < PATIENCE,
+            "timed out waiting until {what}: {:?}",
+            node.running.node.status()
+        );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
-/// Puts until two snapshots were made and the log was purged behind the older one.
+/// Writes until there are two snapshots and the log is purged up to the older one.
 async fn put_until_purged(client: &mut Client, nodes: &[Node]) {
     let begun = Instant::now();
     let mut n = 0;
@@ -40,13 +44,13 @@ async fn put_until_purged(client: &mut Client, nodes: &[Node]) {
         status.purged.is_some() && status.snapshot > status.purged
     };
     while !nodes.iter().all(purged) {
-        assert!(begun.elapsed() < PATIENCE, "nothing is purged");
+        assert!(begun.elapsed() < PATIENCE, "the log was never purged");
         put(client, n).await;
         n += 1;
     }
 }
 
-/// The directories of the snapshots of a stopped node, oldest first. One that the stop cut short ends in `.new`.
+/// Returns a stopped node's snapshot directories, oldest first. Skips incomplete ones, which end in `.new`.
 fn kept(node: &Stopped) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(node.data().join("snapshots")).unwrap();
     let mut kept: Vec<PathBuf> = entries
@@ -71,17 +75,17 @@ fn move_to(snapshot: &Path, away: &TempDir) {
     std::fs::rename(snapshot, away.path().join(snapshot.file_name().unwrap())).unwrap();
 }
 
-/// The older snapshot and the log behind it hold everything: with the newest moved away, the tables are the same. When
-/// the older one is gone too, that is refused, and nothing is changed.
+/// The older snapshot plus the log reproduce the same tables. If the older snapshot is missing too, the node
+/// refuses to start and changes nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_newest_snapshot_can_be_moved_away() {
-    let node = Node::alone_with(often).await;
+async fn damaged_newest_snapshot_can_be_moved_away() {
+    let node = Node::alone_with(frequent_snapshots).await;
     let mut client = Client::connect(node.address()).await;
     client.done(&Broker::new("b", 3).register()).await;
     let nodes = [node];
     put_until_purged(&mut client, &nodes).await;
     let [node] = nodes;
-    // In the log alone.
+    // This write is only in the log.
     put(&mut client, 1_000_000).await;
     let (revision, hash) = {
         let table = node.running.node.table();
@@ -99,7 +103,7 @@ async fn a_damaged_newest_snapshot_can_be_moved_away() {
     node.ready().await;
     let table = node.running.node.table();
     assert!(table.revision() >= revision);
-    // Nothing but a leader's first entry has come since.
+    // Only the new leader's first entry has been appended since.
     assert_eq!(table.kv("n", "k0").map(|kv| kv.to_string()), Some("1000000".to_owned()));
     assert_eq!(table.state_hash(), hash);
     drop(table);
@@ -113,14 +117,14 @@ async fn a_damaged_newest_snapshot_can_be_moved_away() {
         why.contains("entries are missing between") && why.contains("the newest snapshot is at none"),
         "{why}"
     );
-    // The attempt is counted, as every start is.
+    // A refused boot is counted like any other.
     assert_eq!(marker(), Marker { starts: before.starts + 1, ..before });
 }
 
-/// A snapshot that came from the leader replaces the log: the older one of the node's own has no entries after it.
+/// A snapshot from the leader replaces the log, so no entries follow the node's own older snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_received_snapshot_the_older_one_is_refused() {
-    let mut nodes = nodes::cluster_with(3, often).await;
+async fn node_refuses_to_start_without_its_received_snapshot() {
+    let mut nodes = nodes::cluster_with(3, frequent_snapshots).await;
     let mut client = Client::connect(nodes[0].address()).await;
     put_until_purged(&mut client, &nodes).await;
     let ahead = |node: &Node| {
@@ -130,30 +134,34 @@ async fn without_a_received_snapshot_the_older_one_is_refused() {
     };
     nodes::same_revision(&nodes).await;
     let away = nodes.pop().unwrap();
-    // Else it would make a snapshot of its own as soon as it is back.
-    until_status(&away, "a snapshot when it was due", |_| ahead(&away) < ENTRIES).await;
+    // Otherwise the node would take its own snapshot as soon as it returns.
+    until_status(&away, "the due snapshot is taken", |_| ahead(&away) < ENTRIES).await;
     let before = away.revision();
     let away = away.stop().await;
     let begun = Instant::now();
     let mut n = 0;
     while !nodes.iter().all(|node| node.running.node.status().purged.is_some_and(|id| id.index > before)) {
-        assert!(begun.elapsed() < PATIENCE, "nothing is purged");
+        assert!(begun.elapsed() < PATIENCE, "the log was never purged");
         put(&mut client, n).await;
         n += 1;
     }
-    // No node makes another one now: so the node that comes back has the leader's, and makes none itself. A snapshot that
-    // is due is waited for without a put beside it.
+    // Get to a point where no snapshot is due, so that the returning node installs the leader's and takes
+    // none itself. Writes pause while a snapshot is due.
     while !nodes.iter().all(|node| ahead(node) < ENTRIES * 3 / 4) {
         put(&mut client, n).await;
         n += 1;
         for node in &nodes {
-            until_status(node, "a snapshot when it was due", |_| ahead(node) < ENTRIES).await;
+            until_status(node, "the due snapshot is taken", |_| ahead(node) < ENTRIES).await;
         }
     }
-    let level = nodes::same_revision(&nodes).await;
+    let target_revision = nodes::same_revision(&nodes).await;
     let back = away.start().await;
-    until_status(&back, "level", |status| status.applied.is_some_and(|id| id.index >= level)).await;
-    until_status(&back, "purged up to the snapshot", |status| status.purged == status.snapshot).await;
+    until_status(&back, "the node has caught up", |status| {
+        status.applied.is_some_and(|id| id.index >= target_revision)
+    })
+    .await;
+    until_status(&back, "the log is purged up to the snapshot", |status| status.purged == status.snapshot)
+        .await;
     let stopped = back.stop().await;
 
     let moved = TempDir::new().unwrap();
@@ -161,7 +169,7 @@ async fn without_a_received_snapshot_the_older_one_is_refused() {
     move_to(&snapshots[1], &moved);
     let why = stopped.refusal().await;
     assert!(why.contains("entries are missing between") && why.contains("damaged-snapshot.md"), "{why}");
-    // Put back, all is well.
+    // With the snapshot restored, the node starts.
     std::fs::rename(moved.path().join(snapshots[1].file_name().unwrap()), &snapshots[1]).unwrap();
     let back = stopped.start().await;
     back.ready().await;

@@ -1,5 +1,4 @@
-//! Upgrades: of a cluster whose new build knows one cluster version more, of the data that the first builds have written,
-//! and the way back, which there is not.
+//! Rolling upgrades to the next cluster version, data written by earlier builds, and refused downgrades.
 
 use super::nodes::{Node, Stopped, cluster_with, leader, same_revision, until};
 use std::collections::BTreeMap;
@@ -27,8 +26,8 @@ fn entry(key: &str) -> PutKv {
     PutKv { namespace: "upgrade".into(), key: key.into(), value: Some("v".into()) }
 }
 
-/// Proposes a command that only builds which know [`NEXT`] can read. Gives why it is refused.
-async fn put_of_the_next_version(node: &Node, key: &str) -> Result<(), String> {
+/// Proposes a command that requires cluster version [`NEXT`]. Returns the reason if it is rejected.
+async fn put_next_version(node: &Node, key: &str) -> Result<(), String> {
     let new = command(Change::PutKvOfTheNextVersion(entry(key)));
     let deadline = Instant::now() + Duration::from_secs(5);
     node.running.node.propose(new, deadline).await.map(|_| ()).map_err(|e| e.to_string())
@@ -39,16 +38,16 @@ async fn put(node: &Node, key: &str) {
     node.running.node.propose(old, Instant::now() + Duration::from_secs(5)).await.unwrap();
 }
 
-async fn all_refuse(nodes: &[Node]) {
+async fn assert_all_reject_next_version(nodes: &[Node]) {
     for node in nodes {
-        let why = put_of_the_next_version(node, "new").await.unwrap_err();
+        let why = put_next_version(node, "new").await.unwrap_err();
         assert!(why.contains("needs cluster version 2, and the cluster has version 1"), "{why}");
     }
     same_revision(nodes).await;
     assert!(nodes.iter().all(|node| node.running.node.table().kv("upgrade", "new").is_none()));
 }
 
-/// All files of a directory with what is in them.
+/// Reads all files under a directory, recursively.
 fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in std::fs::read_dir(directory).unwrap() {
@@ -63,13 +62,14 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     found
 }
 
-/// An older build refuses the directory in one sentence, and changes nothing in it.
+/// Asserts that an older build refuses the directory with a one-sentence error and leaves it unchanged.
 async fn refused_by_an_older_build(stopped: Stopped) -> Stopped {
-    // A thread of the node that was stopped may still write a snapshot.
+    // A thread of the stopped node may still be writing a snapshot.
     let locks = [stopped.data().join("lock"), stopped.data().join("snapshots/lock")];
-    until("its files are closed", async || locks.iter().all(|lock| SystemFiles.lock(lock).is_ok())).await;
+    until("the node's files are closed", async || locks.iter().all(|lock| SystemFiles.lock(lock).is_ok()))
+        .await;
     let before = files(stopped.data());
-    let stopped = stopped.knowing(FIRST);
+    let stopped = stopped.with_known_version(FIRST);
     let why = stopped.refusal().await;
     let expected = format!(
         "data directory {} is refused: according to its marker file, the cluster has version {NEXT}, and this build knows 1; run a \
@@ -84,33 +84,33 @@ async fn refused_by_an_older_build(stopped: Stopped) -> Stopped {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_is_upgraded_node_by_node_and_no_node_goes_back() {
+async fn rolling_upgrade_succeeds_and_downgrade_is_refused() {
     let mut nodes = cluster_with(3, |config| {
         config.known_version = FIRST;
         config.snapshots.entries = 8;
     })
     .await;
     put(&nodes[0], "old").await;
-    all_refuse(&nodes).await;
+    assert_all_reject_next_version(&nodes).await;
     for upgraded in 1..=3 {
         assert_eq!(nodes[0].running.node.status().cluster_version, FIRST);
         let stopped = nodes.remove(0).stop().await;
-        let node = stopped.knowing(NEXT).start().await;
+        let node = stopped.with_known_version(NEXT).start().await;
         node.ready().await;
         nodes.push(node);
         if upgraded < 3 {
-            all_refuse(&nodes).await;
+            assert_all_reject_next_version(&nodes).await;
         }
     }
-    until("all have the version", async || {
+    until("all nodes have the new version", async || {
         nodes.iter().all(|node| node.running.node.status().cluster_version == NEXT)
     })
     .await;
     for (number, node) in nodes.iter().enumerate() {
         node.settled().await;
-        put_of_the_next_version(node, &format!("new-{number}")).await.unwrap();
+        put_next_version(node, &format!("new-{number}")).await.unwrap();
     }
-    // Of one node the snapshot says the version too, of the others perhaps the log alone.
+    // Force a snapshot with the new version on one node. The others may have it only in their logs.
     for number in 0..20 {
         put(&nodes[0], &format!("more-{number}")).await;
     }
@@ -121,10 +121,10 @@ async fn a_cluster_is_upgraded_node_by_node_and_no_node_goes_back() {
 
     let follower = (leader(&nodes).await + 1) % 3;
     let refused = refused_by_an_older_build(nodes.remove(follower).stop().await).await;
-    let again = refused.knowing(NEXT).start().await;
+    let again = refused.with_known_version(NEXT).start().await;
     again.ready().await;
     nodes.push(again);
-    put_of_the_next_version(&nodes[2], "after").await.unwrap();
+    put_next_version(&nodes[2], "after").await.unwrap();
     same_revision(&nodes).await;
     let hashes: Vec<_> = nodes.iter().map(|node| node.running.node.table().state_hash()).collect();
     assert!(hashes.iter().all(|hash| *hash == hashes[0]));
@@ -133,56 +133,56 @@ async fn a_cluster_is_upgraded_node_by_node_and_no_node_goes_back() {
     }
 }
 
-/// Killed, a node has its log and perhaps an unfinished write; also then an older build changes nothing.
+/// A killed node may leave an incomplete write in its log. An older build must not touch that either.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_of_a_killed_node_is_refused_by_an_older_build_too() {
+async fn older_build_refuses_the_directory_of_a_killed_node() {
     let node = Node::alone_with(|config| config.known_version = NEXT).await;
-    until("it has the version", async || node.running.node.status().cluster_version == NEXT).await;
-    put_of_the_next_version(&node, "new").await.unwrap();
+    until("the node has the new version", async || node.running.node.status().cluster_version == NEXT).await;
+    put_next_version(&node, "new").await.unwrap();
     let refused = refused_by_an_older_build(node.kill().await).await;
-    let node = refused.knowing(NEXT).start().await;
+    let node = refused.with_known_version(NEXT).start().await;
     node.ready().await;
     assert!(node.running.node.table().kv("upgrade", "new").is_some());
     node.stop().await;
 }
 
-/// Directories with two snapshots and a log behind them, as the last release and earlier builds wrote them.
+/// Each fixture has two snapshots and a log, written by the last release or an earlier build.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_of_each_earlier_version_is_opened_and_kept() {
+async fn directory_of_each_earlier_version_opens_with_all_its_data() {
     for version in 1..=RELEASED.max(NEXT.0 - 1) {
-        opens_and_keeps(version).await;
+        check_fixture(version).await;
     }
 }
 
-async fn opens_and_keeps(version: u8) {
+async fn check_fixture(version: u8) {
     let dir = TempDir::new().unwrap();
     let archive =
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/in_process/data/version-{version}.tar.gz"));
     let unpacked = Program::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()).status();
     assert!(unpacked.unwrap().success());
     let node = Node::on(dir).await;
-    holds_what_was_written(&node.running.node.table(), version);
+    assert_fixture_state(&node.running.node.table(), version);
     put(&node, "later").await;
     let stopped = node.stop().await;
-    let node = stopped.knowing(NEXT).start().await;
+    let node = stopped.with_known_version(NEXT).start().await;
     node.ready().await;
-    until("it has the version", async || node.running.node.status().cluster_version == NEXT).await;
-    holds_what_was_written(&node.running.node.table(), version);
-    put_of_the_next_version(&node, "new").await.unwrap();
+    until("the node has the new version", async || node.running.node.status().cluster_version == NEXT).await;
+    assert_fixture_state(&node.running.node.table(), version);
+    put_next_version(&node, "new").await.unwrap();
     let stopped = node.stop().await;
     refused_by_an_older_build(stopped).await;
 }
 
-/// The backup was taken from the node that left `version-4.tar.gz`, after its last write.
+/// The backup comes from the node that produced `version-4.tar.gz`, after its last write.
 #[test]
 fn a_backup_of_version_4_has_all_its_state() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/processes/data/version-4.backup");
     let (head, table) = storage::backup::read(&std::fs::read(path).unwrap()[..]).unwrap();
     assert_eq!((head.node_id, head.stale, table.cluster_version().0), (1, false, 4));
-    holds_what_was_written(&table, 4);
+    assert_fixture_state(&table, 4);
 }
 
-fn holds_what_was_written(table: &RouteInfo, version: u8) {
+fn assert_fixture_state(table: &RouteInfo, version: u8) {
     for number in 1..=45 {
         let value = table.kv("fixture", &format!("key-{number}"));
         assert_eq!(value.map(|value| &**value), Some(&*format!("value-{number}")));
@@ -191,13 +191,13 @@ fn holds_what_was_written(table: &RouteInfo, version: u8) {
     assert_eq!((table.topics().len(), table.live_brokers().len()), (3, 2));
     // From version 4 on, a fixture has every kind of state.
     if version >= 4 {
-        holds_brokers(table);
-        holds_topics(table);
-        holds_administrative_state(table);
+        assert_brokers(table);
+        assert_topics(table);
+        assert_admin_state(table);
     }
 }
 
-fn holds_brokers(table: &RouteInfo) {
+fn assert_brokers(table: &RouteInfo) {
     assert_eq!((table.clusters().len(), table.groups().len()), (1, 1));
     let group = table.group("broker-a").unwrap();
     assert_eq!((&*group.cluster, group.zone.as_deref(), group.acting_master), ("C", Some("zone-1"), true));
@@ -217,7 +217,7 @@ fn holds_brokers(table: &RouteInfo) {
     }
 }
 
-fn holds_topics(table: &RouteInfo) {
+fn assert_topics(table: &RouteInfo) {
     for (topic, read, write) in [("orders", 8, 6), ("payments", 1, 1), ("static", 2, 2)] {
         // The write permission of the broker was wiped.
         assert_eq!(table.queue(topic, "broker-a"), Some(QueueConfig { read, write, perm: 4, sys_flag: 0 }));
@@ -228,7 +228,7 @@ fn holds_topics(table: &RouteInfo) {
     assert_eq!(mapping.current_ids, Some(BTreeMap::from([(0, 0), (1, 1)])));
 }
 
-fn holds_administrative_state(table: &RouteInfo) {
+fn assert_admin_state(table: &RouteInfo) {
     assert_eq!(table.kv_namespace("fixture").unwrap().len(), 46);
     let settings = table.settings().properties();
     assert_eq!([&settings["orderMessageEnable"], &settings["waitSecondsForService"]], ["true", "7"]);

@@ -1,4 +1,4 @@
-//! `chaos`. A busy machine may make a run inconclusive, but never a violation.
+//! Tests of `chaos`. A busy machine may make a run inconclusive, but must never cause a violation.
 
 use crate::dev::processes_with;
 use crate::process::{Node, PATIENCE, exit_status, failure_of, follow, program, run, status, until};
@@ -212,7 +212,7 @@ fn separate_nameservers_are_caught_disagreeing() {
 }
 
 #[test]
-fn faults_that_an_attached_cluster_cannot_have_are_refused() {
+fn faults_unsupported_by_an_attached_cluster_are_refused() {
     for (faults, advice) in
         [("mix", "--faults none"), ("pause", "--pause-command"), ("partition", "Leave out --addr")]
     {
@@ -222,7 +222,7 @@ fn faults_that_an_attached_cluster_cannot_have_are_refused() {
 }
 
 #[test]
-fn violation_is_shown_with_its_proof_and_text_stays_text() {
+fn violation_is_shown_with_its_proof_and_markup_is_escaped() {
     let dir = tempfile::tempdir().unwrap();
     let page = dir.path().join("report.html");
     let output =

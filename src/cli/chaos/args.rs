@@ -54,7 +54,7 @@ pub(super) enum Action {
 }
 
 impl Args {
-    /// What is missing to inject a kind of fault.
+    /// Returns advice if a kind of fault cannot be injected with these flags.
     fn obstacle(&self, kind: Kind) -> Option<&'static str> {
         self.addr.as_ref()?;
         match kind {
@@ -83,7 +83,7 @@ impl Args {
             )));
         }
         let is_mix = self.faults.contains(&Kind::Mix);
-        // Somebody's cluster loses its majority only on request.
+        // An existing cluster loses its majority only on explicit request.
         let is_spared =
             |kind: &Kind| self.addr.is_some() && matches!(kind, Kind::KillMajority | Kind::KillAll);
         let is_chosen = |kind: &Kind| {

@@ -5,6 +5,7 @@ use super::recorder::{Recorder, lock};
 use super::target::Target;
 use crate::admin::api::StatusView;
 use crate::cli::http;
+use raft::AlertKey;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -12,8 +13,6 @@ use tokio::time::sleep;
 
 const PERIOD: Duration = Duration::from_millis(150);
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// The key of the mass eviction guard's alert.
-const GUARD_ALERT: &str = "eviction guard";
 
 pub(super) struct Monitor {
     nodes: Arc<Mutex<Vec<Observed>>>,
@@ -54,7 +53,7 @@ impl Monitor {
         lock(&self.nodes)[node - 1].unreachable_at >= Some(since)
     }
 
-    /// The leader, if every node has been found ready and led after the time `since`.
+    /// Returns the leader if every node has reported being ready and having a leader since `since`.
     pub(super) fn healthy_leader(&self, since: Micros) -> Option<Slot> {
         let statuses = self.statuses();
         let is_healthy =
@@ -94,7 +93,7 @@ fn summarize(view: &StatusView) -> Status {
         ready: view.ready,
         term: view.term,
         revision: view.revision.unwrap_or(0),
-        guard: view.alerts.iter().any(|alert| alert.key == GUARD_ALERT),
+        guard: view.alerts.iter().any(|alert| AlertKey::decode(&alert.key) == AlertKey::EvictionGuard),
         ..Status::default()
     }
 }

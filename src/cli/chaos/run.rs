@@ -78,7 +78,7 @@ pub(super) async fn run(args: &Args) -> Result<(PathBuf, Arc<Target>), Failure> 
     let experiment =
         Experiment { args, kinds, seed, name, directory: &directory, recorder, target, stop, abort };
     let result = tokio::select! {
-        // The signals count from before the first node starts, so that no node is left behind.
+        // Install the signal handlers before the first node starts, so that no node is left behind.
         biased;
         () = experiment.follow_signals() => Ok(()),
         result = Box::pin(experiment.conduct()) => result,

@@ -1,8 +1,8 @@
-//! Connections that end: by the peer, by a node that stops, before and after another one is there.
+//! Connections closed by the broker or by a stopping node, with and without another open connection.
 
 use super::{
-    assert_expired, assert_stays, broker, gone, let_another_pass, registered, registered_everywhere,
-    removals, routes_to, send_oneway, until,
+    assert_expired, assert_stays, broker, gone, registered, registered_everywhere, removal_barrier, removals,
+    routes_to, send_oneway, until,
 };
 use crate::client::{Broker, Client, request};
 use crate::nodes::{self, Node, PATIENCE, simulated};
@@ -12,7 +12,7 @@ use std::time::Duration;
 use storage::command::Cause;
 use tokio::time::Instant;
 
-/// What brokers send beside registrations.
+/// The keepalive requests that brokers send in addition to registrations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Beat {
     Heartbeat,
@@ -27,19 +27,20 @@ async fn beat(client: &mut Client, broker: &Broker, with: Beat) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_closes_everything_is_gone_everywhere_at_once() {
+async fn broker_that_closes_all_connections_is_removed_immediately() {
     let nodes = simulated::cluster(3).await;
-    leaves_at_once(&nodes).await;
+    assert_prompt_removal(&nodes).await;
     for node in nodes {
         node.stop().await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_has_changed_topics_without_a_new_data_version_leaves_too() {
-    let (nodes, broker) = ([simulated::alone_with(|_| {}).await], Broker::new("b", 2));
+async fn disconnect_removes_a_broker_after_a_same_version_topic_change() {
+    let nodes = [simulated::alone_with(|_| {}).await];
+    let broker = Broker::new("b", 2);
     let mut connection = registered(&nodes[0], &broker).await;
-    let_another_pass(&nodes, "other").await;
+    removal_barrier(&nodes, "other").await;
     connection.done(&request(DELETE_TOPIC_IN_NAMESRV, &[("topic", "b_t1")])).await;
     connection.done(&broker.register()).await;
     drop(connection);
@@ -47,34 +48,35 @@ async fn a_broker_that_has_changed_topics_without_a_new_data_version_leaves_too(
     assert_eq!(removals(&nodes[0], &broker), [Cause::Disconnected]);
 }
 
-/// The leader probes members only, and waits for their answers only.
+/// The leader probes and waits for current members only.
 #[tokio::test(start_paused = true)]
-async fn removed_nodes_that_still_run_hold_up_no_leave() {
+async fn removed_nodes_that_still_run_do_not_delay_broker_removal() {
     let mut nodes = simulated::cluster(5).await;
     let hears_all = |node: &Node| {
         let others = node.running.liveness.nodes();
         others.len() == 4 && others.iter().all(|other| other.reachable)
     };
-    until("the leader has the reports of all", async || nodes.iter().any(hears_all)).await;
+    until("the leader has reports from all nodes", async || nodes.iter().any(hears_all)).await;
     let removed = [nodes.pop().unwrap(), nodes.pop().unwrap()];
-    nodes::let_lead(&nodes[0]).await;
+    nodes::make_leader(&nodes[0]).await;
     for node in &removed {
         let change = MemberChange::Remove(node.config.node_id);
         nodes[0].running.node.change_members(change, Instant::now() + PATIENCE).await.unwrap();
     }
     for node in &removed {
-        until("it knows", async || node.running.node.status().phase == Phase::Removed).await;
+        until("the node knows of its removal", async || node.running.node.status().phase == Phase::Removed)
+            .await;
     }
-    leaves_at_once(&nodes).await;
+    assert_prompt_removal(&nodes).await;
     for node in nodes.into_iter().chain(removed) {
         node.stop().await;
     }
 }
 
-/// A broker closes its connections to all nodes, several times.
-async fn leaves_at_once(nodes: &[Node]) {
+/// Repeatedly closes all of a broker's connections, and asserts that it is removed promptly.
+async fn assert_prompt_removal(nodes: &[Node]) {
     const ROUNDS: usize = 5;
-    /// A leader that waits for a node in vain waits a second.
+    /// A leader that waits for an unresponsive node takes a full second.
     const AT_ONCE: Duration = Duration::from_millis(500);
     let broker = Broker::new("b", 2);
     for _ in 0..ROUNDS {
@@ -92,7 +94,7 @@ async fn leaves_at_once(nodes: &[Node]) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_connection_anywhere_keeps_a_broker_until_that_closes_too() {
+async fn one_connection_to_any_node_keeps_a_broker_registered() {
     let nodes = simulated::cluster(3).await;
     let leader = nodes::leader(&nodes).await;
     let broker = Broker::new("b", 2);
@@ -100,7 +102,7 @@ async fn one_connection_anywhere_keeps_a_broker_until_that_closes_too() {
         let mut connections = registered_everywhere(&nodes, &broker).await;
         let last = connections.remove(kept);
         drop(connections);
-        let_another_pass(&nodes, "other").await;
+        removal_barrier(&nodes, "other").await;
         assert_stays(&nodes, &broker).await;
         drop(last);
         gone(&nodes, &broker).await;
@@ -110,9 +112,9 @@ async fn one_connection_anywhere_keeps_a_broker_until_that_closes_too() {
     }
 }
 
-/// Several brokers over one connection: Java loses only one of them.
+/// When several brokers share a connection, Java removes only one of them.
 #[tokio::test(start_paused = true)]
-async fn all_brokers_of_a_connection_go_with_it_but_for_one_that_has_another() {
+async fn close_removes_every_broker_that_has_no_other_connection() {
     let nodes = simulated::cluster(3).await;
     let leader = nodes::leader(&nodes).await;
     for (at, other) in [(leader, (leader + 1) % 3), ((leader + 1) % 3, (leader + 2) % 3)] {
@@ -124,7 +126,7 @@ async fn all_brokers_of_a_connection_go_with_it_but_for_one_that_has_another() {
             drop(connection);
             gone(&nodes, &both[0]).await;
             if kept {
-                let_another_pass(&nodes, "other").await;
+                removal_barrier(&nodes, "other").await;
                 assert_stays(&nodes, &both[1]).await;
             }
             drop(second);
@@ -143,14 +145,14 @@ async fn all_brokers_of_a_connection_go_with_it_but_for_one_that_has_another() {
     }
 }
 
-/// A connection over which it never registered counts too.
+/// A connection counts even if the broker never registered on it.
 #[tokio::test(start_paused = true)]
-async fn a_connection_with_heartbeats_only_keeps_a_broker_until_it_closes() {
+async fn heartbeat_only_connection_keeps_a_broker_until_it_closes() {
     let nodes = simulated::cluster(3).await;
     let leader = nodes::leader(&nodes).await;
     let (one, two) = ((leader + 1) % 3, (leader + 2) % 3);
-    let places = [(leader, one), (one, leader), (one, two), (one, one), (leader, leader)];
-    for (at, (registers, beats)) in places.into_iter().enumerate() {
+    let cases = [(leader, one), (one, leader), (one, two), (one, one), (leader, leader)];
+    for (at, (registers, beats)) in cases.into_iter().enumerate() {
         for with in [Beat::Heartbeat, Beat::QueryDataVersion] {
             let broker = Broker::new(&format!("b{at}{with:?}"), 2);
             let strong = registered(&nodes[registers], &broker).await;
@@ -158,7 +160,7 @@ async fn a_connection_with_heartbeats_only_keeps_a_broker_until_it_closes() {
             let mut weak = Client::connect(nodes[beats].address()).await;
             beat(&mut weak, &broker, with).await;
             drop(strong);
-            let_another_pass(&nodes, &format!("other{at}{with:?}")).await;
+            removal_barrier(&nodes, &format!("other{at}{with:?}")).await;
             assert_stays(&nodes, &broker).await;
             drop(weak);
             gone(&nodes, &broker).await;
@@ -170,7 +172,7 @@ async fn a_connection_with_heartbeats_only_keeps_a_broker_until_it_closes() {
     }
 }
 
-/// Its connections were closed by us.
+/// The node closed the connections, so that is no evidence that the brokers died.
 #[tokio::test(start_paused = true)]
 async fn brokers_of_a_node_that_stops_live_until_their_timeout() {
     let mut nodes = simulated::cluster(3).await;
@@ -181,7 +183,7 @@ async fn brokers_of_a_node_that_stops_live_until_their_timeout() {
     for connection in &mut connections {
         assert!(connection.is_closed().await);
     }
-    let_another_pass(&nodes, "other").await;
+    removal_barrier(&nodes, "other").await;
     assert_stays(&nodes, &long).await;
     gone(&nodes, &brief).await;
     assert_stays(&nodes, &long).await;
@@ -197,21 +199,21 @@ async fn brokers_of_a_node_that_stops_live_until_their_timeout() {
 async fn brokers_of_a_follower_that_dies_live_until_their_timeout() {
     let nodes = simulated::cluster(3).await;
     let at = (nodes::leader(&nodes).await + 1) % 3;
-    without_the_node_that_knows_them(nodes, at, async |follower, _| drop(follower.kill().await)).await;
+    check_brokers_outlive_their_node(nodes, at, async |follower, _| drop(follower.kill().await)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn brokers_of_a_leader_that_dies_live_until_their_timeout() {
     let nodes = simulated::cluster(3).await;
     let at = nodes::leader(&nodes).await;
-    without_the_node_that_knows_them(nodes, at, async |leader, others| {
+    check_brokers_outlive_their_node(nodes, at, async |leader, others| {
         let (_dead, leaderless) = nodes::kill_leader(leader, others).await;
-        nodes::was_elected(leaderless).await;
+        nodes::assert_elected(leaderless).await;
     })
     .await;
 }
 
-async fn without_the_node_that_knows_them(
+async fn check_brokers_outlive_their_node(
     mut nodes: Vec<Node>,
     at: usize,
     die: impl AsyncFnOnce(Node, &[Node]),
@@ -224,7 +226,7 @@ async fn without_the_node_that_knows_them(
         assert!(connection.is_closed().await);
     }
     gone(&nodes, &brief).await;
-    let_another_pass(&nodes, "other").await;
+    removal_barrier(&nodes, "other").await;
     assert_stays(&nodes, &long).await;
     for node in &nodes {
         assert_expired(node, &brief);
@@ -235,16 +237,16 @@ async fn without_the_node_that_knows_them(
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_close_of_an_old_connection_does_not_remove_who_registered_on_a_new_one() {
+async fn closing_an_old_connection_spares_a_reconnected_broker() {
     let nodes = simulated::cluster(3).await;
     let leader = nodes::leader(&nodes).await;
-    let places = [(leader, leader), (leader, (leader + 1) % 3), ((leader + 1) % 3, (leader + 2) % 3)];
-    for (at, (old, new)) in places.into_iter().enumerate() {
+    let cases = [(leader, leader), (leader, (leader + 1) % 3), ((leader + 1) % 3, (leader + 2) % 3)];
+    for (at, (old, new)) in cases.into_iter().enumerate() {
         let broker = Broker::new(&format!("b{at}"), 2);
         let old = registered(&nodes[old], &broker).await;
         let new = registered(&nodes[new], &broker).await;
         drop(old);
-        let_another_pass(&nodes, &format!("other{at}")).await;
+        removal_barrier(&nodes, &format!("other{at}")).await;
         assert_stays(&nodes, &broker).await;
         assert!(removals(&nodes[leader], &broker).is_empty());
         drop(new);
@@ -255,29 +257,29 @@ async fn the_close_of_an_old_connection_does_not_remove_who_registered_on_a_new_
     }
 }
 
-/// The broker closes, and registers again before the leader can have decided: it may leave for a moment at most, and the
-/// last answer that it got holds.
+/// The broker disconnects and registers again before the leader can decide. It may disappear briefly, but its
+/// last acknowledged registration must hold.
 #[tokio::test(start_paused = true)]
-async fn a_broker_that_reconnects_at_once_is_there_after_its_answer() {
+async fn immediately_reconnecting_broker_is_routed_once_acknowledged() {
     let nodes = simulated::cluster(3).await;
     let broker = Broker::new("b", 2);
     let mut last = registered_everywhere(&nodes, &broker).await;
     for round in 0..20 {
         drop(last);
         let mut next = Vec::new();
-        // First at another node each time.
+        // Start at a different node in each round.
         for step in 0..3 {
             let node = &nodes[(round + step) % 3];
             next.push(registered(node, &broker).await);
             assert_eq!(
                 routes_to(node, &broker).await,
                 Some(true),
-                "round {round}: told success and not there"
+                "round {round}: acknowledged but not routed"
             );
         }
         last = next;
     }
-    let_another_pass(&nodes, "other").await;
+    removal_barrier(&nodes, "other").await;
     assert_stays(&nodes, &broker).await;
     for node in nodes {
         node.stop().await;
@@ -285,7 +287,7 @@ async fn a_broker_that_reconnects_at_once_is_there_after_its_answer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_an_old_master_does_late_leaves_its_successor_alone() {
+async fn late_unregister_or_close_of_an_old_master_spares_its_successor() {
     let nodes = simulated::cluster(3).await;
     let old = Broker { address: "old.test:10911".into(), state_version: 1, ..Broker::new("b", 2) };
     let new = Broker { address: "new.test:10911".into(), state_version: 2, ..Broker::new("b", 2) };
@@ -297,7 +299,7 @@ async fn what_an_old_master_does_late_leaves_its_successor_alone() {
     nodes::same_revision(&nodes).await;
     assert_stays(&nodes, &new).await;
     drop(old_connections);
-    let_another_pass(&nodes, "other").await;
+    removal_barrier(&nodes, "other").await;
     assert_stays(&nodes, &new).await;
     drop(new_connections);
     gone(&nodes, &new).await;

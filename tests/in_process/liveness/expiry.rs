@@ -1,4 +1,4 @@
-//! Expiry: which idle time is too long, and which brokers must not count as idle.
+//! When idle brokers expire, and which brokers must not count as idle.
 
 use super::{
     assert_expired, assert_stays, broker, gone, registered, registered_everywhere, removals, until,
@@ -12,23 +12,23 @@ use std::time::Duration;
 use storage::route_info::BrokerKey;
 use tokio::time::Instant;
 
-/// Beyond a broker's own timeout: an election, and the grace that a new leader adds.
+/// Allowance on top of a broker's timeout for an election and the new leader's grace period.
 const MARGIN: Duration = Duration::from_secs(5);
 
-/// Until when a broker that says nothing since then must be gone.
-fn time_of(silent: &Broker) -> Duration {
+/// The longest time that a silent broker may stay registered.
+fn removal_deadline(silent: &Broker) -> Duration {
     Duration::from_millis(u64::try_from(silent.timeout_ms.unwrap()).unwrap()) + MARGIN
 }
 
-/// Waits until no node routes to a broker that says nothing since then, and that it did not take long.
+/// Waits until no node routes to a broker that has been silent since `since`, and checks the deadline.
 async fn gone_in_time(nodes: &[Node], silent: &Broker, since: Instant) {
     gone(nodes, silent).await;
     let took = since.elapsed();
-    assert!(took < time_of(silent), "{} was there for {took:?}", silent.name);
+    assert!(took < removal_deadline(silent), "{} stayed registered for {took:?}", silent.name);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_broker_goes_and_its_connections_are_closed() {
+async fn silent_broker_expires_and_its_connections_are_closed() {
     let nodes = simulated::cluster(3).await;
     let silent = broker("silent", 1_500);
     let begun = Instant::now();
@@ -46,19 +46,20 @@ async fn a_silent_broker_goes_and_its_connections_are_closed() {
     }
 }
 
-/// The smoke test of expiry in real time.
+/// A real-time smoke test of expiry.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn silent_broker_expires_in_real_time() {
-    let (nodes, silent) = ([Node::alone().await], broker("silent", 1_000));
+    let nodes = [Node::alone().await];
+    let silent = broker("silent", 1_000);
     let mut connection = registered(&nodes[0], &silent).await;
     gone(&nodes, &silent).await;
     assert_expired(&nodes[0], &silent);
     assert!(connection.is_closed().await);
 }
 
-/// A slave that may act for its master does so by the master's own timeout, and until the master is back.
+/// An eligible slave becomes acting master after the master's own timeout, until the master returns.
 #[tokio::test(start_paused = true)]
-async fn the_slave_of_a_silent_master_stands_in_for_it_at_every_node() {
+async fn slave_of_a_silent_master_becomes_acting_master_at_every_node() {
     let nodes = simulated::cluster(3).await;
     let change = request(code::UPDATE_NAMESRV_CONFIG, &[]).with_body(b"supportActingMaster=true".to_vec());
     Client::connect(nodes[0].address()).await.done(&change).await;
@@ -76,20 +77,20 @@ async fn the_slave_of_a_silent_master_stands_in_for_it_at_every_node() {
         (route["queueDatas"][0]["perm"].clone(), route["brokerDatas"][0]["brokerAddrs"].clone())
     };
     let both = (json!(6), json!({"0": master.address, "1": slave.address}));
-    let stands_in = (json!(4), json!({"0": slave.address}));
-    for after in [&stands_in, &both] {
+    let acting_master = (json!(4), json!({"0": slave.address}));
+    for after in [&acting_master, &both] {
         if after == &both {
-            // With the version that it had.
+            // The master returns with its previous data version.
             let back = Broker { timeout_ms: None, ..master.clone() };
             connections.push(Client::connect(nodes[1].address()).await);
             connections.last_mut().unwrap().done(&acting(&back)).await;
         }
         for node in &nodes {
-            until("the route of the group follows", async || shown(node).await == *after).await;
+            until("the route is updated", async || shown(node).await == *after).await;
         }
-        if after == &stands_in {
+        if after == &acting_master {
             let took = silent_since.elapsed();
-            assert!(took < time_of(&master), "its master was there for {took:?}");
+            assert!(took < removal_deadline(&master), "the master stayed registered for {took:?}");
         }
     }
     for node in &nodes {
@@ -100,7 +101,7 @@ async fn the_slave_of_a_silent_master_stands_in_for_it_at_every_node() {
     }
 }
 
-/// Two silent brokers, one after the other, show that the time has passed twice.
+/// Lets two timeouts pass by waiting for two silent brokers to expire in sequence.
 async fn two_timeouts_pass(nodes: &[Node], timeout_ms: i64) {
     for name in ["silent1", "silent2"] {
         let silent = broker(name, timeout_ms);
@@ -139,22 +140,23 @@ async fn heartbeats_through_any_node_keep_a_broker() {
     for (broker, connection) in brokers.iter().zip(silent.iter_mut().chain(&mut other).collect::<Vec<_>>()) {
         gone_in_time(&nodes, broker, silent_since).await;
         assert_expired(&nodes[leader], broker);
-        assert!(connection.is_closed().await, "the connection that it registered over");
+        assert!(connection.is_closed().await, "the registration connection must be closed");
     }
     for connection in &mut other {
-        assert!(connection.is_closed().await, "the connection that it sent heartbeats over");
+        assert!(connection.is_closed().await, "the heartbeat connection must be closed");
     }
     for node in nodes {
         node.stop().await;
     }
 }
 
-/// Each change of leader leaves a lease the grace, which is the whole timeout of a broker with a short one, and no more.
+/// A leader change extends a lease by at most the grace period, which is the whole timeout if that is short.
 #[tokio::test(start_paused = true)]
-async fn leaders_that_change_keep_a_silent_broker_for_one_grace_and_lose_no_living_one() {
+async fn leader_changes_delay_expiry_by_one_grace_and_keep_live_brokers() {
     const CHANGES: usize = 4;
     let nodes = simulated::cluster(3).await;
-    let (silent, living) = (broker("silent", 4_000), broker("living", 4_000));
+    let silent = broker("silent", 4_000);
+    let living = broker("living", 4_000);
     let _silent = registered(&nodes[0], &silent).await;
     let _living = registered(&nodes[1], &living).await;
     let mut beats_over = Client::connect(nodes[2].address()).await;
@@ -163,7 +165,7 @@ async fn leaders_that_change_keep_a_silent_broker_for_one_grace_and_lose_no_livi
         while terms.len() <= CHANGES {
             let leader = nodes::leader(&nodes).await;
             terms.insert(nodes[leader].running.node.status().leadership.term);
-            // Refused while the one before is not over.
+            // Fails while the previous transfer is in progress.
             let _ = nodes[leader].running.node.transfer(None, Instant::now() + Duration::from_secs(1)).await;
             tokio::time::sleep(Duration::from_millis(300)).await;
         }
@@ -179,26 +181,27 @@ async fn leaders_that_change_keep_a_silent_broker_for_one_grace_and_lose_no_livi
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_stops_neither_keeps_the_silent_nor_loses_the_living() {
-    Box::pin(without_the_former_leader(async |former, _| drop(former.stop().await))).await;
+async fn only_silent_brokers_expire_after_the_leader_stops() {
+    Box::pin(check_expiry_after_leader_loss(async |former, _| drop(former.stop().await))).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_dies_neither_keeps_the_silent_nor_loses_the_living() {
-    Box::pin(without_the_former_leader(async |former, others| {
+async fn only_silent_brokers_expire_after_the_leader_dies() {
+    Box::pin(check_expiry_after_leader_loss(async |former, others| {
         let (_dead, leaderless) = nodes::kill_leader(former, others).await;
-        nodes::was_elected(leaderless).await;
+        nodes::assert_elected(leaderless).await;
     }))
     .await;
 }
 
-async fn without_the_former_leader(end: impl AsyncFnOnce(Node, &[Node])) {
+async fn check_expiry_after_leader_loss(end: impl AsyncFnOnce(Node, &[Node])) {
     let mut nodes = simulated::cluster(3).await;
     let former = nodes.remove(nodes::leader(&nodes).await);
-    let (silent, living) = (broker("silent", 3_000), broker("living", 3_000));
+    let silent = broker("silent", 3_000);
+    let living = broker("living", 3_000);
     let _silent = registered(&nodes[0], &silent).await;
     let silent_since = Instant::now();
-    // The living one is known to the former leader only, and speaks to another node from then on.
+    // The live broker registers only at the old leader, then sends its heartbeats to another node.
     let _living = registered(&former, &living).await;
     let mut beats_over = Client::connect(nodes[1].address()).await;
     let mut beats = [(&mut beats_over, living.query_data_version().oneway())];
@@ -217,9 +220,10 @@ async fn without_the_former_leader(end: impl AsyncFnOnce(Node, &[Node])) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_a_restart_of_all_nodes_every_broker_has_its_full_time() {
+async fn full_cluster_restart_gives_every_broker_its_full_timeout() {
     let nodes = simulated::cluster(3).await;
-    let (returning, lost) = (broker("returning", 4_000), broker("lost", 4_000));
+    let returning = broker("returning", 4_000);
+    let lost = broker("lost", 4_000);
     let connections =
         [registered_everywhere(&nodes, &returning).await, registered_everywhere(&nodes, &lost).await];
     nodes::same_revision(&nodes).await;
@@ -235,13 +239,13 @@ async fn after_a_restart_of_all_nodes_every_broker_has_its_full_time() {
     }
     let ready = Instant::now();
     let key = BrokerKey { cluster: "C".into(), address: returning.address.clone().into() };
-    until("half the timeout", async || {
+    until("half the timeout has passed", async || {
         nodes.iter().any(|node| node.running.liveness.idle_ms(&key).is_some_and(|ms| ms >= 2_000))
     })
     .await;
     let _back = registered_everywhere(&nodes, &returning).await;
     gone_in_time(&nodes, &lost, ready).await;
-    assert!(begun.elapsed() >= Duration::from_secs(4), "{:?} after the start", begun.elapsed());
+    assert!(begun.elapsed() >= Duration::from_secs(4), "expired {:?} after the restart", begun.elapsed());
     for node in &nodes {
         assert_expired(node, &lost);
         assert!(removals(node, &returning).is_empty());

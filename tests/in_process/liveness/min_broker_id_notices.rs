@@ -1,4 +1,4 @@
-//! NOTIFY_MIN_BROKER_ID_CHANGE: sent once for a change, by the leader, to those it concerns.
+//! The leader sends `NOTIFY_MIN_BROKER_ID_CHANGE` to the affected brokers, once per change.
 
 use super::{Broker, gone, until};
 use crate::client::{Client, request};
@@ -13,10 +13,10 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-/// From the entry that makes the change to the notice.
+/// The longest allowed delay between a change and its notice.
 const AT_ONCE: Duration = Duration::from_secs(1);
 
-/// The port of a broker: takes what nameservers send there.
+/// A broker's listening port, which collects the requests that nameservers send to it.
 struct Port {
     address: SocketAddr,
     received: mpsc::UnboundedReceiver<RemotingCommand>,
@@ -29,14 +29,14 @@ impl Port {
         let (sender, received) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(take_all(stream, sender.clone()));
+                tokio::spawn(forward_requests(stream, sender.clone()));
             }
         });
         Self { address, received }
     }
 
     async fn next(&mut self) -> RemotingCommand {
-        timeout(PATIENCE, self.received.recv()).await.expect("no notice in time").unwrap()
+        timeout(PATIENCE, self.received.recv()).await.expect("timed out waiting for a notice").unwrap()
     }
 
     fn is_empty(&mut self) -> bool {
@@ -44,8 +44,9 @@ impl Port {
     }
 }
 
-async fn take_all(mut stream: TcpStream, to: mpsc::UnboundedSender<RemotingCommand>) {
-    let (mut decoder, mut bytes) = (Decoder::for_client(), BytesMut::new());
+async fn forward_requests(mut stream: TcpStream, to: mpsc::UnboundedSender<RemotingCommand>) {
+    let mut decoder = Decoder::for_client();
+    let mut bytes = BytesMut::new();
     while stream.read_buf(&mut bytes).await.is_ok_and(|read| read > 0) {
         while let Some(command) = decoder.next(&mut bytes).unwrap() {
             // The test may not care what this port receives.
@@ -54,7 +55,7 @@ async fn take_all(mut stream: TcpStream, to: mpsc::UnboundedSender<RemotingComma
     }
 }
 
-/// A port on which connections are neither taken nor refused.
+/// A port that neither accepts nor refuses connections.
 struct BlackHole {
     address: SocketAddr,
     _socket: tokio::net::TcpListener,
@@ -79,34 +80,34 @@ fn member(id: i64, address: SocketAddr) -> Broker {
     Broker { id, address: address.to_string(), ..Broker::new("g", 2) }
 }
 
-/// Registers over a new connection, as a member of a group whose lowest id stands in for a master.
+/// Registers on a new connection, with acting master enabled.
 async fn join(node: &Node, broker: &Broker) -> Client {
     let mut client = Client::connect(node.address()).await;
     client.done(&broker.register().with("enableActingMaster", "true")).await;
     client
 }
 
-async fn switch_on(node: &Node) {
+async fn enable_notices(node: &Node) {
     let text = b"notifyMinBrokerIdChanged=true".to_vec();
     let mut client = Client::connect(node.address()).await;
     let change = request(code::UPDATE_NAMESRV_CONFIG, &[]).with_body(text);
-    until("switched on", async || client.ask(&change).await.code == 0).await;
+    until("notices are enabled", async || client.ask(&change).await.code == 0).await;
 }
 
-/// Notices that the nodes handed out since they started.
-fn handed_out(nodes: &[Node]) -> u64 {
+/// The number of notices that the nodes have queued since they started.
+fn notices_queued(nodes: &[Node]) -> u64 {
     nodes.iter().map(|node| node.running.notices.due.get()).sum()
 }
 
-/// When the first node has applied that a broker left.
-async fn left(nodes: &[Node], broker: &Broker) -> Instant {
+/// Returns the time at which any node first applies the broker's removal.
+async fn removal_time(nodes: &[Node], broker: &Broker) -> Instant {
     let key = BrokerKey { cluster: broker.cluster.as_str().into(), address: broker.address.as_str().into() };
     let has_left = |node: &Node| node.running.node.table().live(&key).is_none();
-    until("it left", async || nodes.iter().any(has_left)).await;
+    until("the broker is removed", async || nodes.iter().any(has_left)).await;
     Instant::now()
 }
 
-fn said(notice: &RemotingCommand) -> (i32, i64, Option<&str>) {
+fn notice_fields(notice: &RemotingCommand) -> (i32, i64, Option<&str>) {
     let id = notice.field("minBrokerId").unwrap().parse().unwrap();
     (notice.code, id, notice.field("offlineBrokerAddr"))
 }
@@ -116,27 +117,28 @@ async fn each_change_causes_one_notice_and_a_restart_none() {
     let mut nodes = simulated::cluster(3).await;
     let (mut one, mut two) = (Port::open().await, Port::open().await);
     let lowest = member(0, Port::open().await.address);
-    let (first, second) = (member(1, one.address), member(2, two.address));
+    let first = member(1, one.address);
+    let second = member(2, two.address);
     let mut stay = Vec::new();
     for node in &nodes {
         stay.push(join(node, &first).await);
         stay.push(join(node, &second).await);
     }
-    switch_on(&nodes[0]).await;
+    enable_notices(&nodes[0]).await;
     nodes::same_revision(&nodes).await;
     let mut notified = 0;
     for round in 0..4 {
         let mut connection = join(&nodes[round % 3], &lowest).await;
         for port in [&mut one, &mut two] {
             let notice = port.next().await;
-            assert_eq!(said(&notice), (code::NOTIFY_MIN_BROKER_ID_CHANGE, 0, None), "round {round}");
+            assert_eq!(notice_fields(&notice), (code::NOTIFY_MIN_BROKER_ID_CHANGE, 0, None), "round {round}");
             assert_eq!(notice.field("minBrokerAddr"), Some(&*lowest.address));
         }
-        // It leaves by request and by its close in turn.
+        // Alternate between unregistering and disconnecting.
         if round % 2 == 0 {
             assert!(
                 connection.ask(&lowest.unregister()).await.code <= 1,
-                "given up at worst: it may still be done"
+                "the request must succeed or have an unknown outcome"
             );
         } else {
             drop(connection);
@@ -144,11 +146,11 @@ async fn each_change_causes_one_notice_and_a_restart_none() {
         for port in [&mut one, &mut two] {
             let notice = port.next().await;
             let expected = (code::NOTIFY_MIN_BROKER_ID_CHANGE, 1, Some(&*lowest.address));
-            assert_eq!(said(&notice), expected, "round {round}");
+            assert_eq!(notice_fields(&notice), expected, "round {round}");
         }
         notified += 2;
         nodes::same_revision(&nodes).await;
-        assert_eq!(handed_out(&nodes), notified);
+        assert_eq!(notices_queued(&nodes), notified);
     }
     assert!(one.is_empty() && two.is_empty());
 
@@ -164,10 +166,10 @@ async fn each_change_causes_one_notice_and_a_restart_none() {
     }
     nodes::leader(&nodes).await;
     let _connection = join(&nodes[0], &lowest).await;
-    assert_eq!(said(&one.next().await).1, 0);
-    assert_eq!(said(&two.next().await).1, 0);
+    assert_eq!(notice_fields(&one.next().await).1, 0);
+    assert_eq!(notice_fields(&two.next().await).1, 0);
     nodes::same_revision(&nodes).await;
-    assert_eq!(handed_out(&nodes), 1, "the one of now");
+    assert_eq!(notices_queued(&nodes), 1, "only the change after the restart may cause a notice");
     assert!(one.is_empty() && two.is_empty());
     for node in nodes {
         node.stop().await;
@@ -175,56 +177,56 @@ async fn each_change_causes_one_notice_and_a_restart_none() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn brokers_that_take_no_connection_or_do_not_read_hold_up_neither_the_table_nor_another() {
+async fn unresponsive_brokers_block_neither_writes_nor_other_notices() {
     let nodes = simulated::cluster(3).await;
     let (hole, mut two) = (BlackHole::open().await, Port::open().await);
-    // The kernel takes connections for it, and nobody reads.
+    // The kernel accepts connections on this port, but nothing reads from them.
     let mute = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let lowest = member(0, Port::open().await.address);
     let mut stay = Vec::new();
     for member in [member(1, hole.address), member(2, mute.local_addr().unwrap()), member(3, two.address)] {
         stay.push(join(&nodes[0], &member).await);
     }
-    switch_on(&nodes[0]).await;
+    enable_notices(&nodes[0]).await;
     let failed = || nodes.iter().map(|node| node.running.notices.failed.get()).sum::<u64>();
     let connection = join(&nodes[1], &lowest).await;
     let joined = Instant::now();
-    assert_eq!(said(&two.next().await).1, 0);
+    assert_eq!(notice_fields(&two.next().await).1, 0);
     assert!(joined.elapsed() < AT_ONCE, "{:?}", joined.elapsed());
     nodes::same_revision(&nodes).await;
     drop(connection);
     let (applied, (notice, notified)) =
-        tokio::join!(left(&nodes, &lowest), async { (two.next().await, Instant::now()) });
-    assert_eq!(said(&notice).1, 1);
+        tokio::join!(removal_time(&nodes, &lowest), async { (two.next().await, Instant::now()) });
+    assert_eq!(notice_fields(&notice).1, 1);
     let took = notified.saturating_duration_since(applied);
     assert!(took < AT_ONCE, "{took:?}");
     gone(&nodes, &Broker { topics: vec![("g_t0".into(), 4)], ..lowest.clone() }).await;
-    assert_eq!(failed(), 0, "those to the other are still under way");
-    until("given up", async || failed() == 2).await;
+    assert_eq!(failed(), 0, "the notices to the unresponsive broker must still be in flight");
+    until("both notices have failed", async || failed() == 2).await;
     for node in nodes {
         node.stop().await;
     }
 }
 
-/// The leader dies: the next one may tell it again, and tells what follows.
+/// After the leader dies, its successor may repeat the last notice, and must send the later ones.
 #[tokio::test(start_paused = true)]
-async fn a_change_causes_a_notice_also_when_the_leader_has_just_gone() {
+async fn change_right_after_the_leader_dies_still_causes_a_notice() {
     let mut nodes = simulated::cluster(3).await;
     let mut two = Port::open().await;
     let former = nodes.remove(nodes::leader(&nodes).await);
     let lowest = member(1, Port::open().await.address);
     let _stays = join(&nodes[0], &member(2, two.address)).await;
     let connection = join(&nodes[1], &lowest).await;
-    switch_on(&nodes[0]).await;
+    enable_notices(&nodes[0]).await;
     nodes::same_revision(&nodes).await;
     let (_dead, leaderless) = nodes::kill_leader(former, &nodes).await;
     drop(connection);
-    nodes::was_elected(leaderless).await;
+    nodes::assert_elected(leaderless).await;
     let notice = two.next().await;
-    assert_eq!(said(&notice), (code::NOTIFY_MIN_BROKER_ID_CHANGE, 2, Some(&*lowest.address)));
+    assert_eq!(notice_fields(&notice), (code::NOTIFY_MIN_BROKER_ID_CHANGE, 2, Some(&*lowest.address)));
     nodes::same_revision(&nodes).await;
     for node in &nodes {
-        assert!(handed_out(std::slice::from_ref(node)) <= 1, "more than once by one leader");
+        assert!(notices_queued(std::slice::from_ref(node)) <= 1, "one leader sent the notice more than once");
     }
     for node in nodes {
         node.stop().await;

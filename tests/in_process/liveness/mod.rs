@@ -1,4 +1,4 @@
-//! Which brokers stay and which go, mostly at three nodes on paused time.
+//! When brokers are kept or removed. Most tests use three nodes on paused time.
 
 mod disconnects;
 mod expiry;
@@ -15,19 +15,19 @@ use storage::command::Cause;
 use storage::outcome::{Event, RemovedBy};
 use tokio::io::AsyncWriteExt;
 
-/// A broker with two topics and a timeout of its own.
+/// Returns a broker with two topics and the given timeout.
 fn broker(name: &str, timeout_ms: i64) -> Broker {
     Broker { timeout_ms: Some(timeout_ms), ..Broker::new(name, 2) }
 }
 
-/// A connection to a node, over which a broker has registered.
+/// Registers the broker at a node and returns the connection.
 async fn registered(node: &Node, broker: &Broker) -> Client {
     let mut client = Client::connect(node.address()).await;
     client.done(&broker.register()).await;
     client
 }
 
-/// As `registered`, one to each node; every node then routes to the broker.
+/// Like [`registered`], at every node. Afterward, all nodes route to the broker.
 async fn registered_everywhere(nodes: &[Node], broker: &Broker) -> Vec<Client> {
     let mut clients = Vec::new();
     for node in nodes {
@@ -36,16 +36,16 @@ async fn registered_everywhere(nodes: &[Node], broker: &Broker) -> Vec<Client> {
     clients
 }
 
-/// Sends a request that has no answer, and waits until it was taken in.
+/// Sends a oneway request and waits until the node has read it.
 async fn send_oneway(client: &mut Client, command: RemotingCommand) {
     client.send(&command.oneway()).await;
-    // Answered behind it: the requests of a connection are begun in order.
+    // A connection's requests start in order, so this response proves that the oneway request was read.
     assert_eq!(client.route("no such topic").await, Err(17));
 }
 
-/// Whether a client of this node is sent to the broker. `None`: the node lacks the topic, and may be behind.
+/// Whether this node routes to the broker. Returns `None` if the node lacks the topic but may be behind.
 async fn routes_to(node: &Node, broker: &Broker) -> Option<bool> {
-    match Client::once_it_listens(node.address()).await.route(&broker.topics[0].0).await {
+    match Client::connect_when_listening(node.address()).await.route(&broker.topics[0].0).await {
         Ok(route) => Some(route["brokerDatas"].to_string().contains(&format!("\"{}\"", broker.address))),
         Err(17) => Some(false),
         Err(1) => None,
@@ -55,7 +55,8 @@ async fn routes_to(node: &Node, broker: &Broker) -> Option<bool> {
 
 pub(crate) async fn assert_stays(nodes: &[Node], broker: &Broker) {
     for node in nodes {
-        let (id, stays) = (node.config.node_id, routes_to(node, broker).await == Some(true));
+        let id = node.config.node_id;
+        let stays = routes_to(node, broker).await == Some(true);
         assert!(stays, "{} is gone from node {id}: {:?}", broker.name, removals(node, broker));
     }
 }
@@ -63,19 +64,20 @@ pub(crate) async fn assert_stays(nodes: &[Node], broker: &Broker) {
 /// Waits until no node routes to the broker.
 pub(crate) async fn gone(nodes: &[Node], broker: &Broker) {
     for node in nodes {
-        let what = format!("{} gone from node {}", broker.name, node.config.node_id);
+        let what = format!("{} is removed from node {}", broker.name, node.config.node_id);
         until(&what, async || routes_to(node, broker).await == Some(false)).await;
     }
 }
 
-/// A broker comes to all nodes and goes: what ended before has been decided on when this returns.
-pub(crate) async fn let_another_pass(nodes: &[Node], name: &str) {
+/// A barrier: registers and disconnects another broker. When this returns, all earlier disconnects have been
+/// processed.
+pub(crate) async fn removal_barrier(nodes: &[Node], name: &str) {
     let other = Broker::new(name, 2);
     drop(registered_everywhere(nodes, &other).await);
     gone(nodes, &other).await;
 }
 
-/// Why a broker was removed, each time, as a node's audit has it.
+/// The cause of each removal of the broker, from the node's audit log.
 fn removals(node: &Node, broker: &Broker) -> Vec<Cause> {
     let table = node.running.node.table();
     let causes = table.audit().filter_map(|record| match &record.event {
@@ -89,23 +91,23 @@ fn removals(node: &Node, broker: &Broker) -> Vec<Cause> {
     causes.collect()
 }
 
-/// That it was removed once, for its silence, and how long that was.
+/// Asserts that the broker was removed exactly once, by expiry. Returns its idle time in milliseconds.
 fn assert_expired(node: &Node, broker: &Broker) -> u64 {
     let removals = removals(node, broker);
     let [Cause::Expired { idle_ms }] = removals[..] else {
-        panic!("{} was removed otherwise than for its silence: {removals:?}", broker.name)
+        panic!("expected {} to expire exactly once, got {removals:?}", broker.name)
     };
     let timeout_ms = u64::try_from(broker.timeout_ms.unwrap()).unwrap();
     assert!(idle_ms >= timeout_ms, "{}: {idle_ms} of {timeout_ms} ms", broker.name);
     idle_ms
 }
 
-/// Does something while brokers send heartbeats, each over a connection of its own.
+/// Runs `work` while brokers send heartbeats, each on its own connection.
 async fn while_beating<T>(beats: &mut [(&mut Client, RemotingCommand)], work: impl Future<Output = T>) -> T {
     let beating = async {
         loop {
             for (client, beat) in &mut *beats {
-                // Closed since it was taken for silent: the test sees that the broker is gone, and says why.
+                // The write fails if the broker has expired. The test then reports the removal and its cause.
                 let _ = client.stream.write_all(&bytes_of(beat)).await;
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
@@ -113,6 +115,6 @@ async fn while_beating<T>(beats: &mut [(&mut Client, RemotingCommand)], work: im
     };
     tokio::select! {
         done = work => done,
-        () = beating => unreachable!("it beats for ever"),
+        () = beating => unreachable!("the heartbeat loop never ends"),
     }
 }

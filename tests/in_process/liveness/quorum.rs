@@ -1,4 +1,4 @@
-//! Registrations that change nothing: no entry is written, and none succeeds unless the leader confirms it.
+//! Unchanged registrations write no entry, and succeed only if the leader confirms them.
 
 use super::{
     assert_expired, assert_stays, broker, gone, registered, registered_everywhere, removals, until,
@@ -13,7 +13,7 @@ use storage::route_info::BrokerKey;
 use tokio::time::Instant;
 
 #[tokio::test(start_paused = true)]
-async fn twenty_rounds_that_change_nothing_write_nothing_and_succeed_everywhere() {
+async fn unchanged_registrations_succeed_everywhere_and_write_nothing() {
     let nodes = simulated::cluster(3).await;
     let brokers: Vec<_> = (0..3).map(|n| Broker::new(&format!("b{n}"), 2)).collect();
     let mut connections = Vec::new();
@@ -21,7 +21,8 @@ async fn twenty_rounds_that_change_nothing_write_nothing_and_succeed_everywhere(
         connections.push(registered_everywhere(&nodes, broker).await);
     }
     let term = || nodes.iter().map(|node| node.running.node.status().leadership.term).max().unwrap();
-    let (revision, term_before) = (nodes::same_revision(&nodes).await, term());
+    let revision = nodes::same_revision(&nodes).await;
+    let term_before = term();
     for _ in 0..20 {
         for (broker, connections) in brokers.iter().zip(&mut connections) {
             for connection in connections {
@@ -32,15 +33,18 @@ async fn twenty_rounds_that_change_nothing_write_nothing_and_succeed_everywhere(
         }
     }
     let written = nodes::same_revision(&nodes).await - revision;
-    assert!(written <= term() - term_before, "{written} entries, and each new leader writes one");
+    assert!(
+        written <= term() - term_before,
+        "{written} entries were written; expected at most one per new leader"
+    );
     for node in nodes {
         node.stop().await;
     }
 }
 
-/// The next leader gives its word instead.
+/// The next leader confirms the registration instead.
 #[tokio::test(start_paused = true)]
-async fn a_registration_that_changes_nothing_succeeds_also_while_the_leader_changes() {
+async fn unchanged_registration_succeeds_during_a_leader_change() {
     for dies in [false, true] {
         let mut nodes = simulated::cluster(3).await;
         let broker = Broker::new("b", 2);
@@ -52,7 +56,7 @@ async fn a_registration_that_changes_nothing_succeeds_also_while_the_leader_chan
         let change = async {
             if dies {
                 let (_dead, leaderless) = nodes::kill_leader(former, &nodes).await;
-                nodes::was_elected(leaderless).await;
+                nodes::assert_elected(leaderless).await;
             } else {
                 former.stop().await;
             }
@@ -79,32 +83,32 @@ async fn a_registration_that_changes_nothing_succeeds_also_while_the_leader_chan
     }
 }
 
-/// Tries until it is taken: the deadline is short here.
-async fn registers_in_time(client: &mut Client, broker: &Broker) {
-    until("registered", async || client.ask(&broker.register()).await.code == 0).await;
+/// Retries until the registration is accepted, because the deadline is short here.
+async fn register_with_retries(client: &mut Client, broker: &Broker) {
+    until("the broker is registered", async || client.ask(&broker.register()).await.code == 0).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_quorum_nothing_succeeds_and_look_ups_go_on() {
+async fn without_a_quorum_registrations_fail_and_lookups_succeed() {
     let mut nodes = simulated::cluster(3).await;
     let kept = Broker::new("b", 2);
     let mut connections = Vec::new();
     for node in &nodes {
         connections.push(Client::connect(node.address()).await);
-        registers_in_time(connections.last_mut().unwrap(), &kept).await;
+        register_with_retries(connections.last_mut().unwrap(), &kept).await;
     }
     nodes::same_revision(&nodes).await;
     let survivor = nodes.remove(0);
     let stopped = futures_util::future::join_all(nodes.into_iter().map(Node::stop)).await;
-    until("no leader", async || survivor.running.node.is_leader_with_lease().is_none()).await;
+    until("there is no leader", async || survivor.running.node.is_leader_with_lease().is_none()).await;
 
     let connection = &mut connections[0];
     let register = kept.register();
     connection.send(&register).await;
     for _ in 0..10 {
-        // Answered at once, before what waits: `ask` takes no other's answer.
-        let looked_up = request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "b_t0")]);
-        assert_eq!(connection.ask(&looked_up).await.code, 0);
+        // Lookups overtake the pending registration; `ask` would fail on any other response.
+        let lookup = request(code::GET_ROUTEINFO_BY_TOPIC, &[("topic", "b_t0")]);
+        assert_eq!(connection.ask(&lookup).await.code, 0);
     }
     let answer = connection.next().await.unwrap();
     assert_eq!((answer.opaque, answer.code), (register.opaque, 1), "{:?}", answer.remark);
@@ -112,7 +116,8 @@ async fn without_a_quorum_nothing_succeeds_and_look_ups_go_on() {
     assert_eq!(answer.code, 1, "{:?}", answer.remark);
     let answer = connection.ask(&Broker::new("new", 2).register()).await;
     assert_eq!(answer.code, 1, "{:?}", answer.remark);
-    // Brokers register under a lock that their senders need: no request waits once there has been no leader for a while.
+    // Brokers register under a lock that their senders need, so requests must fail fast once the cluster has
+    // been leaderless for a while.
     for request in [Broker::new("new", 2).register(), kept.unregister(), kept.register()] {
         let begun = Instant::now();
         let answer = connection.ask(&request).await;
@@ -132,18 +137,19 @@ async fn without_a_quorum_nothing_succeeds_and_look_ups_go_on() {
     }
     nodes::leader(&nodes).await;
     let mut client = Client::connect(nodes[1].address()).await;
-    registers_in_time(&mut client, &kept).await;
+    register_with_retries(&mut client, &kept).await;
     assert!(client.route("b_t0").await.is_ok());
     for node in nodes {
         node.stop().await;
     }
 }
 
-/// A broker that goes on with heartbeats stays; a silent one has a full timeout from the return of the quorum on.
+/// A broker that keeps sending heartbeats stays. A silent one gets a full timeout once the quorum is back.
 #[tokio::test(start_paused = true)]
-async fn without_a_quorum_no_broker_expires_and_after_it_each_has_its_time() {
+async fn expiry_is_suspended_without_a_quorum() {
     let mut nodes = simulated::cluster(3).await;
-    let (living, silent) = (broker("living", 3_000), broker("silent", 3_000));
+    let living = broker("living", 3_000);
+    let silent = broker("silent", 3_000);
     let mut connections = registered_everywhere(&nodes, &living).await;
     let _silent = registered_everywhere(&nodes, &silent).await;
     nodes::same_revision(&nodes).await;
@@ -153,17 +159,17 @@ async fn without_a_quorum_no_broker_expires_and_after_it_each_has_its_time() {
         let stopped = futures_util::future::join_all(nodes.into_iter().map(Node::stop)).await;
         let key = BrokerKey { cluster: "C".into(), address: silent.address.clone().into() };
         let since_leader = || survivor.running.node.status().since_leader_contact.unwrap_or_default();
-        until("no leader for longer than its timeout", async || since_leader() > Duration::from_secs(4))
+        until("the outage exceeds the broker's timeout", async || since_leader() > Duration::from_secs(4))
             .await;
-        // It has been so for some seconds before the quorum was lost at most, and a second after that.
+        // Only the idle time before the loss of the quorum counts, plus at most one second after it.
         let idle_ms = survivor.running.liveness.idle_ms(&key).unwrap();
-        assert!(idle_ms < 3_000, "idle for {idle_ms} ms: time without a quorum counts");
+        assert!(idle_ms < 3_000, "idle for {idle_ms} ms: time without a quorum was counted");
         assert_stays(std::slice::from_ref(&survivor), &silent).await;
         let begun = Instant::now();
         let mut nodes = futures_util::future::join_all(stopped.into_iter().map(|node| node.start())).await;
         nodes.push(survivor);
         gone(&nodes, &silent).await;
-        assert!(begun.elapsed() >= Duration::from_secs(3), "{:?} after the start", begun.elapsed());
+        assert!(begun.elapsed() >= Duration::from_secs(3), "expired {:?} after the restart", begun.elapsed());
         nodes
     };
     let nodes = while_beating(&mut beats, work).await;
@@ -177,13 +183,14 @@ async fn without_a_quorum_no_broker_expires_and_after_it_each_has_its_time() {
     }
 }
 
-/// The leader decides to remove it and cannot. Once the quorum is back it goes by that entry, or by another that is
-/// decided then.
+/// The leader decides to remove the broker but cannot commit. Once the quorum is back, that entry or a new
+/// one removes it.
 #[tokio::test(start_paused = true)]
-async fn who_leaves_when_the_quorum_has_just_gone_is_gone_once_it_is_back() {
-    /// From the return of the quorum on.
+async fn removal_that_loses_its_quorum_completes_after_recovery() {
+    /// Measured from the return of the quorum.
     const GONE_WITHIN: Duration = Duration::from_secs(8);
-    /// After the first: a node counts as reachable for a second, and the leader waits so long for its word.
+    /// The delay after the first kill. A node counts as reachable for one second, and the leader waits that
+    /// long for its report.
     const SECOND_DIES_AFTER: Duration = Duration::from_millis(750);
     let nodes = simulated::cluster(3).await;
     let at = nodes::leader(&nodes).await;
@@ -197,7 +204,8 @@ async fn who_leaves_when_the_quorum_has_just_gone_is_gone_once_it_is_back() {
     nodes::same_revision(&nodes).await;
     let mut followers = nodes;
     let leader = followers.remove(at);
-    let (second, first) = (followers.pop().unwrap(), followers.pop().unwrap());
+    let second = followers.pop().unwrap();
+    let first = followers.pop().unwrap();
     let silent_for = |id| {
         let peers = leader.running.liveness.nodes();
         peers.iter().find(|peer| peer.node == id).unwrap().since_report.unwrap()
@@ -205,7 +213,7 @@ async fn who_leaves_when_the_quorum_has_just_gone_is_gone_once_it_is_back() {
     let first_id = first.config.node_id;
     let mut dead = vec![first.kill().await];
     drop(last);
-    until("almost unreachable", async || silent_for(first_id) >= SECOND_DIES_AFTER).await;
+    until("the first node is almost unreachable", async || silent_for(first_id) >= SECOND_DIES_AFTER).await;
     dead.push(second.kill().await);
     let failed = || leader.running.liveness.totals().counters.removals_retried;
     until("the removal failed", async || failed() > 0).await;

@@ -1,4 +1,4 @@
-//! What comes to a broker at nearly the same time, in every order, and at three nodes.
+//! Races between a broker's removal, registration and heartbeat, in every order, across three nodes.
 
 use super::{Broker, registered, removals, routes_to, until};
 use crate::client::Client;
@@ -10,11 +10,11 @@ use storage::outcome::Outcome;
 use storage::route_info::BrokerKey;
 use tokio::time::Instant;
 
-/// Not for its silence: nodes close the connections of a broker that they take for silent.
+/// Not `Expired`, because nodes close the connections of an expired broker.
 const CAUSE: Cause = Cause::Disconnected;
 
-/// A removal of the broker as a node's table has it: decided now, whenever it is carried out.
-fn decided(node: &Node, broker: &Broker) -> impl AsyncFn(&Node) -> u64 + use<> {
+/// Prepares a removal of the broker's current incarnation. The returned closure proposes it later.
+fn prepare_removal(node: &Node, broker: &Broker) -> impl AsyncFn(&Node) -> u64 + use<> {
     let key = BrokerKey { cluster: broker.cluster.as_str().into(), address: broker.address.as_str().into() };
     let incarnation = node.running.node.table().live(&key).unwrap().incarnation;
     let removal = Removal {
@@ -25,13 +25,13 @@ fn decided(node: &Node, broker: &Broker) -> impl AsyncFn(&Node) -> u64 + use<> {
         cause: CAUSE,
     };
     async move |leader: &Node| {
-        let term = nodes::let_lead(leader).await;
+        let term = nodes::make_leader(leader).await;
         let removal = RemoveBrokers { brokers: vec![removal.clone()], decided_in_term: Some(term) };
         let command = Command { origin: Origin::default(), change: Change::RemoveBrokers(removal) };
         let proposed = leader.running.node.propose_in_term(term, command, Instant::now() + PATIENCE).await;
         match proposed.unwrap().outcome {
             Outcome::Removed { count } => u64::from(count),
-            other => panic!("a removal ended as {other:?}"),
+            other => panic!("unexpected outcome of a removal: {other:?}"),
         }
     }
 }
@@ -43,9 +43,9 @@ enum Step {
     Heartbeat,
 }
 
-/// Each through a node of its own. In the end the broker is there, at all of them.
+/// Each step goes through a different node. In the end, all nodes must have the broker.
 #[tokio::test(start_paused = true)]
-async fn all_orders_of_removal_registration_and_heartbeat_leave_the_broker() {
+async fn broker_survives_any_order_of_removal_registration_and_heartbeat() {
     use Step::{Heartbeat, Registration, Removal};
     let orders = [
         [Removal, Registration, Heartbeat],
@@ -60,7 +60,7 @@ async fn all_orders_of_removal_registration_and_heartbeat_leave_the_broker() {
         let removed_first = order.iter().position(|step| *step == Removal)
             < order.iter().position(|step| *step == Registration);
         for changed in [true, false] {
-            // No leader decides so once it has heard the registration.
+            // A leader never decides on a removal after it has seen the unchanged registration.
             if changed || removed_first {
                 one_order(&nodes, &format!("b{at}{changed}"), order, changed, removed_first).await;
             }
@@ -76,13 +76,13 @@ async fn one_order(nodes: &[Node], name: &str, order: [Step; 3], changed: bool, 
     let mut broker = Broker::new(name, 2);
     let _first = registered(&nodes[0], &broker).await;
     nodes::same_revision(nodes).await;
-    let remove = decided(&nodes[0], &broker);
+    let remove = prepare_removal(&nodes[0], &broker);
     if changed {
         broker.counter += 1;
         broker.topics.push((format!("{name}_new"), 4));
     }
-    let (mut registers, mut beats) =
-        (Client::connect(nodes[1].address()).await, Client::connect(nodes[2].address()).await);
+    let mut registers = Client::connect(nodes[1].address()).await;
+    let mut beats = Client::connect(nodes[2].address()).await;
     let mut count = 0;
     for step in order {
         match step {
@@ -92,7 +92,7 @@ async fn one_order(nodes: &[Node], name: &str, order: [Step; 3], changed: bool, 
                 assert_eq!(
                     routes_to(&nodes[1], &broker).await,
                     Some(true),
-                    "told success and not there: {what}"
+                    "acknowledged but not routed: {what}"
                 );
             }
             Step::Heartbeat => super::send_oneway(&mut beats, broker.heartbeat()).await,
@@ -101,7 +101,7 @@ async fn one_order(nodes: &[Node], name: &str, order: [Step; 3], changed: bool, 
     assert_eq!(
         count,
         u64::from(removed_first),
-        "what was decided before a new registration does nothing: {what}"
+        "a removal decided before a new registration must have no effect: {what}"
     );
     nodes::same_revision(nodes).await;
     let newest = &broker.topics.last().unwrap().0;
@@ -113,9 +113,9 @@ async fn one_order(nodes: &[Node], name: &str, order: [Step; 3], changed: bool, 
     }
 }
 
-/// As `one_order`, with all three under way at once.
+/// Like `one_order`, with all three steps in flight at once.
 #[tokio::test(start_paused = true)]
-async fn a_removal_a_registration_and_a_heartbeat_at_once_leave_the_broker() {
+async fn broker_survives_concurrent_removal_registration_and_heartbeat() {
     let nodes = simulated::cluster(3).await;
     let mut broker = Broker::new("b", 2);
     let mut connections = super::registered_everywhere(&nodes, &broker).await;
@@ -123,12 +123,12 @@ async fn a_removal_a_registration_and_a_heartbeat_at_once_leave_the_broker() {
     let mut removed = 0;
     for round in 0..20 {
         nodes::same_revision(&nodes).await;
-        let remove = decided(&nodes[0], &broker);
+        let remove = prepare_removal(&nodes[0], &broker);
         broker.counter += 1;
         broker.topics.push((format!("b_new{round}"), 4));
         let (register, beat) = (broker.register(), broker.heartbeat());
         let removal = async {
-            // Before the registration in some rounds, and behind it in others.
+            // The removal comes before the registration in some rounds, and after it in others.
             tokio::time::sleep(Duration::from_millis(round % 10)).await;
             remove(&nodes[0]).await
         };
@@ -137,7 +137,7 @@ async fn a_removal_a_registration_and_a_heartbeat_at_once_leave_the_broker() {
         assert_eq!(
             routes_to(&nodes[1], &broker).await,
             Some(true),
-            "round {round}: told success and not there"
+            "round {round}: acknowledged but not routed"
         );
         nodes::same_revision(&nodes).await;
         super::assert_stays(&nodes, &broker).await;
@@ -148,9 +148,9 @@ async fn a_removal_a_registration_and_a_heartbeat_at_once_leave_the_broker() {
     }
 }
 
-/// A slave learns where its master is from the answer to its own registration, at whichever node.
+/// A slave learns its master's address from the response to its own registration, at any node.
 #[tokio::test(start_paused = true)]
-async fn a_slave_gets_its_master_again_after_the_master_was_unknown_for_a_moment() {
+async fn slave_learns_its_master_again_after_the_master_returns() {
     let nodes = simulated::cluster(3).await;
     let master = Broker::new("g", 2);
     let slave = Broker { id: 1, address: "slave.test:10911".into(), ..master.clone() };

@@ -29,19 +29,19 @@ use tokio_util::sync::CancellationToken;
 /// How long a stopping leader tries to transfer its leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// A cluster that is ready.
+/// Starts a cluster and waits until all nodes are ready.
 pub(crate) async fn cluster(nodes: u16) -> Vec<Node> {
     cluster_with(nodes, |_| {}).await
 }
 
-/// A cluster of one with other settings, ready.
+/// Like [`cluster_with`], for a single node.
 pub(crate) async fn alone_with(change: impl Fn(&mut NodeConfig)) -> Node {
     cluster_with(1, change).await.remove(0)
 }
 
-/// A cluster with other settings, ready.
+/// Like [`cluster`], with modified settings.
 pub(crate) async fn cluster_with(nodes: u16, change: impl Fn(&mut NodeConfig)) -> Vec<Node> {
-    // While a socket is awaited, the paused clock jumps to the next timer. Keep one near.
+    // While a socket is awaited, the paused clock jumps to the next timer. Keep those jumps short.
     tokio::spawn(async {
         loop {
             sleep(Duration::from_millis(1)).await;
@@ -71,12 +71,12 @@ pub(crate) async fn cluster_with(nodes: u16, change: impl Fn(&mut NodeConfig)) -
     started
 }
 
-/// An address of the in-memory network.
+/// A node's address on the in-memory network.
 fn peer_address(id: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], id))
 }
 
-/// What outlives a node's restarts.
+/// The state that survives a node's restarts.
 pub(super) struct Host {
     ports: Arc<Ports>,
     peer_address: SocketAddr,
@@ -84,12 +84,12 @@ pub(super) struct Host {
     snapshots: MemorySnapshots,
     directory: Arc<MemoryDirectory>,
     runtime: Arc<SeededRuntime>,
-    /// Ends the peer connections of the current start.
+    /// Closes the peer connections of the current boot.
     pub(super) unplugged: CancellationToken,
 }
 
 impl Host {
-    /// Puts the same parts together as [`raft_namesrv::run`].
+    /// Assembles the same components as [`raft_namesrv::run`].
     pub(super) async fn start(mut self, config: NodeConfig, clients: Port) -> Node {
         self.unplugged = CancellationToken::new();
         let liveness::Parts { liveness, messages, expired } =
@@ -140,7 +140,8 @@ impl Host {
     fn parts(&self, config: &NodeConfig, messages: Arc<dyn raft::PeerMessages>) -> raft::Parts {
         let (incoming, accepted) = mpsc::unbounded_channel();
         self.ports.lock().unwrap().insert(self.peer_address.to_string(), (incoming, self.unplugged.clone()));
-        let (ports, unplugged) = (Arc::clone(&self.ports), self.unplugged.clone());
+        let ports = Arc::clone(&self.ports);
+        let unplugged = self.unplugged.clone();
         raft::Parts {
             log: self.log.clone(),
             snapshots: Arc::new(self.snapshots.clone()),
@@ -168,11 +169,13 @@ fn raft_options(config: &NodeConfig) -> raft::Options {
     }
 }
 
-/// Readiness, and notices to brokers.
+/// Spawns the readiness and broker notification tasks.
 fn background_tasks(running: &Running, config: &NodeConfig) -> JoinSet<()> {
-    let (service, counters) = (Arc::clone(&running.service), Arc::clone(&running.notices));
+    let service = Arc::clone(&running.service);
+    let counters = Arc::clone(&running.notices);
     let (notices, following) = min_broker_id::follow(&running.node, Arc::clone(&counters));
-    let (serialization, connections_max) = (config.server.serialization, config.notice_connections_max);
+    let serialization = config.server.serialization;
+    let connections_max = config.notice_connections_max;
     let mut tasks = JoinSet::new();
     tasks.spawn(async move { service.follow().await });
     tasks.spawn(following);
@@ -180,7 +183,7 @@ fn background_tasks(running: &Running, config: &NodeConfig) -> JoinSet<()> {
     tasks
 }
 
-/// By peer address: where new connections go, and what ends them.
+/// Maps each peer address to its accept queue and the token that closes its connections.
 type Ports = Mutex<BTreeMap<String, (mpsc::UnboundedSender<BoxedStream>, CancellationToken)>>;
 
 struct MemoryPeers {

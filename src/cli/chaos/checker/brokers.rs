@@ -22,22 +22,22 @@ struct View<'a> {
 struct Registration<'a> {
     op: &'a Op,
     broker: &'a Broker,
-    /// For a request that can count as new however late it is: until when it can take effect.
+    /// The latest time at which the request can take effect, if it can count as new however late it arrives.
     unordered_until: Option<Micros>,
 }
 
-/// The time in which one process held one broker id.
+/// The period during which one process held one broker id.
 struct Tenure<'a> {
     broker: &'a Broker,
     /// The death or change of role that ended it.
     end: Option<&'a BrokerEvent>,
-    /// Its acknowledged registrations, by their end.
+    /// Its acknowledged registrations, sorted by end time.
     acknowledged: Vec<(&'a Op, &'a Broker)>,
     /// The requests of its group that can overwrite it, or on which it gave up.
     hazards: Vec<&'a Registration<'a>>,
 }
 
-/// All successful lookups, by their end.
+/// All successful lookups, sorted by end time.
 fn views(history: &History) -> Vec<View<'_>> {
     // A linearizable read at a revision includes all that was acknowledged before its start. So does any later revision.
     let barriers = history.ops.iter().filter(|op| op.is_ok() && op.is_linearizable_read());

@@ -26,7 +26,7 @@ pub(super) enum Conclusion {
 pub(super) struct Verdict {
     /// Each rule by its name.
     pub(super) rules: Vec<(&'static str, Finding)>,
-    /// Why the run is no pass even without a violation.
+    /// Reasons why the run is inconclusive even without a violation.
     pub(super) doubts: Vec<String>,
 }
 

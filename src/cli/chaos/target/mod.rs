@@ -20,9 +20,9 @@ use tokio::time::{Instant, sleep};
 const REPLACE_WAIT: Duration = Duration::from_secs(60);
 
 pub(super) enum Target {
-    /// Nodes that this process starts.
+    /// Child processes that this command starts.
     Own(Children),
-    /// A cluster that was running before.
+    /// An existing cluster.
     Attached { addresses: Vec<String>, commands: Commands },
 }
 
@@ -79,7 +79,7 @@ impl Target {
         }
     }
 
-    /// Replaces all link faults. Only own nodes have proxies.
+    /// Replaces all link faults. Only child nodes have proxies.
     pub(super) fn set_links(&self, links: Links) {
         if let Self::Own(children) = self {
             children.network.set(links);
@@ -113,12 +113,12 @@ impl Target {
         }
     }
 
-    /// Records the own nodes that have exited by themselves, and returns whether any of them is not running.
+    /// Records the child nodes that exited unexpectedly, and returns whether any child node is down.
     pub(super) fn reap(&self) -> bool {
         matches!(self, Self::Own(children) if children.reap())
     }
 
-    /// Kills the own nodes.
+    /// Kills the child nodes.
     pub(super) async fn shut_down(&self) {
         let Self::Own(children) = self else { return };
         for slot in 1..=self.addresses().len() {
@@ -126,7 +126,7 @@ impl Target {
         }
     }
 
-    /// Deletes the data directories of the own nodes.
+    /// Deletes the data directories of the child nodes.
     pub(super) fn remove_data(&self) {
         if let Self::Own(children) = self {
             drop(std::fs::remove_dir_all(children.data()));

@@ -1,6 +1,6 @@
 //! Simulated brokers. Like real ones, each sends to every node, whatever state that node is in.
 
-use super::session::{Session, Shared};
+use super::session::{RunContext, Session};
 use crate::cli::chaos::history::{Broker, BrokerEvent, Record, Request, Route, route_of};
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -11,7 +11,8 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// Pairs of a master and a slave. With one death in three seconds, so many stay below the mass eviction guard's share.
+/// The number of master/slave pairs. With this many, one death every three seconds stays below the mass
+/// eviction guard's threshold.
 const GROUPS: usize = 5;
 /// A broker alternates between registrations and heartbeats at this interval.
 const BEAT: Duration = Duration::from_millis(400);
@@ -26,7 +27,7 @@ struct Process {
 }
 
 pub(super) struct Brokers {
-    shared: Arc<Shared>,
+    context: Arc<RunContext>,
     random: StdRng,
     /// The master and the slave of each group, by broker id.
     groups: Vec<[Process; 2]>,
@@ -37,9 +38,9 @@ pub(super) struct Brokers {
 }
 
 impl Brokers {
-    pub(super) fn start(shared: Arc<Shared>, random: StdRng) -> Self {
+    pub(super) fn start(context: Arc<RunContext>, random: StdRng) -> Self {
         let mut brokers = Self {
-            shared,
+            context,
             random,
             groups: Vec::new(),
             started: Vec::new(),
@@ -47,7 +48,7 @@ impl Brokers {
             silence: CancellationToken::new(),
         };
         for group in 0..GROUPS {
-            let group = format!("{}-{group}", brokers.shared.name);
+            let group = format!("{}-{group}", brokers.context.name);
             let pair = [0, 1].map(|id| {
                 let address = brokers.new_address();
                 brokers.spawn(Broker { group: group.clone(), address, id, epoch: 0, queues: 1 })
@@ -76,11 +77,11 @@ impl Brokers {
 
     /// An address that no real broker has: `.invalid` never resolves.
     fn new_address(&self) -> String {
-        format!("{}.invalid:{}", self.shared.name, self.started.len() + 1)
+        format!("{}.invalid:{}", self.context.name, self.started.len() + 1)
     }
 
     fn record(&self, broker: &Broker, alive: bool) {
-        let recorder = &self.shared.recorder;
+        let recorder = &self.context.recorder;
         recorder.record(&Record::Broker(BrokerEvent { at: recorder.now(), broker: broker.clone(), alive }));
     }
 
@@ -92,7 +93,8 @@ impl Brokers {
             self.started.push(broker.clone());
         }
         let state = watch::Sender::new(broker);
-        let sessions = (1..=self.shared.addresses.len()).map(|node| Session::new(self.shared.clone(), node));
+        let sessions =
+            (1..=self.context.addresses.len()).map(|node| Session::new(self.context.clone(), node));
         Process {
             connections: sessions
                 .map(|session| register(session, state.subscribe(), self.silence.clone()))

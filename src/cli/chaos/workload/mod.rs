@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use kv::Keys;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use session::{Session, Shared};
+use session::{RunContext, Session};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -29,7 +29,7 @@ const POLL_PERIOD: Duration = Duration::from_millis(100);
 const CONVERGENCE_WAIT: Duration = Duration::from_secs(60);
 
 pub(super) struct Workload {
-    shared: Arc<Shared>,
+    context: Arc<RunContext>,
     keys: Arc<Keys>,
     brokers: Brokers,
     clients: JoinSet<()>,
@@ -38,12 +38,13 @@ pub(super) struct Workload {
 impl Workload {
     /// Starts the clients. Everything that they write has `name` in its name.
     pub(super) fn start(name: String, addresses: Vec<String>, seed: u64, recorder: Arc<Recorder>) -> Self {
-        let (shared, keys) = (Arc::new(Shared::new(name, addresses, recorder)), Arc::<Keys>::default());
+        let context = Arc::new(RunContext::new(name, addresses, recorder));
+        let keys = Arc::<Keys>::default();
         let mut random = StdRng::seed_from_u64(!seed);
-        let brokers = Brokers::start(shared.clone(), StdRng::from_rng(&mut random));
+        let brokers = Brokers::start(context.clone(), StdRng::from_rng(&mut random));
         let mut clients = JoinSet::new();
-        for node in 1..=shared.addresses.len() {
-            let session = || Session::new(shared.clone(), node);
+        for node in 1..=context.addresses.len() {
+            let session = || Session::new(context.clone(), node);
             // A linearizable lookup waits for a leader, and must not hold up the local ones.
             clients.spawn(look_up(session(), false, LOOKUP_PERIOD));
             clients.spawn(look_up(session(), true, POLL_PERIOD));
@@ -51,7 +52,7 @@ impl Workload {
                 clients.spawn(kv::run(session(), keys.clone(), StdRng::from_rng(&mut random)));
             }
         }
-        Self { shared, keys, brokers, clients }
+        Self { context, keys, brokers, clients }
     }
 
     /// Kills, restarts and changes brokers until `stop`.
@@ -60,18 +61,18 @@ impl Workload {
     }
 
     fn sessions(&self) -> impl Iterator<Item = Session> {
-        (1..=self.shared.addresses.len()).map(|node| Session::new(self.shared.clone(), node))
+        (1..=self.context.addresses.len()).map(|node| Session::new(self.context.clone(), node))
     }
 
     /// After the faults: waits until every node has the routes of the live brokers, and reads every key once more.
     pub(super) async fn settle(&mut self) {
         self.clients.shutdown().await;
-        self.shared.recorder.record(&Record::Healed(self.shared.recorder.now()));
+        self.context.recorder.record(&Record::Healed(self.context.recorder.now()));
         let model = self.brokers.model();
         let settled = self.sessions().map(|session| self.settle_at(session, &model));
         if timeout(CONVERGENCE_WAIT, join_all(settled)).await.is_err() {
             let wait = CONVERGENCE_WAIT.as_secs();
-            self.shared
+            self.context
                 .recorder
                 .problem(format!("the cluster did not settle within {wait} s of the last fault"));
         }
@@ -80,7 +81,7 @@ impl Workload {
     async fn settle_at(&self, mut session: Session, model: &Route) {
         loop {
             let op = session.call(Request::Lookup { linearizable: true }).await;
-            if op.value.and_then(|digest| self.shared.route(&digest)).as_ref() == Some(model) {
+            if op.value.and_then(|digest| self.context.route(&digest)).as_ref() == Some(model) {
                 break;
             }
             sleep(POLL_PERIOD).await;
@@ -114,21 +115,22 @@ impl Workload {
     }
 
     async fn remove_at(&self, session: &mut Session) -> Option<()> {
-        let shared = &self.shared;
+        let context = &self.context;
         for broker in &self.brokers.started {
             session
-                .send(request::UNREGISTER_BROKER, |command| shared.identify(command, broker))
+                .send(request::UNREGISTER_BROKER, |command| context.identify(command, broker))
                 .await
                 .then_some(())?;
         }
-        for topic in shared.topics() {
+        for topic in context.topics() {
             session
                 .send(request::DELETE_TOPIC_IN_NAMESRV, |command| command.with("topic", &topic))
                 .await
                 .then_some(())?;
         }
         for key in self.keys.all() {
-            let fields = |command: RemotingCommand| command.with("namespace", &shared.name).with("key", &key);
+            let fields =
+                |command: RemotingCommand| command.with("namespace", &context.name).with("key", &key);
             session.send(request::DELETE_KV_CONFIG, fields).await.then_some(())?;
         }
         Some(())

@@ -14,12 +14,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// As Java's brokers and clients.
+/// The same timeout as in Java's brokers and clients.
 const TIMEOUT: Duration = Duration::from_secs(3);
 pub(in crate::cli::chaos) const BROKER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What all clients of a run share.
-pub(super) struct Shared {
+/// The state shared by all clients of a run.
+pub(super) struct RunContext {
     /// The KV namespace, the cluster name and the topic, and the prefix of all other names.
     pub(super) name: String,
     pub(super) addresses: Vec<String>,
@@ -28,7 +28,7 @@ pub(super) struct Shared {
     routes: Mutex<HashMap<String, Route>>,
 }
 
-impl Shared {
+impl RunContext {
     pub(super) fn new(name: String, addresses: Vec<String>, recorder: Arc<Recorder>) -> Self {
         Self { name, addresses, recorder, connections: AtomicU64::new(0), routes: Mutex::default() }
     }
@@ -133,7 +133,7 @@ fn parse_route(body: &[u8]) -> serde_json::Result<Route> {
 
 /// One request at a time. It reconnects after a request without an answer.
 pub(super) struct Session {
-    shared: Arc<Shared>,
+    context: Arc<RunContext>,
     node: Slot,
     client: Option<Client>,
     connection: u64,
@@ -152,16 +152,16 @@ impl Drop for Pending<'_> {
 }
 
 impl Session {
-    pub(super) fn new(shared: Arc<Shared>, node: Slot) -> Self {
-        Self { shared, node, client: None, connection: 0 }
+    pub(super) fn new(context: Arc<RunContext>, node: Slot) -> Self {
+        Self { context, node, client: None, connection: 0 }
     }
 
     pub(super) async fn call(&mut self, request: Request) -> Op {
-        let shared = &*self.shared;
+        let context = &*self.context;
         if self.client.is_none() {
-            self.connection = shared.connections.fetch_add(1, Relaxed) + 1;
+            self.connection = context.connections.fetch_add(1, Relaxed) + 1;
         }
-        let (start, node, connection) = (shared.recorder.now(), self.node, self.connection);
+        let (start, node, connection) = (context.recorder.now(), self.node, self.connection);
         let outcome = Outcome::Abandoned;
         let op = Op {
             start,
@@ -174,22 +174,22 @@ impl Session {
             revision: None,
             error: None,
         };
-        let mut pending = Pending { recorder: &shared.recorder, op };
+        let mut pending = Pending { recorder: &context.recorder, op };
         let (op, started) = (&mut pending.op, Instant::now());
         let connected = match self.client.take() {
             Some(client) => Ok(client),
-            None => Client::connect(&shared.addresses[node - 1], TIMEOUT).await,
+            None => Client::connect(&context.addresses[node - 1], TIMEOUT).await,
         };
         let unanswered = if connected.is_ok() { Outcome::Unknown } else { Outcome::NotSent };
         let exchange = async {
             let mut client = connected?;
-            let command = shared.encode(&mut client, &op.request);
+            let command = context.encode(&mut client, &op.request);
             client.call(&command).await.map(|answer| (client, answer))
         };
         match exchange.await {
             Ok((client, answer)) => {
                 self.client = Some(client);
-                interpret(shared, op, &answer);
+                interpret(context, op, &answer);
             }
             Err(failure) => {
                 op.outcome = if started.elapsed() >= TIMEOUT { Outcome::TimedOut } else { unanswered };
@@ -202,7 +202,7 @@ impl Session {
     /// Sends a heartbeat if there is a connection. It has no answer, and is not recorded.
     pub(super) async fn heartbeat(&mut self, broker: &Broker) {
         let Some(client) = &mut self.client else { return };
-        let command = self.shared.identify(client.request(request::BROKER_HEARTBEAT), broker).oneway();
+        let command = self.context.identify(client.request(request::BROKER_HEARTBEAT), broker).oneway();
         if client.send(&command).await.is_err() {
             self.client = None;
         }
@@ -215,7 +215,7 @@ impl Session {
         fields: impl Fn(RemotingCommand) -> RemotingCommand,
     ) -> bool {
         if self.client.is_none() {
-            self.client = Client::connect(&self.shared.addresses[self.node - 1], TIMEOUT).await.ok();
+            self.client = Client::connect(&self.context.addresses[self.node - 1], TIMEOUT).await.ok();
         }
         let Some(client) = &mut self.client else { return false };
         let command = fields(client.request(code));
@@ -223,9 +223,9 @@ impl Session {
     }
 }
 
-fn interpret(shared: &Shared, op: &mut Op, answer: &RemotingCommand) {
+fn interpret(context: &RunContext, op: &mut Op, answer: &RemotingCommand) {
     let value = match (&op.request, answer.code) {
-        (Request::Lookup { .. }, result::SUCCESS) => shared.intern(&answer.body).map(Some),
+        (Request::Lookup { .. }, result::SUCCESS) => context.intern(&answer.body).map(Some),
         (Request::Read { .. }, result::SUCCESS) => Ok(answer.field("value").map(str::to_owned)),
         (Request::Lookup { .. }, result::TOPIC_NOT_EXIST)
         | (Request::Read { .. }, result::QUERY_NOT_FOUND)

@@ -1,5 +1,6 @@
 //! `GET /api/v1/backup`: streams the tables at one revision, without pausing the node.
 
+use super::error::ApiError;
 use crate::limits::BACKUPS_MAX;
 use crate::node::RunningNode;
 use axum::body::Body;
@@ -42,33 +43,37 @@ pub(super) async fn get(
 ) -> Response {
     match begin(&running.node, query.stale, peer).await {
         Ok(body) => ([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response(),
-        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
+        Err(error) => error.into_response(),
     }
 }
 
-async fn begin(node: &raft::Node, stale: bool, peer: SocketAddr) -> Result<Body, String> {
-    const NO_TABLES: &str = "this node has not received the tables of a cluster yet; ask another node";
+async fn begin(node: &raft::Node, stale: bool, peer: SocketAddr) -> Result<Body, ApiError> {
+    let unavailable = |message| ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, message);
+    let no_tables =
+        || unavailable("this node has not received the tables of a cluster yet; ask another node".to_owned());
     let status = node.status();
-    let cluster_id = status.cluster_id.ok_or(NO_TABLES)?;
-    let permit = BACKUPS
-        .try_acquire()
-        .map_err(|_| format!("this node is sending {BACKUPS_MAX} backups already; try again later"))?;
+    let cluster_id = status.cluster_id.ok_or_else(no_tables)?;
+    let permit = BACKUPS.try_acquire().map_err(|_| {
+        unavailable(format!("this node is sending {BACKUPS_MAX} backups already; try again later"))
+    })?;
     if !stale {
         node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(|error| {
-            format!("this node may lack acknowledged changes (`backup --stale` accepts that): {error}")
+            ApiError::of_read(&error).with_message(format!(
+                "this node may lack acknowledged changes (`backup --stale` accepts that): {error}"
+            ))
         })?;
     }
     let table = node.table();
     let head = BackupHead {
         cluster_id,
         node_id: status.node_id,
-        revision: table.revision().ok_or(NO_TABLES)?,
+        revision: table.revision().ok_or_else(no_tables)?,
         unix_ms: SystemRuntime.unix_ms(),
         stale,
         release: env!("CARGO_PKG_VERSION").to_owned(),
     };
-    let frames =
-        encode(head, table, peer, permit).map_err(|error| format!("cannot start a backup: {error}"))?;
+    let frames = encode(head, table, peer, permit)
+        .map_err(|error| unavailable(format!("cannot start a backup: {error}")))?;
     Ok(body(frames))
 }
 

@@ -10,7 +10,7 @@ use raft::{Node, ProposeError, ReadError};
 pub(super) struct ApiError {
     status: StatusCode,
     code: ErrorCode,
-    message: String,
+    pub(super) message: String,
 }
 
 impl ApiError {

@@ -31,6 +31,7 @@ impl Cause {
         match code {
             ErrorCode::NoLeader => Some(Self::NoLeader),
             ErrorCode::OutcomeUnknown => Some(Self::OutcomeUnknown),
+            ErrorCode::SignatureRequired => Some(Self::SignatureRequired),
             ErrorCode::Refused => None,
         }
     }
@@ -51,7 +52,7 @@ impl Cause {
             Self::NoLeader => ErrorCode::NoLeader.as_str(),
             Self::OutcomeUnknown => ErrorCode::OutcomeUnknown.as_str(),
             Self::TokenRequired => "token-required",
-            Self::SignatureRequired => "signature-required",
+            Self::SignatureRequired => ErrorCode::SignatureRequired.as_str(),
             Self::WatchGap => "watch-gap",
         }
     }

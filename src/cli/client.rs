@@ -86,11 +86,7 @@ impl Client {
         if response.code == result::SUCCESS {
             return Ok(response);
         }
-        let cause = if response.code == result::NO_PERMISSION && !identity::get().has_user() {
-            Some(Cause::SignatureRequired)
-        } else {
-            response.field(REPLY_FIELD).and_then(ErrorCode::decode).and_then(Cause::of)
-        };
+        let cause = response.field(REPLY_FIELD).and_then(ErrorCode::decode).and_then(Cause::of);
         let remark = response.remark.unwrap_or_default();
         let why = match remark.trim() {
             remarks::DISABLED => {

@@ -3,7 +3,7 @@
 use super::cause::Cause;
 use super::http::{self, SURVEY_TIMEOUT};
 use super::{Failure, output, output::Format, target::Target};
-use crate::admin::api::{MemberChangeRequest, MemberView};
+use crate::admin::api::{MemberChangeRequest, MemberView, StatusView};
 use crate::node::config::{parse_member, parse_node_id};
 use clap::Subcommand;
 use hyper::{Method, StatusCode};
@@ -119,33 +119,32 @@ async fn promote_when_caught_up(
     target: &Target,
 ) -> Result<(String, Vec<MemberView>), Failure> {
     let deadline = Instant::now() + target.timeout_or(CHANGE_TIMEOUT);
+    let mut was_caught_up = false;
     loop {
-        // The learner may fall behind or catch up at any time, so check before and after the attempt.
-        let was_behind = is_lagging_learner(id, target).await;
+        let committed = leader_status(target).await.and_then(|leader| leader.committed_index);
         let failure = match request(body.clone(), target).await {
             Err(failure) if failure.http_status == Some(StatusCode::CONFLICT) && failure.cause.is_none() => {
                 failure
             }
             result => return result,
         };
-        if Instant::now() >= deadline || !(was_behind || is_lagging_learner(id, target).await) {
+        let is_behind = leader_status(target).await.is_none_or(|leader| {
+            let mut learners = leader.members.iter().filter(|member| !member.voter);
+            learners.any(|learner| learner.id == id && learner.matched_index < committed)
+        });
+        // A learner that has caught up only just now gets one more attempt.
+        if Instant::now() >= deadline || (was_caught_up && !is_behind) {
             return Err(failure);
         }
+        was_caught_up = !is_behind;
         tokio::time::sleep(PROMOTE_PAUSE).await;
     }
 }
 
-/// Whether the leader reports `id` as a learner that lacks committed entries.
-async fn is_lagging_learner(id: NodeId, target: &Target) -> bool {
-    let Ok(member) = http::any_member(target).await else { return false };
-    let timeout = target.timeout().min(SURVEY_TIMEOUT);
-    let Ok(cluster) = http::cluster_at(&member.http, false, timeout).await else { return false };
-    let mut leaders =
-        cluster.nodes.into_iter().filter_map(|node| node.status).filter(|status| status.leading);
-    leaders.any(|leader| {
-        let mut learners = leader.members.iter().filter(|member| !member.voter);
-        learners.any(|learner| learner.id == id && learner.matched_index < leader.committed_index)
-    })
+async fn leader_status(target: &Target) -> Option<StatusView> {
+    let member = http::any_member(target).await.ok()?;
+    let cluster = http::cluster_at(&member.http, false, target.timeout().min(SURVEY_TIMEOUT)).await.ok()?;
+    cluster.nodes.into_iter().filter_map(|node| node.status).find(|status| status.leading)
 }
 
 /// Sends a change to any member, which forwards it to the leader. Returns that member's HTTP address and the

@@ -4,6 +4,7 @@
 //! addresses fail the command only if none responds.
 
 use super::Failure;
+use super::cause::Cause;
 use super::output::{self, Format};
 use crate::node::config::DEFAULT_PORT;
 use futures_util::StreamExt;
@@ -186,7 +187,9 @@ pub(crate) fn warn_skipped<'a>(failures: impl IntoIterator<Item = &'a Failure>) 
 /// Combines several failures into one.
 pub(crate) fn combine_failures(failures: Vec<Failure>) -> Failure {
     let exit_code = failures.iter().map(|failure| failure.exit_code).max().unwrap_or(1);
-    let cause = failures.iter().find_map(|failure| failure.cause);
+    let causes = || failures.iter().filter_map(|failure| failure.cause);
+    // Any other cause would suggest that nothing was changed.
+    let cause = causes().find(|cause| *cause == Cause::OutcomeUnknown).or_else(|| causes().next());
     let messages: Vec<String> = failures.into_iter().map(|failure| failure.message).collect();
     Failure { exit_code, cause, ..Failure::refused(messages.join("\n")) }
 }
@@ -194,6 +197,13 @@ pub(crate) fn combine_failures(failures: Vec<Failure>) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_unknown_outcome_outweighs_other_causes() {
+        let causes = [Cause::PortClosed, Cause::NoLeader, Cause::OutcomeUnknown];
+        let failures = causes.map(|cause| Failure::refused(String::new()).with(Some(cause)));
+        assert_eq!(combine_failures(failures.into()).code(), "outcome-unknown");
+    }
 
     #[test]
     fn accepts_both_separators_and_a_trailing_one() {

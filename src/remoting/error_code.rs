@@ -7,7 +7,7 @@ pub(crate) const HTTP_HEADER: &str = "x-error-code";
 /// The field of a RocketMQ response that carries the code. Java's clients ignore it.
 pub(crate) const REPLY_FIELD: &str = "__ERROR_CODE";
 
-/// Why consensus failed a request.
+/// Why a request failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ErrorCode {
     /// Nothing was changed, and this node has no leader.
@@ -16,6 +16,8 @@ pub(crate) enum ErrorCode {
     Refused,
     /// The change may have been applied, or may still be.
     OutcomeUnknown,
+    /// The request needs a signature, and has none.
+    SignatureRequired,
 }
 
 impl ErrorCode {
@@ -39,11 +41,14 @@ impl ErrorCode {
             Self::NoLeader => "no-leader",
             Self::Refused => "refused",
             Self::OutcomeUnknown => "outcome-unknown",
+            Self::SignatureRequired => "signature-required",
         }
     }
 
     /// Returns `None` for a code from a newer release.
     pub(crate) fn decode(code: &str) -> Option<Self> {
-        [Self::NoLeader, Self::Refused, Self::OutcomeUnknown].into_iter().find(|known| known.as_str() == code)
+        [Self::NoLeader, Self::Refused, Self::OutcomeUnknown, Self::SignatureRequired]
+            .into_iter()
+            .find(|known| known.as_str() == code)
     }
 }

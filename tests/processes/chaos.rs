@@ -133,7 +133,7 @@ fn user_commands_get_the_node_and_an_interrupt_heals_it() {
     let dir = tempfile::tempdir().unwrap();
     let (node, calls) = (Node::start(&dir.path().join("node"), &[]), dir.path().join("calls"));
     let [pause, resume] = ["STOP", "CONT"].map(|signal| {
-        let (pid, calls) = (node.process(), calls.display());
+        let (pid, calls) = (node.pid(), calls.display());
         format!("kill -{signal} {pid} && echo {signal} $CHAOS_NODE $CHAOS_HOST:$CHAOS_PORT >>'{calls}'")
     });
     let at = node.at();

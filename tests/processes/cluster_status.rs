@@ -101,7 +101,9 @@ fn failures_have_stable_codes() {
     until("the leader is lost", || status(&node)["stale"] == true);
     assert_eq!(code(1, format!("kv put n k v -n {}", node.at())), "no-leader");
     assert_eq!(code(1, format!("transfer --http {}", node.http())), "no-leader");
-    assert_eq!(code(1, format!("kv list --http {}", node.http())), "no-leader");
+    assert_eq!(code(1, format!("watch --http {}", node.http())), "no-leader");
+    let backup = dir.path().join("backup");
+    assert_eq!(code(1, format!("backup {} --http {}", backup.display(), node.http())), "no-leader");
     assert!(get(&node.http(), "/api/v1/kv?linearizable=true").contains("x-error-code: no-leader"));
 }
 

@@ -41,8 +41,9 @@ impl Dev {
 
     /// Finds a suggested command in the output by its name.
     fn command(&self, name: &str) -> &str {
-        let line =
-            self.printed.iter().find(|line| line.starts_with("  ") && line.contains(&format!(" {name} ")));
+        let line = self.printed.iter().find(|line| {
+            line.starts_with("  ") && !line.starts_with("  #") && line.contains(&format!(" {name} "))
+        });
         line.unwrap_or_else(|| panic!("no {name} in {:#?}", self.printed))
     }
 

@@ -6,7 +6,6 @@
 //! - [`state_machine`]: openraft's state machine over the tables; [`applied_state`] publishes the result.
 //! - [`snapshot`]: builds and loads snapshots.
 //! - [`network`]: openraft's network over the peer channels; [`pipeline`] pipelines its appends.
-//! - [`own_entries`]: caches the decoded commands that this node proposed.
 
 pub(crate) mod applied_state;
 pub(crate) mod config;
@@ -14,7 +13,6 @@ pub(crate) mod conversions;
 pub(crate) mod log_store;
 pub(crate) mod membership_codec;
 pub(crate) mod network;
-pub(crate) mod own_entries;
 mod pipeline;
 pub(crate) mod raft;
 pub(crate) mod runtime;

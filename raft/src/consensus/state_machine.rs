@@ -1,7 +1,6 @@
 //! openraft's state machine over [`RouteInfo`]. Nothing else modifies the tables.
 
 use super::applied_state::{AppliedState, AppliedStatePublisher};
-use super::own_entries::OwnEntries;
 use super::snapshot::{self, SnapshotData, Staged};
 use super::types::{
     EntryOutcomes, Membership, RaftLogId, RaftSnapshotMeta, StoredMembership, Types, command_bytes, log_id,
@@ -38,8 +37,6 @@ pub(crate) struct StateMachine {
     /// The newest cluster version that this node supports.
     known: ClusterVersion,
     metrics: Arc<Metrics>,
-    /// Filled by the batcher.
-    pub(crate) own_entries: Arc<OwnEntries>,
 }
 
 /// The replicated state.
@@ -58,15 +55,7 @@ impl StateMachine {
         known: ClusterVersion,
         metrics: Arc<Metrics>,
     ) -> Self {
-        Self {
-            tables: Tables::default(),
-            publisher,
-            snapshots,
-            runtime,
-            known,
-            metrics,
-            own_entries: Arc::default(),
-        }
+        Self { tables: Tables::default(), publisher, snapshots, runtime, known, metrics }
     }
 
     /// Applies entries in order. Expensive work is offloaded, because openraft's core and heartbeats share
@@ -76,9 +65,8 @@ impl StateMachine {
         let bytes = slice.bytes;
         let known = self.known;
         let publisher = Arc::clone(&self.publisher);
-        let own = Arc::clone(&self.own_entries);
         let decode = move || -> io::Result<Vec<Decoded>> {
-            slice.entries.into_iter().map(|entry| Decoded::new(entry, known, &own)).collect()
+            slice.entries.into_iter().map(|entry| Decoded::new(entry, known)).collect()
         };
         let entries = offload(Cost::parse(bytes), Priority::Normal, decode).await??;
         let table = &self.tables.table;
@@ -138,24 +126,17 @@ struct Decoded {
     raft_id: RaftLogId,
     membership: Option<Membership>,
     has_commands: bool,
-    commands: Arc<Vec<Command>>,
+    commands: Vec<Command>,
     responder: Option<ApplyResponder<Types>>,
 }
 
 impl Decoded {
-    fn new(
-        (entry, responder): EntryResponder<Types>,
-        known: ClusterVersion,
-        own: &OwnEntries,
-    ) -> io::Result<Self> {
+    fn new((entry, responder): EntryResponder<Types>, known: ClusterVersion) -> io::Result<Self> {
         let raft_id = entry.log_id;
         let (membership, has_commands, commands) = match entry.payload {
-            EntryPayload::Blank => (None, false, Arc::default()),
-            EntryPayload::Normal(batch) => match own.commands_of(&batch.0) {
-                Some(commands) => (None, true, commands),
-                None => (None, true, Arc::new(commands(log_id(&raft_id), &batch.0, known)?)),
-            },
-            EntryPayload::Membership(membership) => (Some(membership), false, Arc::default()),
+            EntryPayload::Blank => (None, false, Vec::new()),
+            EntryPayload::Normal(batch) => (None, true, commands(log_id(&raft_id), &batch.0, known)?),
+            EntryPayload::Membership(membership) => (Some(membership), false, Vec::new()),
         };
         Ok(Self { raft_id, membership, has_commands, commands, responder })
     }

@@ -78,7 +78,7 @@ impl StatusReporter {
         let state = self.monitor.state();
         let members = self.members();
         let missing = if state.is_quorum_lost {
-            Some(Alert::new(&AlertKey::NoLeader, no_leader_alert(state.leaderless_for, &members)))
+            Some(Alert::new(&AlertKey::NoLeader, no_leader_alert(state.silent_for, &members)))
         } else {
             self.member_watch.alert(&members).map(|text| Alert::new(&AlertKey::Unreached, text))
         };
@@ -140,7 +140,7 @@ impl StatusReporter {
     }
 }
 
-fn no_leader_alert(leaderless_for: Duration, members: &[MemberStatus]) -> String {
+fn no_leader_alert(silent_for: Duration, members: &[MemberStatus]) -> String {
     let unreached: Vec<String> = members
         .iter()
         .filter(|status| status.voter && !status.reachable)
@@ -148,7 +148,7 @@ fn no_leader_alert(leaderless_for: Duration, members: &[MemberStatus]) -> String
         .collect();
     format!(
         "no leader with a majority was heard for {} s, so writes are refused; voters not reached: {}",
-        leaderless_for.as_secs(),
+        silent_for.as_secs(),
         if unreached.is_empty() { "none".to_owned() } else { unreached.join(", ") }
     )
 }

@@ -28,9 +28,9 @@ const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(1);
 pub struct NodeState {
     /// Where the node is in its life cycle.
     pub phase: Phase,
-    /// Whether the membership lists it as a voter.
+    /// Whether the membership lists this node as a voter.
     pub is_voter: bool,
-    /// Whether its tables are known to differ from the cluster's.
+    /// Whether this node's tables are known to differ from the cluster's.
     pub is_diverged: bool,
     /// The index of the last applied entry.
     pub applied: Option<u64>,
@@ -38,15 +38,17 @@ pub struct NodeState {
     pub leader: Option<NodeId>,
     /// Running time without such a leader.
     pub leaderless_for: Duration,
-    /// Whether this member has had no leader for longer than an election takes.
+    /// Running time since the last contact with any leader.
+    pub silent_for: Duration,
+    /// Whether this member has heard no leader for longer than an election takes.
     pub is_quorum_lost: bool,
-    /// When it last heard a leader, or led with a lease.
+    /// When this node last heard a leader, or led with a lease.
     pub last_contact: Option<Instant>,
-    /// When it last had contact and was current. Heartbeats of a leader without a quorum do not advance this.
+    /// When this node last had contact and was current. Heartbeats of a leader without a quorum do not advance this.
     pub fresh_at: Option<Instant>,
-    /// It is current until then, unless a later state says otherwise.
+    /// The time until which this node is current, unless a later state supersedes this one.
     pub current_until: Option<Instant>,
-    /// How far it is behind the leader.
+    /// How far this node is behind the leader.
     pub lag: Lag,
 }
 
@@ -59,6 +61,7 @@ impl Default for NodeState {
             applied: None,
             leader: None,
             leaderless_for: Duration::ZERO,
+            silent_for: Duration::ZERO,
             is_quorum_lost: false,
             last_contact: None,
             fresh_at: None,
@@ -121,13 +124,15 @@ pub(crate) struct Tracker {
     epoch: u64,
     /// The last epoch in which this node caught up; `None` until it has recovered.
     caught_up_in: Option<u64>,
-    /// The read index that it is catching up with.
+    /// The read index that this node is catching up with.
     target: Option<ReadIndex>,
     backlog: Backlog,
-    /// The last leader that it was in contact with.
+    /// The last leader that this node was in contact with.
     last_leader: Option<NodeId>,
     /// The loss of that leader was reported.
     is_leader_lost: bool,
+    /// How long that loss has lasted.
+    outage: Duration,
 }
 
 impl Tracker {
@@ -143,6 +148,7 @@ impl Tracker {
             backlog: Backlog::default(),
             last_leader: None,
             is_leader_lost: false,
+            outage: Duration::ZERO,
         }
     }
 
@@ -168,23 +174,26 @@ impl Tracker {
         self.state.is_voter = inputs.is_voter;
         self.state.is_diverged = inputs.is_diverged;
         self.state.applied = inputs.applied;
-        self.track_contact(inputs, now);
+        let had_contact = self.track_contact(inputs, now);
         events.extend(self.track_catch_up(inputs));
         self.track_lag(inputs, ran);
-        events.extend(self.track_leader(inputs, ran, now));
+        events.extend(self.track_leader(inputs, had_contact, ran));
         self.state.phase = self.phase(inputs);
         self.track_freshness(now);
         events
     }
 
-    fn track_contact(&mut self, inputs: &Inputs, now: Instant) {
+    /// Returns whether there was contact since the last step.
+    fn track_contact(&mut self, inputs: &Inputs, now: Instant) -> bool {
         let proven_at = inputs.heard_at.max(inputs.lease_acked_at);
         if proven_at.is_some_and(|at| self.proven_at.is_none_or(|before| at >= before + CONTACT_TIMEOUT)) {
             self.epoch += 1;
         }
         self.proven_at = self.proven_at.max(proven_at);
         let contact = inputs.lease_acked_at.map(|_| now).or(inputs.heard_at);
+        let is_new = contact > self.state.last_contact;
         self.state.last_contact = self.state.last_contact.max(contact);
+        is_new
     }
 
     fn track_catch_up(&mut self, inputs: &Inputs) -> Option<Event> {
@@ -224,34 +233,39 @@ impl Tracker {
         lag.disk_full = follows && inputs.is_disk_full;
     }
 
-    fn track_leader(&mut self, inputs: &Inputs, ran: Duration, now: Instant) -> Option<Event> {
+    fn track_leader(&mut self, inputs: &Inputs, had_contact: bool, ran: Duration) -> Option<Event> {
         let state = &mut self.state;
         // The time spent waiting for a cluster is no outage.
         let has_just_joined = state.phase == Phase::Waiting && inputs.is_initialized;
-        let outage = state.leaderless_for + ran;
+        let outage = state.silent_for + ran;
+        state.silent_for = if had_contact || has_just_joined { Duration::ZERO } else { outage };
         state.leader = inputs.leader;
-        state.leaderless_for =
-            if inputs.leader.is_some() || has_just_joined { Duration::ZERO } else { outage };
+        state.leaderless_for = if inputs.leader.is_some() || has_just_joined {
+            Duration::ZERO
+        } else {
+            state.leaderless_for + ran
+        };
         if !inputs.is_member || inputs.is_removed || inputs.is_stopping {
             state.is_quorum_lost = false;
             return None;
         }
 
-        if state.last_contact.is_some_and(|at| now < at + self.election_timeout) {
+        if state.silent_for < self.election_timeout {
             // Recent contact without a leader means that an election or a transfer is in progress.
             let leader = inputs.leader?;
             let is_same = self.last_leader.replace(leader) == Some(leader);
             let was_lost = std::mem::take(&mut self.is_leader_lost);
             if std::mem::take(&mut state.is_quorum_lost) {
-                return Some(Event::QuorumBack(leader, outage));
+                return Some(Event::QuorumBack(leader, self.outage));
             }
             // A new leader is logged anyway.
             return (was_lost && is_same).then_some(Event::LeaderBack(leader));
         }
+        self.outage = outage;
         if !std::mem::replace(&mut self.is_leader_lost, true) {
             return self.last_leader.map(Event::LeaderLost);
         }
-        if state.is_quorum_lost || state.leaderless_for < QUORUM_LOST_TIMEOUTS * self.election_timeout {
+        if state.is_quorum_lost || state.silent_for < QUORUM_LOST_TIMEOUTS * self.election_timeout {
             return None;
         }
         state.is_quorum_lost = true;

@@ -83,7 +83,6 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         local.options.known_version,
         local.metrics.clone(),
     );
-    let own_entries = machine.own_entries.clone();
     let build = Raft::build(local.id(), config, raft_network, log.clone(), machine);
     let raft = with_randomness(runtime.clone(), build)
         .await
@@ -107,15 +106,8 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         read_barrier.clone(),
         queue,
     ));
-    let batcher = Batcher::new(
-        local.clone(),
-        raft.clone(),
-        monitor.clone(),
-        applied.clone(),
-        own_entries,
-        peers.clone(),
-        queued,
-    );
+    let batcher =
+        Batcher::new(local.clone(), raft.clone(), monitor.clone(), applied.clone(), peers.clone(), queued);
 
     // Membership.
     let addresses = Arc::new(AddressProof::new(local.clone(), peers.clone()));

@@ -124,7 +124,7 @@ pub(crate) enum Refusal {
     #[error("the node speaks version {0} of the peer protocol")]
     OtherVersion(u16),
     /// The caller's certificate is not valid for that node's host name.
-    #[error("this node's certificate does not name the host that the member list has for it")]
+    #[error("this node's certificate is not valid for its hostname in the member list")]
     CallerName,
 }
 

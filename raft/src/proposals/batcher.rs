@@ -20,7 +20,6 @@ use super::outcome::ProposalOutcome;
 use super::queue::{Queue, QueuedCommand};
 use crate::api::{AlertKey, Proposed};
 use crate::consensus::applied_state::AppliedStatePublisher;
-use crate::consensus::own_entries::OwnEntries;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::{Batch, Types};
 use crate::limits::ENTRIES_IN_FLIGHT_MAX;
@@ -50,7 +49,6 @@ pub(crate) struct Batcher {
     raft: Raft,
     monitor: Arc<Monitor>,
     applied: Arc<AppliedStatePublisher>,
-    own_entries: Arc<OwnEntries>,
     peers: Arc<Peers>,
     queue: Queue,
     permits: Arc<Semaphore>,
@@ -64,7 +62,6 @@ impl Batcher {
         raft: Raft,
         monitor: Arc<Monitor>,
         applied: Arc<AppliedStatePublisher>,
-        own_entries: Arc<OwnEntries>,
         peers: Arc<Peers>,
         queue: mpsc::Receiver<QueuedCommand>,
     ) -> Self {
@@ -78,7 +75,6 @@ impl Batcher {
             raft,
             monitor,
             applied,
-            own_entries,
             peers,
         }
     }
@@ -169,8 +165,8 @@ impl Batcher {
             return;
         }
         let Some(Draft { commands, changes, hashes }) = self.draft(batch, term).await else { return };
-        let (bytes, own) = match entry::join(commands, changes).await {
-            Ok((bytes, commands)) => (bytes.clone(), self.own_entries.add(bytes, commands)),
+        let bytes = match entry::join(commands, changes).await {
+            Ok(bytes) => bytes,
             Err(e) => return self.finish(&hashes, &ProposalOutcome::Refused(e.to_string())),
         };
         let (responder, done) = OneshotResponder::new_pair();
@@ -179,7 +175,7 @@ impl Batcher {
         if let Err(e) = write.with_leader(CommittedLeaderId::new(term)).await {
             return self.finish(&hashes, &ProposalOutcome::Refused(e.to_string()));
         }
-        let entry = ProposedEntry { done, hashes, own, permit, begun: Instant::now() };
+        let entry = ProposedEntry { done, hashes, permit, begun: Instant::now() };
         if let Err(mpsc::error::SendError(entry)) = proposed.send(entry) {
             let unknown = ProposalOutcome::Unknown("the node stopped while the request was in flight".into());
             self.finish(&entry.hashes, &unknown);

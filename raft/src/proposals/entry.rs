@@ -15,11 +15,11 @@ pub(crate) fn encode(commands: &[Command]) -> io::Result<Bytes> {
 }
 
 /// Like [`encode`], for commands whose changes are already encoded. Large entries are offloaded.
-pub(super) async fn join(commands: Vec<Command>, changes: Vec<Bytes>) -> io::Result<(Bytes, Vec<Command>)> {
-    let cost = Cost::copy(changes.iter().map(Bytes::len).sum());
+pub(super) async fn join(commands: Vec<Command>, changes: Vec<Bytes>) -> io::Result<Bytes> {
+    let cost = Cost::parse(changes.iter().map(Bytes::len).sum());
     let join = move || {
         let bytes = entry::join(&commands, &changes).map_err(io::Error::other)?;
-        Ok((check(bytes, &commands)?, commands))
+        check(bytes, &commands)
     };
     offload(cost, Priority::Normal, join).await?
 }

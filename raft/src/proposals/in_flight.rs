@@ -3,9 +3,7 @@
 use super::outcome::ProposalOutcome;
 use super::queue::{Drafted, Waiter};
 use crate::api::{Metrics, Proposed};
-use crate::consensus::own_entries::OwnEntry;
 use crate::consensus::types::{EntryOutcomes, Types};
-use crate::util::{Cost, blocking};
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
@@ -138,8 +136,6 @@ pub(crate) struct ProposedEntry {
     pub(crate) done: OneshotReceiverOf<Types, ClientWriteResult<Types>>,
     /// The keys of the entry's commands, in order.
     pub(crate) hashes: Vec<u128>,
-    /// Keeps the decoded commands available to the state machine.
-    pub(crate) own: Arc<OwnEntry>,
     /// Limits the entries in flight.
     pub(crate) permit: OwnedSemaphorePermit,
     /// When the entry was submitted.
@@ -156,22 +152,14 @@ pub(crate) async fn finish_in_order(
     mut proposed: mpsc::UnboundedReceiver<ProposedEntry>,
     metrics: Arc<Metrics>,
 ) {
-    while let Some(ProposedEntry { done, hashes, own, permit, begun }) = proposed.recv().await {
+    while let Some(ProposedEntry { done, hashes, permit, begun }) = proposed.recv().await {
         let result = done.await.ok();
         if matches!(result, Some(Ok(_))) {
             metrics.commit.record(begun.elapsed());
         }
         let outcomes = outcomes(result, hashes.len());
         in_flight.finish(hashes.into_iter().zip(outcomes));
-        if Cost::copy(own.bytes()).is_high() {
-            // Freeing thousands of topic names takes milliseconds, and heartbeats share this thread. The
-            // permit is held until then, so that entries cannot pile up waiting to be freed.
-            let free = move || {
-                drop((own, permit));
-                Ok(())
-            };
-            tokio::spawn(blocking(free));
-        }
+        drop(permit);
     }
 }
 
@@ -224,13 +212,7 @@ mod tests {
             let (waiter, outcome) = oneshot::channel();
             in_flight.lock().add(hash, &Change::RaiseClusterVersion(Default::default()), waiter);
             let permit = Arc::clone(&permits).acquire_owned().await.unwrap();
-            let entry = ProposedEntry {
-                done,
-                hashes: vec![hash],
-                own: Arc::default(),
-                permit,
-                begun: Instant::now(),
-            };
+            let entry = ProposedEntry { done, hashes: vec![hash], permit, begun: Instant::now() };
             assert!(sender.send(entry).is_ok());
             responders.push(responder);
             outcomes.push(outcome);

@@ -56,6 +56,10 @@ impl ClusterKey {
             | AlertKey::Fenced
             | AlertKey::DirectoryOf(_)
             | AlertKey::IncarnationOf(_) => ("identity".to_owned(), node),
+            AlertKey::Unknown(key) => {
+                let Self { code, node: named } = Self::decode(&key.replace(' ', "-"));
+                (code, named.or(node))
+            }
             AlertKey::Credentials(_) => (key.to_string(), node),
             _ => (key.name().to_owned(), node),
         };

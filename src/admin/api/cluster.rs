@@ -233,6 +233,7 @@ mod tests {
             "identity-2"
         );
         assert_eq!(of(|s| raise(s, "disk")).0, "disk-1 disk-2 disk-3 disk-4 disk-5");
+        assert_eq!(of(|s| raise(s, "from a newer release 3")).0, "from-a-newer-release-3");
         let leaderless = |s: &mut StatusView| {
             (s.leader, s.stale) = (None, true);
             raise(s, Alert::NO_LEADER);

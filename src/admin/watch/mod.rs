@@ -7,6 +7,7 @@ mod event;
 use event::START_OVER;
 pub(crate) use event::WatchEvent;
 
+use super::error::ApiError;
 use super::slots::HandlerGuard;
 use axum::body::Body;
 use axum::extract::{Query, State};
@@ -57,25 +58,23 @@ struct WatchQuery {
     topic: Option<String>,
 }
 
-type Refusal = (StatusCode, String);
-
 async fn open(
     State(Watches { node, permits }): State<Watches>,
     Extension(slot): Extension<Arc<HandlerGuard>>,
     Query(mut query): Query<WatchQuery>,
     headers: HeaderMap,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     // A browser resumes with its original URL plus this header.
     if let Some(id) = headers.get("last-event-id") {
         let revision = id.to_str().ok().and_then(|id| id.parse().ok());
-        query.from = Some(
-            revision
-                .ok_or((StatusCode::BAD_REQUEST, "Last-Event-ID is not a valid revision\n".to_owned()))?,
-        );
+        query.from = Some(revision.ok_or(ApiError::refused(
+            StatusCode::BAD_REQUEST,
+            "Last-Event-ID is not a valid revision".to_owned(),
+        ))?);
     }
     let permit = permits.try_acquire_owned().map_err(|_| {
-        let why = "this node has too many watches; ask another node\n";
-        (StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
+        let why = "this node has too many watches; ask another node";
+        ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, why.to_owned())
     })?;
     let (cursor, start) = begin(&node, query).await?;
     let (client, mut texts) = mpsc::channel(1);
@@ -96,8 +95,8 @@ async fn open(
 }
 
 /// Returns the watch's starting cursor and first event.
-async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), Refusal> {
-    confirm(node).await.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why + "\n"))?;
+async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), ApiError> {
+    confirm(node).await?;
     let (table, status) = (node.table(), node.status());
     let now = table.revision().map_or(0, |id| id.index);
     let cluster_id = format!("{:032x}", status.cluster_id.unwrap_or_default());
@@ -107,12 +106,12 @@ async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), R
         || query.cluster_id.is_some_and(|id| id != cluster_id)
     {
         let why = format!(
-            "the cluster was restored or replaced, or has not reached revision {revision} (it is at {now}); {START_OVER}\n"
+            "the cluster was restored or replaced, or has not reached revision {revision} (it is at {now}); {START_OVER}"
         );
-        return Err((StatusCode::CONFLICT, why));
+        return Err(ApiError::refused(StatusCode::CONFLICT, why));
     }
     let cursor = Cursor::new(revision, query.topic);
-    cursor.check(&table).map_err(|why| (StatusCode::GONE, why + "\n"))?;
+    cursor.check(&table).map_err(|why| ApiError::refused(StatusCode::GONE, why))?;
     Ok((cursor, WatchEvent::Start { revision, node: status.node_id, cluster_id }))
 }
 
@@ -125,9 +124,12 @@ pub(crate) fn is_from_before_restore(table: &RouteInfo, revision: u64) -> bool {
 
 /// Confirms that this node is current. A partitioned node must not let its client believe that nothing
 /// changes.
-async fn confirm(node: &Node) -> Result<(), String> {
+async fn confirm(node: &Node) -> Result<(), ApiError> {
     let confirmed = node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await;
-    confirmed.map(drop).map_err(|why| format!("this node may miss changes ({why}); ask another node"))
+    confirmed.map(drop).map_err(|error| {
+        ApiError::of_read(&error)
+            .with_message(format!("this node may miss changes ({error}); ask another node"))
+    })
 }
 
 /// Sends events until a final one. Returns `None` if the client disconnects or stalls.
@@ -157,7 +159,7 @@ async fn follow(
         let revision = cursor.revision;
         if Instant::now() >= progress_at {
             if !node.is_current()
-                && let Err(message) = confirm(node).await
+                && let Err(ApiError { message, .. }) = confirm(node).await
             {
                 return send(client, WatchEvent::Unavailable { message }.encode()).await;
             }

@@ -34,6 +34,9 @@ pub(super) struct Reader {
     pub(super) has_large_replies: AtomicBool,
 }
 
+/// The typical size of a topic in a list.
+const LISTED_TOPIC_BYTES: usize = 64;
+
 /// A read that cannot be answered immediately.
 pub(super) struct DelayedRead {
     pub(super) session: Arc<Session>,
@@ -55,7 +58,7 @@ impl Reader {
             }
             _ => {
                 handlers::reads_whole_table(request)
-                    && (has_large_replies || Cost::rows(table.topics().len()).is_high())
+                    && (has_large_replies || Cost::copy(table.topics().len() * LISTED_TOPIC_BYTES).is_high())
             }
         }
     }

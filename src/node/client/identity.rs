@@ -46,10 +46,6 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    pub(crate) fn has_user(&self) -> bool {
-        self.user.is_some()
-    }
-
     /// Signs the request if a user is configured.
     pub(crate) fn sign<'c>(&self, command: &'c RemotingCommand) -> Cow<'c, RemotingCommand> {
         match &self.user {

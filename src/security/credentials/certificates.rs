@@ -204,7 +204,11 @@ impl Certificates {
         };
         ParsedCertificate::try_from(&own.der).and_then(|parsed| verify_server_name(&parsed, &host)).map_err(
             |_| {
-                format!("the certificate at {} does not name this node's host, {}", own.source, host.to_str())
+                format!(
+                    "the certificate at {} is not valid for this node's host, {}",
+                    own.source,
+                    host.to_str()
+                )
             },
         )
     }

@@ -3,6 +3,7 @@
 use super::Connection;
 use crate::namesrv::handlers::is_from_broker;
 use crate::namesrv::service::{Progress, Session, Source};
+use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::{Reply, asks_only_for_addresses};
 use crate::remoting::wire::codes::{request, result};
 use crate::remoting::wire::{RemotingCommand, WireError};
@@ -115,11 +116,14 @@ impl<S: ClientStream> Connection<S> {
             let request = AuditedRequest::of(command, &self.session().peer, user);
             self.context.service.audit.record(request, verdict, result::NO_PERMISSION, &denial.to_string());
         }
-        if verdict == Verdict::Refused {
-            Err(Reply::refused(result::NO_PERMISSION, denial.remark()))
-        } else {
-            Ok(user)
+        if verdict != Verdict::Refused {
+            return Ok(user);
         }
+        let refusal = Reply::refused(result::NO_PERMISSION, denial.remark());
+        Err(match denial {
+            Denial::Unsigned => refusal.with(REPLY_FIELD, ErrorCode::SignatureRequired.as_str()),
+            _ => refusal,
+        })
     }
 
     /// Dispatches a request whose frame had `bytes` bytes.

@@ -172,7 +172,7 @@ fn invalid_renewed_certificate_is_not_used() {
             ca.issue_with(host, |own| own.not_before = rcgen::date_time_ymd(2100, 1, 1)),
             "is not valid until 2100",
         ),
-        (ca.issue("a.example"), "does not name this node's host, 127.0.0.1"),
+        (ca.issue("a.example"), "is not valid for this node's host, 127.0.0.1"),
         (Authority::new().issue(host), "is not trusted by peerTlsTrustCertPath"),
         (server_only, "lacks the extended key usage clientAuth"),
     ] {

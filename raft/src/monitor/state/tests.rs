@@ -206,7 +206,7 @@ fn each_loss_and_return_of_the_leader_is_reported_once() {
     voter.follow(1, TICK);
     assert_eq!(
         voter.events,
-        [Event::LeaderLost(1), Event::QuorumLost(ms(4_000)), Event::QuorumBack(1, ms(6_000))]
+        [Event::LeaderLost(1), Event::QuorumLost(ms(4_000)), Event::QuorumBack(1, ms(5_900))]
     );
     assert!(!voter.state().is_quorum_lost);
 }

@@ -11,11 +11,13 @@ use crate::remoting::protocol::{Reply, remarks};
 use crate::util::budget::Charge;
 use bytes::Bytes;
 use raft::util::{Cost, Priority, offload};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
+use std::thread::available_parallelism;
 use storage::Position;
 use storage::command::Name;
 use storage::limits::BROKER_KEY_BYTES_MAX;
 use storage::route_info::{BrokerKey, RegistrationCheck};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 /// Roughly the most topics in a body that does not count as large.
@@ -215,5 +217,9 @@ async fn compute<T: Send + 'static>(
     cost: Cost,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Reply> {
+    // A burst of registrations queues here, so that other work in the pool need not wait behind all of it.
+    static PERMITS: LazyLock<Semaphore> =
+        LazyLock::new(|| Semaphore::new(available_parallelism().map_or(2, usize::from).max(2)));
+    let _permit = if cost.is_high() { PERMITS.acquire().await.ok() } else { None };
     offload(cost, Priority::Low, work).await.map_err(|_| Reply::error("the registration was aborted"))
 }

@@ -1,4 +1,5 @@
-//! `GET /rocketmq/nsaddr`: the list of nameservers, as RocketMQ's clients and brokers fetch it from an address server.
+//! `GET /rocketmq/nsaddr`: the list of nameservers, as RocketMQ's clients and brokers fetch it from an
+//! address server.
 
 use super::api::Readiness;
 use crate::node::RunningNode;

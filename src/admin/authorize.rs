@@ -29,7 +29,7 @@ impl Operator {
     }
 }
 
-/// Checks the requests of one node.
+/// Authorizes the requests to one node.
 pub(super) struct Authorizer {
     token_file: String,
     trust_loopback: bool,

@@ -18,7 +18,7 @@ use storage::runtime::{Runtime, SystemRuntime};
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::time::Instant;
 
-/// Timeout of the read barrier.
+/// Timeout for the read barrier.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A backup is aborted if the client reads no frame for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);

@@ -78,7 +78,7 @@ async fn all(running: RunningNode, lookup: Lookup) -> Json<Vec<Value>> {
     Json(join_all(ids.into_iter().map(ask)).await)
 }
 
-/// The replicated settings that have an effect, and the node settings that code 319 shows to any client.
+/// The replicated settings that have an effect, and the node settings that code 319 reports to any client.
 fn settings(table: &RouteInfo, own: &NodeSettings) -> Value {
     let (now, defaults) = (table.settings().properties(), Settings::default().properties());
     let cluster = REPLICATED.iter().map(|setting| {

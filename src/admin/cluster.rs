@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 /// Default timeout for the members' responses.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1500);
-/// Upper limit of the timeout that a request may specify.
+/// The maximum timeout that a request may specify.
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// Timeout for proposing an acknowledgment.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_millis(2500);

@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// Timeout of each step: finding another ready node, transferring leadership, and disconnecting clients.
+/// Timeout for each step: finding another ready node, transferring leadership, and disconnecting clients.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a drained node checks whether it is the leader.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -75,7 +75,7 @@ async fn drain(running: RunningNode, force: bool) -> Result<(), String> {
     }
 }
 
-/// Transfers leadership to a ready voter, if this node leads and is not the only voter.
+/// Transfers leadership to a ready voter, if this node is the leader and is not the only voter.
 pub(crate) async fn resign(running: &RunningNode, within: Duration) -> Result<(), String> {
     let deadline = Instant::now() + within;
     let _turn = timeout_at(deadline, running.resigning.lock())
@@ -85,8 +85,8 @@ pub(crate) async fn resign(running: &RunningNode, within: Duration) -> Result<()
     if voters.is_empty() || !running.node.status().leadership.leading {
         return Ok(());
     }
-    // Raft on its own might pick a drained or hung node. That is only the fallback, for builds that report no
-    // status.
+    // Raft on its own might pick a drained or hung node, so it chooses only as a fallback, for builds that
+    // report no status.
     let successor = first_ready(running, voters, deadline - within / 2).await;
     running.node.transfer(successor, deadline).await.map(drop).map_err(|error| error.to_string())
 }

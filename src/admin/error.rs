@@ -14,7 +14,7 @@ pub(super) struct ApiError {
 }
 
 impl ApiError {
-    /// A request that changed nothing.
+    /// Returns the error for a request that was rejected without changing anything.
     pub(super) fn refused(status: StatusCode, message: String) -> Self {
         Self { status, code: ErrorCode::Refused, message }
     }

@@ -44,7 +44,7 @@ impl Freshness {
     }
 }
 
-/// Marks every response of a node that may lack acknowledged writes.
+/// Marks every response as stale while the node may be missing acknowledged writes.
 pub(super) async fn mark_stale(State(node): State<raft::Node>, mut response: Response) -> Response {
     if !node.is_current() {
         response.headers_mut().insert("x-stale", HeaderValue::from_static("true"));

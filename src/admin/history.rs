@@ -15,9 +15,9 @@ use storage::route_info::AuditRecord;
 pub struct HistoryView {
     /// The name: a topic, a broker name, or a broker's `ip:port`.
     pub about: String,
-    /// Whether it currently exists in the tables.
+    /// Whether the subject currently exists in the tables.
     pub known: bool,
-    /// A sentence that describes its current state.
+    /// A sentence that describes the subject's current state.
     pub now: String,
     /// What happened, oldest first: the last `limit` records.
     pub records: Vec<RecordView>,
@@ -33,13 +33,13 @@ pub struct HistoryView {
 pub struct RecordView {
     /// Wall clock of the proposing node, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
-    /// Index of its log entry.
+    /// Index of the event's log entry.
     pub revision: u64,
-    /// The node that proposed it.
+    /// The node that proposed the change.
     pub node: u64,
-    /// The peer that requested it; empty if the leader initiated it.
+    /// The peer that requested the change; empty if the leader initiated it.
     pub peer: String,
-    /// Kind of the event, in camel case: `brokerRemoved`, `topicNew`, …
+    /// The event kind, in camel case: `brokerRemoved`, `topicNew`, …
     pub kind: String,
     /// Broker name, if the event is about one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,7 +52,7 @@ pub struct RecordView {
 }
 
 impl HistoryView {
-    /// Collects what the tables and the audit ring hold about a topic, a broker name or a broker's address.
+    /// Collects what the tables and the audit ring hold about a topic, a broker group or a broker's address.
     #[must_use]
     pub fn new(table: &RouteInfo, about: &str, limit: usize) -> Self {
         let subject = Subject::new(table, about);
@@ -146,7 +146,7 @@ impl RecordView {
 /// The subject of a history.
 pub(super) struct Subject<'a> {
     name: &'a str,
-    /// Broker names that host or hosted a topic with this name. Their events affect the topic.
+    /// Broker groups that host or hosted a topic with this name. Their events affect the topic.
     hosting_brokers: BTreeSet<Name>,
 }
 
@@ -212,7 +212,7 @@ fn now(table: &RouteInfo, name: &str) -> Option<String> {
     (!found.is_empty()).then(|| found.join("; "))
 }
 
-/// Topic and broker name of an event.
+/// Returns the topic and the broker name that an event refers to.
 fn names(event: &Event) -> (Option<&Name>, Option<&Name>) {
     match event {
         Event::TopicNew { topic, broker, .. } | Event::TopicChanged { topic, broker, .. } => {

@@ -66,8 +66,8 @@ fn matcher(search: &str) -> impl Fn(&[&str]) -> bool + use<> {
     move |texts| search.is_empty() || texts.iter().any(|text| text.to_lowercase().contains(&search))
 }
 
-/// Counts all items, and renders the first page of those not `skipped`, which receives each item and its
-/// index.
+/// Counts all items, and renders the first page of those that are not skipped. `skipped` receives each item
+/// and its index.
 fn page<T>(
     table: &RouteInfo,
     found: impl Iterator<Item = T>,

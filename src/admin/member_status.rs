@@ -70,7 +70,7 @@ struct Question {
 /// Queries from other nodes. The queue moves them off the consensus thread.
 pub(crate) struct Questions(mpsc::Receiver<Question>);
 
-/// Returns the handler that routes peer messages by their kind, and the queue of those that this module answers.
+/// Returns a handler that routes peer messages by kind, and the queue of messages for this module to answer.
 pub(crate) fn dispatcher(liveness: Arc<dyn PeerMessages>) -> (Arc<dyn PeerMessages>, Questions) {
     let (questions, asked) = mpsc::channel(PEER_QUERIES_MAX);
     (Arc::new(Dispatch { liveness, questions }), Questions(asked))
@@ -96,7 +96,7 @@ impl PeerMessages for Dispatch {
 }
 
 impl Questions {
-    /// Answers until the task is dropped.
+    /// Answers queries until the task is dropped.
     pub(crate) async fn answer_all(mut self, running: RunningNode) {
         let running = &running;
         let answer = |question: Question| async move {

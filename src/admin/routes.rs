@@ -22,9 +22,9 @@ use storage::RouteInfo;
 use storage::settings::{SettingKind, Settings};
 use tokio::time::Instant;
 
-/// How long a transfer of leadership may take.
+/// Timeout for a leadership transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Timeout of a membership change. It is long because a new node has to catch up first.
+/// Timeout for a membership change. It is long because a new node has to catch up first.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(110);
 
 /// State shared by the handlers.
@@ -139,7 +139,7 @@ struct HistoryQuery {
 }
 
 async fn history(State(running): State<RunningNode>, Query(query): Query<HistoryQuery>) -> Response {
-    // A table that is behind would show names as unknown.
+    // A lagging node would report existing names as unknown.
     let readiness = Readiness::of(&running);
     if !readiness.ready {
         return not_ready(&readiness);
@@ -159,7 +159,7 @@ async fn history(State(running): State<RunningNode>, Query(query): Query<History
     Json(view).into_response()
 }
 
-/// Namespaces with their entries; null values are left out, as in every other list.
+/// Namespaces with their entries; null values are omitted, as in every other list.
 fn kv_view(table: &RouteInfo) -> BTreeMap<&str, BTreeMap<&str, &str>> {
     let mut view = BTreeMap::new();
     for (namespace, keys) in table.kv_namespaces() {

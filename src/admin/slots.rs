@@ -52,7 +52,7 @@ struct Waiting {
     number: u64,
     evicted: CancellationToken,
     since: Instant,
-    /// It has sent no request yet.
+    /// Whether the connection has yet to send a request.
     is_silent: bool,
 }
 

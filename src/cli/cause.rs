@@ -41,7 +41,7 @@ impl Cause {
         matches!(self, Self::Unreachable | Self::PortClosed | Self::HttpPortNotFound | Self::WrongPort)
     }
 
-    /// The stable name in JSON.
+    /// Returns the stable error code used in JSON output.
     pub(crate) fn code(self) -> &'static str {
         match self {
             Self::Unreachable => "unreachable",

@@ -47,7 +47,7 @@ struct NodeProcess {
 }
 
 impl Drop for NodeProcess {
-    /// A stale pid could belong to another process later.
+    /// Removes the pid file, because the pid may later be reused by another process.
     fn drop(&mut self) {
         drop(std::fs::remove_file(&self.pid_file));
     }

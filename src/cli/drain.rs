@@ -72,7 +72,7 @@ async fn quorum_risk(address: &str, timeout: Duration) -> Option<String> {
     let unavailable = others.clone().filter_map(|node| {
         let state = match &node.status {
             None => "unreachable",
-            // It is about to stop too.
+            // A drained node is about to stop too.
             Some(status) if status.drained => "drained",
             Some(status) if status.leader.is_none() || status.behind => "not following the leader",
             Some(_) => return None,

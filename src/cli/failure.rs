@@ -64,7 +64,7 @@ impl Failure {
         self.cause?.advice()
     }
 
-    /// The stable name in JSON.
+    /// Returns the stable error code used in JSON output.
     pub(super) fn code(&self) -> &'static str {
         match self.cause {
             Some(cause) => cause.code(),

@@ -108,7 +108,7 @@ fn print(topic: &str, lookups: &[RouteLookup]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns one row per broker name: name, cluster, read queues, write queues, permission and addresses.
+/// Returns one row per broker group: name, cluster, read queues, write queues, permission and addresses.
 pub(super) fn rows(route: &Value) -> Vec<[String; 6]> {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let brokers: BTreeMap<String, &Value> =

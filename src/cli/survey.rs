@@ -106,7 +106,7 @@ fn is_foreign(a: &StatusView, b: &StatusView) -> bool {
     a.cluster_id.as_ref().zip(b.cluster_id.as_ref()).is_some_and(|(a, b)| a != b)
 }
 
-/// Raises alerts for an address list that spans two clusters or names the same node twice.
+/// Raises alerts for an address list that spans two clusters or contains the same node twice.
 fn disagreements(reports: &[ClusterReport<'_>]) -> Vec<AlertView> {
     let mut alerts = Vec::new();
     for (number, a) in reports.iter().enumerate() {

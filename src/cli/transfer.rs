@@ -14,7 +14,7 @@ pub(crate) struct Args {
     target: Target,
 }
 
-/// The response, which names the leader after the transfer.
+/// The response, which contains the leader after the transfer.
 #[derive(Debug, Serialize, Deserialize)]
 struct Transferred {
     leader: u64,

@@ -45,7 +45,7 @@ async fn follow(args: &Args) -> Failure {
     let mut failures = Vec::new();
     for address in addresses.iter().cycle() {
         let mut failure = watch.read(address).await;
-        // The revision is from another cluster, or is compacted.
+        // The revision is from another cluster, or has been compacted.
         if matches!(failure.http_status, Some(StatusCode::CONFLICT | StatusCode::GONE)) {
             failure.cause = Some(Cause::WatchGap);
         }
@@ -82,7 +82,7 @@ struct Watch<'a> {
 }
 
 impl Watch<'_> {
-    /// Prints the events from one connection, and returns the reason that it closed.
+    /// Prints the events from one connection, and returns why it closed.
     async fn read(&mut self, address: &str) -> Failure {
         let path = self.path();
         let timeout = self.args.target.timeout() + PROGRESS_INTERVAL;

@@ -12,8 +12,8 @@ use storage::settings::{SettingKind, Settings};
 
 /// The settings of a node that has not started yet. [`Node::builder`] returns one.
 ///
-/// The defaults are those of `raft-namesrv serve`, but no environment variable is read. Invalid values are reported by
-/// [`NodeBuilder::start`].
+/// The defaults are those of `raft-namesrv serve`, but no environment variable is read. Invalid values are
+/// reported by [`NodeBuilder::start`].
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), raft_namesrv::Error> {
@@ -37,7 +37,7 @@ pub struct NodeBuilder {
 }
 
 impl Node {
-    /// Returns a builder for the node `id`, a number from 1, that keeps its data in the directory `data`.
+    /// Returns a builder for node `id` (1 or higher), which stores its data in the directory `data`.
     pub fn builder(id: u64, data: impl Into<PathBuf>) -> NodeBuilder {
         let client = ClientCredentials::default();
         NodeBuilder { id, data: data.into(), listen: None, config_file: None, settings: Vec::new(), client }
@@ -45,7 +45,8 @@ impl Node {
 }
 
 impl NodeBuilder {
-    /// Sets `host:port` for brokers and clients, by default `0.0.0.0:9876`. Port 0 picks free ports for all three listeners.
+    /// Sets `host:port` for brokers and clients, by default `0.0.0.0:9876`. Port 0 picks free ports for all
+    /// three listeners.
     pub fn listen(self, address: impl Display) -> Self {
         Self { listen: Some(address.to_string()), ..self }
     }
@@ -60,25 +61,29 @@ impl NodeBuilder {
         self.set("httpListen", address)
     }
 
-    /// Sets the ids and peer addresses of a new cluster, the same at each node. By default the node is a cluster of its own.
+    /// Sets the ids and peer addresses of a new cluster. They must be identical on every node. By default,
+    /// the node forms a single-node cluster.
     pub fn members(self, members: impl IntoIterator<Item = (u64, impl Display)>) -> Self {
         let members: Vec<_> = members.into_iter().map(|(id, address)| format!("{id}={address}")).collect();
         self.set("members", members.join(","))
     }
 
-    /// Keeps a new node from becoming ready until all brokers of these nameservers have registered with it.
+    /// Keeps a new node from becoming ready until every broker registered with these nameservers has
+    /// registered with it too.
     pub fn adopt_from(self, nameservers: impl IntoIterator<Item = impl Display>) -> Self {
         let addresses: Vec<_> = nameservers.into_iter().map(|address| address.to_string()).collect();
         self.set("adoptFrom", addresses.join(";"))
     }
 
-    /// Runs the node as a pod of a StatefulSet. The name decides the id, and the id given to [`Node::builder`] is ignored.
-    /// A pod that lost its data joins under a new id; that needs a token in [`NodeBuilder::client_credentials`].
+    /// Runs the node as a StatefulSet pod. The name determines the id, and the id given to [`Node::builder`]
+    /// is ignored. A pod that lost its data joins under a new id; this requires a token in
+    /// [`NodeBuilder::client_credentials`].
     pub fn pod_name(self, name: impl Display) -> Self {
         self.set(POD_NAME_KEY, name)
     }
 
-    /// Sets the credentials for the requests of [`NodeBuilder::adopt_from`] and [`NodeBuilder::pod_name`].
+    /// Sets the credentials for the requests that [`NodeBuilder::adopt_from`] and [`NodeBuilder::pod_name`]
+    /// cause the node to send.
     pub fn client_credentials(self, client: ClientCredentials) -> Self {
         Self { client, ..self }
     }
@@ -94,8 +99,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Binds the ports, opens the data directory and starts the node on the current tokio runtime. Does not wait until it
-    /// is [ready](Node::ready).
+    /// Binds the ports, opens the data directory and starts the node on the current tokio runtime. Does not
+    /// wait until it is [ready](Node::ready).
     ///
     /// # Errors
     /// [`Error::Invalid`], [`Error::Listen`] or [`Error::Failed`].
@@ -133,7 +138,7 @@ impl NodeBuilder {
     }
 }
 
-/// Leaves out the settings, which may contain secrets.
+/// Omits the settings, which may contain secrets.
 impl fmt::Debug for NodeBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NodeBuilder").field("id", &self.id).field("data", &self.data).finish_non_exhaustive()

@@ -2,7 +2,7 @@
 
 use crate::node::RunError;
 
-/// Why an embedded node did not start, stopped, or cannot answer.
+/// Why an embedded node failed to start, stopped, or cannot serve a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -15,7 +15,7 @@ pub enum Error {
     /// The disk or consensus failed, and the node has stopped. Start it again.
     #[error("{0}")]
     Failed(String),
-    /// The node cannot answer now. Retry, or ask another node.
+    /// The node cannot serve the request right now. Retry, or try another node.
     #[error("the node cannot answer: {0}")]
     Unavailable(String),
     /// The node has stopped.

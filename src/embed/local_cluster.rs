@@ -15,8 +15,8 @@ use tokio::time::{sleep, timeout};
 /// How long to wait for readiness or a leader. Only a cluster without a majority takes that long.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Nodes in this process, with the ids 1 to `size`, free loopback ports and temporary directories. Dropping it stops the nodes
-/// and deletes their data.
+/// An in-process cluster with node ids 1 to `size`, free loopback ports and temporary directories. Dropping
+/// it stops the nodes and deletes their data.
 ///
 /// ```
 /// use raft_namesrv::LocalCluster;
@@ -46,7 +46,7 @@ struct Member {
     /// The RocketMQ, peer and HTTP addresses.
     addresses: [SocketAddr; 3],
     node: Option<Node>,
-    /// Reserves the ports of a stopped node. They refuse connections.
+    /// Reserves the ports of a stopped node. The reserved ports refuse connections.
     reserved: Vec<Port>,
 }
 
@@ -62,7 +62,7 @@ impl LocalCluster {
     /// Like [`LocalCluster::start`], but calls `configure` on each node's builder.
     ///
     /// # Errors
-    /// As [`LocalCluster::start`].
+    /// See [`LocalCluster::start`].
     pub async fn start_with(
         size: u64,
         configure: impl Fn(NodeBuilder) -> NodeBuilder,
@@ -135,7 +135,7 @@ impl LocalCluster {
     /// Waits for a leader, and returns its id.
     ///
     /// # Errors
-    /// There is none after a minute.
+    /// No leader is elected within a minute.
     pub async fn leader(&self) -> Result<u64, Error> {
         let elected = async {
             loop {
@@ -150,7 +150,7 @@ impl LocalCluster {
             .map_err(|_| Error::Unavailable("no leader; is a majority running?".to_owned()))
     }
 
-    /// Stops a node gracefully, if it runs. It keeps its data and its ports.
+    /// Stops a node gracefully, if it is running. The node keeps its data and its ports.
     ///
     /// # Errors
     /// There is no such id, or the node had failed.
@@ -158,8 +158,8 @@ impl LocalCluster {
         self.members.get_mut(&id).ok_or_else(|| unknown(id))?.stop().await
     }
 
-    /// Starts a node again, after stopping it if it runs. Does not wait until it is [ready](LocalCluster::ready), because
-    /// that may need other nodes.
+    /// Restarts a node, stopping it first if it is running. Does not wait until it is
+    /// [ready](LocalCluster::ready), because that may require other nodes.
     ///
     /// # Errors
     /// There is no such id, or the node does not start.

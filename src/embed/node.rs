@@ -1,4 +1,4 @@
-//! The handle of an embedded node.
+//! A handle to an embedded node.
 
 use super::{Error, Route, Watch};
 use crate::admin::api::{Readiness, StatusView};
@@ -22,7 +22,7 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// [`Node::shutdown`] waits for that.
 pub struct Node {
     running: Arc<RunningNode>,
-    /// Dropping it stops the node.
+    /// Stops the node when dropped.
     stop: oneshot::Sender<()>,
     ended: Ended,
 }
@@ -44,7 +44,7 @@ impl Ended {
 }
 
 impl Node {
-    /// Runs a node in a task of its own. `guard` is dropped when the node has stopped.
+    /// Runs a node in its own task. `guard` is dropped when the node has stopped.
     pub(super) async fn spawn(
         launch: Launch,
         listeners: Listeners,
@@ -134,11 +134,13 @@ impl Node {
         StatusView::of(&self.running, false).await
     }
 
-    /// Returns the route that a client of this node would get, or `None` if the topic does not exist. A route comes from
-    /// local memory at once. Before it reports `None`, the node applies what it knows to be committed.
+    /// Returns the route that a client of this node would get, or `None` if the topic does not exist. An
+    /// existing route is returned immediately from local memory. Before returning `None`, the node applies
+    /// all entries known to be committed.
     ///
     /// # Errors
-    /// [`Error::Unavailable`]: the node is not ready, or has no leader and so cannot know that the topic does not exist.
+    /// [`Error::Unavailable`]: the node is not ready, or has no leader and so cannot know that the topic does
+    /// not exist.
     pub async fn route(&self, topic: &str) -> Result<Option<Route>, Error> {
         let lookup = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC, 0);
         let lookup = lookup.with("topic", topic).with("acceptStandardJsonOnly", "true");
@@ -150,21 +152,23 @@ impl Node {
         }
     }
 
-    /// Returns the changes after `revision`, in order. Read [`Node::revision`] before you read the state that they update.
-    /// Revisions are the same at all nodes, so a watch can resume at another one.
+    /// Returns the changes after `revision`, in order. Read [`Node::revision`] before you read the state that
+    /// they update. Revisions are the same on all nodes, so a watch can resume on another one.
     ///
-    /// A node that is cut off from the leader reports no changes until it is back.
+    /// A node that is cut off from the leader reports no changes until it reconnects.
     #[must_use]
     pub fn watch(&self, revision: u64) -> Watch {
         Watch::new(&self.running, revision, self.ended.clone().error())
     }
 
-    /// Waits until the node stops by itself, and returns why. A program should then drop it and start it again.
+    /// Waits until the node stops on its own, and returns why. A program should then drop it and start it
+    /// again.
     pub async fn failed(&self) -> Error {
         self.ended.clone().error().await
     }
 
-    /// Transfers the leadership, lets clients finish, and stops the node. Its ports and data directory are free afterward.
+    /// Transfers leadership, lets clients finish, and stops the node. Its ports and data directory are free
+    /// afterward.
     ///
     /// # Errors
     /// The node had failed.

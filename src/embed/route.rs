@@ -5,11 +5,11 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use storage::command::{PERM_READ, PERM_WRITE};
 
-/// Where a topic lives. It is parsed from the answer that a client gets, so the two cannot differ.
+/// A topic's route. It is parsed from the response that a client receives, so the two cannot differ.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[non_exhaustive]
 pub struct Route {
-    /// The registered broker groups that have the topic.
+    /// The registered broker groups that host the topic.
     #[serde(rename = "brokerDatas")]
     pub brokers: Vec<BrokerGroup>,
     /// The topic's queues in each group.
@@ -24,15 +24,15 @@ pub struct Route {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[non_exhaustive]
 pub struct BrokerGroup {
-    /// The `brokerName` that they share.
+    /// The `brokerName` shared by the group's brokers.
     #[serde(rename = "brokerName")]
     pub name: String,
-    /// Their RocketMQ cluster.
+    /// The group's RocketMQ cluster.
     pub cluster: String,
-    /// Their addresses by broker id. Id 0 is the master.
+    /// Broker addresses by broker id. Id 0 is the master.
     #[serde(rename = "brokerAddrs")]
     pub addresses: BTreeMap<i64, String>,
-    /// Their zone, if they have one.
+    /// The group's zone, if any.
     #[serde(rename = "zoneName")]
     pub zone: Option<String>,
 }
@@ -69,13 +69,13 @@ impl BrokerGroup {
 }
 
 impl Queues {
-    /// Whether consumers may read them.
+    /// Whether consumers may read from these queues.
     #[must_use]
     pub fn is_readable(&self) -> bool {
         self.perm & PERM_READ != 0
     }
 
-    /// Whether producers may write to them.
+    /// Whether producers may write to these queues.
     #[must_use]
     pub fn is_writable(&self) -> bool {
         self.perm & PERM_WRITE != 0

@@ -1,4 +1,5 @@
-//! The stream of changes. It reads the replicated history, so it keeps no queue, and a slow reader only falls behind.
+//! The stream of changes. It reads the replicated history, so it keeps no queue, and a slow reader just falls
+//! behind.
 
 use super::Error;
 use crate::admin::watch::is_from_before_restore;
@@ -14,7 +15,7 @@ use storage::route_info::may_lack_topics;
 use storage::{LogId, RouteInfo};
 use tokio::sync::watch;
 
-/// The changes of one revision.
+/// The changes in one revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Changes {
@@ -22,7 +23,8 @@ pub struct Changes {
     pub revision: u64,
     /// The events, in order.
     pub events: Vec<Event>,
-    /// Whether it changed more topics than the history records. Look up the routes that you need again.
+    /// Whether the revision changed more topics than the history records. If so, refetch the routes that you
+    /// need.
     pub incomplete: bool,
 }
 
@@ -31,7 +33,7 @@ pub struct Changes {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the fields have RocketMQ's meanings")]
 pub enum Event {
-    /// A broker joined its group, or registered with other properties.
+    /// A broker joined its group, or registered with different properties.
     BrokerRegistered { broker: String, id: i64, address: String },
     /// A broker unregistered, died or was replaced.
     BrokerRemoved { broker: String, id: i64, address: String },
@@ -41,7 +43,7 @@ pub enum Event {
     TopicChanged { topic: String, broker: String },
     /// A topic was removed from a group, or from all groups if `broker` is `None`.
     TopicRemoved { topic: String, broker: Option<String> },
-    /// All topics of a group lost or regained their write permission.
+    /// All topics in a group lost or regained their write permission.
     WritePermissionChanged { broker: String, writable: bool },
     /// A KV entry was set or deleted.
     KvChanged { namespace: String, key: String, deleted: bool },
@@ -76,7 +78,7 @@ impl Event {
             Recorded::SettingsChanged { changes } => Self::SettingsChanged {
                 values: changes.into_iter().map(|(key, _, new)| (key.into(), new.into())).collect(),
             },
-            // These follow from the events above, or change no answer to a client.
+            // These follow from the events above, or do not affect any response to a client.
             Recorded::NameGone { .. }
             | Recorded::ClusterGone { .. }
             | Recorded::MinBrokerIdChanged { .. }
@@ -118,7 +120,7 @@ impl Watch {
         Self(changes.fuse().boxed())
     }
 
-    /// Waits for the next revision that changed something. It is safe to cancel.
+    /// Waits for the next revision that changed something. This method is cancel safe.
     ///
     /// # Errors
     /// [`Error::Compacted`], or the node has stopped.
@@ -140,7 +142,7 @@ impl Cursor {
         }
     }
 
-    /// Moves to the next revision with events, or else to the revision of the table.
+    /// Advances to the next revision that has events, or to the table's revision if there is none.
     fn step(&mut self, table: &RouteInfo) -> Result<Option<Changes>, Error> {
         if self.revision < table.history_complete_after() || is_from_before_restore(table, self.revision) {
             return Err(Error::Compacted(self.revision));

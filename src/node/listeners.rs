@@ -13,7 +13,7 @@ pub struct Listeners {
     pub clients: Port,
     /// For the other nodes.
     pub peers: TcpListener,
-    /// For operators: health, metrics, JSON API. `None`: not served.
+    /// For operators: health, metrics, JSON API. `None` disables HTTP.
     pub http: Option<TcpListener>,
 }
 

@@ -1,4 +1,4 @@
-//! What a node consists of: its [`config`], its files, its ports, its log, and the handles of its components.
+//! The parts of a node: its [`config`], its files, its ports, its log, and the handles to its components.
 //! [`run`](crate::run()) puts them together.
 
 mod addresses;

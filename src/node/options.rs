@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use storage::log::LogOptions;
 use storage::{ClusterVersion, Command};
 
-/// The key under which code 319 shows the id of the data directory: node ids repeat from cluster to cluster.
+/// The key under which code 319 reports the data directory id, since node ids are not unique across clusters.
 pub const DIRECTORY_ID_KEY: &str = "directoryId";
 
 /// The complete configuration of a node.
@@ -20,13 +20,13 @@ pub const DIRECTORY_ID_KEY: &str = "directoryId";
 pub struct NodeConfig {
     /// Id of this node.
     pub node_id: NodeId,
-    /// Its data directory.
+    /// The data directory.
     pub data: PathBuf,
     /// The members that bootstrap the cluster, including this node. Empty for a single-node cluster.
     pub members: Vec<Member>,
-    /// The addresses that it publishes.
+    /// The addresses to publish.
     pub advertised: Advertised,
-    /// Its certificates, secrets and tokens.
+    /// Certificates, secrets and tokens.
     pub credentials: CredentialOptions,
     /// Raft's heartbeats and elections.
     pub timing: Timing,
@@ -34,7 +34,7 @@ pub struct NodeConfig {
     pub snapshots: SnapshotPolicy,
     /// Maximum commands per log entry.
     pub batch_commands_max: usize,
-    /// Memory limit of the tables. Beyond it, this node refuses writes that grow them while it is the leader.
+    /// Memory limit for the tables. Above it, this node rejects writes that grow them while it is the leader.
     pub state_bytes_max: usize,
     /// The newest cluster version that the node supports. Only tests override it.
     pub known_version: ClusterVersion,
@@ -42,7 +42,7 @@ pub struct NodeConfig {
     pub recent_log_bytes: usize,
     /// The first commands of a new cluster: the replicated settings from the settings file.
     pub bootstrap: Vec<Command>,
-    /// Settings of this node that code 319 shows and code 318 does not change.
+    /// Settings of this node that code 319 reports and code 318 does not change.
     pub settings: NodeSettings,
     /// All settings of this node, as `serve -p` prints them.
     pub shown_settings: BTreeMap<&'static str, String>,
@@ -59,13 +59,13 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
-    /// Default of `http_connections_max`. Idle connections are evicted, so it only has to cover concurrent
+    /// Default for `http_connections_max`. Idle connections are evicted, so it only has to cover concurrent
     /// requests.
     pub const HTTP_CONNECTIONS_MAX: usize = 32;
-    /// Default of `notice_connections_max`.
+    /// Default for `notice_connections_max`.
     pub const NOTICE_CONNECTIONS_MAX: usize = 1_024;
 
-    /// A one-node cluster with the defaults.
+    /// Returns the default configuration for a single-node cluster.
     #[must_use]
     pub fn new(node_id: NodeId, data: PathBuf) -> Self {
         Self {

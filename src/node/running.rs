@@ -28,13 +28,13 @@ pub struct RunningNode {
     pub http_address: Option<SocketAddr>,
     /// The configured addresses to publish.
     pub(crate) advertised: Arc<Advertised>,
-    /// The last sample of the free space on its disk.
+    /// The most recent sample of free disk space.
     pub(crate) disk_free_bytes: watch::Receiver<Option<u64>>,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) snapshots: Arc<dyn Snapshots>,
     /// Held during a leadership transfer, so that only one successor is chosen.
     pub(crate) resigning: Arc<Mutex<()>>,
-    /// Whether it runs as a Kubernetes pod.
+    /// Whether the node runs as a Kubernetes pod.
     pub(crate) is_pod: bool,
     /// The settings of this node, as `serve -p` prints them.
     pub shown_settings: Arc<BTreeMap<&'static str, String>>,
@@ -90,7 +90,7 @@ impl RunningNode {
     }
 }
 
-/// The alert that the mass eviction guard is holding brokers.
+/// Returns an alert if the mass eviction guard is retaining brokers.
 pub(crate) fn guard_alert(guard: GuardStatus) -> Option<Alert> {
     let active_for = guard.active_for.filter(|_| guard.held > 0)?;
     let text = format!(

@@ -30,7 +30,7 @@ pub(super) struct OldNameservers {
     identity: Identity,
     wait: Duration,
     adopted_file: PathBuf,
-    /// The last response of each nameserver. It still counts after that nameserver has stopped.
+    /// The last response from each nameserver. It still counts after that nameserver has stopped.
     listed: BTreeMap<String, Vec<BrokerKey>>,
 }
 
@@ -49,10 +49,10 @@ impl OldNameservers {
         Some(Self { addresses, identity, wait: config.adopt_wait, adopted_file, listed: BTreeMap::new() })
     }
 
-    /// Returns once this node has all their brokers.
+    /// Returns once this node has every broker that the old nameservers list.
     pub(super) async fn adopt(mut self, running: &RunningNode) {
         let adoption = running.service.adoption();
-        // No broker can register before this. The channel lives as long as the service.
+        // No broker can register before the service is ready. The channel lives as long as the service.
         drop(running.service.ready().wait_for(|ready| *ready != Ready::No).await);
         let deadline = Instant::now() + self.wait;
         let seconds = self.wait.as_secs();
@@ -106,7 +106,7 @@ impl OldNameservers {
         let mut failures = Vec::new();
         for (address, answer) in self.addresses.iter().zip(answers) {
             match answer {
-                // A Java nameserver that has just restarted knows no broker yet.
+                // A Java nameserver that has just restarted has no brokers yet.
                 Ok(brokers) if brokers.is_empty() && !self.listed.contains_key(address) => {
                     failures.push(format!("{address} lists no broker"))
                 }

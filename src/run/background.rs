@@ -63,7 +63,7 @@ impl BackgroundTasks {
     }
 }
 
-/// This node's address in `members`, or else in the cluster's membership.
+/// This node's address in `members`, falling back to the cluster's membership.
 fn peer_address(running: &RunningNode, config: &NodeConfig) -> impl Fn() -> Option<String> + use<> {
     let node = running.node.clone();
     let id = config.node_id;

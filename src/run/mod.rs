@@ -34,7 +34,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// How long a stopping leader tries to transfer its leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1500);
-/// How long a stopping node waits for pauses between the requests of its clients.
+/// How long a stopping node waits for its clients to pause between requests.
 const CLIENTS_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// Runs a node until `shutdown` resolves, or Raft or the disk fails. Calls `started` once all components are
@@ -58,8 +58,8 @@ pub async fn run(
     node.end(failure).await
 }
 
-/// A running node and what it owns. When `run` is cancelled, the fields are dropped in this order: tasks before the
-/// runtime they use, the directory lock last.
+/// A running node and what it owns. When `run` is cancelled, the fields are dropped in this order: tasks
+/// before the runtime they use, the directory lock last.
 struct Started {
     serving: AbortOnDropHandle<()>,
     background: BackgroundTasks,
@@ -69,7 +69,8 @@ struct Started {
     directory: DataDirectory,
 }
 
-// `run` is generic, so each calling crate compiles it. Boxed futures keep the rest of the server in this crate.
+// `run` is generic, so each calling crate compiles it. Boxed futures keep the rest of the server in this
+// crate.
 impl Started {
     #[inline(never)]
     fn new(config: NodeConfig, listeners: Listeners) -> BoxFuture<'static, Result<Self, RunError>> {

@@ -27,7 +27,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// This pod, and how to reach the others.
 pub(super) struct Pod {
-    /// Its entry in `members`: its first id, and its peer address.
+    /// This pod's entry in `members`: its initial id and its peer address.
     listed: Member,
     /// The HTTP addresses of all pods, including this one, which may become leader before its last step.
     http_addresses: Vec<String>,
@@ -71,7 +71,8 @@ impl Pod {
         }
     }
 
-    /// Returns once the node is a voter and the pod's earlier ids are gone, or an operator has removed the node.
+    /// Returns once the node is a voter and the pod's earlier ids are gone, or an operator has removed the
+    /// node.
     ///
     /// # Errors
     /// The cluster will never accept the node's id. A restart picks another one.
@@ -154,8 +155,8 @@ impl Pod {
         id % POD_ID_STEP == self.listed.id
     }
 
-    /// Returns an id above all that this pod has used. If the membership lists none of them, the log length
-    /// bounds them, because each took a log entry.
+    /// Returns an id higher than any that this pod has used. If the membership lists none of them, the log
+    /// length bounds them, because each took a log entry.
     fn new_id(&self, members: &[MemberView], spent: &[NodeId], last_index: u64) -> NodeId {
         let newest = members.iter().map(|member| member.id).filter(|id| self.owns(*id)).max();
         let earlier = newest.map_or(last_index, |id| id / POD_ID_STEP);

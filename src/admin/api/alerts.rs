@@ -1,4 +1,4 @@
-//! Cluster alerts, deduplicated across the nodes that report them. `docs/runbooks/alerts.md` lists the keys.
+//! Cluster alerts and their keys. `docs/runbooks/alerts.md` lists the keys.
 
 use raft::{AlertKey, NodeId};
 use serde::{Deserialize, Serialize, Serializer};
@@ -7,7 +7,7 @@ use std::fmt;
 
 pub(super) const STATE_MISMATCH: &str = "state-mismatch";
 
-/// An alert of the cluster.
+/// A cluster-wide alert.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AlertView {
@@ -34,7 +34,8 @@ impl Serialize for AlertView {
     }
 }
 
-/// The key of a cluster alert, encoded as `code` or `code-node`. All nodes that report one cause have the same key.
+/// The key of a cluster alert, encoded as `code` or `code-node`. Reports of the same cause from different
+/// nodes map to the same key.
 #[derive(Debug, PartialEq)]
 pub(super) struct ClusterKey {
     pub(super) code: String,
@@ -94,7 +95,7 @@ pub struct AcknowledgeRequest {
 }
 
 impl AlertView {
-    /// The key of the alert that no reachable node has a leader.
+    /// The key of the alert raised when no reachable node has a leader.
     pub(crate) const NO_QUORUM: &str = "no-quorum";
 
     pub(crate) fn new(key: impl Into<String>, text: String) -> Self {

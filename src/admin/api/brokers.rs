@@ -18,13 +18,13 @@ pub struct BrokerView {
     pub address: String,
     /// HA address.
     pub ha_address: Option<String>,
-    /// Milliseconds since its last heartbeat at any node, if known. Also serialized under the deprecated name
-    /// `silenceMs`.
+    /// Milliseconds since the broker's last heartbeat to any node, if known. Also serialized under the
+    /// deprecated name `silenceMs`.
     #[serde(flatten, with = "super::deprecated_fields::idle_ms")]
     pub idle_ms: Option<u64>,
-    /// Idle time in milliseconds after which it expires.
+    /// Idle time in milliseconds after which the broker expires.
     pub timeout_ms: u64,
-    /// Number of topics under its broker name.
+    /// Number of topics in the broker's group.
     pub topics: usize,
 }
 

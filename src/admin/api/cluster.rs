@@ -1,4 +1,5 @@
-//! The cluster view, assembled from each node's status.
+//! The cluster view, assembled from each node's status. Alerts are deduplicated across the nodes that report
+//! them.
 
 use super::alerts::{AlertView, ClusterKey, STATE_MISMATCH};
 use super::members::MemberView;
@@ -45,24 +46,24 @@ impl ClusterView {
     }
 }
 
-/// A node with its status, or the reason why that is unavailable.
+/// A node with its status, or the reason the status is unavailable.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeView {
     /// Node id.
     pub id: u64,
-    /// Whether it is a voter.
+    /// Whether the node is a voter.
     pub voter: bool,
-    /// Its client address, once published.
+    /// The client address, once published.
     pub client_address: Option<String>,
-    /// Its HTTP address, once published.
+    /// The HTTP address, once published.
     pub http_address: Option<String>,
-    /// Its peer address; `None` if it is not a member.
+    /// The peer address; `None` if the node is not a member.
     pub peer_address: Option<String>,
-    /// Why its status is unavailable.
+    /// Why the status is unavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// The status that it reported.
+    /// The status that the node reported.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<StatusView>,
 }
@@ -125,7 +126,7 @@ fn find_alerts(nodes: &[NodeView]) -> Vec<AlertView> {
                 alerts.push(said(ClusterKey::of_node_alert(&key, id).to_string(), &alert.text));
             }
         }
-        // Builds that know only cluster version 1 report a single text without keys.
+        // Builds that support only cluster version 1 report a single message without keys.
         if status.known_version == 1 && status.alerts.is_empty() && !status.alert.is_empty() {
             alerts.push(said(format!("node-{id}"), &status.alert));
         }

@@ -1,7 +1,7 @@
 //! JSON fields that also appear under a deprecated name.
 //!
-//! Each module is used with `#[serde(flatten, with = …)]`. It writes one Rust field under both names, so the two
-//! cannot differ, and reads either name.
+//! Each module is used with `#[serde(flatten, with = …)]`. It writes one Rust field under both names, so the
+//! two cannot differ, and reads either name.
 
 /// `idleMs` of a broker, and its alias `silenceMs`.
 pub(super) mod idle_ms {

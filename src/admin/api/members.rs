@@ -11,17 +11,18 @@ pub struct MemberView {
     pub id: u64,
     /// Peer address.
     pub address: String,
-    /// Id of its data directory, hexadecimal.
+    /// The member's data directory id, in hex.
     #[serde(default)]
     pub directory_id: String,
-    /// Whether it is a voter.
+    /// Whether the member is a voter.
     pub voter: bool,
-    /// Whether this node has a working connection to it.
+    /// Whether this node has a working connection to the member.
     pub reachable: bool,
-    /// The newest cluster version it supports. Set only on the leader, while the member is reachable.
+    /// The newest cluster version that the member supports. Set only on the leader, while the member is
+    /// reachable.
     #[serde(default)]
     pub known_version: Option<u8>,
-    /// On the leader: index of the last entry known to be in its log.
+    /// Index of the last entry known to be replicated to the member. Set only on the leader.
     pub matched_index: Option<u64>,
 }
 
@@ -31,33 +32,33 @@ pub struct MemberView {
 pub enum MemberChangeRequest {
     /// Add a waiting node as a learner.
     Add {
-        /// Its id, never used before.
+        /// The new node's id, which must never have been used.
         id: u64,
-        /// `host:port` of its peer port.
+        /// `host:port` of the new node's peer port.
         address: String,
     },
     /// Promote a learner that has caught up to a voter.
     Promote {
-        /// Its id.
+        /// The learner's id.
         id: u64,
     },
     /// Remove a member.
     Remove {
-        /// Its id.
+        /// The member's id.
         id: u64,
     },
     /// Change a member's address.
     Update {
-        /// Its id.
+        /// The member's id.
         id: u64,
-        /// `host:port` of its peer port.
+        /// `host:port` of the member's peer port.
         address: String,
     },
     /// Add a node and remove a dead one.
     Replace {
         /// The dead node.
         old: u64,
-        /// Id of its successor, never used before.
+        /// The successor's id, which must never have been used.
         id: u64,
         /// `host:port` of the successor's peer port.
         address: String,
@@ -79,7 +80,7 @@ impl From<MemberChangeRequest> for MemberChange {
 }
 
 impl MemberView {
-    /// The view of a member.
+    /// Builds the view of a member.
     #[must_use]
     pub fn new(member: &MemberStatus) -> Self {
         Self {

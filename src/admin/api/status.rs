@@ -29,20 +29,20 @@ pub struct StatusView {
     pub known_version: u8,
     /// Id of this node.
     pub node_id: u64,
-    /// Id of the cluster, hexadecimal.
+    /// The cluster id, in hex.
     pub cluster_id: Option<String>,
-    /// Id of the data directory, hexadecimal.
+    /// The data directory id, in hex.
     pub directory_id: String,
     /// `voter` or `learner`; for a non-member, `waiting`, `removed` or `stopping`.
     pub role: String,
     /// Whether this node serves lookups.
     pub ready: bool,
-    /// Why it is not ready; empty if it is.
+    /// Why the node is not ready; empty if it is.
     pub not_ready_because: String,
-    /// The same reason as a stable code. `None` if it is ready, or runs a release without codes.
+    /// The same reason as a stable code. `None` if the node is ready, or runs a release without codes.
     #[serde(default)]
     pub not_ready_code: Option<String>,
-    /// Whether it answers without a leader, so that responses may be stale.
+    /// Whether the node is serving without a leader, so responses may be stale.
     pub stale: bool,
     /// Current term.
     pub term: u64,
@@ -73,9 +73,9 @@ pub struct StatusView {
     pub snapshot_index: Option<u64>,
     /// Size of the log.
     pub log_bytes: u64,
-    /// Topics, brokers, broker names and clusters in the tables.
+    /// Topics, brokers, broker groups and clusters in the tables.
     pub counts: CountsView,
-    /// Hash of all tables at `revision`, hexadecimal; only with `?hash=true`.
+    /// Hash of all tables at `revision`, in hex; only with `?hash=true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_hash: Option<String>,
     /// Members, voters first.
@@ -83,8 +83,8 @@ pub struct StatusView {
     /// Nodes whose tables differed from this node's at the same log index. Should always be empty.
     #[serde(default)]
     pub diverged_from: Vec<u64>,
-    /// The node's alerts as one text; empty if there are none. Also serialized under the deprecated name
-    /// `notice`.
+    /// The node's alerts as a single string; empty if there are none. Also serialized under the deprecated
+    /// name `notice`.
     #[serde(flatten, with = "super::deprecated_fields::alert")]
     pub alert: String,
     /// The individual alerts.
@@ -97,19 +97,19 @@ pub struct StatusView {
     pub client_address: Option<String>,
     /// The address of the HTTP port.
     pub http_address: Option<String>,
-    /// Whether it refuses clients because it is drained or stopping.
+    /// Whether the node refuses clients because it is drained or stopping.
     #[serde(default)]
     pub drained: bool,
-    /// Whether it is still catching up after startup, or lags behind the leader.
+    /// Whether the node is still catching up after startup, or lags behind the leader.
     #[serde(default)]
     pub behind: bool,
-    /// Free space on its disk.
+    /// Free space on the node's disk.
     pub disk_free_bytes: Option<u64>,
-    /// Age of its newest snapshot.
+    /// Age of the newest snapshot.
     pub snapshot_age_seconds: Option<u64>,
-    /// Its `aclMode`.
+    /// The node's `aclMode`.
     pub acl_mode: Option<AclMode>,
-    /// Expiry of its certificates by purpose, in seconds since the Unix epoch.
+    /// Certificate expiry times by purpose, in seconds since the Unix epoch.
     #[serde(default)]
     pub certificates_not_after: BTreeMap<String, u64>,
 }
@@ -121,7 +121,7 @@ pub struct Readiness {
     pub ready: bool,
     /// A human-readable reason; empty if the node is ready.
     pub reason: String,
-    /// Whether it is serving without a leader, so responses may be stale.
+    /// Whether the node is serving without a leader, so responses may be stale.
     pub stale: bool,
 }
 
@@ -139,7 +139,7 @@ impl Readiness {
     }
 }
 
-/// An alert of a single node.
+/// An alert raised by a single node.
 #[derive(Debug, Clone, Deserialize)]
 pub struct NodeAlert {
     /// See [`raft::Alert::key`].
@@ -168,7 +168,7 @@ pub struct CountsView {
     pub topics: usize,
     /// Broker processes.
     pub brokers: usize,
-    /// Broker names.
+    /// Broker groups.
     pub broker_names: usize,
     /// Clusters.
     pub clusters: usize,
@@ -252,7 +252,7 @@ impl StatusView {
     }
 }
 
-/// Joins the alerts of Raft and of the mass eviction guard.
+/// Joins the alerts from Raft and from the mass eviction guard.
 fn alert(of_consensus: &str, guard: GuardStatus) -> String {
     match guard_alert(guard).map(|alert| alert.text) {
         Some(of_guard) if of_consensus.is_empty() => of_guard,
@@ -274,7 +274,7 @@ fn role(status: &Status) -> &'static str {
 }
 
 impl CountsView {
-    /// Counts a table.
+    /// Counts the entries in the tables.
     #[must_use]
     pub fn new(table: &RouteInfo) -> Self {
         Self {

@@ -7,9 +7,9 @@ use storage::user::Role;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UserView {
-    /// The name that it signs requests with.
+    /// The name that the user signs requests with.
     pub access_key: String,
-    /// Its permissions.
+    /// The user's permissions.
     pub role: Role,
     /// Number of secret keys: two during a rotation.
     pub secret_count: usize,
@@ -21,18 +21,18 @@ pub struct UserView {
 pub enum UserChangeRequest {
     /// Adds a user, or replaces it.
     Put {
-        /// Its name.
+        /// The user's name.
         access_key: String,
-        /// Its permissions.
+        /// The user's permissions.
         role: Role,
         /// One or two secret keys, one per line.
         secrets: String,
     },
     /// Deletes a user.
     Delete {
-        /// Its name.
+        /// The user's name.
         access_key: String,
-        /// Delete it even if it is the last user.
+        /// Allows deleting the last user.
         #[serde(default)]
         force: bool,
     },

@@ -29,7 +29,7 @@ impl World {
                 counter: i64::try_from(self.next).unwrap(),
                 ..DataVersion::default()
             },
-            // A first registration of one single topic would be refused.
+            // A first registration with only one topic would be rejected.
             topics: topics
                 .iter()
                 .chain(&["z"])

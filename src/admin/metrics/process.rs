@@ -10,7 +10,7 @@ use std::{fmt, fs};
 
 /// The unit of process times in `/proc`, regardless of the kernel's tick rate.
 const TICK_MS: u64 = 10;
-/// Fields of `/proc/self/stat`, as proc(5) numbers them.
+/// Fields of `/proc/self/stat`, numbered as in proc(5).
 const USER_TIME: usize = 14;
 const SYSTEM_TIME: usize = 15;
 const START_TIME: usize = 22;

@@ -1,4 +1,5 @@
-//! A watch's position in the history. It holds no table and no queue, so a slow client only falls behind.
+//! A watch's position in the history. A cursor holds neither a table nor a queue, so a slow client just falls
+//! behind.
 
 use super::event::{START_OVER, WatchEvent};
 use crate::admin::api::{route_body, route_json};
@@ -7,7 +8,7 @@ use storage::route_info::{AuditRecord, may_lack_topics};
 use storage::{Position, RouteInfo};
 use twox_hash::XxHash3_128;
 
-/// A step ends with the revision that takes it past this size.
+/// A step ends after the revision that pushes it over this size.
 const STEP_BYTES: usize = 64 << 10;
 /// Approximate limit on the listed changes of one revision.
 const REVISION_BYTES_MAX: usize = 1 << 20;
@@ -18,7 +19,7 @@ pub(super) struct Cursor {
     /// The client has everything up to this revision.
     pub(super) revision: u64,
     topic: Option<String>,
-    /// The versions of the topic and of the brokers at which the route was last encoded, and its digest.
+    /// The topic and broker versions at which the route was last encoded, and the route's digest.
     route_versions: Option<(Option<Position>, Position)>,
     route_digest: Option<u128>,
 }
@@ -105,7 +106,7 @@ mod tests {
         table.apply_entry(LogId { term: 1, index }, &(0..keys).map(put).collect::<Vec<_>>());
     }
 
-    /// Revision, number of changes and `incomplete` of each event of a step.
+    /// Returns the revision, the number of changes and `incomplete` for each event in a step.
     fn step(cursor: &mut Cursor, table: &RouteInfo) -> Vec<(u64, usize, bool)> {
         let summary = |event| match event {
             WatchEvent::Changes { revision, changes, incomplete } => (revision, changes.len(), incomplete),

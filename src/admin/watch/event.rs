@@ -13,7 +13,7 @@ pub(super) const START_OVER: &str = "read the state again and watch from its rev
 pub(crate) enum WatchEvent {
     /// The first event: changes after this revision follow.
     Start { revision: u64, node: u64, cluster_id: String },
-    /// What one revision changed. `incomplete`: it may have changed more than is listed.
+    /// The changes in one revision. If `incomplete` is set, some may be missing from the list.
     Changes { revision: u64, changes: Vec<RecordView>, incomplete: bool },
     /// The route of the watched topic as clients receive it; null if there is none.
     Route { revision: u64, topic: String, route: Value },

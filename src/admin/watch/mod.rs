@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// Interval between progress events. A client that receives nothing for much longer has lost its node.
 pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
-/// Timeout of the read barrier.
+/// Timeout for the read barrier.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Minimum delay between polls of the tables, so that the cost of a watch does not depend on the write rate.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -115,15 +115,16 @@ async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), A
     Ok((cursor, WatchEvent::Start { revision, node: status.node_id, cluster_id }))
 }
 
-/// `restore` and `recover` skip many revisions. A client that resumes in that gap may have seen changes that were lost.
+/// `restore` and `recover` skip many revisions. A client that resumes in that gap may have seen changes that
+/// were lost.
 pub(crate) fn is_from_before_restore(table: &RouteInfo, revision: u64) -> bool {
     let next = table.audit_after(revision).next().map(|record| record.at.index);
     let next = next.or(table.revision().map(|id| id.index)).unwrap_or_default();
     revision >= table.history_complete_after() && next.saturating_sub(revision) > RESTORE_GAP_MIN
 }
 
-/// Confirms that this node is current. A partitioned node must not let its client believe that nothing
-/// changes.
+/// Confirms that this node is up to date. A partitioned node must not let its client believe that nothing has
+/// changed.
 async fn confirm(node: &Node) -> Result<(), ApiError> {
     let confirmed = node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await;
     confirmed.map(drop).map_err(|error| {

@@ -89,7 +89,7 @@ impl Args {
 
 /// The senders for one kind of request, each with its frames.
 struct Load {
-    /// A load without a name is left out of the report.
+    /// A load without a name is omitted from the report.
     name: Option<&'static str>,
     senders: Vec<(Sender, Rc<[Frame]>)>,
     depth: usize,

@@ -73,7 +73,7 @@ impl Args {
         }
     }
 
-    /// The faults of the run, with `mix` expanded.
+    /// Returns the faults to inject, with `mix` expanded.
     pub(super) fn kinds(&self) -> Result<Vec<Kind>, Failure> {
         if let Some((kind, advice)) = self.faults.iter().find_map(|kind| Some((kind, self.obstacle(*kind)?)))
         {
@@ -101,7 +101,7 @@ impl Args {
         Ok(kinds)
     }
 
-    /// The command that repeats the run.
+    /// Returns the command that reproduces the run.
     pub(super) fn command(&self, seed: u64) -> String {
         let faults = self.faults.iter().map(|kind| kind.name()).collect::<Vec<_>>().join(",");
         let cluster = match &self.addr {

@@ -1,4 +1,4 @@
-//! The live view: a line per fault, and on a terminal a line per node that is redrawn.
+//! The live view: one line per fault and, on a terminal, a continuously updated line per node.
 
 use super::history::{Effect, Slot, seconds};
 use super::monitor::Monitor;
@@ -27,7 +27,7 @@ impl Display {
         Self { recorder, live, faults: Mutex::default() }
     }
 
-    /// Prints a line with the time. A closed stdout must not keep the run from healing its faults.
+    /// Prints a timestamped line. A closed stdout must not keep the run from healing its faults.
     pub(super) fn event(&self, text: &str) {
         drop(self.live.suspend(|| output::line(&format!("{:6.1} s  {text}", seconds(self.recorder.now())))));
     }
@@ -40,7 +40,7 @@ impl Display {
         lock(&self.faults).remove(&node);
     }
 
-    /// Redraws the lines of the nodes until it is dropped.
+    /// Redraws the node lines until the future is dropped.
     pub(super) async fn follow(&self, monitor: &Monitor) {
         loop {
             let mut text =

@@ -1,4 +1,4 @@
-//! The history of a run: one JSON object per line. It is all that the checker and the report see.
+//! The history of a run: one JSON object per line. It is the only input to the checker and the report.
 
 use crate::cli::Failure;
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use std::path::Path;
 /// Microseconds since the start of the run, on the monotonic clock of the one process that records it.
 pub(super) type Micros = u64;
 pub(super) const SECOND: Micros = 1_000_000;
-/// The position of a node in the list of addresses, from 1. A replacement node keeps the slot of its predecessor.
+/// A node's 1-based index in the address list. A replacement node keeps its predecessor's slot.
 pub(super) type Slot = usize;
 /// The version of the file format.
 pub(super) const FORMAT: u32 = 1;
@@ -43,7 +43,7 @@ pub(super) enum Record {
 pub(super) struct Run {
     pub(super) format: u32,
     pub(super) seed: u64,
-    /// The command that repeats the run.
+    /// The command that reproduces the run.
     pub(super) command: String,
     pub(super) addresses: Vec<String>,
     pub(super) wants_faults: bool,
@@ -97,7 +97,7 @@ pub(super) enum Outcome {
     Ok,
     /// There was no connection.
     NotSent,
-    /// The node answered a read with an error, or a write with a code that rules out any effect.
+    /// A read returned an error, or a write returned a code that rules out any effect.
     Failed,
     /// The connection broke, or a write got any other error.
     Unknown,
@@ -107,7 +107,7 @@ pub(super) enum Outcome {
     Abandoned,
 }
 
-/// What one broker process claims at a moment.
+/// The state that a broker process reports at one point in time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Broker {
@@ -116,9 +116,9 @@ pub(super) struct Broker {
     pub(super) address: String,
     /// 0 for the master.
     pub(super) id: u64,
-    /// Rises in a group with every start and change of role. It is sent as the state version.
+    /// Increases within a group on every start and role change. Sent as the state version.
     pub(super) epoch: u64,
-    /// The queue count of the topic. It only rises, so it also serves as the topic's version.
+    /// The topic's queue count. It only increases, so it doubles as the topic's version.
     pub(super) queues: u64,
 }
 
@@ -140,7 +140,7 @@ pub(super) struct Group {
     pub(super) brokers: BTreeMap<u64, String>,
 }
 
-/// What a node said about itself between `start` and `end`.
+/// The status that a node reported between `start` and `end`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Status {
@@ -151,7 +151,7 @@ pub(super) struct Status {
     pub(super) ready: bool,
     pub(super) term: u64,
     pub(super) revision: u64,
-    /// Whether the mass eviction guard keeps dead brokers.
+    /// Whether the mass eviction guard is retaining dead brokers.
     pub(super) guard: bool,
 }
 
@@ -160,7 +160,7 @@ pub(super) struct Status {
 pub(super) enum Role {
     Leader,
     Follower,
-    /// Running, but in contact with no leader.
+    /// Running, but not in contact with a leader.
     Leaderless,
     #[default]
     Unreachable,
@@ -225,7 +225,7 @@ impl History {
         while let Some((number, line)) = lines.next() {
             match serde_json::from_str(&line.map_err(|e| invalid(e.to_string()))?) {
                 Ok(record) => records.push(record),
-                // A run that was killed leaves half a line.
+                // A killed run can leave a truncated last line.
                 Err(error) if error.is_eof() && lines.peek().is_none() => {}
                 Err(error) => return Err(invalid(format!("line {number} is invalid ({error})"))),
             }
@@ -277,7 +277,7 @@ impl History {
         is_answer.then(|| op.value.as_ref().map_or(Some(&EMPTY), |digest| self.routes.get(digest)))?
     }
 
-    /// One line about an operation, for the proof of a violation.
+    /// Describes an operation in one line, as evidence of a violation.
     pub(super) fn describe(&self, op: &Op) -> String {
         let result = match (&op.request, op.outcome) {
             (Request::Read { .. }, Outcome::Ok) => op.value.clone().unwrap_or_else(|| "not found".to_owned()),
@@ -330,7 +330,7 @@ pub(super) fn seconds(time: Micros) -> f64 {
     time as f64 / SECOND as f64
 }
 
-/// The route that these live brokers add up to.
+/// Returns the expected route for these live brokers.
 pub(super) fn route_of<'a>(brokers: impl IntoIterator<Item = &'a Broker>) -> Route {
     let mut route = Route::new();
     for broker in brokers {

@@ -1,4 +1,5 @@
-//! `chaos`: injects faults into a cluster under load, records a history, and checks it. `docs/chaos.md` is the manual.
+//! `chaos`: injects faults into a cluster under load, records a history, and checks it. `docs/chaos.md` is
+//! the manual.
 
 mod args;
 mod checker;
@@ -33,7 +34,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     }
     let (directory, target) = run::run(args).await?;
     check(&directory.join(run::HISTORY_FILE), Some(&directory.join("report.html")))?;
-    // Unless the run has passed, the nodes' data is evidence.
+    // Keep the nodes' data as evidence unless the run passed.
     target.remove_data();
     Ok(())
 }

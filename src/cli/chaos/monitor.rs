@@ -48,7 +48,7 @@ impl Monitor {
         lock(&self.nodes).iter().map(|node| node.latest.clone()).collect()
     }
 
-    /// Whether a poll of the node has failed after the time `since`.
+    /// Whether polling the node has failed after `since`.
     pub(super) fn was_unreachable(&self, node: Slot, since: Micros) -> bool {
         lock(&self.nodes)[node - 1].unreachable_at >= Some(since)
     }

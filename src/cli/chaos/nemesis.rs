@@ -16,9 +16,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// How long a fault lasts: from about an election to beyond the 3 s after which brokers give up and nodes count as behind.
+/// How long a fault lasts: from about one election to more than 3 s, the point at which brokers time out and
+/// nodes count as lagging.
 const FAULT_MILLIS: Range<u64> = 1500..4500;
-/// One fault in eight lasts longer than the brokers' timeout, so that a lease that is not kept up expires.
+/// One fault in eight lasts longer than the brokers' timeout, so that a lease that is not renewed expires.
 const LONG_FAULT_MILLIS: Range<u64> = 11_000..13_000;
 const QUIET_MILLIS: Range<u64> = 700..1500;
 const DELAY_MILLIS: Range<u64> = 50..400;
@@ -70,12 +71,12 @@ pub(super) struct Nemesis<'a> {
     pub(super) monitor: &'a Monitor,
     pub(super) recorder: &'a Recorder,
     pub(super) display: &'a Display,
-    /// Ends the current fault early, and the nemesis with it.
+    /// Ends the current fault early and stops the nemesis.
     pub(super) stop: &'a CancellationToken,
 }
 
 impl Nemesis<'_> {
-    /// Injects each kind once, in random order, and repeats that. All faults are healed when it returns.
+    /// Injects each kind once, in random order, then repeats. All faults are healed when it returns.
     pub(super) async fn run(&self, kinds: &[Kind], seed: u64) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut remaining = Vec::new();
@@ -101,7 +102,7 @@ impl Nemesis<'_> {
         self.stop.run_until_cancelled(sleep(duration)).await;
     }
 
-    /// Lets the recovered cluster work for a while, and returns its leader at the end of that.
+    /// Lets the recovered cluster run for a while, then returns its leader.
     async fn rest(&self, duration: Duration) -> Result<Option<Slot>, String> {
         self.recovered().await?;
         self.wait(duration).await;
@@ -126,7 +127,8 @@ impl Nemesis<'_> {
         Ok(None)
     }
 
-    /// Waits until each of the nodes has failed to answer. A user's command can succeed and hit nothing, or another node.
+    /// Waits until each node has failed to respond. A user's command can succeed but affect the wrong node,
+    /// or none.
     async fn silenced(&self, nodes: &[Slot], since: Micros) -> Result<(), String> {
         let deadline = Instant::now() + EFFECT_WAIT;
         for &node in nodes {
@@ -144,7 +146,8 @@ impl Nemesis<'_> {
     }
 
     async fn inject(&self, kind: Kind, leader: Slot, random: &mut StdRng) -> Result<(), String> {
-        // The same numbers are drawn whatever the cluster does, so that a seed repeats the schedule.
+        // Draw the same random numbers regardless of what the cluster does, so that a seed reproduces the
+        // schedule.
         let mut nodes: Vec<Slot> = (1..=self.target.addresses().len()).collect();
         nodes.shuffle(random);
         let lengths = if random.random_ratio(1, 8) { LONG_FAULT_MILLIS } else { FAULT_MILLIS };
@@ -244,7 +247,7 @@ impl Round<'_> {
             .collect()
     }
 
-    /// Heals even if the injection failed, since it may have failed halfway.
+    /// Heals the fault even if injecting it failed, since it may have been partially applied.
     async fn hold(
         &self,
         nodes: &[Slot],

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 pub(super) struct Recorder {
     started: Instant,
-    /// After a failed write it holds the error: a history with a gap could prove a false violation.
+    /// Holds the error after a failed write, because a history with a gap could show a false violation.
     file: Mutex<io::Result<BufWriter<File>>>,
 }
 

@@ -28,7 +28,7 @@ struct Experiment<'a> {
     args: &'a Args,
     kinds: Vec<Kind>,
     seed: u64,
-    /// Names everything that the run writes to the cluster.
+    /// The name used for everything that the run writes to the cluster.
     name: String,
     directory: &'a Path,
     recorder: Arc<Recorder>,
@@ -43,7 +43,7 @@ struct Experiment<'a> {
 pub(super) async fn run(args: &Args) -> Result<(PathBuf, Arc<Target>), Failure> {
     let kinds = args.kinds()?;
     let seed = args.seed.unwrap_or_else(|| SystemRuntime.random_u64() % 1_000_000);
-    // Not from the seed: a repeated run must not find the keys of the first.
+    // Not derived from the seed: a repeated run must not see the keys from the first.
     let name = format!("chaos-{:08x}", SystemRuntime.random_u64() >> 32);
     if let Some(addresses) = &args.addr {
         for address in &addresses.0 {
@@ -89,7 +89,7 @@ pub(super) async fn run(args: &Args) -> Result<(PathBuf, Arc<Target>), Failure> 
     Ok((directory, target))
 }
 
-/// Without roles and readiness, no fault could be injected.
+/// Checks that the HTTP port is reachable. Injecting faults requires each node's role and readiness.
 async fn require_http_port(address: &str) -> Result<(), Failure> {
     http::locate(address, CONNECT_WAIT).await.map(drop).map_err(|_| {
         Failure::refused(format!(

@@ -41,7 +41,7 @@ fn restrict(path: &Path) -> io::Result<()> {
 }
 
 /// When running as root, recursively changes the owner of `path` to that of `model`. Operators run `restore`
-/// and `recover` with sudo, while the node runs as its own user.
+/// and `recover` with sudo, while the node runs as a dedicated user.
 pub(crate) fn give_to_owner_of(model: &Path, path: &Path) -> io::Result<()> {
     let owner = fs::metadata(model)?;
     if !rustix::process::geteuid().is_root() || owner.uid() == 0 {

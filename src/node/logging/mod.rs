@@ -37,7 +37,7 @@ const OPENRAFT: &str = "openraft=off";
 /// The crates that can be named in a filter.
 const CRATES: [&str; 5] = ["raft_namesrv", "raft", "storage", "openraft", "sled"];
 
-/// Released module names that filters may use, each with the module that it selects.
+/// Module names from earlier releases that filters may still use, each with the module that it selects.
 const MODULE_ALIASES: [(&str, &str); 10] = [
     ("raft::leader", "raft::monitor"),
     ("raft_namesrv::access", "raft_namesrv::security::access"),

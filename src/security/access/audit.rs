@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 /// Maximum length of a text field in a record.
 const TEXT_BYTES_MAX: usize = 200;
-/// Maximum log lines per ring and [`LINES_INTERVAL`].
+/// Maximum log lines per ring in each [`LINES_INTERVAL`].
 const LINES_MAX: u32 = 100;
 const LINES_INTERVAL: Duration = Duration::from_secs(10);
 /// The header fields that identify a request's subject. KV and setting values are deliberately excluded.
@@ -60,7 +60,7 @@ pub(crate) struct AuditedRequest {
 }
 
 impl AuditedRequest {
-    /// An empty `user` stands for none.
+    /// An empty `user` means no user.
     pub(crate) fn new(user: &str, peer: Name, code: &str, about: &str) -> Self {
         Self {
             user: shortened(user),
@@ -202,7 +202,7 @@ impl AuditLog {
     }
 }
 
-/// Truncates a peer-controlled text.
+/// Truncates a peer-controlled string.
 pub(super) fn shortened(text: &str) -> String {
     let (start, rest) = text.split_at(text.floor_char_boundary(TEXT_BYTES_MAX));
     [start, if rest.is_empty() { "" } else { "…" }].concat()

@@ -1,8 +1,8 @@
-//! Access control for the RocketMQ port, and the audit log.
+//! Access control for the RocketMQ port, the HTTP port's token rule, and the audit log.
 //!
 //! [`AccessRules::check`] is a pure function of the peer's address ([`Networks`]), the request's
-//! [`signature`], and the users in the tables. [`AuditLog`] keeps this node's records, including those of the
-//! HTTP port.
+//! [`signature`], and the users in the tables. `needs_token` determines which HTTP requests require a token.
+//! [`AuditLog`] keeps this node's records, including those for the HTTP port.
 
 mod audit;
 mod networks;
@@ -44,7 +44,7 @@ pub(crate) enum Denial {
 }
 
 impl Denial {
-    /// The remark on the wire, worded as by a broker of RocketMQ 5.3 and later.
+    /// The remark on the wire, with the wording that brokers use in RocketMQ 5.3 and later.
     pub(crate) fn remark(&self) -> String {
         match self {
             Self::Unsigned => UNSIGNED.to_owned(),
@@ -176,7 +176,7 @@ pub(crate) fn writes(request_code: i32) -> bool {
     role_for(request_code) == Role::Broker || is_change(request_code)
 }
 
-/// Whether a request of this code may change the tables.
+/// Whether a request with this code may change the tables.
 pub(crate) fn is_change(request_code: i32) -> bool {
     matches!(
         request_code,

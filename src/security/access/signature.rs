@@ -15,12 +15,12 @@ use storage::user::Secret;
 
 pub(super) const ACCESS_KEY: &str = "AccessKey";
 const SIGNATURE: &str = "Signature";
-/// Java's clients add these after they have signed.
+/// Java's clients add these fields after signing.
 const ZONE_FIELDS: &[&str] = &["__ZONE_NAME", "__ZONE_MODE"];
-/// The Go client sends this without signing it.
+/// The Go client sends this field without signing it.
 const TOKEN_FIELDS: &[&str] = &["SecurityToken"];
 
-/// Adds access key and signature to a request that is otherwise complete.
+/// Adds the access key and signature to a request that is otherwise complete.
 #[must_use]
 pub fn sign(command: RemotingCommand, access_key: &str, secret: &Secret) -> RemotingCommand {
     let command = command.with(ACCESS_KEY, access_key);

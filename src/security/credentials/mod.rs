@@ -1,6 +1,6 @@
 //! Certificates, keys and secrets, loaded at startup and reloaded when their files change.
 //!
-//! - [`options`] names the files, [`files`] reads them, and [`pem`] and [`secrets`] parse them.
+//! - [`options`] lists the files, [`files`] reads them, and [`pem`] and [`secrets`] parse them.
 //! - [`certificates`] checks trust, fitness for purpose and expiry.
 //! - [`tls`] builds rustls configurations, and [`verifier`] implements the checks that Java's settings
 //!   select.
@@ -35,7 +35,7 @@ use watched::Watched;
 
 /// The poll interval for the files, as in Java.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Shortest peer secret: a recorded handshake lets an attacker try guesses offline.
+/// Minimum length of a peer secret: a recorded handshake lets an attacker try guesses offline.
 const PEER_SECRET_BYTES_MIN: usize = 16;
 
 /// A value that a reload may replace. Each new connection uses the latest one.

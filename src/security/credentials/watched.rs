@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Reads the files, and returns a closure that installs the new value.
 type Reload = Box<dyn Fn(&mut Reader) -> Result<Box<dyn FnOnce()>, String> + Send + Sync>;
 
-/// The files of one value.
+/// The source files for one value.
 pub(super) struct Watched {
     /// What the value is for, in logs, alerts and metrics.
     pub(super) name: &'static str,
@@ -84,7 +84,8 @@ impl Watched {
         let mut files = Reader::default();
         let loaded = (self.reload)(&mut files);
         files.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        // The check is only a prediction, so it protects a certificate that passes it, and never blocks a repair.
+        // The check only predicts what the other end will do, so enforce it only while the current
+        // certificate passes. That way it never blocks a repair.
         let rejection =
             check(&files.certificates).err().filter(|_| loaded.is_ok() && check(&state.in_use).is_ok());
         let is_rejected = rejection.is_some();

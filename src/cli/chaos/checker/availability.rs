@@ -1,4 +1,4 @@
-//! Rules about progress. Only an answer can violate them, since silence may be the machine's fault.
+//! Liveness rules. Only a response can violate them, since a missing response may be the machine's fault.
 
 use super::finding::Finding;
 use crate::cli::chaos::history::{
@@ -6,14 +6,17 @@ use crate::cli::chaos::history::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A node that serves wrong routes under one leader for this many seconds will not converge. The broker timeout is 10 s.
+/// A node that serves wrong routes under one leader for this many seconds will not converge. The broker
+/// timeout is 10 s.
 const CONVERGENCE_SECONDS: usize = 45;
 
-/// A local lookup at a node that no fault touched, that had served the previous lookup, and that says it is ready.
+/// A local lookup on a node that is unaffected by faults, served the previous lookup, and reports being
+/// ready.
 struct HealthyLookup<'a> {
     op: &'a Op,
     previous: &'a Op,
-    /// Whether the node was ready so shortly before and after that it cannot have closed its port in between.
+    /// Whether the node reported ready so close to both ends of the lookup that it cannot have closed its
+    /// port in between.
     is_bracketed: bool,
 }
 
@@ -28,7 +31,7 @@ fn healthy_lookups(history: &History, node: Slot) -> Vec<HealthyLookup<'_>> {
         let after = statuses.get(statuses.partition_point(|status| status.start < op.end));
         let Some((before, after)) = before.map(|at| statuses[at]).zip(after) else { continue };
         let is_touched = history.impacts(node, previous.start, after.end).next().is_some();
-        // After a miss, code 1 is the right answer of a node that is not current.
+        // After a miss, code 1 is the correct response from a node that is not up to date.
         if before.ready && after.ready && !is_touched && previous.value.is_some() {
             let is_bracketed = after.end.saturating_sub(before.start.min(previous.start)) < SECOND;
             healthy.push(HealthyLookup { op, previous, is_bracketed });
@@ -62,7 +65,7 @@ pub(super) fn lookups_succeed(history: &History) -> Finding {
     finding
 }
 
-/// After the faults, the last lookup at each node shows exactly the live brokers.
+/// Checks that after the faults, the last lookup on each node returns exactly the live brokers.
 pub(super) fn converged(history: &History) -> Finding {
     let mut finding = Finding::default();
     let Some(healed) = history.healed else { return finding };

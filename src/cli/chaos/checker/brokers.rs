@@ -1,6 +1,6 @@
-//! Rules about brokers in the routes, with the exceptions of `docs/guarantees.md`.
+//! Rules about brokers in the routes, with the exceptions listed in `docs/guarantees.md`.
 //!
-//! A local lookup may be stale for any length of time, so it is judged by what its revision proves about its age.
+//! A local lookup may be stale for any length of time, so the checker uses its revision to bound its age.
 
 use super::finding::Finding;
 use crate::cli::chaos::history::{
@@ -8,7 +8,8 @@ use crate::cli::chaos::history::{
 };
 use std::collections::{BTreeMap, HashMap};
 
-/// A request with an unknown outcome is considered gone once its node has acknowledged a write that was sent this much later.
+/// A request with an unknown outcome is assumed to be no longer in flight once its node has acknowledged a
+/// write sent this much later.
 const LINGER: Micros = 10 * SECOND;
 
 /// A successful lookup.
@@ -22,24 +23,26 @@ struct View<'a> {
 struct Registration<'a> {
     op: &'a Op,
     broker: &'a Broker,
-    /// The latest time at which the request can take effect, if it can count as new however late it arrives.
+    /// The latest time at which the request can take effect. Set only if the cluster may treat it as new no
+    /// matter how late it arrives.
     unordered_until: Option<Micros>,
 }
 
 /// The period during which one process held one broker id.
 struct Tenure<'a> {
     broker: &'a Broker,
-    /// The death or change of role that ended it.
+    /// The death or role change that ended the tenure.
     end: Option<&'a BrokerEvent>,
-    /// Its acknowledged registrations, sorted by end time.
+    /// The acknowledged registrations, sorted by end time.
     acknowledged: Vec<(&'a Op, &'a Broker)>,
-    /// The requests of its group that can overwrite it, or on which it gave up.
+    /// Requests from the same group that can overwrite the registration, or that the broker gave up on.
     hazards: Vec<&'a Registration<'a>>,
 }
 
 /// All successful lookups, sorted by end time.
 fn views(history: &History) -> Vec<View<'_>> {
-    // A linearizable read at a revision includes all that was acknowledged before its start. So does any later revision.
+    // A linearizable read includes every write acknowledged before it started, and so does any read at the
+    // same or a later revision.
     let barriers = history.ops.iter().filter(|op| op.is_ok() && op.is_linearizable_read());
     let mut floors: BTreeMap<u64, Micros> =
         barriers.filter_map(|op| Some((op.revision?, op.start))).collect();
@@ -74,7 +77,8 @@ fn registrations(history: &History) -> Vec<Registration<'_>> {
     let mut all = Vec::new();
     for op in &history.ops {
         let Request::Register { broker, .. } = &op.request else { continue };
-        // The known limitation: the first request on a connection, or one that claims another id than before.
+        // Known limitation: a request is unordered if it is the first on its connection, or claims a
+        // different id than before.
         let is_unordered = claimed_ids.get(&op.connection) != Some(&broker.id);
         let unordered_until = match op.outcome {
             Outcome::Ok if is_unordered => Some(op.end),
@@ -96,8 +100,8 @@ fn tenures<'a>(history: &'a History, registrations: &'a [Registration<'a>]) -> V
     for Registration { op, broker, .. } in registrations.iter().filter(|sent| sent.op.is_ok()) {
         by_tenure.entry((&broker.group, &broker.address, broker.epoch)).or_default().push((*op, *broker));
     }
-    // A broker closes a connection on which it gave up. That is no disconnect if a fault held the request up, but on a slow
-    // machine a node may not have seen how long the broker waited.
+    // A broker closes its connection when a request times out. That does not count as a disconnect if a fault
+    // delayed the request, but on a slow machine the node may not have seen how long the broker waited.
     let gave_up = |op: &Op| {
         op.outcome == Outcome::TimedOut && history.impacts(op.node, op.start, op.end).next().is_none()
     };
@@ -122,7 +126,7 @@ impl<'a> Tenure<'a> {
     /// The last registration that a lookup must include.
     fn included(&self, history: &History, view: &View<'_>) -> Option<(&'a Op, &'a Broker)> {
         let before = &self.acknowledged[..self.acknowledged.partition_point(|(op, _)| op.end < view.op.end)];
-        // A node replies only after it has applied a write, but a power cut can take that back.
+        // A node replies only after it has applied a write, but a power cut can undo that.
         let is_local = |op: &Op| {
             op.node == view.op.node
                 && op.end < view.op.start
@@ -133,7 +137,7 @@ impl<'a> Tenure<'a> {
         recent.find(|(op, _)| op.end < view.floor || is_local(op)).copied()
     }
 
-    /// Whether a documented limit lets the cluster undo a registration before the time `until`.
+    /// Whether a documented limitation allows the cluster to undo a registration before `until`.
     fn may_be_undone(&self, history: &History, (op, broker): (&Op, &Broker), until: Micros) -> bool {
         let timeout = history.run.broker_timeout;
         let undoes = |hazard: &&Registration<'_>| {
@@ -165,7 +169,8 @@ fn describe(history: &History, view: &View<'_>, group: &str) -> String {
     format!("{}, in which {group} {shown}", history.describe(view.op))
 }
 
-/// A broker whose registration was acknowledged is in the routes, with at least those queues, while it lives.
+/// Checks that a broker with an acknowledged registration stays in the routes, with at least the registered
+/// queues, for as long as it is alive.
 pub(super) fn live_stay(history: &History) -> Finding {
     let mut finding = Finding::default();
     let (views, registrations) = (views(history), registrations(history));
@@ -196,14 +201,16 @@ pub(super) fn live_stay(history: &History) -> Finding {
     finding
 }
 
-/// Once a dead broker has left the routes, no later revision has it, until a process starts at its address.
+/// Checks that once a dead broker has left the routes, it appears in no later revision until a process starts
+/// at its address.
 pub(super) fn dead_stay_away(history: &History) -> Finding {
     let mut finding = Finding::default();
     let (views, registrations) = (views(history), registrations(history));
     for tenure in tenures(history, &registrations) {
         let Some(death) = tenure.end.filter(|event| !event.alive) else { continue };
         let Broker { group, address, .. } = tenure.broker;
-        // If it may have been absent when it died, its last request can be a regular registration.
+        // If the broker may have been missing from the routes when it died, its last request can be a regular
+        // registration.
         let last = tenure.acknowledged.iter().rfind(|(op, _)| op.end < death.at);
         if last.is_none_or(|last| tenure.may_be_undone(history, *last, death.at)) {
             continue;
@@ -215,7 +222,8 @@ pub(super) fn dead_stay_away(history: &History) -> Finding {
         let shows =
             |view: &View<'_>| Some(view.route.get(group)?.brokers.values().any(|shown| shown == address));
         let removals = views.iter().filter(|view| view.floor > death.at && shows(view) == Some(false));
-        // The first removal may still be undone by an unordered request; judge from the first one that cannot.
+        // An unordered request may still undo the first removal, so start from the first one that cannot be
+        // undone.
         let unordered =
             tenure.hazards.iter().filter(|sent| sent.broker.address == *address && sent.op.start < restart);
         let settled = unordered.filter_map(|sent| sent.unordered_until).max().unwrap_or(0);

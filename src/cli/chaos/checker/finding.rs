@@ -1,23 +1,23 @@
-//! What checking one rule produces.
+//! The result of checking one rule.
 
-/// More violations of one rule are counted, but not shown.
+/// Maximum violations shown per rule. The rest are only counted.
 const SHOWN_MAX: usize = 3;
 
 #[derive(Debug, Default)]
 pub(in crate::cli::chaos) struct Finding {
-    /// How often the history put the rule to the test.
+    /// How many times the history exercised the rule.
     pub(in crate::cli::chaos) exercised: usize,
     pub(in crate::cli::chaos) violated: usize,
     /// The first violations.
     pub(in crate::cli::chaos) violations: Vec<Violation>,
-    /// Why the rule could not be decided.
+    /// Why the check was inconclusive.
     pub(in crate::cli::chaos) doubt: Option<String>,
 }
 
 #[derive(Debug)]
 pub(in crate::cli::chaos) struct Violation {
     pub(in crate::cli::chaos) summary: String,
-    /// The few records that prove it.
+    /// The few records that demonstrate the violation.
     pub(in crate::cli::chaos) proof: Vec<String>,
 }
 

@@ -6,7 +6,7 @@ use porcupine_rs::{CheckResult, Model, Operation, check_operations_timeout};
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-/// The limit of one search. The workload retires keys early enough for a search to take milliseconds.
+/// The time limit for one search. The workload retires keys early enough for a search to take milliseconds.
 const SEARCH_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone)]
@@ -56,7 +56,7 @@ fn deadline(op: &Op) -> Micros {
     if op.is_unknown() { Micros::MAX } else { op.end }
 }
 
-/// Writes and linearizable reads have one order that agrees with real time.
+/// Checks that writes and linearizable reads have a total order that is consistent with real time.
 pub(super) fn linearizable(history: &History) -> Finding {
     let mut finding = Finding::default();
     for (key, mut ops) in by_key(history) {
@@ -76,7 +76,8 @@ pub(super) fn linearizable(history: &History) -> Finding {
     finding
 }
 
-/// The operations that bear on an interval. A write that crosses its edge may take effect inside it; such a read says nothing.
+/// Returns the operations relevant to an interval. A write that crosses a boundary is kept, because it may
+/// take effect inside the interval. A read that does so proves nothing.
 fn excerpt<'a>(ops: &[&'a Op], from: Micros, to: Micros) -> Vec<&'a Op> {
     let bears = |op: &&Op| {
         if op.is_write() { op.start <= to && from <= deadline(op) } else { from <= op.start && op.end <= to }
@@ -106,7 +107,8 @@ fn search(ops: &[&Op], from: Micros, to: Micros) -> CheckResult {
     check_operations_timeout(&initial.into_iter().chain(accesses).collect::<Vec<_>>(), SEARCH_MAX)
 }
 
-/// Narrows an invalid history down to the shortest invalid interval, and drops the reads that the proof does not need.
+/// Narrows an invalid history down to the shortest invalid interval, and drops the reads that the proof does
+/// not need.
 fn shrink(ops: Vec<&Op>) -> Vec<&Op> {
     let is_illegal = |ops: &[&Op], from, to| search(ops, from, to) == CheckResult::Illegal;
     let mut ends: Vec<_> = ops.iter().map(|op| op.end).collect();
@@ -124,7 +126,8 @@ fn shrink(ops: Vec<&Op>) -> Vec<&Op> {
     proof
 }
 
-/// After its write was acknowledged, a connection reads that value, or that of a write which may be later.
+/// Checks that once its write is acknowledged, a connection reads that value or one from a possibly later
+/// write.
 pub(super) fn read_your_writes(history: &History) -> Finding {
     let mut finding = Finding::default();
     for (key, ops) in by_key(history) {

@@ -1,6 +1,7 @@
-//! The checker: a function from a history to a verdict, which shares no logic with the server.
+//! The checker, which maps a history to a verdict. It shares no logic with the server.
 //!
-//! No rule assumes that a node is fast. What a slow machine could explain makes a run inconclusive, never a violation.
+//! No rule assumes that a node is fast. Anything that a slow machine could explain makes the run inconclusive
+//! and is never reported as a violation.
 
 mod availability;
 mod brokers;
@@ -24,7 +25,7 @@ pub(super) enum Conclusion {
 
 #[derive(Debug)]
 pub(super) struct Verdict {
-    /// Each rule by its name.
+    /// Each rule's name and finding.
     pub(super) rules: Vec<(&'static str, Finding)>,
     /// Reasons why the run is inconclusive even without a violation.
     pub(super) doubts: Vec<String>,

@@ -23,7 +23,7 @@ pub(super) fn monotonic(history: &History) -> Finding {
     finding
 }
 
-/// Two reads of the same thing at the same revision return the same bytes, at any nodes.
+/// Two reads of the same thing at the same revision return the same bytes, on any node.
 pub(super) fn deterministic(history: &History) -> Finding {
     let mut finding = Finding::default();
     let mut latest = HashMap::new();

@@ -50,7 +50,7 @@ fn register(at: u64, connection: u64, broker: &Broker) -> Op {
     Op { connection, ..op(at, 1, Request::Register { broker: broker.clone(), incremental: false }) }
 }
 
-/// A lookup at node 2, and its route.
+/// A lookup on node 2, and the route that it returned.
 fn lookup(at: u64, linearizable: bool, revision: u64, brokers: &[&Broker]) -> [Record; 2] {
     let (groups, request) = (route_of(brokers.iter().copied()), Request::Lookup { linearizable });
     let digest = format!("{groups:?}");
@@ -150,7 +150,7 @@ fn one_revision_has_one_route() {
     assert_eq!(check(&b).violated, 1);
 }
 
-/// The master `a`, of epoch 2, registers at 100 ms.
+/// The master `a` registers with epoch 2 at 100 ms.
 fn live(more: &[&[Record]]) -> Finding {
     let a = broker("a", 0, 2);
     brokers::live_stay(&history(
@@ -205,7 +205,7 @@ fn only_an_unordered_late_request_may_replace_a_live_broker() {
     assert_holds(&live(&[&after(1), &late, &replaced]));
     assert_eq!(live(&[&after(0), &late, &replaced]).violated, 1);
 
-    // The exception ends once the node has worked for a while.
+    // The exception ends once the node has been healthy for a while.
     let again = [Record::Op(put(10_100, "a")), Record::Op(register(11_000, 10, &broker("a", 0, 2)))];
     assert_eq!(live(&[&late, &again, &lookup(11_100, true, 9, &[&old])]).violated, 1);
 }

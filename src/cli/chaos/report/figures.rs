@@ -4,20 +4,20 @@ use crate::cli::chaos::checker::failed_lookups_at_healthy_nodes;
 use crate::cli::chaos::history::{BrokerEvent, History, Micros, Op};
 use std::collections::BTreeMap;
 
-/// The row of the time before the first fault.
+/// The row for the period before the first fault.
 const NO_FAULT: &str = "(no fault)";
 
 #[derive(Debug, Default)]
 pub(super) struct Figures {
     pub(super) count: usize,
-    /// The longest time in which no node acknowledged a write.
+    /// The longest period during which no node acknowledged a write.
     pub(super) write_outage: Micros,
     pub(super) failed_lookups: usize,
     /// The longest time from a broker's death to the last linearizable lookup that showed it.
     pub(super) dead_broker: Option<Micros>,
 }
 
-/// The figures by kind of fault. The recovery from a fault counts toward it, until the next one starts.
+/// The figures by kind of fault. Recovery time is attributed to a fault until the next one starts.
 pub(super) fn by_kind(history: &History) -> BTreeMap<&str, Figures> {
     let kind_at = |time: Micros| {
         let started = history.faults.partition_point(|fault| fault.start <= time);
@@ -33,7 +33,7 @@ pub(super) fn by_kind(history: &History) -> BTreeMap<&str, Figures> {
     acknowledged.extend(history.ops.iter().filter(|op| op.is_write()).map(|op| op.end).max());
     acknowledged.sort_unstable();
     for pair in acknowledged.windows(2) {
-        // The ends of an outage can reach into the neighboring faults.
+        // An outage can overlap the neighboring faults at either end.
         let figures = kinds.entry(kind_at(pair[0].midpoint(pair[1]))).or_default();
         figures.write_outage = figures.write_outage.max(pair[1] - pair[0]);
     }

@@ -1,4 +1,4 @@
-//! HTML helpers. A history can come from anybody, so all of its text is escaped.
+//! HTML helpers. A history file is untrusted, so all of its text is escaped.
 
 pub(super) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")

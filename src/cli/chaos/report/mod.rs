@@ -80,7 +80,7 @@ impl<'a> Report<'a> {
             .collect()
     }
 
-    /// The violations with their proofs, and the doubts.
+    /// The violations with their evidence, and the reasons why checks were inconclusive.
     fn findings(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (rule, finding) in &self.verdict.rules {

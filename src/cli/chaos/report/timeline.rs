@@ -55,7 +55,7 @@ impl Timeline<'_> {
         self.svg += &format!(r#"<text class="{class}" x="{x:.1}" y="{y:.1}">{}</text>"#, escape(text));
     }
 
-    /// A bar that reaches from `inset` below the top of the row to its bottom.
+    /// Draws a bar from `inset` below the top of the row to its bottom.
     fn bar(&mut self, class: &str, (start, end): (Micros, Micros), inset: f64, title: &str) {
         let ((x, width), y, height) = (self.span(start, end), self.y + inset, ROW_HEIGHT - inset);
         let title = escape(&format!("{title}, {:.1} to {:.1} s", seconds(start), seconds(end)));
@@ -67,7 +67,7 @@ impl Timeline<'_> {
     fn faults(&mut self) {
         self.y += 12.0;
         self.text("", 0.0, self.y + 20.0, "faults");
-        // Labels alternate between two lines, and are left out where they would overlap.
+        // Labels alternate between two lines, and are omitted where they would overlap.
         let mut free = [0.0; 2];
         for (index, fault) in self.history.faults.iter().enumerate() {
             self.bar("fault", (fault.start, fault.end), 16.0, &fault.kind);

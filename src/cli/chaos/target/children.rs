@@ -1,4 +1,4 @@
-//! A cluster of child processes on a loopback address of its own.
+//! A cluster of child processes on its own loopback address.
 
 use super::network::Network;
 use crate::cli::Failure;
@@ -17,7 +17,8 @@ use std::time::Duration;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-/// The RocketMQ port of the first node. It is below the ephemeral ports, so it stays free while the node is down.
+/// The RocketMQ port of the first node. It is below the ephemeral ports, so it stays free while the node is
+/// down.
 const FIRST_PORT: u16 = 19_876;
 const STOP_WAIT: Duration = Duration::from_secs(60);
 /// The exit code of a node that cannot listen.
@@ -126,7 +127,8 @@ impl Children {
         Ok(())
     }
 
-    /// Gives a stopped node a new id, and with it an empty data directory. Returns both ids and the peer address.
+    /// Assigns a stopped node a new id, and therefore an empty data directory. Returns both ids and the peer
+    /// address.
     pub(super) fn renumber(&self, slot: Slot) -> (u64, u64, String) {
         let mut nodes = lock(&self.nodes);
         let old = nodes[slot - 1].id;
@@ -135,7 +137,7 @@ impl Children {
         (old, new, self.network.addresses[slot - 1].to_string())
     }
 
-    /// Records the nodes that have exited by themselves, and returns whether any node is not running.
+    /// Records the nodes that have exited on their own, and returns whether any node is not running.
     pub(super) fn reap(&self) -> bool {
         let mut nodes = lock(&self.nodes);
         for node in nodes.iter_mut() {
@@ -151,7 +153,7 @@ impl Children {
     fn record_exit(&self, id: u64, status: ExitStatus) {
         let text = format!("node {id} exited ({status}); see {}", self.log(id).display());
         let note = Note { at: self.recorder.now(), text };
-        // A taken port, the user's own `kill` and the OOM killer are not the node's fault.
+        // A port conflict, the user's own `kill` and the OOM killer are not the node's fault.
         let is_external = matches!(status.code(), Some(0 | CANNOT_LISTEN))
             || status.signal() == Some(Signal::KILL.as_raw());
         self.recorder.record(&if is_external { Record::Problem(note) } else { Record::Crash(note) });

@@ -44,7 +44,7 @@ pub(super) async fn run(command: Option<&str>, slot: Slot, address: &str) -> Res
         .env("CHAOS_PORT", port)
         .stdin(Stdio::null())
         .stdout(Stdio::null())
-        // Ctrl-C must reach neither a command that heals nor a node that it starts.
+        // Ctrl-C must not reach a command that heals a fault, or a node that the command starts.
         .process_group(0)
         .kill_on_drop(true);
     let why = match tokio::time::timeout(COMMAND_WAIT, shell.status()).await {

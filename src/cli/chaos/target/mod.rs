@@ -30,7 +30,7 @@ pub(super) enum Target {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Kill,
-    /// Stops it gracefully.
+    /// Stops the node gracefully.
     Stop,
     Start,
     Pause,
@@ -46,7 +46,7 @@ impl Target {
         }
     }
 
-    /// The HTTP address of a node, if it has one that answers.
+    /// The HTTP address of a node, if it has one that responds.
     pub(super) async fn http_address(&self, slot: Slot, timeout: Duration) -> Option<String> {
         match self {
             Self::Own(children) => Some(children.addresses(HTTP_PORT_DISTANCE).swap_remove(slot - 1)),
@@ -97,11 +97,12 @@ impl Target {
         let member = &members[slot % members.len()];
         let deadline = Instant::now() + REPLACE_WAIT;
         loop {
-            // The request resumes an interrupted replacement, and fails until the new node listens.
+            // The request resumes an interrupted replacement, and fails until the new node is listening.
             let request = http::api_at(member, Method::POST, "/api/v1/members", body.clone(), REPLACE_WAIT);
             match request.await.map(drop::<Vec<MemberView>>) {
                 Ok(()) => {
-                    // Each node reserves disk space, so a long run would fill the disk with former members.
+                    // Each node reserves disk space, so a long run would fill the disk with the data of
+                    // former members.
                     drop(std::fs::remove_dir_all(children.data_of(old)));
                     return Ok(());
                 }

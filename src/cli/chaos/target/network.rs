@@ -1,7 +1,8 @@
 //! A TCP proxy in front of each node's peer port, which delays or holds the bytes between chosen nodes.
 //!
-//! All nodes must be started with the same member list, so a proxy cannot tell its callers apart by address. It reads the
-//! caller's id from the first message of the peer handshake, whose layout is the same in all versions.
+//! All nodes must be started with the same member list, so a proxy cannot tell its callers apart by address.
+//! It reads the caller's id from the first message of the peer handshake, whose layout is the same in all
+//! versions.
 
 use crate::cli::chaos::history::Slot;
 use serde::Deserialize;
@@ -21,13 +22,13 @@ const HELLO_BYTES_MAX: u32 = 4 << 10;
 /// The HMAC that follows the hello in its frame.
 const PROOF_BYTES: usize = 32;
 const CHUNK_BYTES: usize = 16 << 10;
-/// Chunks in flight per direction. Beyond them the sender feels back pressure, as with a full TCP window.
+/// Chunks in flight per direction. Beyond this limit the sender sees backpressure, as with a full TCP window.
 const CHUNKS_MAX: usize = 256;
 
 /// What happens to the bytes from one node to another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::cli::chaos) enum Link {
-    /// They arrive when the link is healed, as TCP would retransmit them.
+    /// The bytes arrive once the link is healed, as they would with TCP retransmission.
     Stalled,
     Delayed(Duration),
 }
@@ -136,7 +137,7 @@ fn slot_of(id: u64, slots: usize) -> Slot {
     usize::try_from(id).unwrap_or(0).saturating_sub(1) % slots + 1
 }
 
-/// A frame of the handshake, with its length.
+/// Reads a handshake frame, including its length prefix.
 async fn read_frame(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
     let length = stream.read_u32().await?;
     let mut frame = length.to_be_bytes().to_vec();

@@ -17,7 +17,7 @@ const GROUPS: usize = 5;
 /// A broker alternates between registrations and heartbeats at this interval.
 const BEAT: Duration = Duration::from_millis(400);
 const STEP: Duration = Duration::from_millis(300);
-/// One broker dies in this many steps.
+/// The number of steps between broker deaths.
 const STEPS_PER_DEATH: u32 = 10;
 
 struct Process {
@@ -58,7 +58,7 @@ impl Brokers {
         brokers
     }
 
-    /// The route that the live brokers add up to.
+    /// Returns the expected route for the live brokers.
     pub(super) fn model(&self) -> Route {
         let brokers: Vec<_> =
             self.groups.iter().flatten().map(|process| process.state.borrow().clone()).collect();
@@ -103,7 +103,7 @@ impl Brokers {
         }
     }
 
-    /// Changes the brokers until `stop`. All of them are alive when it returns.
+    /// Changes the brokers until `stop` is cancelled. All of them are alive when it returns.
     pub(super) async fn churn(&mut self, stop: &CancellationToken) {
         for step in 0.. {
             if stop.run_until_cancelled(sleep(STEP)).await.is_none() {
@@ -141,7 +141,7 @@ impl Brokers {
         }
     }
 
-    /// Kills a broker, and starts another one at the same or at a new address.
+    /// Kills a broker, and starts another one at the same address or a new one.
     async fn restart(&mut self, group: usize, stop: &CancellationToken) {
         let id = self.random.random_range(0..2);
         let mut broker = self.groups[group][id].state.borrow().clone();
@@ -160,7 +160,7 @@ impl Brokers {
     }
 }
 
-/// Keeps a broker registered at one node.
+/// Keeps a broker registered with one node.
 async fn register(
     mut session: Session,
     mut state: watch::Receiver<Broker>,

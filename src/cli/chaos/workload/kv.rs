@@ -1,4 +1,4 @@
-//! KV clients. Few keys and few values make many writes change nothing, which is where a server takes shortcuts.
+//! KV clients. With few keys and few values, many writes are no-ops, which is where a server takes shortcuts.
 
 use super::session::Session;
 use crate::cli::chaos::history::Request;
@@ -11,8 +11,8 @@ use tokio::time::sleep;
 
 const ACTIVE_KEYS: usize = 3;
 const VALUES: [Option<&str>; 3] = [Some("a"), Some("b"), None];
-/// A key is retired when its budget is spent. The search for an order is exponential in the writes with an unknown
-/// outcome, and each of them can explain one wrong read, so they cost more.
+/// A key is retired when its budget is spent. Writes with an unknown outcome cost more: the linearizability
+/// search is exponential in their number, and each can mask one wrong read.
 const BUDGET: u32 = 400;
 const UNKNOWN_COST: u32 = 150;
 

@@ -1,4 +1,4 @@
-//! The load of a run: brokers, lookups and KV clients at every node, over the RocketMQ protocol only.
+//! The workload: brokers, lookups and KV clients against every node, over the RocketMQ protocol only.
 
 mod brokers;
 mod kv;
@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 const KV_CLIENTS_PER_NODE: usize = 2;
 const LOOKUP_PERIOD: Duration = Duration::from_millis(20);
 const POLL_PERIOD: Duration = Duration::from_millis(100);
-/// Longer than the checker needs to call a node's wrong routes a violation.
+/// Longer than the checker needs to report a node's wrong routes as a violation.
 const CONVERGENCE_WAIT: Duration = Duration::from_secs(60);
 
 pub(super) struct Workload {
@@ -55,7 +55,7 @@ impl Workload {
         Self { context, keys, brokers, clients }
     }
 
-    /// Kills, restarts and changes brokers until `stop`.
+    /// Kills, restarts and changes brokers until `stop` is cancelled.
     pub(super) async fn churn(&mut self, stop: &CancellationToken) {
         self.brokers.churn(stop).await;
     }
@@ -64,7 +64,8 @@ impl Workload {
         (1..=self.context.addresses.len()).map(|node| Session::new(self.context.clone(), node))
     }
 
-    /// After the faults: waits until every node has the routes of the live brokers, and reads every key once more.
+    /// After the faults: waits until every node has the routes of the live brokers, and reads every key once
+    /// more.
     pub(super) async fn settle(&mut self) {
         self.clients.shutdown().await;
         self.context.recorder.record(&Record::Healed(self.context.recorder.now()));
@@ -99,15 +100,16 @@ impl Workload {
         self.brokers.silence().await;
     }
 
-    /// Stops, and removes the run's brokers, topics and keys at every node, since Java's nameservers share nothing. Returns
-    /// whether that succeeded everywhere.
+    /// Stops, and removes the run's brokers, topics and keys from every node, since Java nameservers share
+    /// nothing. Returns whether that succeeded everywhere.
     pub(super) async fn remove_data(&mut self) -> bool {
         self.clients.shutdown().await;
-        // Brokers that all disconnect at once would trigger the cluster's mass eviction guard, so they unregister first.
+        // Brokers that all disconnect at once would trigger the cluster's mass eviction guard, so they
+        // unregister first.
         let _connections = self.brokers.silence().await;
         let mut is_removed = true;
         for mut session in self.sessions() {
-            // A request can fail because it overlaps another change of its broker.
+            // A request can fail because it overlaps another change to its broker.
             is_removed &=
                 self.remove_at(&mut session).await.is_some() || self.remove_at(&mut session).await.is_some();
         }

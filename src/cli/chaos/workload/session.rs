@@ -1,4 +1,4 @@
-//! A client of one node that records each request with its outcome.
+//! A client for one node that records each request with its outcome.
 
 use crate::cli::chaos::history::{Broker, Group, Op, Outcome, Record, Request, Route, Slot};
 use crate::cli::chaos::recorder::{Recorder, lock};
@@ -33,7 +33,7 @@ impl RunContext {
         Self { name, addresses, recorder, connections: AtomicU64::new(0), routes: Mutex::default() }
     }
 
-    /// A registration with a single topic is an incremental one, so the brokers have a second topic.
+    /// A registration with a single topic is treated as incremental, so the brokers have a second topic.
     pub(super) fn topics(&self) -> [String; 2] {
         [self.name.clone(), format!("{}-constant", self.name)]
     }
@@ -131,7 +131,7 @@ fn parse_route(body: &[u8]) -> serde_json::Result<Route> {
     Ok(broker_datas.into_iter().map(group).collect())
 }
 
-/// One request at a time. It reconnects after a request without an answer.
+/// A client that sends one request at a time, and reconnects after a request gets no response.
 pub(super) struct Session {
     context: Arc<RunContext>,
     node: Slot,
@@ -199,7 +199,7 @@ impl Session {
         op.clone()
     }
 
-    /// Sends a heartbeat if there is a connection. It has no answer, and is not recorded.
+    /// Sends a heartbeat if there is a connection. Heartbeats are one-way and are not recorded.
     pub(super) async fn heartbeat(&mut self, broker: &Broker) {
         let Some(client) = &mut self.client else { return };
         let command = self.context.identify(client.request(request::BROKER_HEARTBEAT), broker).oneway();
@@ -208,7 +208,7 @@ impl Session {
         }
     }
 
-    /// Sends a request of the cleanup, which is not recorded. Returns whether it succeeded.
+    /// Sends a cleanup request, which is not recorded. Returns whether it succeeded.
     pub(super) async fn send(
         &mut self,
         code: i32,
@@ -238,7 +238,8 @@ fn interpret(context: &RunContext, op: &mut Op, answer: &RemotingCommand) {
             op.revision = answer.field("__REVISION").and_then(|revision| revision.parse().ok());
         }
         Err(error) => {
-            // A registration has several steps, so the failure of its last one proves nothing about the others.
+            // A registration has several steps, so the failure of its last one proves nothing about the
+            // others.
             let code = answer.field(REPLY_FIELD).and_then(ErrorCode::decode);
             let is_refused = matches!(op.request, Request::Write { .. })
                 && matches!(code, Some(ErrorCode::Refused | ErrorCode::NoLeader));
@@ -249,8 +250,8 @@ fn interpret(context: &RunContext, op: &mut Op, answer: &RemotingCommand) {
     }
 }
 
-/// `SYSTEM_ERROR` also answers a write that has reached the leader, and `SYSTEM_BUSY` can replace a large response, so neither
-/// rules out an effect.
+/// `SYSTEM_ERROR` is also returned for a write that has reached the leader, and `SYSTEM_BUSY` can replace a
+/// large response, so neither rules out an effect.
 fn outcome_of_error(is_write: bool, code: i32) -> Outcome {
     let is_rejected = matches!(code, result::REQUEST_CODE_NOT_SUPPORTED | result::NO_PERMISSION);
     if is_write && !is_rejected { Outcome::Unknown } else { Outcome::Failed }

@@ -1,4 +1,4 @@
-//! raft-namesrv: a nameserver cluster for Apache RocketMQ. The nodes are one Raft group.
+//! raft-namesrv: a nameserver cluster for Apache RocketMQ. The nodes form a single Raft group.
 //!
 //! # The API
 //!
@@ -76,7 +76,7 @@ pub use node::client::ClientCredentials;
 pub use node::{Listeners, NodeConfig, RunError, RunningNode};
 pub use run::run;
 
-// Released paths of internal modules.
+// Re-exports that keep the previously released paths of internal modules working.
 #[doc(hidden)]
 #[deprecated(note = "internal; use `Node` and the other items at the root of the crate")]
 pub use {

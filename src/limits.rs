@@ -1,12 +1,15 @@
 //! Fixed limits on what a node holds or accepts. `docs/limits.md` lists those that users can hit.
 //!
-//! Limits that are settings live with their options, and limits on replicated data in `storage::limits`.
+//! Configurable limits are defined with their options, and limits on replicated data are in
+//! `storage::limits`.
 
 // Requests
 
-/// Header fields of a signed request. They are sorted before the peer is authenticated; a registration has about 15.
+/// Header fields in a signed request. They are sorted before the peer is authenticated; a registration has
+/// about 15.
 pub(crate) const SIGNED_FIELDS_MAX: usize = 64;
-/// One part of a compressed registration, after inflating. It equals the frame limit of uncompressed bodies.
+/// One part of a compressed registration, after decompression. Matches the frame limit for uncompressed
+/// bodies.
 pub(crate) const COMPRESSED_PART_BYTES_MAX: u32 = 16 << 20;
 /// Queue entries in one REGISTER_TOPIC_IN_NAMESRV.
 pub(crate) const TOPIC_QUEUES_MAX: usize = 10_000;
@@ -21,13 +24,13 @@ pub(crate) const BROKERS_PER_CONNECTION_MAX: usize = 1_024;
 pub(crate) const SESSION_NAMES_BYTES_MAX: usize = 8 << 20;
 /// Departed brokers, and unsettled disconnects, that one node remembers.
 pub(crate) const DEPARTED_SESSIONS_MAX: usize = 65_536;
-/// Session changes that wait to be reported. Beyond that, a full report replaces them.
+/// Session changes waiting to be reported. Beyond that, a full report replaces them.
 pub(crate) const REPORT_CHANGES_MAX: usize = 8_192;
 /// Heartbeats in one report.
 pub(crate) const REPORT_HEARTBEATS_MAX: usize = 4_096;
 /// Brokers that one command removes.
 pub(crate) const REMOVALS_MAX: usize = 4_096;
-/// Notices that wait to be sent to brokers. Further ones are dropped with a warning.
+/// Notices waiting to be sent to brokers. Further ones are dropped with a warning.
 pub(crate) const QUEUED_NOTICES_MAX: usize = 1_024;
 
 // The HTTP port
@@ -36,26 +39,26 @@ pub(crate) const QUEUED_NOTICES_MAX: usize = 1_024;
 pub(crate) const HTTP_HEAD_BYTES_MAX: usize = 32 << 10;
 /// A request body.
 pub(crate) const HTTP_BODY_BYTES_MAX: usize = 64 << 10;
-/// A response body that a client reads whole.
+/// A response body that a client reads into memory in full.
 pub(crate) const HTTP_RESPONSE_BYTES_MAX: usize = 256 << 20;
 /// Concurrent backups. Each keeps a version of the tables alive.
 pub(crate) const BACKUPS_MAX: usize = 2;
-/// Queries of other nodes' HTTP ports that are answered concurrently.
+/// Queries answered concurrently on behalf of other nodes' HTTP ports.
 pub(crate) const PEER_QUERIES_MAX: usize = 8;
-/// The longest acknowledgment of an alert, so that it is not forgotten.
+/// The maximum time an alert can stay acknowledged, so that it is not forgotten.
 pub(crate) const ACKNOWLEDGED_DAYS_MAX: u64 = 30;
 
 // Logs and files
 
 /// Audit records of each kind, refused and allowed. Each ring stays under 1 MiB.
 pub(crate) const AUDIT_RECORDS_MAX: usize = 1_000;
-/// Addresses that are remembered to have sent a signed write. Beyond that all are forgotten.
+/// Tracked addresses that have sent a signed write. Beyond this limit, all are forgotten.
 pub(crate) const KNOWN_WRITERS_MAX: usize = 16_384;
-/// Lines that wait for stderr: at most 32 MiB with [`LOG_LINE_BYTES_MAX`].
+/// Log lines queued for stderr: at most 32 MiB with [`LOG_LINE_BYTES_MAX`].
 pub(crate) const QUEUED_LOG_LINES_MAX: usize = 2_048;
 /// A log line. Longer ones are truncated.
 pub(crate) const LOG_LINE_BYTES_MAX: usize = 16 << 10;
-/// The end of the log that `/api/v1/log` returns.
+/// The tail of the log that `/api/v1/log` returns.
 pub(crate) const RECENT_LOG_BYTES_MAX: usize = 1 << 20;
 /// A settings file.
 pub(crate) const SETTINGS_FILE_BYTES_MAX: u64 = 16 << 20;

@@ -1,18 +1,20 @@
 //! The kinds of messages that nodes exchange outside the log, over [`raft::Node::message`].
 //!
-//! Messages on one channel are handled one at a time, so slow kinds have a channel of their own. The first byte of a
-//! message is its tag. Nodes of different releases exchange these bytes, so neither tags nor channels may change.
+//! Messages on one channel are handled one at a time, so slow kinds have a channel of their own. The first
+//! byte of a message is its tag. Nodes running different releases exchange these bytes, so neither tags nor
+//! channels may change.
 
 /// Liveness reports, which must arrive in order.
 pub(crate) const LIVENESS_CHANNEL: u8 = 0;
 /// Quick queries: status and idle times.
 pub(crate) const QUERY_CHANNEL: u8 = 1;
-/// Queries about a body digest. The leader holds many at once. They have no tag, since nothing else uses this channel.
+/// Queries about a body digest. The leader holds many at once. These queries have no tag, since nothing else
+/// uses this channel.
 pub(crate) const DIGEST_CHANNEL: u8 = raft::CONCURRENT_CHANNEL;
 /// Slow queries: state hashes and routes.
 pub(crate) const SLOW_QUERY_CHANNEL: u8 = 3;
 
-/// The kind of a message, and so the module that handles it.
+/// The kind of a message, which determines the module that handles it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MessageKind {
     Liveness,

@@ -1,6 +1,6 @@
 //! Property tests that feed arbitrary bytes to every parser a client can reach. A parser must not panic,
-//! allocate for a length that is merely claimed, or depend on where the input is split. The fuzz targets
-//! explore further.
+//! allocate for a declared length that is not backed by data, or depend on where the input is split. The fuzz
+//! targets explore further.
 
 use crate::fuzzing;
 use crate::remoting::wire::{self, ExtFields, Language, RemotingCommand, Serialization};

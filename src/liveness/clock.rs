@@ -4,7 +4,7 @@ use raft::util::RunningClock;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A new clock's reading. It is nonzero so that times before the process started can be represented.
+/// The initial clock reading. Nonzero so that times before the process started can be represented.
 const ORIGIN: Duration = Duration::from_secs(24 * 3600);
 /// After a pause this long, peers may have closed their connections and opened new ones: a Java client waits
 /// three seconds for a reply.
@@ -106,7 +106,7 @@ impl InServiceClock {
         self.now.running < self.backlog_until
     }
 
-    /// Returns whether the last contact with a leader was at most `age` ago.
+    /// Returns whether the last contact with a leader was no more than `age` ago.
     pub(super) fn reached_leader_within(&self, age: Duration) -> bool {
         self.leader_contact.is_some_and(|at| self.now.running <= at + age)
     }

@@ -22,7 +22,7 @@ pub(super) fn is_current(table: &RouteInfo, applied: u64, broker: &BrokerKey, at
 pub(super) struct Pending {
     /// The registration that the session belonged to. A newer one is not removed.
     pub(super) incarnation: Position,
-    /// The nodes that keep the disconnect until they learn that it is settled.
+    /// The nodes that keep the disconnect until they learn that it has been settled.
     reporters: BTreeSet<NodeId>,
     /// In-service time of the last disconnect.
     since: Duration,
@@ -30,7 +30,7 @@ pub(super) struct Pending {
     probe: Option<(u64, Duration)>,
 }
 
-/// All pending disconnects of a leader.
+/// All disconnects pending on the leader.
 #[derive(Debug, Default)]
 pub(super) struct Disconnects {
     pub(super) pending: BTreeMap<BrokerKey, Pending>,
@@ -54,7 +54,7 @@ impl Disconnects {
         self.pending.get(broker).is_some_and(|pending| heartbeat > pending.since)
     }
 
-    /// Drops a disconnect. The nodes that reported it are told in the next reply to them.
+    /// Drops a disconnect. The nodes that reported it are notified in the next reply they receive.
     pub(super) fn settle(&mut self, now: Now, broker: &BrokerKey, nodes: &mut Nodes) {
         for node in self.pending.remove(broker).into_iter().flat_map(|pending| pending.reporters) {
             nodes.view(now, node).settled.insert(broker.clone());
@@ -66,7 +66,7 @@ impl Disconnects {
         self.pending.entry(broker).and_modify(|pending| pending.probe = None);
     }
 
-    /// Returns the `removable` brokers that have no session at any reachable node, once a probe has been
+    /// Returns the `removable` brokers that have no session on any reachable node, once a probe has been
     /// answered or is [`REACHABLE_FOR`] old. All brokers that need a new probe share one. An unanswered probe
     /// is repeated under a new number, but answers to the old number still count.
     pub(super) fn decide(

@@ -66,7 +66,7 @@ pub struct Liveness {
 }
 
 impl Liveness {
-    /// Creates the handle and its companions. Until [`start`](Self::start), it only records what it is told.
+    /// Creates the handle and its companions. Until [`start`](Self::start), it only records events.
     #[must_use]
     #[allow(clippy::new_ret_no_self, reason = "the handle is one of several parts")]
     pub fn new(options: LivenessOptions, runtime: Arc<dyn Runtime>) -> Parts {
@@ -140,7 +140,7 @@ impl Liveness {
         }
     }
 
-    /// Returns whether the broker must register here: either the leader does not know it, or none of its
+    /// Returns whether the broker must register here: either it is unknown to the leader, or none of its
     /// connections to this node has carried a registration, so closing them would not remove it.
     pub(crate) fn needs_registration(&self, broker: &BrokerKey) -> bool {
         self.driver.with_table(|tracker, table| {

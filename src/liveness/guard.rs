@@ -13,8 +13,8 @@ const GUARD_BROKERS_MIN: usize = 5;
 ///
 /// Every node counts the removals that it applies, so a new leader continues where the previous one stopped.
 /// While the guard is active, it holds brokers that have sent no heartbeat since it started. The others were
-/// not part of the loss: they form a new population, and the guard restarts if most of them go. The start and
-/// end are log entries, so a restarted node knows that the guard is active.
+/// not part of the loss: they form a new population, and the guard restarts if most of them are lost. The
+/// start and end are log entries, so a restarted node knows that the guard is active.
 #[derive(Debug)]
 pub(super) struct Guard {
     options: LivenessOptions,
@@ -22,7 +22,7 @@ pub(super) struct Guard {
     applied: Vec<(Duration, usize)>,
     /// The in-service time at which the guard started, if it is active.
     pub(super) since: Option<Duration>,
-    /// Whether holding brokers has been logged since the guard last started.
+    /// Whether the guard has logged that it is holding brokers since it last started.
     logged: bool,
 }
 
@@ -40,13 +40,13 @@ impl Guard {
         }
     }
 
-    /// Returns whether a broker last known alive at this time counts toward the population and its losses.
-    /// All other brokers are held.
+    /// Returns whether a broker last seen alive at this time counts toward the population and its losses. All
+    /// other brokers are held.
     pub(super) fn counts(&self, alive: Duration) -> bool {
         self.since.is_none_or(|since| alive > since)
     }
 
-    /// Returns how many of these brokers count.
+    /// Returns how many of these brokers count toward the population.
     pub(super) fn count<'a>(&self, leases: impl IntoIterator<Item = &'a Lease>) -> usize {
         leases.into_iter().filter(|lease| self.counts(lease.alive)).count()
     }

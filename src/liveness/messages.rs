@@ -8,7 +8,7 @@ use storage::Position;
 use storage::format::{self, FormatError};
 use storage::route_info::BrokerKey;
 
-/// The format number that precedes each message. Messages in the first format start with 0, 1 or 2, so the
+/// The format number that precedes each message. Messages in the original format start with 0, 1 or 2, so the
 /// two cannot be confused.
 const FORMAT: u8 = 3;
 const WHAT: &str = "liveness message";
@@ -81,7 +81,7 @@ pub(super) struct FullReport {
     pub(super) disconnects: Vec<(BrokerKey, Position)>,
 }
 
-/// One change of a broker's sessions at a node.
+/// A change to a broker's sessions on one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum SessionChange {
     /// A session opened or became strong. Carries the broker's strongest session.

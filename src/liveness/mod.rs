@@ -37,10 +37,10 @@ pub struct SessionId(pub u64);
 /// How a connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClosedBy {
-    /// The peer closed or reset it, or a TCP keepalive or user timeout expired.
+    /// The peer closed or reset the connection, or a TCP keepalive or user timeout expired.
     Peer,
-    /// This node closed it because of idleness, a limit, an invalid frame or shutdown. Never removes a
-    /// broker.
+    /// This node closed the connection because of idleness, a limit, an invalid frame or shutdown. Never
+    /// removes a broker.
     ThisNode,
 }
 
@@ -56,7 +56,7 @@ pub enum RegistrationStatus {
     Registered {
         /// The leader's term.
         term: u64,
-        /// The broker's incarnation at the leader.
+        /// The broker's incarnation on the leader.
         incarnation: Position,
         /// A read index taken after the request arrived. Reply only once this node has applied it.
         applied: u64,
@@ -80,10 +80,10 @@ pub struct LivenessOptions {
     pub guard_share_percent: u32,
     /// The window over which removals are counted.
     pub guard_window: Duration,
-    /// The longest that the guard holds a broker past its own timeout.
+    /// The maximum time that the guard holds a broker past its own timeout.
     pub guard_hold: Duration,
-    /// The most (connection, broker) pairs that this node tracks. Further brokers are refused with
-    /// SYSTEM_BUSY.
+    /// The maximum number of (connection, broker) pairs that this node tracks. Further brokers are refused
+    /// with SYSTEM_BUSY.
     pub sessions_max: usize,
 }
 
@@ -111,7 +111,7 @@ pub enum Strength {
     Strong,
 }
 
-/// Values for metrics. Their size does not depend on the number of brokers.
+/// Values for metrics. The size of this struct does not depend on the number of brokers.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Totals {
     /// The status of the mass eviction guard.
@@ -125,9 +125,9 @@ pub struct Totals {
 pub struct NodeStatus {
     /// The node's id.
     pub node: NodeId,
-    /// Whether it reported within the last second.
+    /// Whether the node has reported within the last second.
     pub reachable: bool,
-    /// The time since its last report, or `None` if this leader has received none.
+    /// The time since the node's last report, or `None` if this leader has received none.
     pub since_report: Option<Duration>,
 }
 
@@ -136,9 +136,9 @@ pub struct NodeStatus {
 pub struct GuardStatus {
     /// Whether the guard is enabled.
     pub enabled: bool,
-    /// How long it has been holding back removals, or `None` if it is inactive.
+    /// How long the guard has been holding back removals, or `None` if it is inactive.
     pub active_for: Option<Duration>,
-    /// The number of brokers that it holds. Zero except on the leader.
+    /// The number of brokers that the guard is holding. Zero except on the leader.
     pub held: usize,
 }
 
@@ -159,7 +159,7 @@ pub struct Counters {
     pub disconnected: u64,
     /// Removal proposals that failed and were reevaluated.
     pub removals_retried: u64,
-    /// Times that this process was paused for longer than the allowed gap.
+    /// The number of times this process was paused for longer than the allowed gap.
     pub pauses: u64,
     /// Heartbeats refused with SYSTEM_BUSY because the session table was full.
     pub sessions_refused: u64,

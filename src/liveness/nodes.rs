@@ -1,4 +1,5 @@
-//! The leader's view of all nodes' sessions. Its own are updated directly, and the others from reports.
+//! The leader's view of all nodes' sessions. Its own sessions are updated directly; those of other nodes come
+//! from reports.
 
 use super::clock::Now;
 use super::messages::{End, FullReport, Report, SessionChange, SessionReport};
@@ -30,7 +31,7 @@ pub(super) struct NodeView {
     pub(super) reachable: bool,
     /// Whether the node is a voter. `None` for this node and for non-members.
     votes: Option<bool>,
-    /// Each broker's strongest session at the node.
+    /// Each broker's strongest session on the node.
     pub(super) sessions: BTreeMap<BrokerKey, Strength>,
     /// The node's disconnects that were settled since the last reply to it.
     pub(super) settled: BTreeSet<BrokerKey>,
@@ -101,13 +102,13 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    /// Returns the view of a node, creating an empty one if this leader does not know it yet.
+    /// Returns the view of a node, creating an empty one if the node is new to this leader.
     pub(super) fn view(&mut self, now: Now, node: NodeId) -> &mut NodeView {
         let awaited_until = now.running + REACHABLE_FOR;
         self.views.entry(node).or_insert_with(|| NodeView { awaited_until, ..NodeView::default() })
     }
 
-    /// Syncs with the membership, and returns the brokers that had a session at a dropped node. A departed
+    /// Syncs with the membership, and returns the brokers that had a session on a dropped node. A departed
     /// member is dropped only once it is unreachable.
     pub(super) fn set_members(&mut self, now: Now, peers: &Peers) -> Vec<BrokerKey> {
         for view in self.views.values_mut() {
@@ -142,12 +143,12 @@ impl Nodes {
         !self.views.values().any(|view| view.votes == Some(true) && view.is_awaited(now))
     }
 
-    /// Returns whether a broker has a session at any reachable node.
+    /// Returns whether a broker has a session on any reachable node.
     pub(super) fn has_session(&self, broker: &BrokerKey) -> bool {
         self.views.values().any(|view| view.reachable && view.sessions.contains_key(broker))
     }
 
-    /// Returns whether every other member that is reachable or still awaited has answered a probe.
+    /// Returns whether every other member that is reachable or still expected to report has answered a probe.
     pub(super) fn answered(&self, now: Now, number: u64) -> bool {
         let probed = |view: &&NodeView| view.votes.is_some() && (view.reachable || view.is_awaited(now));
         self.views.values().filter(probed).all(|view| view.probe_answered >= number)

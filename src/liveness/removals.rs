@@ -24,8 +24,7 @@ pub(super) enum RemovalOutcome {
 /// because a leader decides only after applying an entry of its own term, which follows all of them.
 #[derive(Debug, Default)]
 pub(super) struct Removals {
-    /// For each broker, the registration to remove and, once known, the index by which the outcome is
-    /// settled.
+    /// For each broker, the registration to remove and, once known, the index at which the outcome is final.
     pub(super) brokers: BTreeMap<BrokerKey, (Position, Option<u64>)>,
     /// Running time before which nothing is proposed.
     not_before: Duration,

@@ -15,7 +15,8 @@ use tokio::sync::oneshot;
 const REPORT_EVERY: Duration = Duration::from_millis(200);
 /// The delay after a report that was refused or got no reply.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
-/// The delay after a report that several brokers were waiting for, so that more of them share the next one.
+/// The delay after a report that several brokers were waiting for, so that more of them can share the next
+/// one.
 const LINGER: Duration = Duration::from_micros(500);
 /// The due time of an urgent report.
 const AT_ONCE: Duration = Duration::ZERO;

@@ -64,11 +64,12 @@ pub(super) struct Sessions {
     /// Heartbeats since the last report, with their times. `None` while the next report is a full one.
     pub(super) unreported: Option<Vec<(BrokerKey, Duration)>>,
     /// Brokers that no longer have a session here, each with its last heartbeat and whether the peer closed
-    /// the last session. For brokers that do not fit, the next leader starts the idle time at zero.
+    /// the last session. For brokers that do not fit in the map, the next leader starts the idle time at
+    /// zero.
     pub(super) departed: BoundedBrokerMap<(Duration, bool)>,
     /// Disconnects that the leader has not settled yet, with the registration that each session belonged to.
-    /// One that does not fit is reported only as a change; if that report is lost, the broker expires by
-    /// timeout.
+    /// A disconnect that does not fit is reported only as a change; if that report is lost, the broker
+    /// expires by timeout.
     pub(super) disconnects: BoundedBrokerMap<Position>,
     /// Brokers with a session here that the leader last reported as not registered, with no REGISTER since.
     pub(super) not_registered: BTreeSet<BrokerKey>,

@@ -48,7 +48,7 @@ pub(super) struct Tracker {
     followed: u64,
     /// Like `followed`, but frozen after a long pause until the backlog has been read.
     followed_before_pause: u64,
-    /// The last term that this node led.
+    /// The last term in which this node was the leader.
     pub(super) led_term: Option<u64>,
     counters: Counters,
     /// Set when an event may have unblocked a decision.
@@ -90,7 +90,7 @@ impl Tracker {
         }
     }
 
-    /// Records a change of term or leader. `leads` is whether this node is the leader.
+    /// Records a change of term or leader. `leads` is true if this node is the leader.
     pub(super) fn set_leadership(&mut self, term: u64, leader: Option<NodeId>, leads: bool) {
         self.keep_leading(leads.then_some(term));
         let other = leader.filter(|leader| *leader != self.node_id);
@@ -100,8 +100,8 @@ impl Tracker {
         }
     }
 
-    /// Steps down unless this node leads `term`. First drops its own settled disconnects, so that they never
-    /// reach a later leader.
+    /// Steps down unless this node is the leader for `term`. First drops its own settled disconnects, so that
+    /// they never reach a later leader.
     fn keep_leading(&mut self, term: Option<u64>) {
         let Some(leader) = &mut self.leader else { return };
         let settled = leader.nodes.take_settled(self.node_id);
@@ -169,7 +169,7 @@ impl Tracker {
         status.ok_or_else(|| self.reporter.confirm(broker))
     }
 
-    /// Returns whether the broker is not registered at the leader, as far as this node knows without asking.
+    /// Returns whether the leader considers the broker unregistered, based only on local state.
     pub(super) fn is_not_registered(&self, broker: &BrokerKey, table: LeaderTable) -> bool {
         match self.leader.as_ref().zip(table).map(|(leader, table)| leader.removals.status(table, broker)) {
             Some(status) => !matches!(status, TableStatus::Registered(_)),

@@ -1,9 +1,10 @@
 //! The nameserver itself.
 //!
-//! - [`handlers`]: its rules, as synchronous functions of the tables. [`route_cache`] holds encoded routes.
+//! - [`handlers`]: the request rules, as synchronous functions of the tables. [`route_cache`] holds encoded
+//!   routes.
 //! - [`service`]: executes requests, which may mean waiting for Raft. It also decides readiness.
 //! - [`min_broker_id`]: notifies brokers when the lowest ID of their group changes.
-//! - [`event_log`]: logs what applied entries changed.
+//! - [`event_log`]: logs the changes made by applied entries.
 
 pub mod event_log;
 pub mod handlers;

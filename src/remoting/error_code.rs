@@ -1,10 +1,10 @@
-//! Stable codes for failed writes and reads, so that programs need not look at messages.
+//! Stable codes for failed writes and reads, so that programs do not have to parse error messages.
 
 use raft::{Node, ProposeError, ReadError};
 
-/// The header of an HTTP response that carries the code.
+/// The HTTP response header that carries the code.
 pub(crate) const HTTP_HEADER: &str = "x-error-code";
-/// The field of a RocketMQ response that carries the code. Java's clients ignore it.
+/// The RocketMQ response field that carries the code. Java's clients ignore it.
 pub(crate) const REPLY_FIELD: &str = "__ERROR_CODE";
 
 /// Why a request failed.
@@ -14,9 +14,9 @@ pub(crate) enum ErrorCode {
     NoLeader,
     /// Nothing was changed, for another reason.
     Refused,
-    /// The change may have been applied, or may still be.
+    /// The change may have been applied, or may be applied later.
     OutcomeUnknown,
-    /// The request needs a signature, and has none.
+    /// The request requires a signature but is unsigned.
     SignatureRequired,
 }
 

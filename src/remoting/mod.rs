@@ -1,4 +1,5 @@
-//! RocketMQ's remoting protocol: [`wire`] has frames and headers, and [`protocol`] typed requests, replies and bodies.
+//! RocketMQ's remoting protocol: [`wire`] handles frames and headers, and [`protocol`] defines typed
+//! requests, replies and bodies.
 
 pub(crate) mod error_code;
 pub mod protocol;

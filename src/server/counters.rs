@@ -1,4 +1,4 @@
-//! Metrics of the RocketMQ port.
+//! Metrics for the RocketMQ port.
 
 use super::response_times::ResponseTimes;
 use crate::util::counter::Counter;
@@ -34,9 +34,9 @@ pub struct Counters {
     pub requests: PerCode,
     /// Responses, and how long they took.
     pub responses: ResponseTimes,
-    /// Requests answered SYSTEM_BUSY: `Limits::in_flight_per_connection`.
+    /// Requests refused with SYSTEM_BUSY because of `Limits::in_flight_per_connection`.
     pub busy_connection: Counter,
-    /// Requests answered SYSTEM_BUSY: `Limits::in_flight` or `Limits::in_flight_bytes`.
+    /// Requests refused with SYSTEM_BUSY because of `Limits::in_flight` or `Limits::in_flight_bytes`.
     pub busy_server: Counter,
     /// Requests in flight.
     pub in_flight_now: Counter,
@@ -51,7 +51,7 @@ pub struct Counters {
 /// Codes below this may have a counter of their own.
 const CODES: usize = 1000;
 
-/// One counter per request code that a nameserver knows, and one for all others.
+/// One counter per supported request code, and one for all others.
 #[derive(Debug)]
 pub struct PerCode {
     known: Box<[(i32, Counter)]>,
@@ -59,7 +59,7 @@ pub struct PerCode {
     others: Counter,
 }
 
-/// Slot of a code without a counter of its own.
+/// The slot value for a code that has no counter of its own.
 const NO_SLOT: u8 = u8::MAX;
 
 impl Default for PerCode {
@@ -83,12 +83,12 @@ impl PerCode {
         counter.map_or(&self.others, |(_, counter)| counter).add_one();
     }
 
-    /// Each known code with its count.
+    /// Iterates over each known code with its count.
     pub fn iter(&self) -> impl Iterator<Item = (i32, u64)> + '_ {
         self.known.iter().map(|(code, counter)| (*code, counter.get()))
     }
 
-    /// Requests with any other code.
+    /// Returns the number of requests with any other code.
     #[must_use]
     pub fn others(&self) -> u64 {
         self.others.get()

@@ -1,5 +1,5 @@
-//! Draining. A drained server accepts no connections, and disconnects each client between two requests. It
-//! keeps serving a client until then.
+//! Draining. A drained server accepts no connections, and disconnects each client between requests. It keeps
+//! serving a client until then.
 
 use super::port::Port;
 use super::{Listening, Server};
@@ -25,7 +25,7 @@ impl Server {
         *self.context.drained.borrow()
     }
 
-    /// Closes each client connection once it is idle. Returns when none is left or the drain is undone.
+    /// Closes each client connection once it is idle. Returns when none is left or the drain is canceled.
     /// Brokers stay connected, and their heartbeats still count.
     pub(crate) async fn disconnect_clients(&self) {
         let begun = Instant::now();

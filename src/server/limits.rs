@@ -1,4 +1,4 @@
-//! Limits of the RocketMQ port.
+//! Limits for the RocketMQ port.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub struct Limits {
     pub write_buffer_bytes: usize,
     /// A connection over `write_buffer_bytes` is closed if the peer reads nothing for this long.
     pub write_stall: Duration,
-    /// A connection without a byte in either direction for this long is closed.
+    /// A connection with no traffic in either direction for this long is closed.
     pub idle: Duration,
     /// How long a stopping server waits for the requests in flight.
     pub drain: Duration,

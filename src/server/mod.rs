@@ -44,10 +44,10 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Settings of a server.
+/// Server settings.
 #[derive(Debug, Clone, Default)]
 pub struct ServerOptions {
-    /// Limits for its peers.
+    /// Limits on peers.
     pub limits: Limits,
     /// How the server detects that a broker's host has vanished.
     pub dead_peer: DeadPeer,
@@ -155,13 +155,13 @@ impl Server {
         self.context.options.limits.connections
     }
 
-    /// The access rules of this port.
+    /// The access rules for this port.
     #[must_use]
     pub fn access(&self) -> &AccessRules {
         &self.context.options.access
     }
 
-    /// Subscribes to whether the port accepts connections.
+    /// Subscribes to changes in the port's listening state.
     #[must_use]
     pub fn listening(&self) -> watch::Receiver<Listening> {
         self.context.listening.subscribe()
@@ -187,8 +187,8 @@ impl Server {
         std::future::pending().await
     }
 
-    /// A client keeps a working connection whatever the responses are, and connects to any node that accepts.
-    /// So a node that is not ready refuses new connections and closes existing ones.
+    /// A client keeps a working connection regardless of the responses, and connects to any node that
+    /// accepts. So a node that is not ready refuses new connections and closes existing ones.
     async fn listen_while_ready(&self, port: &mut Port) {
         let mut wanted = self.context.service.port();
         // The channel never closes, because this server keeps the service alive.
@@ -252,7 +252,7 @@ impl Server {
         self.context.registry.close(session, CloseReason::BrokerExpired);
     }
 
-    /// Closes all connections except those of brokers.
+    /// Closes all connections except broker connections.
     pub fn close_clients(&self) {
         self.context.registry.close_clients(CloseReason::NotReady);
     }

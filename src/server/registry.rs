@@ -40,7 +40,7 @@ impl Registry {
         }
     }
 
-    /// Closes all connections except those of brokers.
+    /// Closes all connections except broker connections.
     pub(super) fn close_clients(&self, reason: CloseReason) {
         for connection in self.connections().values() {
             let _ = connection.send(ToConnection::CloseUnlessBroker(reason));
@@ -82,14 +82,14 @@ pub(super) enum ToConnection {
 pub(super) struct QuietClose {
     /// A connection counts as in use until it has been idle for this long.
     pub(super) quiet: Duration,
-    /// A client connection that stays open reports that on this channel.
+    /// A client connection that stays open signals on this channel.
     pub(super) stays: mpsc::Sender<()>,
 }
 
 /// A response to write.
 #[derive(Debug)]
 pub(super) struct Response {
-    /// Opaque of the request.
+    /// The request's opaque.
     pub(super) opaque: i32,
     pub(super) reply: Reply,
     /// Held until the response is encoded.
@@ -101,7 +101,7 @@ pub(super) struct Response {
 /// Why another task closes a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CloseReason {
-    /// Its broker expired.
+    /// The connection's broker expired.
     BrokerExpired,
     /// The server is stopping.
     Stopping,

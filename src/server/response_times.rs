@@ -1,5 +1,5 @@
 //! Request latency by request code and result. A lookup takes about a microsecond, so nothing here locks or
-//! allocates, and the lookups of one buffer share one clock read.
+//! allocates, and all lookups from one buffer share a single clock read.
 
 use crate::namesrv::handlers::CODES;
 use crate::remoting::wire::codes::result;
@@ -37,7 +37,7 @@ impl ResponseTimes {
         }
     }
 
-    /// Request code, result and their histogram; `None` stands for all other codes.
+    /// Iterates over the histograms with their request code and result. `None` stands for all other codes.
     pub fn iter(&self) -> impl Iterator<Item = (Option<i32>, Option<i32>, &Histogram)> {
         let labels = |known: &'static [i32]| known.iter().copied().map(Some).chain([None]);
         labels(CODES).zip(&self.0).flat_map(move |(code, row)| {

@@ -1,4 +1,4 @@
-//! The stream abstraction and socket options of a connection.
+//! The stream abstraction and socket options for a connection.
 
 use super::limits::DeadPeer;
 use socket2::{SockRef, TcpKeepalive};
@@ -86,7 +86,7 @@ pub(super) fn pending<T>(result: io::Result<T>) -> Poll<io::Result<T>> {
     }
 }
 
-/// Sets up a new connection: responses are sent without delay.
+/// Configures a new connection so that responses are sent without delay.
 pub(super) fn set_up(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)
 }

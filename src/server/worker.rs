@@ -1,4 +1,4 @@
-//! Executes the requests of one connection that cannot be answered from the local tables.
+//! Executes a connection's requests that cannot be answered from the local tables.
 
 use super::admission::RequestPermit;
 use super::counters::Counters;
@@ -28,7 +28,8 @@ use tracing::Span;
 const FREE_RESPONSE_BYTES: usize = 1 << 10;
 /// A peer that has waited this long may time out: brokers wait 3 s for most requests.
 const LONG_WAIT: Duration = Duration::from_millis(2_500);
-/// A close can cross a slow response on the network, and arrive this much later.
+/// The peer's close can cross a slow response in flight, and so may arrive up to this long after the response
+/// was sent.
 const CROSSING: Duration = Duration::from_millis(500);
 
 /// How long the peer had been waiting for a response when its connection ended.
@@ -45,7 +46,7 @@ pub(super) struct RequestContext {
     pub(super) permit: RequestPermit,
     /// See [`is_member_query`].
     pub(super) is_member_query: bool,
-    /// When the first bytes of its frame arrived.
+    /// When the first bytes of the request's frame arrived.
     pub(super) sent: Instant,
     /// The request's code and when it was read, for metrics.
     pub(super) code: i32,
@@ -156,7 +157,7 @@ impl Future for InProgress {
     }
 }
 
-/// The requests of a connection that are in progress.
+/// A connection's in-progress requests.
 struct Scheduler {
     /// Run sequentially, in request order.
     ordered: VecDeque<InProgress>,

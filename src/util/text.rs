@@ -102,7 +102,7 @@ enum Utf16 {
 
 impl Utf16 {
     /// Detects UTF-16 by its BOM. Without one, the first code unit and at least a quarter of all units must
-    /// be ASCII, which a random secret does not satisfy.
+    /// be ASCII, a condition that a random secret does not meet.
     fn detect(file: &[u8]) -> Option<Self> {
         let is_ascii = |unit: &u16| (1..0x80).contains(unit);
         [Self::LittleEndian, Self::BigEndian].into_iter().find(|order| match order.units(file).next() {

@@ -17,7 +17,7 @@ pub(super) fn registered(timeout: Duration, nodes: &[NodeId]) -> World {
     world
 }
 
-/// Allows for the step of 50 ms and the report interval of 200 ms.
+/// Allows for the 50 ms step and the 200 ms report interval.
 #[track_caller]
 pub(super) fn assert_about(took: Duration, expected: Duration) {
     assert!(
@@ -27,7 +27,7 @@ pub(super) fn assert_about(took: Duration, expected: Duration) {
 }
 
 impl World {
-    /// Registers a broker with a new data version at `nodes`, and starts sending them a heartbeat every
+    /// Registers a broker with a new data version on `nodes`, and starts sending them a heartbeat every
     /// second.
     pub(super) fn register(&mut self, broker: usize, timeout: Duration, nodes: &[NodeId]) {
         for node in nodes {
@@ -86,7 +86,7 @@ impl World {
         self.table.live(&key(broker)).is_some()
     }
 
-    /// Returns how long it took until the broker was removed.
+    /// Returns the time that elapsed before the broker was removed.
     pub(super) fn run_until_removed(&mut self, broker: usize, at_most: Duration) -> Duration {
         let from = self.now;
         while self.has(broker) {

@@ -68,7 +68,7 @@ fn guard_releases_brokers_after_timeout_plus_hold() {
     }
 }
 
-/// Such brokers were not part of the mass loss.
+/// Brokers heard from after the guard started were not part of the mass loss.
 #[test]
 fn guard_does_not_hold_brokers_heard_after_it_started() {
     let mut world = lose(LivenessOptions::new(0), 50, 49, false);

@@ -234,7 +234,7 @@ fn sequence_gap_is_refused_and_triggers_a_full_report() {
     assert_eq!(receive(&mut world, &report), REFUSED, "accepted an older report");
 }
 
-/// The node may still have unread data in its sockets.
+/// A node that was unreachable may still have unread data in its sockets.
 #[test]
 fn node_must_send_a_full_report_after_being_unreachable() {
     let mut world = registered(secs(120), &[2]);

@@ -134,7 +134,7 @@ fn disconnect_removes_the_broker_while_a_node_is_down() {
     assert!(!world.has(0));
 }
 
-/// This includes a session that the leader does not know of yet, which its probe finds.
+/// Also covers a session that the leader only discovers through its probe.
 #[test]
 fn remaining_session_keeps_the_broker_until_it_closes() {
     for (closed, remaining) in [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)] {
@@ -234,7 +234,7 @@ fn next_leader_retries_an_uncommitted_removal() {
     }
 }
 
-/// Without a later heartbeat, a strong session at another node only postpones the removal: both sessions may
+/// Without a later heartbeat, a strong session on another node only postpones the removal: both sessions may
 /// end at the same moment, and that node may die before reporting it.
 #[test]
 fn disconnect_counts_after_node_loss_unless_a_heartbeat_followed() {
@@ -272,7 +272,7 @@ fn session_reported_again_does_not_settle_a_disconnect() {
     assert_eq!(world.removed, [(key(0), Cause::Disconnected)]);
 }
 
-/// In the end, only a weak session at node 1 keeps the broker.
+/// In the end, only a weak session on node 1 keeps the broker registered.
 #[test]
 fn new_strong_session_settles_a_disconnect() {
     for registers in [true, false] {

@@ -64,7 +64,7 @@ pub(super) struct World {
     /// Brokers that were removed by expiry or disconnect.
     pub(super) removed: Vec<(BrokerKey, Cause)>,
     pub(super) sessions: BTreeMap<(usize, NodeId), SessionId>,
-    /// The (broker, node) pairs with a heartbeat every second.
+    /// The (broker, node) pairs that heartbeat once per second.
     pub(super) heartbeating: BTreeSet<(usize, NodeId)>,
     /// The latest id assigned to a session or process.
     pub(super) last_id: u64,
@@ -281,7 +281,7 @@ impl World {
         for id in &running {
             self.tick(*id);
         }
-        // As in the driver, a node gets an extra tick only when it asks for one.
+        // As in the driver, a node gets an extra tick only when it requests one.
         while self.exchange(&running) {
             for id in &running {
                 if self.tracker(*id).due_in() == Some(Duration::ZERO) {

@@ -8,7 +8,7 @@ use storage::outcome::ConflictKind;
 pub struct ConflictCounters {
     /// Two live addresses with the same broker name and id.
     pub address: Counter,
-    /// One broker name in two clusters.
+    /// One broker group in two clusters.
     pub cluster: Counter,
 }
 

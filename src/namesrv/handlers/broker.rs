@@ -11,8 +11,8 @@ use storage::route_info::{BrokerData, BrokerKey};
 
 const MASTER_ID: i64 = 0;
 
-/// Builds the reply to an accepted registration. Every broker receives the order-topic KV, and a slave also
-/// receives its master's addresses.
+/// Builds the reply to an accepted registration. Every broker receives the order-topic configuration, and a
+/// slave also receives its master's addresses.
 #[must_use]
 pub fn registered(table: &RouteInfo, broker: &BrokerKey) -> Reply {
     let mut reply = registration_lost(table);
@@ -46,7 +46,7 @@ pub fn registration_lost(table: &RouteInfo) -> Reply {
     reply
 }
 
-/// Data in directory format 1 has no size limits and may not fit a frame. The registration still succeeds.
+/// Data in directory format 1 has no size limits and may not fit in a frame. The registration still succeeds.
 fn warn_order_config_omitted(bytes: usize) {
     static OMITTED: WarnLimit = WarnLimit::new();
     if let Some(held_back) = OMITTED.allow() {
@@ -60,7 +60,7 @@ fn warn_order_config_omitted(bytes: usize) {
     }
 }
 
-/// Handles UNREGISTER_BROKER. A request that names no broker succeeds without removing anything.
+/// Handles UNREGISTER_BROKER. A request that does not specify a broker succeeds without removing anything.
 #[must_use]
 pub fn unregister(ask: &UnregisterBroker<'_>) -> Plan<'static> {
     let (Some(broker), Some(address)) = (ask.broker, ask.address) else {

@@ -67,7 +67,7 @@ pub enum Plan<'a> {
     Reply(Reply),
     /// Call [`read`] with this node's tables.
     Read(Request<'a>),
-    /// Propose the change, and reply to its outcome in the given shape.
+    /// Propose the change, and report its outcome in a reply of the given shape.
     Propose(Change, ReplyShape),
     /// Run the registration pipeline.
     Register(RegistrationHeader),

@@ -15,11 +15,11 @@ pub enum ReplyShape {
     Remark(String),
     /// Success with the number of topics in this field.
     TopicCount(&'static str),
-    /// The reply to a registration: success without fields if it lost.
+    /// The reply to a registration: success without fields if it lost a conflict.
     Registration,
 }
 
-/// Builds the reply to an outcome. An accepted registration uses [`registered`](super::broker::registered)
+/// Builds the reply for an outcome. An accepted registration uses [`registered`](super::broker::registered)
 /// instead.
 #[must_use]
 pub fn of_outcome(outcome: &Outcome, shape: ReplyShape) -> Reply {

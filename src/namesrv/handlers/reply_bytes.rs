@@ -6,7 +6,7 @@ use storage::RouteInfo;
 use storage::limits::json_bytes_max;
 use storage::route_info::BrokerKey;
 
-/// Upper bound on the overhead of an id next to an address, or of the field names around a broker name.
+/// Upper bound on the encoding overhead per address (its id) or per broker group (its field names).
 const FIELDS_BYTES: usize = 128;
 /// Upper bound on the size of a pair of queue ids in a static topic's mapping.
 const QUEUE_ID_BYTES: usize = 28;

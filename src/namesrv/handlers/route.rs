@@ -61,8 +61,8 @@ pub fn route(table: &RouteInfo, ask: &GetRoute<'_>) -> Option<Bytes> {
     Some(view(table, ask.topic?, ask.zone)?.encode(style))
 }
 
-/// Returns whether a topic's route depends on nothing about the topic except its queues. Such topics have
-/// identical routes if their queues are equal.
+/// Returns whether a topic's route depends on no property of the topic other than its queues. Such topics
+/// have identical routes if their queues are equal.
 #[must_use]
 pub fn route_follows_from_queues(table: &RouteInfo, topic: &str) -> bool {
     !topic.starts_with(SYNC_MEMBERS_PREFIX)

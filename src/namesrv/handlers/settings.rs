@@ -18,7 +18,7 @@ const BLACK_LIST_KEY: &str = "configBlackList";
 /// The default blacklist that code 319 reports, as in Java.
 const BLACK_LIST_DEFAULT: [&str; 3] = [BLACK_LIST_KEY, "configStorePath", "kvConfigPath"];
 
-/// Limits on how many keys a remark lists, and on the length of each.
+/// Limits on the number and length of the keys listed in a remark.
 const REMARK_KEYS_MAX: usize = 10;
 const REMARK_KEY_CHARS_MAX: usize = 64;
 
@@ -121,7 +121,7 @@ fn shown(key: &str) -> String {
     printable(&key, Keep::Nothing).into_owned()
 }
 
-/// Lists the first few keys, followed by the reason why they have no effect.
+/// Lists the first few keys, followed by the reason they have no effect.
 fn named<'a>(mut properties: impl Iterator<Item = &'a (Name, Name)>, why: &str) -> Option<String> {
     let mut names: Vec<String> =
         properties.by_ref().take(REMARK_KEYS_MAX).map(|(key, _)| shown(key)).collect();
@@ -131,7 +131,7 @@ fn named<'a>(mut properties: impl Iterator<Item = &'a (Name, Name)>, why: &str) 
     (!names.is_empty()).then(|| format!("{} ({why})", names.join(", ")))
 }
 
-/// Describes the properties of a request that have no effect, if any.
+/// Describes the properties in a request that have no effect, if any.
 fn ignored(of_node: &[(Name, Name)], others: &[(Name, Name)]) -> Option<String> {
     let unknown = others.iter().filter(|(key, _)| Settings::kind(key) == SettingKind::Unknown);
     let of_node = named(of_node.iter(), "set on the node itself: its flags, environment or file");
@@ -140,7 +140,7 @@ fn ignored(of_node: &[(Name, Name)], others: &[(Name, Name)]) -> Option<String> 
     (!all.is_empty()).then(|| format!("not changed: {}", all.join("; ")))
 }
 
-/// GET_NAMESRV_CONFIG: the replicated settings and the settings of this node, by key.
+/// Handles GET_NAMESRV_CONFIG. Returns the replicated and node-local settings, sorted by key.
 #[must_use]
 pub fn get(table: &RouteInfo, node: &NodeSettings) -> Reply {
     let mut all: BTreeMap<&str, &str> = BTreeMap::new();

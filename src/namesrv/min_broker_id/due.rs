@@ -9,10 +9,10 @@ use storage::command::Name;
 use storage::outcome::Event;
 use tokio::time::Instant;
 
-/// A new leader resends notices up to this old, because its predecessor may have died before sending them.
+/// A new leader resends notices up to this age, because its predecessor may have died before sending them.
 const RESEND_WINDOW: Duration = Duration::from_secs(10);
 
-/// The latest notice for each broker name. Every node tracks them, but only the leader sends them.
+/// The latest notice for each broker group. Every node tracks them, but only the leader sends them.
 #[derive(Debug, Default)]
 pub(super) struct DueNotices {
     recent: HashMap<Name, (Instant, MinBrokerIdNotice, Sent)>,

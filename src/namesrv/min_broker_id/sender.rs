@@ -192,7 +192,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn unreachable_brokers_use_one_permit_each_and_delay_no_others() {
-        // The paused clock jumps to the next timer while a socket is awaited, so always keep one close.
+        // The paused clock jumps to the next timer while a socket is awaited, so always keep a short timer
+        // pending.
         tokio::spawn(async {
             loop {
                 tokio::time::sleep(Duration::from_millis(1)).await;

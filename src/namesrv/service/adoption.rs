@@ -1,4 +1,4 @@
-//! Tracks whether this node is still waiting for the brokers of the nameservers that it replaces
+//! Tracks whether this node is still waiting for brokers to move over from the nameservers it replaces
 //! (`adoptFrom`).
 
 use crate::remoting::protocol::Request;

@@ -2,11 +2,11 @@
 //! overwrite. A broker sends each request to all nodes, and any copy can be delayed indefinitely.
 //!
 //! A request is late if its connection is closed, or if it would overwrite something written after the
-//! earliest revision at which it could have been sent, unless its versions prove it newer. When in doubt, a
-//! request is treated as late: its other copies and the broker's next registration compensate, whereas a
-//! wrong write reaches all nodes.
+//! earliest revision at which it could have been sent, unless its versions show that it is newer. When in
+//! doubt, a request is treated as late: its other copies and the broker's next registration compensate,
+//! whereas a wrong write reaches all nodes.
 //!
-//! `docs/design/registration.md` has the reasoning.
+//! See `docs/design/registration.md` for the rationale.
 
 use super::sender::{Age, Sender};
 use storage::RouteInfo;
@@ -31,7 +31,7 @@ pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Re
 }
 
 /// Returns whether the table already contains everything in a late registration except its version.
-/// `difference` is the registration's difference from the table.
+/// `difference` is the diff between the registration and the table.
 pub(super) fn is_superseded(table: &RouteInfo, key: &BrokerKey, difference: &Registration) -> bool {
     let Some(live) = table.live(key) else { return false };
     let rest = Registration { data_version: live.data_version, ..difference.clone() };

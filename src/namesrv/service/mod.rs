@@ -64,11 +64,11 @@ const MISS_DEADLINE: Duration = Duration::from_millis(500);
 pub struct ServiceOptions {
     /// This node's id.
     pub node_id: raft::NodeId,
-    /// The mode of reads that do not specify one.
+    /// The default mode for reads that do not specify one.
     pub read_mode: ReadMode,
-    /// When this node serves lookups.
+    /// The conditions under which this node serves lookups.
     pub readiness: ReadinessOptions,
-    /// Whether the node starts by waiting for the brokers of other nameservers. See [`Adoption`].
+    /// Whether the node starts by waiting for brokers to move over from other nameservers. See [`Adoption`].
     pub adopting: bool,
     /// The size of the route cache in bytes.
     pub route_cache_bytes: usize,
@@ -192,7 +192,7 @@ impl Service {
         self.gate.follow(&self.node, &self.options.readiness).await;
     }
 
-    /// Subscribes to whether this node serves lookups.
+    /// Subscribes to changes in this node's readiness to serve lookups.
     #[must_use]
     pub fn ready(&self) -> watch::Receiver<Ready> {
         self.gate.ready.subscribe()
@@ -222,7 +222,7 @@ impl Service {
         &self.budgets
     }
 
-    /// Returns the state of adopting brokers from other nameservers.
+    /// Returns the progress of broker adoption from other nameservers.
     #[must_use]
     pub fn adoption(&self) -> &Adoption {
         &self.reader.adoption

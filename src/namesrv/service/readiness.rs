@@ -1,5 +1,6 @@
-//! Whether this node is ready. [`decide`] has all the rules; reads, the RocketMQ port, `/readyz`, the status and the
-//! metrics use its verdict. Its main input, [`NodeState`], is defined in `raft/src/monitor/state.rs`.
+//! Decides whether this node is ready. All the rules are in [`decide`], whose result drives reads, the
+//! RocketMQ port, `/readyz`, the status and the metrics. The main input, [`NodeState`], is defined in
+//! `raft/src/monitor/state.rs`.
 
 use raft::util::RunningClock;
 use raft::{Lag, Member, Node, NodeId, NodeState, Phase};
@@ -15,10 +16,10 @@ const POD_RECOVERY_WAIT: Duration = Duration::from_secs(30);
 /// The settings that affect readiness.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadinessOptions {
-    /// A restarted voter that finds no leader for this long serves the state that its log proves committed, marked stale.
-    /// `None`: it waits for a leader.
+    /// A restarted voter that finds no leader for this long serves the committed state from its own log,
+    /// marked as stale. If `None`, it keeps waiting for a leader.
     pub recovery_wait: Option<Duration>,
-    /// A node whose tables may be older than this stops serving. `None`: no limit.
+    /// A node whose tables may be older than this stops serving. `None` means no limit.
     pub staleness_max: Option<Duration>,
 }
 
@@ -28,18 +29,18 @@ impl Default for ReadinessOptions {
     }
 }
 
-/// The inputs of [`decide`] that do not come from consensus. The default has no objection.
+/// The inputs to [`decide`] that do not come from consensus. The default values do not block readiness.
 #[derive(Debug, Default)]
 pub(crate) struct Conditions {
     pub(crate) is_drained: bool,
-    /// The node is waiting for the brokers of the nameservers that it replaces.
+    /// The node is waiting for brokers to move over from the nameservers it replaces.
     pub(crate) is_adopting: bool,
     pub(crate) is_port_closed: bool,
     /// Why the RocketMQ port cannot be opened.
     pub(crate) listen_error: Option<String>,
     /// The uptime, if the node runs as a Kubernetes pod.
     pub(crate) pod_uptime: Option<Duration>,
-    /// Only for the message.
+    /// Used only in the error message.
     pub(crate) voters: Vec<Member>,
 }
 
@@ -54,7 +55,7 @@ pub(crate) enum NotReady {
     NoLeader { revision: u64, voters: Vec<Member> },
     CatchingUp { revision: u64, leader: NodeId, lag: Lag },
     TooStale,
-    // Hits may be served, but another node knows more.
+    // Hits may be served, but another node is more up to date.
     Lagging(Lag),
     DiskFull(Lag),
     // The tables are fine, but clients should not be sent here.
@@ -130,13 +131,13 @@ pub(crate) fn decide(
     }
 }
 
-/// What reads may return: the verdict of [`decide`] without [`Conditions`].
+/// What reads may return: the result of [`decide`] without [`Conditions`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Ready {
     /// Nothing. Reads fail with code 1, "name server not ready".
     #[default]
     No,
-    /// Only hits, because the node does not keep up with the leader.
+    /// Only hits, because the node is not keeping up with the leader.
     Behind,
     /// Only hits, which may be stale, because the node has no leader.
     Stale,
@@ -155,15 +156,16 @@ impl Ready {
     }
 }
 
-/// What the RocketMQ port does. A client keeps any connection that works, whatever the responses say, and tries the next
-/// node only when its connection is refused. A drain closes the port too, regardless of this.
+/// The desired state of the RocketMQ port. A client keeps any connection that works, regardless of the
+/// responses, and tries the next node only when its connection is refused. Draining closes the port
+/// in any state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum PortState {
-    /// It accepts connections.
+    /// Accepts connections.
     Open,
-    /// It accepts none, but keeps those of brokers, whose heartbeats still count.
+    /// Refuses new connections, but keeps existing broker connections, whose heartbeats still count.
     KeepsBrokers,
-    /// It accepts none and keeps none.
+    /// Refuses new connections and closes all existing ones.
     #[default]
     Closed,
 }
@@ -172,7 +174,7 @@ impl PortState {
     fn of(ready: Ready, has_leader: bool) -> Self {
         match ready {
             Ready::No => Self::Closed,
-            // With a leader, another node knows more. Without one, all nodes may be behind.
+            // With a leader, another node is more up to date. Without one, all nodes may be behind.
             Ready::Behind if has_leader => Self::KeepsBrokers,
             Ready::Behind | Ready::Stale | Ready::Yes => Self::Open,
         }
@@ -212,7 +214,7 @@ impl ReadGate {
 }
 
 impl NotReady {
-    /// The stable name in JSON.
+    /// Returns the stable identifier used in JSON.
     pub(crate) fn code(&self) -> &'static str {
         match self {
             Self::Diverged => "diverged",

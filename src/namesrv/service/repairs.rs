@@ -14,9 +14,11 @@ use storage::command::{Name, QueueConfig, Registration, StaticTopicInfo};
 use storage::route_info::BrokerKey;
 use tokio::time::Instant;
 
-/// The most topics remembered per broker. A sample is enough, because a repair compares all topics.
+/// The maximum number of topics to track per broker. A sample is enough, because a repair compares all
+/// topics.
 const TOPICS_MAX: usize = 256;
-/// Several registration periods. A topic that no registration has listed by then was deleted on its broker.
+/// How long a suspect is kept: several registration periods. A topic that no registration has listed by then
+/// was deleted on its broker.
 const KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// The suspect topics of each registered broker.
@@ -93,7 +95,7 @@ impl Repairs {
         is_pending
     }
 
-    /// Returns whether a full registration with the table's version proves that a change was lost. Clears the
+    /// Returns whether a full registration with the table's version shows that a change was lost. Clears the
     /// suspects on which it agrees with the table.
     pub(super) fn is_needed_by(&self, broker: &BrokerKey, sent: &Registration) -> bool {
         let mut brokers = self.lock();

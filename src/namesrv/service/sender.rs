@@ -9,7 +9,7 @@ use storage::command::Name;
 use storage::route_info::BrokerKey;
 use storage::user::User;
 
-/// What a connection knows about a request that it has read.
+/// The context that a connection supplies with each request.
 #[derive(Clone, Copy)]
 pub(crate) struct Source<'a> {
     pub(crate) session: &'a Arc<Session>,
@@ -46,18 +46,18 @@ enum Permission {
 /// Bounds on a request's age, in revisions.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Age {
-    /// The earliest revision at which it could have been sent. A broker waits for the reply to one write
-    /// before sending the next.
+    /// The earliest revision at which the request could have been sent. A broker waits for the reply to one
+    /// write before sending the next.
     pub(super) sent_after: u64,
-    /// The earliest revision at which it could have reached this host. This excludes network delays.
+    /// The earliest revision at which the request could have reached this host. This excludes network delays.
     pub(super) arrived_after: u64,
     /// The request may have been queued during a long pause of this node.
     pub(super) waited_through_pause: bool,
 }
 
 impl Age {
-    /// Computes the bounds from the revisions at which the connection's last write was answered, this node
-    /// started reading the request, and any pause that may have delayed it began.
+    /// Computes the bounds from three revisions: when the connection's last write was answered, when this
+    /// node started reading the request, and when any pause that may have delayed the request began.
     fn new(answered_at: u64, read_at: u64, before_pause: Option<u64>) -> Self {
         let arrived_after = before_pause.map_or(read_at, |before| before.min(read_at));
         Self {

@@ -93,7 +93,7 @@ pub fn bad_kv_name(what: &str) -> String {
     format!("{what} is empty or has a NUL character")
 }
 
-/// GET_KVLIST_BY_NAMESPACE: the namespace does not fit a frame (directory format 1 has no size limits).
+/// GET_KVLIST_BY_NAMESPACE: the namespace does not fit in a frame (directory format 1 has no size limits).
 #[must_use]
 pub fn kv_namespace_too_large(namespace: &str, bytes: usize, bytes_max: usize) -> String {
     format!(

@@ -170,7 +170,7 @@ pub struct DeleteTopic<'a> {
 pub struct RegisterTopic<'a> {
     /// Topic name. A request without one succeeds and does nothing.
     pub topic: Option<&'a str>,
-    /// Queues per broker name, in request order.
+    /// Queues per broker group, in request order.
     pub queues: Vec<(Name, QueueConfig)>,
 }
 

@@ -16,7 +16,7 @@ pub mod request {
     pub const GET_ROUTEINFO_BY_TOPIC: i32 = 105;
     /// Lists all brokers and clusters.
     pub const GET_BROKER_CLUSTER_INFO: i32 = 106;
-    /// Revokes write permission from all topics of a broker group.
+    /// Revokes write permission for all topics in a broker group.
     pub const WIPE_WRITE_PERM_OF_BROKER: i32 = 205;
     /// Lists all topics.
     pub const GET_ALL_TOPIC_LIST_FROM_NAMESERVER: i32 = 206;
@@ -24,9 +24,9 @@ pub mod request {
     pub const DELETE_TOPIC_IN_NAMESRV: i32 = 216;
     /// Registers one topic.
     pub const REGISTER_TOPIC_IN_NAMESRV: i32 = 217;
-    /// Lists the KV entries of a namespace.
+    /// Lists the KV entries in a namespace.
     pub const GET_KVLIST_BY_NAMESPACE: i32 = 219;
-    /// Lists the topics of a cluster.
+    /// Lists the topics in a cluster.
     pub const GET_TOPICS_BY_CLUSTER: i32 = 224;
     /// Lists cluster and broker names, which are also system topics.
     pub const GET_SYSTEM_TOPIC_LIST_FROM_NS: i32 = 304;
@@ -42,7 +42,7 @@ pub mod request {
     pub const GET_NAMESRV_CONFIG: i32 = 319;
     /// Asks whether the nameserver's copy of a broker's topics is up to date.
     pub const QUERY_DATA_VERSION: i32 = 322;
-    /// Grants write permission to all topics of a broker group.
+    /// Grants write permission for all topics in a broker group.
     pub const ADD_WRITE_PERM_OF_BROKER: i32 = 327;
     /// Gets the ids and addresses in a broker group.
     pub const GET_BROKER_MEMBER_GROUP: i32 = 901;

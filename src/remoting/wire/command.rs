@@ -82,7 +82,7 @@ impl Language {
 
 /// The bit of [`RemotingCommand::flag`] that marks a response.
 pub const FLAG_RESPONSE: i32 = 1;
-/// The bit of [`RemotingCommand::flag`] that marks a request that expects no response.
+/// The bit of [`RemotingCommand::flag`] that marks a oneway request, which expects no response.
 pub const FLAG_ONEWAY: i32 = 1 << 1;
 
 /// A request or a response.
@@ -90,7 +90,7 @@ pub const FLAG_ONEWAY: i32 = 1 << 1;
 pub struct RemotingCommand {
     /// Request code, or the result code of a response.
     pub code: i32,
-    /// Language of the sender.
+    /// The sender's language.
     pub language: Language,
     /// The sender's version number, or 0 if it sent none.
     pub version: i32,
@@ -152,7 +152,7 @@ impl RemotingCommand {
         self.flag & FLAG_RESPONSE != 0
     }
 
-    /// Returns whether the sender expects no response. It gets none, even on failure.
+    /// Returns whether the sender expects no response. None is sent, even on failure.
     #[must_use]
     pub fn is_oneway(&self) -> bool {
         self.flag & FLAG_ONEWAY != 0
@@ -184,9 +184,9 @@ impl RemotingCommand {
 pub struct Head<'a> {
     /// Request code, or the result code of a response.
     pub code: i32,
-    /// Language of the sender.
+    /// The sender's language.
     pub language: Language,
-    /// Version number of the sender.
+    /// The sender's version number.
     pub version: i32,
     /// Correlates a response with its request.
     pub opaque: i32,

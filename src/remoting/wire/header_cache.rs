@@ -1,17 +1,19 @@
-//! Skips JSON parsing for lookups. A client writes all of them the same way, apart from the topic and the opaque.
+//! Skips JSON parsing for lookups. A client encodes all of its lookups the same way, apart from the topic and
+//! the opaque.
 //!
-//! The cache returns exactly the command that parsing would return, so nothing after the decoder knows about it.
+//! The cache returns exactly the command that parsing would return, so it is transparent to everything after
+//! the decoder.
 
 use super::{ExtFields, Filled, RemotingCommand, Template};
 
 /// The field that varies.
 const FIELD: &str = "topic";
 
-/// The first header of a connection that has [`FIELD`].
+/// Per-connection cache of the first header that contains [`FIELD`].
 #[derive(Debug, Default)]
 pub(super) struct HeaderCache {
     entry: Option<Box<(Template, RemotingCommand)>>,
-    /// Building a template costs several lookups, so a connection gets one attempt.
+    /// Building a template costs as much as several lookups, so each connection gets only one attempt.
     has_tried: bool,
 }
 
@@ -34,7 +36,7 @@ impl HeaderCache {
         })
     }
 
-    /// Offers a complete frame with the command that it was parsed to.
+    /// Offers a complete frame and its parsed command to the cache.
     pub(super) fn insert(&mut self, frame: &[u8], command: &RemotingCommand) {
         if self.has_tried || command.field(FIELD).is_none() {
             return;

@@ -39,6 +39,5 @@ pub use template::{Filled, Template};
 /// The maximum frame size in bytes, including the length field.
 pub const FRAME_MAX_BYTES: usize = storage::limits::CLIENT_FRAME_BYTES_MAX;
 
-/// The version number in our frames. It is that of RocketMQ 5.3.3, whose responses this nameserver
-/// reproduces.
+/// The version number in our frames. Matches RocketMQ 5.3.3, whose responses this nameserver reproduces.
 pub const OUR_VERSION: i32 = 479;

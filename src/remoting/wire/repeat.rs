@@ -11,7 +11,7 @@ const FRAME_BYTES_MAX: usize = 1024;
 const BINARY_OPAQUE: Range<usize> = BEFORE_HEADER_BYTES + 5..BEFORE_HEADER_BYTES + 9;
 /// The key of the opaque in a JSON header.
 const JSON_OPAQUE: &[u8] = b"\"opaque\":";
-/// The most digits that are guaranteed to fit an opaque's type.
+/// The maximum number of digits that always fit in the opaque's type.
 const DIGITS_MAX: usize = 9;
 
 /// A received frame. Another frame repeats it if the two differ only in the digits of the opaque.

@@ -24,7 +24,7 @@ enum Hole {
     Value,
 }
 
-/// The values that a frame has in the holes of a [`Template`].
+/// The values from a frame that fill the holes of a [`Template`].
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Filled<'a> {
     /// The request's opaque.

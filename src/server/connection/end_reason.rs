@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 /// Why a connection ended.
 #[derive(Debug)]
 pub(super) enum EndReason {
-    /// The peer closed or reset it, or vanished.
+    /// The peer closed or reset the connection, or vanished.
     Peer,
     /// The idle timeout expired.
     Idle,
@@ -19,9 +19,9 @@ pub(super) enum EndReason {
     Tls(String),
     /// The peer does not read its responses.
     SlowReader,
-    /// A frame did not arrive in full in time.
+    /// A frame was not fully received in time.
     SlowFrame,
-    /// Another task of this process closed it.
+    /// Another task in this process closed the connection.
     Closed(CloseReason),
 }
 

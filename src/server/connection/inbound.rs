@@ -18,7 +18,7 @@ const READ_BYTES: usize = 8 << 10;
 /// beyond [`FREE_BYTES`] is charged before it is allocated, and released with the frame that needed it.
 pub(super) struct Inbound {
     pub(super) buffer: BytesMut,
-    /// Whether the peer is known to have write access. Changes only between frames.
+    /// Whether the peer has proven that it has write access. Changes only between frames.
     pub(super) is_writer: bool,
     pub(super) pacing: Pacing,
     charge: Option<Charge>,

@@ -12,15 +12,15 @@ use std::sync::Arc;
 /// memory alive that the route cache has evicted.
 const SHARED_BYTES_MIN: usize = FREE_BYTES;
 
-/// The unsent replies of a connection. Large bodies are referenced; everything else is copied into one
+/// The unsent replies on a connection. Large bodies are referenced; everything else is copied into one
 /// buffer. Bytes without a charge of their own are charged here once they exceed [`FREE_BYTES`].
 pub(super) struct Outbound {
     /// Sent before `buffer`.
     chunks: VecDeque<Chunk>,
     buffer: BytesMut,
-    /// Bytes of the chunks that hold their own charge.
+    /// Bytes in the chunks that hold their own charge.
     charged_bytes: usize,
-    /// Bytes of the other chunks.
+    /// Bytes in the other chunks.
     uncharged_bytes: usize,
     charge: Option<Charge>,
     /// Whether `charge` covers all bytes that need a charge.

@@ -20,7 +20,7 @@ const WAIT_MAX: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(super) struct Pacing {
     front: FrameState,
-    /// ServerContext by consecutive frames.
+    /// Shared by consecutive frames.
     deadline: Option<Instant>,
 }
 

@@ -111,7 +111,7 @@ impl<S: ClientStream> Connection<S> {
             }
             return Ok(user);
         };
-        // Otherwise `why --refused` would add a record each time it lists them.
+        // Otherwise `why --refused` would add a record each time it lists the refused requests.
         if !asks_only_for_addresses(command) || denial != Denial::Unsigned {
             let request = AuditedRequest::of(command, &self.session().peer, user);
             self.context.service.audit.record(request, verdict, result::NO_PERMISSION, &denial.to_string());
@@ -126,7 +126,7 @@ impl<S: ClientStream> Connection<S> {
         })
     }
 
-    /// Dispatches a request whose frame had `bytes` bytes.
+    /// Dispatches a request whose frame was `bytes` bytes long.
     fn begin(
         &mut self,
         command: RemotingCommand,

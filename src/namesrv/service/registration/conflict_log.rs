@@ -1,4 +1,4 @@
-//! Deduplicates the log lines of registrations that lose to a higher stateVersion, since the broker keeps
+//! Deduplicates log lines for registrations that lose to a higher stateVersion, since the broker keeps
 //! registering.
 
 use parking_lot::Mutex;
@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use storage::command::Name;
 use storage::route_info::BrokerKey;
 
-/// The most losers remembered. At the limit, all are forgotten and will be logged again.
+/// The maximum number of losing brokers to track. At the limit, all are forgotten and will be logged again.
 const LOSERS_MAX: usize = 1024;
 
 /// For each losing broker, the address that it last lost to.

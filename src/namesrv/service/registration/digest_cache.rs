@@ -1,5 +1,5 @@
 //! Caches the body digests of registrations that changed nothing. The table stores the digest of each
-//! broker's last change; this cache adds those that only parsing can reveal to be no-ops.
+//! broker's last change; this cache adds the digests of bodies that turned out to be no-ops when parsed.
 
 use super::parsed::KnownTopics;
 use parking_lot::{Mutex, MutexGuard};
@@ -41,12 +41,12 @@ impl Drop for InProgress {
 #[derive(Debug, Default)]
 struct Entry {
     digests: VecDeque<BodyDigest>,
-    /// The topics of the broker's last registration, used to speed up parsing when the digest differs.
+    /// The topics from the broker's last registration, used to speed up parsing when the digest differs.
     topics: Option<Arc<KnownTopics>>,
 }
 
 impl DigestCache {
-    /// Returns the current group version if the table or the cache knows this digest to be a no-op at that
+    /// Returns the current group version if the table or the cache records this digest as a no-op at that
     /// version.
     pub(super) fn unchanged_by(
         &self,
@@ -79,7 +79,7 @@ impl DigestCache {
         self.in_progress.lock()
     }
 
-    /// Returns the broker's topics that the table is known to contain.
+    /// Returns the broker's topics that are already in the table.
     pub(super) fn known_topics(&self, broker: &BrokerKey) -> Option<Arc<KnownTopics>> {
         self.lock().get(broker)?.topics.clone()
     }

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 use storage::command::Name;
 
-/// The most addresses that are logged. Further ones are only counted.
+/// The maximum number of addresses to log. Further ones are only counted.
 const ADDRESSES_MAX: usize = 1_024;
 
 /// The addresses that have already been logged.

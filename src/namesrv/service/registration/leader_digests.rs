@@ -19,13 +19,13 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// How long the leader waits for its own copy of a body, and how often it polls a body in progress.
 const COPY_WAIT: Duration = Duration::from_millis(10);
-/// The longest that the leader holds a query. The follower then asks again, if the leader is unchanged.
+/// The maximum time that the leader holds a query. The follower then asks again, if the leader is unchanged.
 const HOLD_MAX: Duration = Duration::from_millis(100);
 /// The timeout for one query. Waiting longer for the leader would save no time.
 const QUERY_TIMEOUT: Duration = Duration::from_millis(350);
 
 /// A follower's query. The digest comes first so that the encoding never starts with a liveness format
-/// number: nodes that know only cluster version 1 pass this channel's messages to liveness.
+/// number: nodes that support only cluster version 1 pass this channel's messages to liveness.
 #[derive(Debug, Serialize, Deserialize)]
 struct DigestQuery {
     digest: u128,

@@ -1,4 +1,4 @@
-//! A parsed registration, either complete or without the topics that the table is known to contain.
+//! A parsed registration, either complete or without the topics that are already in the table.
 //!
 //! Parsing may skip topics only while the table holds them exactly as the broker sends them:
 //! - The table contained them at some group version ([`KnownTopics`]), for the same id and acting-master
@@ -18,8 +18,7 @@ use storage::command::{Basis, Name, Registration};
 use storage::route_info::RegistrationCheck;
 use storage::{Position, RouteInfo};
 
-/// The topics of one registration, as block digests, which the table is known to have contained at a group
-/// version.
+/// Block digests of one registration's topics, all of which were in the table at a given group version.
 #[derive(Debug)]
 pub(super) struct KnownTopics {
     pub(super) broker: Name,
@@ -46,7 +45,7 @@ pub(super) struct ParsedRegistration {
 
 /// The result of comparing a registration with a table.
 pub(super) struct Comparison {
-    /// What apply would do.
+    /// The effect that applying the registration would have.
     pub(super) check: RegistrationCheck,
     /// The group version in that table.
     pub(super) version: Position,

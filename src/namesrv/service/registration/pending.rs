@@ -71,16 +71,16 @@ struct PendingRegistration {
 
 /// The result of reconciling a registration with the table.
 enum Verdict {
-    /// It changes nothing at this group version, subject to the leader's confirmation.
+    /// The registration changes nothing at this group version, subject to the leader's confirmation.
     Unchanged(Position),
-    /// The leader has confirmed that the table matches it at this revision.
+    /// The leader has confirmed that the table matches the registration at this revision.
     Accepted(u64),
-    /// The table refuses it.
+    /// The table refuses the registration.
     Refused(Outcome),
 }
 
 impl PendingRegistration {
-    /// Takes the fast path if this node or the leader knows the body digest to be a no-op.
+    /// Takes the fast path if this node or the leader recognizes the body digest as a no-op.
     async fn check_digest(self) -> Progress {
         if let Err(reply) = self.received.check_key() {
             return self.refuse(reply);
@@ -146,7 +146,7 @@ impl PendingRegistration {
 
     /// Proposes the difference from the table, retrying after each conflict until the deadline.
     async fn compare_and_propose(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
-        // A group version that the leader is known to have had after this registration arrived.
+        // A group version observed on the leader after this registration arrived.
         let mut at_leader = None;
         loop {
             let comparison = self.received.compare(&self.registrar, parsed, self.deadline).await?;
@@ -199,7 +199,7 @@ impl PendingRegistration {
         }
     }
 
-    /// If this registration proves that an earlier change was lost, returns a command that only invalidates
+    /// If this registration shows that an earlier change was lost, returns a command that only invalidates
     /// the table's DataVersion. The versions then differ, so all topics are compared.
     fn repair(&self, parsed: &ParsedRegistration, group_version: Position) -> Option<Box<Registration>> {
         let table = self.registrar.table();

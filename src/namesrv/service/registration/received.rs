@@ -20,7 +20,7 @@ use storage::route_info::{BrokerKey, RegistrationCheck};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-/// Roughly the most topics in a body that does not count as large.
+/// The approximate maximum number of topics in a body that does not count as large.
 const FEW_TOPICS: usize = 200;
 /// The assumed expansion of a compressed body. Topic tables are very repetitive.
 const COMPRESSION_RATIO: usize = 64;
@@ -69,13 +69,13 @@ impl ReceivedRegistration {
         *self.digest.get_or_init(|| self.header.body_digest(&self.body))
     }
 
-    /// Returns the current group version if the digest is known to be a no-op at that version.
+    /// Returns the current group version if the digest is recorded as a no-op at that version.
     pub(super) fn known_at(&self, registrar: &Registrar) -> Option<Position> {
         registrar.digests.unchanged_by(&registrar.table(), self.key(), self.digest())
     }
 
     /// Asks the leader about a large body, to avoid parsing it. Returns the current group version if the
-    /// leader knows the body to be a no-op at that version.
+    /// leader reports that the body is a no-op at that version.
     pub(super) async fn ask_leader(&self, registrar: &Registrar, deadline: Instant) -> Option<Position> {
         if !self.is_large() {
             return None;
@@ -151,7 +151,7 @@ impl ReceivedRegistration {
         if parsed.is_whole() { self.parse_cost() } else { Cost::rows(parsed.registration().topics.len()) }
     }
 
-    /// Parses the body, skipping topics that the table is known to contain.
+    /// Parses the body, skipping topics that are already in the table.
     pub(super) async fn parse(&self, registrar: &Registrar) -> Result<ParsedRegistration, Reply> {
         let header = Arc::clone(&self.header);
         let body = self.body.clone();

@@ -8,12 +8,12 @@ use std::collections::{HashMap, HashSet};
 use storage::command::{Basis, Name, Registration};
 use storage::route_info::BrokerKey;
 
-/// The most brokers remembered. At the limit, all are forgotten.
+/// The maximum number of brokers to track. At the limit, all are forgotten.
 const BROKERS_MAX: usize = 1024;
-/// The most removed topics remembered per broker.
+/// The maximum number of removed topics to track per broker.
 const TOPICS_MAX: usize = 64;
 
-/// The topics that the last registration of each broker removed.
+/// The topics removed by each broker's last registration.
 #[derive(Debug, Default)]
 pub(super) struct TopicFlapping {
     removed: Mutex<HashMap<BrokerKey, HashSet<Name>>>,

@@ -28,7 +28,7 @@ pub fn cluster_info(table: &RouteInfo) -> Bytes {
 }
 
 /// Encodes the response body for GET_BROKER_MEMBER_GROUP: the registered ids and addresses, or none for an
-/// unknown broker name. `cluster` is only echoed.
+/// unknown broker group. `cluster` is only echoed.
 #[must_use]
 pub fn member_group(table: &RouteInfo, cluster: Option<&str>, broker: Option<&str>) -> Bytes {
     let group = broker.and_then(|broker| table.group(broker));

@@ -11,7 +11,7 @@ pub use listed_brokers::brokers_of_cluster_info;
 pub use lists::{data_version, kv_table, topic_list};
 pub(crate) use route::{RouteEntry, RouteView};
 
-// Released paths of the route rules.
+// Re-exports that keep the previously released paths of the route rules working.
 #[doc(hidden)]
 pub use crate::namesrv::handlers::route::{route, route_follows_from_queues};
 

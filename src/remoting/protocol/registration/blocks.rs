@@ -14,7 +14,7 @@ const BLOCK_TOPICS_MAX: usize = 24;
 /// If more consecutive known blocks than this are missing, the rest of the table is parsed in full.
 const MISSING_MAX: usize = 4;
 
-/// The block digests of a topic table. They need only a few bytes per topic.
+/// The block digests of a topic table. The digests need only a few bytes per topic.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Blocks {
     blocks: Vec<Block>,

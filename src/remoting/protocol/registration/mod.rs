@@ -17,7 +17,7 @@ use crate::remoting::wire::RemotingCommand;
 use blocks::SkippedTopics;
 use storage::command::{Basis, DataVersion, Name, QueueConfig, Registration, StaticTopicInfo, TopicConfig};
 
-/// Size limits for a registration. One that exceeds them is rejected entirely.
+/// Size limits for a registration. A registration that exceeds them is rejected entirely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RegistrationLimits {
     /// Maximum size of the inflated body, in bytes.

@@ -29,7 +29,7 @@ pub struct BackupHead {
     pub node_id: u64,
     /// Last entry applied to the tables.
     pub revision: LogId,
-    /// That node's wall-clock time, in milliseconds since the Unix epoch.
+    /// Wall-clock time on that node, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
     /// Set if no leader confirmed the revision, so the cluster may already have acknowledged later writes.
     pub stale: bool,

@@ -9,8 +9,8 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A cluster version. It doubles as the format number of a log entry, which is the highest version that any
-/// of the entry's commands requires.
+/// A cluster version. Also serves as a log entry's format number: the highest version that any of the entry's
+/// commands requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterVersion(pub u8);
 
@@ -36,7 +36,7 @@ impl ClusterVersion {
         known.into_iter().min().flatten().filter(|lowest| *lowest > self)
     }
 
-    /// Returns the advice for the operator of a node that does not support this version.
+    /// Returns advice for an operator whose node does not support this version.
     #[must_use]
     pub fn build_needed(self) -> String {
         format!("run a build of raft-namesrv that knows version {self}, or a later one")

@@ -22,7 +22,7 @@ pub struct Command {
     pub change: Change,
 }
 
-/// Which node proposed a command, for which peer, and when. Display only.
+/// The node that proposed a command, the peer that requested it, and the time. For display only.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Origin {
     /// Id of the proposing node.
@@ -66,8 +66,7 @@ pub enum Change {
     RetireNode(RetireNode),
     /// An operator adds, changes or deletes a user.
     SetUser(SetUser),
-    /// REGISTER_BROKER plus the digest of the original request, so that no node has to parse that request
-    /// again.
+    /// REGISTER_BROKER plus a digest of the original request, so that no node has to parse the request again.
     RegisterBrokerWithDigest(Box<Registration>, u128),
     /// A test-only variant that version 1 builds do not support. It must stay last.
     #[cfg(any(test, feature = "test-kit"))]
@@ -77,8 +76,8 @@ pub enum Change {
 impl Change {
     /// Returns the lowest cluster version whose log may contain this change.
     ///
-    /// This is the single source of that mapping. A new variant needs a version above all existing ones, and
-    /// the build that adds it raises [`ClusterVersion::KNOWN`].
+    /// This mapping is defined only here. A new variant needs a version above all existing ones, and the
+    /// build that adds it raises [`ClusterVersion::KNOWN`].
     #[must_use]
     pub fn needs_version(&self) -> ClusterVersion {
         match self {
@@ -103,8 +102,8 @@ impl Change {
         }
     }
 
-    /// Returns the approximate number of elements, a measure of the cost of encoding the change and comparing
-    /// it with the tables.
+    /// Returns the approximate number of elements, which indicates how expensive the change is to encode and
+    /// to compare with the tables.
     #[must_use]
     pub fn parts(&self) -> usize {
         match self {
@@ -123,7 +122,7 @@ impl Change {
 /// The version of a broker's topic table. Only `state_version` is ordered; the rest is compared for equality.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct DataVersion {
-    /// Incremented by a controller when the group's master changes.
+    /// Incremented by the controller on each master failover.
     pub state_version: i64,
     /// Milliseconds since the Unix epoch on the broker's clock. Identifies a version but does not order it.
     pub timestamp: i64,
@@ -187,7 +186,7 @@ impl Registration {
 /// Whether [`Registration::topics`] is the full list or a difference.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Basis {
-    /// Every topic of the body.
+    /// Every topic in the body.
     Whole,
     /// Only the topics whose queue data was different or missing in the tables at a given group version.
     Difference {
@@ -196,7 +195,7 @@ pub enum Basis {
         group_version: Position,
         /// Number of topics in the body.
         topic_count: u32,
-        /// Sorted topics that the tables list for this broker name but the body does not. They are removed
+        /// Sorted topics that the tables list for this broker group but the body does not. They are removed
         /// only if `deleteTopicWithBrokerRegistration` is set.
         absent: Vec<Name>,
     },
@@ -211,7 +210,7 @@ pub struct TopicConfig {
     pub queues: QueueConfig,
 }
 
-/// Queues of one topic on one broker name.
+/// A topic's queues on one broker group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct QueueConfig {
     /// `readQueueNums`.
@@ -263,8 +262,8 @@ pub struct StaticTopicInfo {
 pub struct RemoveBrokers {
     /// The brokers to remove.
     pub brokers: Vec<Removal>,
-    /// The term in which the leader decided on the expiry or disconnect. Apply ignores the command if its
-    /// entry has a different term. `None` for explicitly requested removals.
+    /// The term in which the leader decided to remove the expired or disconnected brokers. Apply ignores the
+    /// command if its entry has a different term. `None` for explicitly requested removals.
     pub decided_in_term: Option<u64>,
 }
 
@@ -302,7 +301,7 @@ pub enum Cause {
 pub struct RegisterTopic {
     /// Topic name.
     pub topic: Name,
-    /// Queues per broker name, in request order.
+    /// Queues per broker group, in request order.
     pub queues: Vec<(Name, QueueConfig)>,
 }
 
@@ -315,7 +314,7 @@ pub struct DeleteTopic {
     pub cluster: Option<Name>,
 }
 
-/// Wipes or adds the write permission of all topics of a broker name.
+/// Wipes or adds write permission for all topics on a broker group.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SetWritePermission {
     /// Broker name.
@@ -358,12 +357,13 @@ pub struct SetEvictionGuard {
     pub active: bool,
 }
 
-/// Where clients and operators reach a member. Its peer address is part of the Raft membership instead.
+/// The addresses at which clients and operators reach a member. The peer address is part of the Raft
+/// membership instead.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MemberAddresses {
-    /// `host:port` of its RocketMQ port.
+    /// `host:port` of the member's RocketMQ port.
     pub client: Name,
-    /// `host:port` of its HTTP port, if it has one.
+    /// `host:port` of the member's HTTP port, if any.
     pub http: Option<Name>,
 }
 

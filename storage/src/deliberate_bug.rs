@@ -9,13 +9,13 @@
 pub enum Bug {
     /// The leader acknowledges KV writes as soon as it has proposed them.
     AcknowledgeBeforeQuorum,
-    /// The leader reports a write as a no-op without confirming its leadership.
+    /// The leader reports a write as a no-op without confirming leadership.
     NoOpOnLease,
     /// The route cache ignores broker and topic changes.
     StaleRouteCache,
     /// Late registrations are not detected.
     LateRegistration,
-    /// A removal ignores the incarnation and hits whichever process holds the broker's address.
+    /// A removal ignores the incarnation and removes whichever process holds the broker's address.
     RemovalWithoutIncarnation,
     /// Liveness is not notified of closed connections.
     LostDisconnect,

@@ -48,8 +48,8 @@ pub struct Opened {
     pub directory: Directory,
     /// The recovered log.
     pub log: Arc<FileLog>,
-    /// A torn tail truncated by this open, or by an earlier one if the node has not caught up since (see
-    /// [`MarkerFile::forget_truncated_tail`]). The node reports it to its peers.
+    /// The torn tail that was truncated during this startup, or during an earlier one if the node has not
+    /// caught up since (see [`MarkerFile::forget_truncated_tail`]). The node reports it to its peers.
     pub truncated_tail: Option<TruncatedTail>,
     /// Whether this call created the directory.
     pub created: bool,
@@ -183,7 +183,7 @@ impl Directory {
 /// Returns `None` if the directory is unused.
 fn find_marker(path: &Path, node_id: u64, files: &dyn Files) -> Result<Option<Marker>, OpenError> {
     let Some(marker) = Directory::read_marker(path, files)? else { return Ok(None) };
-    // A node saves the cluster id before its first vote or entry. Without one, it has made no promises under
+    // A node saves the cluster id before its first vote or entry. Until then, it has made no promises under
     // its node id.
     if marker.node_id != node_id && marker.cluster_id.is_some() {
         let reason = format!("it belongs to node {}, and this is node {node_id}", marker.node_id);

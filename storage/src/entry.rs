@@ -1,4 +1,5 @@
-//! Encodes commands as a log entry. The entry's format number is the cluster version that they require.
+//! Encodes commands as a log entry. The entry's format number is the cluster version that the commands
+//! require.
 
 use crate::command::Command;
 use crate::format::{self, FormatError};

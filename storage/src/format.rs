@@ -52,11 +52,11 @@ pub enum FormatError {
     },
 }
 
-/// Bytes of memory that decoding may claim per input byte. bincode allocates a string before checking that
+/// Bytes of memory that decoding may allocate per input byte. bincode allocates a string before checking that
 /// its bytes are present, so the limit must scale with the input size.
 ///
-/// To ensure correctness, everything that [`encode`] writes must decode. bincode counts an integer by its
-/// in-memory size, and the worst case is a `u128`: 16 bytes in memory, as little as one byte encoded.
+/// Everything that [`encode`] writes must be decodable. bincode counts an integer by its in-memory size, and
+/// the worst case is a `u128`: 16 bytes in memory, as little as one byte encoded.
 const GROWTH: usize = 16;
 
 /// The memory limit for short inputs.
@@ -174,7 +174,7 @@ pub(crate) fn decode_front<'a, T: DeserializeOwned>(
 
 fn decode_bounded<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), DecodeError> {
     // bincode's limit is a const parameter, and each distinct value instantiates every decoder again. So use
-    // a single limit, and claim up front the part that this input is not entitled to.
+    // a single limit, and claim up front whatever exceeds this input's budget.
     let config = bincode::config::standard().with_limit::<MEMORY_BYTES_MAX>();
     let mut decoder = DecoderImpl::new(Unread(bytes), config, ());
     decoder.claim_bytes_read(MEMORY_BYTES_MAX - (GROWTH * bytes.len()).max(MEMORY_BYTES_MIN))?;

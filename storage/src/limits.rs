@@ -11,50 +11,51 @@
 //! Name limits apply only to requests that add data, never to deletions or in apply. A log or snapshot with
 //! longer names therefore still loads, and those names can be removed.
 
-/// Maximum client frame in either direction, including the length field. Matches RocketMQ's clients and
+/// Maximum client frame size in either direction, including the length field. Matches RocketMQ's clients and
 /// brokers.
 pub const CLIENT_FRAME_BYTES_MAX: usize = 16 << 20;
 
-/// Maximum header of a client frame, whose length field has three bytes.
+/// Maximum header size in a client frame. The header length field is three bytes wide.
 pub const CLIENT_HEADER_BYTES_MAX: usize = (1 << 24) - 1;
 /// Maximum size of the KV entries in a reply. The rest of the frame is reserved for the header.
 pub const KV_REPLY_BYTES_MAX: usize = CLIENT_FRAME_BYTES_MAX - (1 << 20);
 
-/// Maximum topic name. RocketMQ's tools accept 127 characters, but broker-generated names (`%RETRY%` plus a
-/// group, light message queues) are longer, so this allows about thirty times that.
+/// Maximum length of a topic name. RocketMQ's tools accept 127 characters, but broker-generated names
+/// (`%RETRY%` plus a group, light message queues) are longer, so this allows about thirty times that.
 pub const TOPIC_BYTES_MAX: usize = 4 << 10;
-/// Maximum broker name, zone, HA address, filter server or static topic scope. Hostnames have at most 253
-/// bytes.
+/// Maximum length of a broker name, zone, HA address, filter server or static topic scope. Hostnames are at
+/// most 253 bytes long.
 pub const NAME_BYTES_MAX: usize = 1 << 10;
 /// Maximum combined size of a broker's cluster name and address, which nodes send to the leader with every
 /// heartbeat.
 pub const BROKER_KEY_BYTES_MAX: usize = 1 << 10;
-/// Maximum KV namespace name or key. The keys in ORDER_TOPIC_CONFIG are topic names.
+/// Maximum length of a KV namespace name or key. The keys in ORDER_TOPIC_CONFIG are topic names.
 pub const KV_NAME_BYTES_MAX: usize = TOPIC_BYTES_MAX;
-/// Maximum KV value.
+/// Maximum size of a KV value.
 pub const KV_VALUE_BYTES_MAX: usize = 1 << 20;
-/// Maximum total of a KV namespace's keys and values, as counted by [`json_bytes_max`]. Ensures that any
+/// Maximum total size of a KV namespace's keys and values, as counted by [`json_bytes_max`]. Ensures that any
 /// reply containing the namespace fits in a client frame.
 pub const KV_NAMESPACE_BYTES_MAX: usize = 8 << 20;
 /// Maximum number of KV namespaces, including emptied ones. A count suffices because their names are bounded.
 /// RocketMQ uses only a handful.
 pub const KV_NAMESPACES_MAX: usize = 1_024;
-/// Maximum number of users of the RocketMQ port.
+/// Maximum number of users on the RocketMQ port.
 pub const USERS_MAX: usize = 10_000;
-/// Maximum access key or secret key.
+/// Maximum length of an access key or secret key.
 pub const USER_KEY_BYTES_MAX: usize = 128;
-/// Maximum body of an UPDATE_NAMESRV_CONFIG request. A full Java nameserver configuration is about 2 KiB.
+/// Maximum body size of an UPDATE_NAMESRV_CONFIG request. A full Java nameserver configuration is about 2
+/// KiB.
 pub const SETTINGS_TEXT_BYTES_MAX: usize = 64 << 10;
 
-/// Maximum text of an operator alert.
+/// Maximum text length of an operator alert.
 pub const ALERT_BYTES_MAX: usize = 2 << 10;
 
-/// Maximum number of broker names, and of brokers per name. A single snapshot record can list all of them; a
-/// count suffices because their names are bounded.
+/// Maximum number of broker groups, and of brokers per group. A single snapshot record can list all of them;
+/// a count suffices because their names are bounded.
 pub const BROKERS_MAX: usize = 32_768;
 
-/// Maximum encoded command, including its origin. Larger than a client frame because compressed registrations
-/// expand.
+/// Maximum size of an encoded command, including its origin. Larger than a client frame because compressed
+/// registrations expand.
 pub const COMMAND_BYTES_MAX: usize = 24 << 20;
 /// Maximum encoded size of the commands batched into one entry.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
@@ -63,29 +64,29 @@ pub const ALONE_BYTES: usize = 256 << 10;
 /// Maximum encoded size of a node's in-flight commands. Applies separately to commands above [`ALONE_BYTES`]
 /// and to the rest.
 pub const PROPOSED_BYTES_MAX: usize = 8 << 20;
-/// Maximum encoded entry: the command count followed by the commands.
+/// Maximum size of an encoded entry: the command count followed by the commands.
 pub const ENTRY_BYTES_MAX: usize = COMMAND_BYTES_MAX + ENCODING_BYTES;
 /// Maximum size of the entries read and sent to a peer at once. A single entry may exceed it.
 pub const APPEND_BYTES_MAX: usize = 4 << 20;
-/// Maximum compressed snapshot chunk.
+/// Maximum size of a compressed snapshot chunk.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 64 << 10;
 /// Target size of a snapshot message to a peer. It may be exceeded by one chunk.
 pub const SNAPSHOT_MESSAGE_BYTES: usize = APPEND_BYTES_MAX / 4;
-/// Maximum peer frame after the handshake.
+/// Maximum peer frame size after the handshake.
 pub const PEER_FRAME_BYTES_MAX: usize = 32 << 20;
 /// Maximum size of any encoded value (message, entry or snapshot record), excluding its format number. See
 /// [`crate::format`].
 pub const VALUE_BYTES_MAX: usize = 64 << 20;
-/// Maximum payload of a log record.
+/// Maximum payload size of a log record.
 pub const LOG_PAYLOAD_BYTES_MAX: usize = VALUE_BYTES_MAX + 1;
-/// Maximum snapshot record, including its format number.
+/// Maximum size of a snapshot record, including its format number.
 pub const SNAPSHOT_RECORD_BYTES_MAX: usize = VALUE_BYTES_MAX + 1;
 
 /// Maximum size of the history, as counted by [`crate::route_info`]. Ten thousand changes with typical names
 /// use a quarter of it.
 pub const HISTORY_BYTES_MAX: usize = 16 << 20;
-/// Maximum name in the history. Longer names, which come from logs written without name limits, are
-/// truncated.
+/// Maximum length of a name in the history. Longer names, which come from logs written without name limits,
+/// are truncated.
 pub const HISTORY_NAME_BYTES_MAX: usize = TOPIC_BYTES_MAX;
 
 /// Allowance for encoding overhead around names and payloads: numbers, lengths and variant tags.

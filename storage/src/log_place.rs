@@ -19,8 +19,8 @@ impl fmt::Display for LogPlace {
     }
 }
 
-/// A torn tail that was truncated when the log was opened. It is a write that was interrupted by a power loss
-/// or a kill. None of it was acknowledged, unless the disk lied about a sync.
+/// A torn tail that was truncated when the log was opened. A torn tail is left when a power loss or a kill
+/// interrupts a write. None of it was acknowledged, unless the disk lied about a sync.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TruncatedTail {
     /// Where the log was truncated.

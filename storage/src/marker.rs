@@ -23,7 +23,7 @@ use twox_hash::XxHash3_64;
 pub const MARKER_FILE: &str = "marker";
 /// Format version of the data directory.
 pub const DIRECTORY_FORMAT: u16 = 2;
-/// The format without boot counts. It is still readable, and is upgraded at the next startup.
+/// The format without boot counts. Still readable, and upgraded at the next startup.
 const FORMAT_WITHOUT_STARTS: u16 = 1;
 
 const TEMPORARY_FILE: &str = "marker.new";
@@ -58,8 +58,8 @@ pub struct Marker {
     pub seen_starts: Vec<SeenStart>,
     /// Set once the directory is fenced and may no longer take part in Raft.
     pub outdated: Option<OutdatedStart>,
-    /// The highest cluster version that any data in the directory requires. It is recorded before such data
-    /// is written, and is stored in the header instead of the body.
+    /// The highest cluster version that any data in the directory requires. Recorded before such data is
+    /// written, and stored in the header instead of the body.
     #[serde(skip)]
     pub cluster_version: ClusterVersion,
 }
@@ -89,7 +89,7 @@ pub struct SeenStart {
     pub node_id: u64,
     /// The id of the peer's data directory.
     pub directory_id: u128,
-    /// That directory's boot count, including this boot.
+    /// The boot count of the peer's data directory, including this boot.
     pub number: u64,
     /// Random id of the process.
     pub process: u64,
@@ -187,7 +187,7 @@ pub struct MarkerFile {
     files: Arc<dyn Files>,
     dir: PathBuf,
     marker: Mutex<Marker>,
-    /// Serializes updates. It is separate from `marker` so that [`MarkerFile::get`] never waits for the disk.
+    /// Serializes updates. Separate from `marker` so that [`MarkerFile::get`] never waits for the disk.
     replacing: Mutex<()>,
     /// The directory lock, held for as long as this node may write.
     _lock: Lock,
@@ -267,7 +267,7 @@ impl MarkerFile {
         self.update(|marker| marker.snapshot = Some(last))
     }
 
-    /// Increments the boot count. It must be durable before the node contacts any peer.
+    /// Increments the boot count. The new count must be durable before the node contacts any peer.
     pub(crate) fn count_start(&self) -> io::Result<()> {
         self.update(|marker| marker.starts += 1)
     }

@@ -22,14 +22,14 @@ pub enum Outcome {
         /// The current group version ([`crate::RouteInfo::group_version`]).
         group_version: Position,
     },
-    /// REGISTER_TOPIC referred to an unregistered broker name. Nothing was changed.
+    /// REGISTER_TOPIC referred to an unregistered broker group. Nothing was changed.
     UnknownBroker {
         /// The first unregistered name.
         broker: Name,
     },
     /// Result of wiping or adding write permission.
     Topics {
-        /// Number of topics on the broker name, whether or not they changed.
+        /// Number of topics on the broker group, whether or not they changed.
         count: u32,
     },
     /// Result of `RemoveBrokers`.
@@ -54,7 +54,7 @@ impl Outcome {
 /// tables are visible.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// A broker's registration was created or changed, so it has a new incarnation.
+    /// A broker's registration was created or changed, which starts a new incarnation.
     BrokerRegistered {
         /// Cluster name.
         cluster: Name,
@@ -71,7 +71,7 @@ pub enum Event {
     },
     /// A broker was removed from the tables.
     BrokerRemoved {
-        /// The cluster that it was registered in.
+        /// The cluster that the broker was registered in.
         cluster: Name,
         /// Broker name.
         broker: Name,
@@ -84,30 +84,30 @@ pub enum Event {
         /// Reason for the removal.
         cause: RemovedBy,
     },
-    /// A broker name was removed along with its last broker.
+    /// A broker group was removed along with its last broker.
     NameGone {
         /// Cluster name.
         cluster: Name,
         /// Broker name.
         broker: Name,
     },
-    /// A cluster was removed along with its last broker name.
+    /// A cluster was removed along with its last broker group.
     ClusterGone {
         /// Cluster name.
         cluster: Name,
     },
-    /// A topic appeared on a broker name.
+    /// A topic appeared on a broker group.
     TopicNew {
         /// Topic name.
         topic: Name,
         /// Broker name.
         broker: Name,
-        /// The topic's queues on that broker name.
+        /// The topic's queues on that broker group.
         queues: QueueConfig,
         /// Whether the broker brought back a topic that an operator had deleted.
         resurrected: bool,
     },
-    /// A topic's queues on a broker name changed.
+    /// A topic's queues on a broker group changed.
     TopicChanged {
         /// Topic name.
         topic: Name,
@@ -118,14 +118,14 @@ pub enum Event {
         /// The new queues.
         new: QueueConfig,
     },
-    /// A topic was removed from one broker name or from all.
+    /// A topic was removed from one broker group or from all.
     TopicGone {
         /// Topic name.
         topic: Name,
         /// The broker name, or `None` for all.
         broker: Option<Name>,
     },
-    /// The write permission of a broker name's topics changed.
+    /// The write permission of a broker group's topics changed.
     PermissionChanged {
         /// Broker name.
         broker: Name,
@@ -136,7 +136,7 @@ pub enum Event {
         /// Number of topics changed.
         topics: u32,
     },
-    /// The lowest id of a broker name changed, so NOTIFY_MIN_BROKER_ID_CHANGE must be sent.
+    /// The lowest id in a broker group changed, so NOTIFY_MIN_BROKER_ID_CHANGE must be sent.
     MinBrokerIdChanged {
         /// Broker name.
         broker: Name,
@@ -144,9 +144,9 @@ pub enum Event {
         min_id: i64,
         /// Address of the broker with that id.
         min_address: Name,
-        /// If a lower id registered, its HA address.
+        /// The HA address of the new broker, if one with a lower id registered.
         ha_address: Option<Name>,
-        /// If the lowest id left, its address.
+        /// The address of the broker that had the lowest id, if it left.
         offline_address: Option<Name>,
         /// Addresses of the brokers to notify.
         targets: Vec<Name>,
@@ -170,7 +170,7 @@ pub enum Event {
         namespace: Name,
         /// Key within the namespace.
         key: Name,
-        /// Whether it was deleted.
+        /// Whether the entry was deleted.
         deleted: bool,
     },
     /// Settings changed.
@@ -233,9 +233,9 @@ impl Event {
 pub enum RemovedBy {
     /// A `RemoveBrokers` command.
     Removal(Cause),
-    /// Its address registered under another broker name, id or cluster.
+    /// The broker's address was registered under another broker name, id or cluster.
     Moved,
-    /// Another address took over its id.
+    /// Another address took over the broker's id.
     Replaced,
 }
 

@@ -1,6 +1,7 @@
 //! Detects registrations that race with a pending removal.
 //!
-//! Until the removal is applied, the tables make a registration of the same broker look like a no-op.
+//! Until the removal is applied, a registration from the same broker looks like a no-op when compared with
+//! the tables.
 
 use crate::Change;
 use crate::command::Name;
@@ -21,8 +22,8 @@ impl Change {
         Some(RemovedBrokers { addresses })
     }
 
-    /// Returns whether this change registers one of the `removed` brokers. Applied after the removal, it
-    /// restores the broker even if it was a no-op before.
+    /// Returns whether this change registers one of the `removed` brokers. If applied after the removal, the
+    /// registration restores the broker, even if it would have been a no-op earlier.
     #[must_use]
     pub fn registers_one_of(&self, removed: &RemovedBrokers) -> bool {
         let (Self::RegisterBroker(registration) | Self::RegisterBrokerWithDigest(registration, _)) = self

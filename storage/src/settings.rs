@@ -21,7 +21,7 @@ pub struct Settings {
     pub notify_min_broker_id_changed: bool,
     /// `needWaitForService`: a node serves no routes for a while after it starts.
     pub need_wait_for_service: bool,
-    /// `waitSecondsForService`: the length of that delay, in seconds.
+    /// `waitSecondsForService`: the length of the startup delay, in seconds.
     pub wait_seconds_for_service: i32,
     /// `deleteTopicWithBrokerRegistration`: a registration removes the topics that it does not list.
     pub delete_topic_with_broker_registration: bool,

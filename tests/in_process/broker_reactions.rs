@@ -8,7 +8,7 @@ use raft_namesrv::wire::codes::request as code;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The protocol version of RocketMQ 4.9.8, and the registration timeout of its brokers.
+/// The protocol version and broker registration timeout in RocketMQ 4.9.8.
 const VERSION_4: i32 = 409;
 const TIMEOUT_4: Duration = Duration::from_secs(6);
 
@@ -51,7 +51,7 @@ async fn disconnect_caused_by_a_slow_node_removes_no_broker() {
         node.hang_disk(false);
     }
 
-    // Removals are ordered: once a later death is processed, so is the close above.
+    // Removals are ordered: once a later disconnect has been processed, so has the one above.
     let mut witness = Client::connect(nodes[0].address()).await;
     witness.done(&Broker::new("witness", 2).register()).await;
     drop(witness);

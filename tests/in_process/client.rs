@@ -21,7 +21,7 @@ pub(crate) struct Client {
 
 static OPAQUE: AtomicI32 = AtomicI32::new(1);
 
-/// Builds a request with a unique opaque.
+/// Builds a request with a unique `opaque` id.
 pub(crate) fn request(code: i32, fields: &[(&str, &str)]) -> RemotingCommand {
     let command = RemotingCommand::request(code, OPAQUE.fetch_add(1, Ordering::Relaxed));
     fields.iter().fold(command, |command, (key, value)| command.with(key, value))
@@ -41,18 +41,19 @@ impl Client {
         Self { stream, decoder: Decoder::for_client(), received: BytesMut::new() }
     }
 
-    /// Connects to a running node of a cluster.
+    /// Connects to a running node in a cluster.
     pub(crate) async fn at(cluster: &LocalCluster, id: u64) -> Self {
         Self::connect(cluster.node(id).unwrap().address()).await
     }
 
-    /// Connects as soon as the node listens.
+    /// Connects as soon as the node is listening.
     pub(crate) async fn connect_when_listening(to: SocketAddr) -> Self {
         until("the node listens", async || !Self::is_refused(to).await).await;
         Self::connect(to).await
     }
 
-    /// Whether the connection is refused, which makes a client fail over to the next node immediately.
+    /// Returns whether the connection is refused. A refusal makes a client fail over to the next node
+    /// immediately.
     pub(crate) async fn is_refused(to: SocketAddr) -> bool {
         TcpStream::connect(to).await.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
     }
@@ -100,7 +101,7 @@ impl Client {
         if answer.code == 0 { Ok(json_of(&answer)) } else { Err(answer.code) }
     }
 
-    /// Whether the server closes the connection without another response.
+    /// Returns whether the server closes the connection without another response.
     pub(crate) async fn is_closed(&mut self) -> bool {
         self.next().await.is_none()
     }

@@ -207,8 +207,8 @@ async fn oneway_requests_are_executed_but_never_answered() {
     cluster.shutdown().await.unwrap();
 }
 
-/// The frames differ only in the opaque, so from the third on they are not parsed. Each must still count for
-/// the right broker.
+/// The frames differ only in their `opaque` id, so only the first two are parsed. Each must still be
+/// attributed to the right broker.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn repeated_heartbeats_are_all_counted() {
     let node = Node::alone().await;
@@ -231,7 +231,7 @@ async fn repeated_heartbeats_are_all_counted() {
     for (round, sends) in (1..).zip([0, 0, 0, 0, 1, 1, 1, 0]) {
         until("both brokers are briefly idle", async || brokers.iter().all(|broker| idle_ms(broker) >= 40))
             .await;
-        // Each round has a new opaque. The last frame is split in two and follows a lookup.
+        // Each round uses a new `opaque` id. The last frame is split in two and follows a lookup.
         let frame = bytes_of(&brokers[sends].heartbeat().oneway());
         let lookup = request(code::GET_NAMESRV_CONFIG, &[]);
         client

@@ -1,4 +1,4 @@
-//! Tests of the embedding API through its public interface.
+//! Tests the embedding API through its public interface.
 
 use crate::client::{Broker, Client, request};
 use crate::nodes::{PATIENCE, until};

@@ -1,4 +1,5 @@
-//! A follower with a stalled disk knows of commits that it has not applied, and must not ignore them.
+//! A follower with a stalled disk must not ignore entries that it knows are committed but has not yet
+//! applied.
 
 use crate::client::{Client, request};
 use crate::nodes::{self, Node, PATIENCE, simulated};

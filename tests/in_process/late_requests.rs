@@ -7,7 +7,8 @@ use raft_namesrv::wire::RemotingCommand;
 use raft_namesrv::wire::codes::request as code;
 use serde_json::json;
 
-/// Registers the broker at node `at`, waits until all nodes have applied that, and returns the connection.
+/// Registers the broker with node `at`, waits until all nodes have applied the registration, and returns the
+/// connection.
 async fn registered(nodes: &[Node], at: usize, broker: &Broker) -> Client {
     let mut connection = Client::connect(nodes[at].address()).await;
     connection.done(&broker.register()).await;
@@ -15,7 +16,7 @@ async fn registered(nodes: &[Node], at: usize, broker: &Broker) -> Client {
     connection
 }
 
-/// The ids and addresses of the broker name `b`, once all nodes agree.
+/// Returns the ids and addresses in broker group `b`, once all nodes agree.
 async fn members(nodes: &[Node]) -> Vec<(i64, String)> {
     nodes::same_revision(nodes).await;
     let table = nodes[0].running.node.table();
@@ -23,7 +24,7 @@ async fn members(nodes: &[Node]) -> Vec<(i64, String)> {
     members.map(|(id, address)| (*id, address.to_string())).collect()
 }
 
-/// The read queues and the permission of `b_t0` and `b_t1`, once all nodes agree.
+/// Returns the read queue count and permission for `b_t0` and `b_t1`, once all nodes agree.
 async fn topics(nodes: &[Node]) -> [(i32, i32); 2] {
     nodes::same_revision(nodes).await;
     let table = nodes[0].running.node.table();

@@ -1,5 +1,5 @@
-//! Tests of one to five nodes in this process: their responses, and their behavior when nodes stop, crash or
-//! join. Tests that depend on a timeout or an election use `nodes::simulated` on paused time.
+//! Runs one to five nodes in this process, and tests their responses and their behavior when nodes stop,
+//! crash or join. Tests that depend on a timeout or an election use `nodes::simulated` on paused time.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 

@@ -25,7 +25,8 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Only guards against hangs. These waits are instant on an idle machine, but can be long on a busy one.
+/// A timeout that only guards against hangs. Waits are instant on an idle machine, but can be long on a busy
+/// one.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Real-time election timeouts that do not expire on a busy machine. Only multi-node clusters need them.
@@ -33,7 +34,7 @@ const PATIENT_TIMING: Timing = Timing { heartbeat_ms: 100, election_min_ms: 1_00
 
 pub(crate) struct Node {
     pub(crate) running: Running,
-    /// Dropping it stops the node.
+    /// Dropping this sender stops the node.
     stop: oneshot::Sender<()>,
     task: JoinHandle<Result<(), RunError>>,
     host: Host,
@@ -143,7 +144,7 @@ impl Node {
         started.unwrap_or_else(|ended| panic!("the node failed to start: {ended:?}"))
     }
 
-    /// Returns the result of `run` as the error if the node fails to start.
+    /// If the node fails to start, returns the result of `run` as the error.
     async fn try_start(
         config: NodeConfig,
         dir: TempDir,
@@ -173,7 +174,7 @@ impl Node {
         self.running.address
     }
 
-    /// Waits until the node serves lookups and knows a leader.
+    /// Waits until the node serves lookups and knows who the leader is.
     pub(crate) async fn ready(&self) {
         self.becomes(Ready::Yes).await;
         self.listens(true).await;
@@ -216,7 +217,7 @@ impl Node {
         host.log.hang(hang);
     }
 
-    /// The index of the last applied entry.
+    /// Returns the index of the last applied entry.
     pub(crate) fn revision(&self) -> u64 {
         self.running.node.table().revision().map_or(0, |id| id.index)
     }
@@ -271,7 +272,7 @@ enum DurableState {
 }
 
 impl Stopped {
-    /// The data directory.
+    /// Returns the data directory.
     pub(crate) fn data(&self) -> &Path {
         &self.config.data
     }

@@ -1,4 +1,4 @@
-//! Whether a node may serve lookups in each of its states. `/livez` is independent of that.
+//! Tests whether a node serves lookups in each of its states. `/livez` is independent of readiness.
 
 use super::client::{Broker, Client, bytes_of, request};
 use super::liveness::{assert_stays, removal_barrier};
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 /// Tolerance for rounding differences between two clocks.
 const SLACK_MS: u64 = 500;
 
-/// Status code of a GET on the HTTP port.
+/// Returns the status code for a GET request to the HTTP port.
 async fn http(node: &Node, path: &str) -> u16 {
     let mut stream = TcpStream::connect(node.running.http_address.unwrap()).await.unwrap();
     let get = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
@@ -27,7 +27,7 @@ async fn http(node: &Node, path: &str) -> u16 {
     answer.split(' ').nth(1).unwrap().parse().unwrap()
 }
 
-/// Status codes of `/livez` and `/readyz`.
+/// Returns the status codes from `/livez` and `/readyz`.
 async fn probes(node: &Node) -> (u16, u16) {
     (http(node, "/livez").await, http(node, "/readyz").await)
 }
@@ -45,7 +45,7 @@ async fn probes_follow_readiness() {
     removed.becomes(Ready::No).await;
     assert_eq!(probes(&removed).await, (200, 503));
 
-    // Two of four voters are no quorum.
+    // Two out of four voters do not form a quorum.
     let mut stopped = futures_util::future::join_all(nodes.drain(2..).map(Node::stop)).await;
     nodes[0].becomes(Ready::Stale).await;
     assert_eq!(probes(&nodes[0]).await, (200, 200));
@@ -57,7 +57,7 @@ async fn probes_follow_readiness() {
     }
 }
 
-/// Registers broker `b` at the first node, waits for replication, and returns the connection.
+/// Registers broker `b` with the first node, waits for replication, and returns the connection.
 async fn with_a_broker(nodes: &[Node]) -> Client {
     let mut client = Client::connect(nodes[0].address()).await;
     client.done(&Broker::new("b", 3).register()).await;
@@ -255,7 +255,7 @@ async fn assert_not_ready(client: &mut Client, lookup: &RemotingCommand) {
 }
 
 /// Beyond `max_staleness`, the node stops serving lookups and disconnects its clients, then recovers by
-/// itself. Closing broker connections removes no broker.
+/// itself. Closing broker connections does not remove any brokers.
 #[tokio::test(start_paused = true)]
 async fn node_without_a_quorum_is_not_ready_beyond_max_staleness() {
     let nodes = simulated::cluster_with(3, |config| {
@@ -294,7 +294,7 @@ async fn node_without_a_quorum_is_not_ready_beyond_max_staleness() {
     }
 }
 
-/// This is what a stale node does when another node has newer data.
+/// A stale node closes its client connections this way when another node has newer data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn closing_client_connections_spares_broker_connections() {
     let node = Node::alone().await;

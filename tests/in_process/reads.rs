@@ -1,4 +1,4 @@
-//! Which nodes serve lookups, and how stale the results may be.
+//! Tests which nodes serve lookups, and how stale the results may be.
 
 use super::client::{Broker, Client, request};
 use super::liveness::{assert_stays, gone, removal_barrier};
@@ -147,7 +147,7 @@ const ROUNDS: usize = 20;
 const CHILD_ENV: &str = "STARTS_AGAIN_ALONE";
 
 /// Repeated restarts on the same ports and directory leak nothing and lose no data. Runs in a child process,
-/// so that other tests do not affect the counts of files and threads.
+/// so that other tests do not affect the file and thread counts.
 #[test]
 fn restarts_keep_all_data_and_leak_nothing() {
     if std::env::var_os(CHILD_ENV).is_some() {

@@ -187,7 +187,7 @@ async fn three_copies_of_a_registration_are_one_change() {
     }
 }
 
-/// Two registrations of one broker are in flight through different nodes. The older one is rejected if the
+/// Two registrations from one broker are in flight through different nodes. The older one is rejected if the
 /// newer one has already been applied.
 #[tokio::test(start_paused = true)]
 async fn delayed_registration_never_overwrites_a_newer_one() {
@@ -205,7 +205,8 @@ async fn delayed_registration_never_overwrites_a_newer_one() {
     for round in 1..=ROUNDS {
         let older = state(round * 2).register();
         let newer = state(round * 2 + 1).register();
-        // With some of these delays, it arrives after the newer one is proposed but before that is applied.
+        // With some of these delays, the older registration arrives after the newer one is proposed but
+        // before it is applied.
         let delayed = async {
             tokio::time::sleep(Duration::from_millis(round.unsigned_abs() % 10)).await;
             early.ask(&older).await
@@ -268,7 +269,7 @@ async fn largest_registration_replicates_and_an_oversized_one_is_rejected() {
         broker.register()
     };
     let [two, three] = [2, 3].map(|count| super::client::bytes_of(&with_topics(count)).len());
-    // Leave slack for the checksum in the header, whose number of digits varies.
+    // Leave slack for the header's checksum field, whose number of digits varies.
     let largest = 2 + (FRAME - two - 16) / (three - two);
     client.done(&with_topics(largest)).await;
     let revision = nodes::same_revision(&nodes).await;

@@ -1,4 +1,4 @@
-//! Every request code on one node.
+//! Tests every request code against a single node.
 
 use super::client::{Broker, Client, json_of, request};
 use super::nodes::Node;

@@ -134,7 +134,7 @@ async fn node_refuses_to_start_without_its_received_snapshot() {
     };
     nodes::same_revision(&nodes).await;
     let away = nodes.pop().unwrap();
-    // Otherwise the node would take its own snapshot as soon as it returns.
+    // Otherwise the node would take its own snapshot as soon as it rejoins.
     until_status(&away, "the due snapshot is taken", |_| ahead(&away) < ENTRIES).await;
     let before = away.revision();
     let away = away.stop().await;

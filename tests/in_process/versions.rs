@@ -173,7 +173,7 @@ async fn check_fixture(version: u8) {
     refused_by_an_older_build(stopped).await;
 }
 
-/// The backup comes from the node that produced `version-4.tar.gz`, after its last write.
+/// The backup was taken on the node that produced `version-4.tar.gz`, after its last write.
 #[test]
 fn a_backup_of_version_4_has_all_its_state() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/processes/data/version-4.backup");
@@ -189,7 +189,7 @@ fn assert_fixture_state(table: &RouteInfo, version: u8) {
     }
     assert_eq!(table.kv("fixture", "last").map(|value| &**value), Some("one"));
     assert_eq!((table.topics().len(), table.live_brokers().len()), (3, 2));
-    // From version 4 on, a fixture has every kind of state.
+    // From version 4 on, a fixture contains every kind of state.
     if version >= 4 {
         assert_brokers(table);
         assert_topics(table);
@@ -219,7 +219,7 @@ fn assert_brokers(table: &RouteInfo) {
 
 fn assert_topics(table: &RouteInfo) {
     for (topic, read, write) in [("orders", 8, 6), ("payments", 1, 1), ("static", 2, 2)] {
-        // The write permission of the broker was wiped.
+        // The broker's write permission was wiped.
         assert_eq!(table.queue(topic, "broker-a"), Some(QueueConfig { read, write, perm: 4, sys_flag: 0 }));
         assert_eq!(table.topic(topic).unwrap().queues.len(), 1, "{topic}");
     }

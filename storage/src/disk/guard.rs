@@ -157,8 +157,8 @@ impl DiskGuard {
         self.limits
     }
 
-    /// Free space minus the bytes needed to restore the reserve, so that releasing it does not improve the
-    /// level.
+    /// Free space minus the bytes needed to restore the reserve, so that releasing the reserve does not
+    /// improve the level.
     fn usable_bytes(&self, space: Space) -> u64 {
         space.free_bytes.saturating_sub(self.reserve.missing_bytes())
     }

@@ -38,17 +38,17 @@ impl WriteLimits {
     }
 }
 
-/// A tick that is late by more than this means that the process was paused.
+/// If a tick is late by more than this, the process is assumed to have been paused.
 const LATE_TICK: Duration = Duration::from_millis(200);
 
 /// Number of pauses to remember. Forgetting one only makes a wait look longer, which is the safe direction.
 const PAUSES_MAX: usize = 64;
 
-/// Maps write latency to a [`WriteLevel`]. It reads no clock; the caller supplies the time.
+/// Maps write latency to a [`WriteLevel`]. The caller supplies the time; the gauge never reads a clock.
 ///
 /// Time during which the whole process was paused (stopped, suspended, or in a frozen container) is not the
-/// disk's fault and is subtracted from the wait. The level recovers only after waits have stayed short for
-/// the duration `slow`.
+/// disk's fault and is subtracted from the wait. The level recovers only after waits have stayed short for as
+/// long as the `slow` threshold.
 #[derive(Debug)]
 pub struct WriteGauge {
     limits: WriteLimits,

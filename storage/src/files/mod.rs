@@ -21,7 +21,7 @@ pub trait Files: Send + Sync + fmt::Debug + 'static {
     /// Fails if the directory cannot be created.
     fn create_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Returns the sorted names in a directory.
+    /// Returns the names in a directory, sorted.
     ///
     /// # Errors
     /// Returns `NotFound` if the directory is missing, or another error if it cannot be read.

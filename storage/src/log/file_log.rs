@@ -225,7 +225,7 @@ impl FileLogInner {
     }
 
     /// Writes the commit index while the log is idle. A node that restarts without a quorum serves only the
-    /// entries that its own log records as committed.
+    /// entries that are marked committed in its own log.
     fn write_commit(&self, writer: &mut Writer, idle: &Batch) {
         if idle.failure.is_some() || self.lock().closing {
             return;

@@ -1,5 +1,5 @@
-//! Fuzz targets for log segments and the marker. For any input, opening either yields a working log or fails
-//! without modifying a file.
+//! Fuzz targets for log segments and the marker. For any input, opening must either yield a working log or
+//! fail without modifying a file.
 
 use super::record::{ALIGN, HEADER_BYTES, u64_at};
 use super::segment::{self, SEGMENT_HEADER_BYTES};

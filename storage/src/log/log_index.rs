@@ -1,5 +1,5 @@
 //! The in-memory index of the log: its bounds, the position of each entry, and a cache of the newest entries.
-//! It reflects every call so far, durable or not.
+//! The index reflects every call so far, durable or not.
 //!
 //! Normal operation and recovery update it through the same methods.
 

@@ -115,8 +115,8 @@ impl Record {
         }
     }
 
-    /// Appends the encoded record to `out`. `salt` is the segment's, and `offset` is the record's offset in
-    /// it.
+    /// Appends the encoded record to `out`. `salt` is the segment's salt, and `offset` is the record's offset
+    /// in the segment.
     pub(crate) fn encode(&self, salt: u64, offset: u64, synced: LogPlace, out: &mut Vec<u8>) {
         let optional = |id: &Option<LogId>| (u8::from(id.is_some()), id.unwrap_or_default());
         let (kind, (variant, id)) = match self {

@@ -33,13 +33,13 @@ pub(crate) struct Scan {
     pub(crate) end: u64,
     /// The decode error and the bytes at `end`, unless they are all zeros.
     pub(crate) torn: Option<(RecordError, Vec<u8>)>,
-    /// The log is known to have been synced up to this position.
+    /// The log was synced at least up to this position.
     pub(crate) synced_watermark: LogPlace,
     /// Whether the last record is a watermark that covers everything before it.
     pub(crate) ends_synced: bool,
 }
 
-/// How the records of a segment end.
+/// How a segment's records end.
 enum Tail {
     /// With an `End` record: the log continues in the next segment.
     End,
@@ -162,7 +162,7 @@ impl Scanner<'_> {
         OpenError::Refused { path, reason, advice }
     }
 
-    /// The error for a missing segment just before `first_left`. It names only that segment, because older
+    /// The error for a missing segment just before `first_left`. Only that segment is reported, because older
     /// ones may be legitimately gone: a purge unlinks the oldest first and may have been interrupted before
     /// it updated the marker.
     fn oldest_missing(&self, first_left: u64, why: &str) -> OpenError {
@@ -243,7 +243,8 @@ impl Scanner<'_> {
         }
     }
 
-    /// Applies one record. The error describes how it is inconsistent with the earlier ones.
+    /// Applies one record. Fails with a description of the mismatch if it is inconsistent with earlier
+    /// records.
     fn apply(&mut self, segment: &mut Segment, offset: u64, decoded: Decoded) -> Result<(), String> {
         let here = LogPlace { segment: segment.number, offset };
         let Decoded { record, synced, .. } = decoded;

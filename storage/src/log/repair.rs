@@ -48,7 +48,7 @@ pub(crate) fn truncate_tail(
 }
 
 /// Copies a torn tail to a new file and returns the file's name. A crash between the copy and the truncation
-/// leads to a second copy of whatever remains. The oldest copies are deleted to stay within [`COPIES_MAX`].
+/// results in a second copy of whatever remains. The oldest copies are deleted to stay within [`COPIES_MAX`].
 fn save_copy(files: &dyn Files, dir: &Path, (segment, end): (u64, u64), torn: &[u8]) -> io::Result<String> {
     let mut copies = files.list(dir)?;
     copies.retain(|name| name.starts_with(COPY_PREFIX));

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A segment is allocated at full size, synced along with its directory, and recorded in the marker before it
-//! receives a record. A file shorter than `size` was therefore truncated by another process.
+//! receives a record. A file shorter than `size` must therefore have been truncated by another process.
 
 use super::Entry;
 use super::record::{Header, Record, RecordError, u64_at};

@@ -32,7 +32,7 @@ pub(crate) struct SegmentFiles {
     used: VecDeque<Segment>,
     /// Preallocated, unused segments.
     spares: VecDeque<Segment>,
-    /// Set when preallocation fails. It is not retried until the segment is needed.
+    /// Set when preallocation fails. Preallocation is not retried until the segment is needed.
     spare_failed: bool,
     /// Segments activated since the last [`SegmentFiles::take_opened`].
     opened: Vec<Segment>,
@@ -148,7 +148,7 @@ impl SegmentFiles {
         Ok(dropped)
     }
 
-    /// Records in the marker the cluster version required by the entries about to be written.
+    /// Updates the marker with the cluster version required by the entries about to be written.
     pub(crate) fn note_cluster_version(&self, version: ClusterVersion) -> io::Result<()> {
         self.environment.marker.note_cluster_version(version)
     }

@@ -55,7 +55,7 @@ pub(crate) struct Writer {
     synced: LogPlace,
     /// State of the log after the last record.
     state: Checkpoint,
-    /// A cluster version that the marker is known to cover.
+    /// A lower bound on the cluster version recorded in the marker.
     cluster_version: ClusterVersion,
 }
 
@@ -146,8 +146,8 @@ impl Writer {
         Ok(dropped)
     }
 
-    /// Writes the commit index without syncing. It survives a process kill immediately, and a power loss once
-    /// the kernel has written it back. No guarantee depends on it.
+    /// Writes the commit index without syncing. The record is safe from a process kill immediately, and from
+    /// a power loss once the kernel has written it back. Correctness does not depend on it.
     pub(crate) fn write_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         if committed != self.state.committed {
             self.put(&Record::Committed(committed))?;

@@ -26,8 +26,8 @@ const NAME_BYTES: usize = 16;
 /// Suffix that marks a truncated name.
 const TRUNCATION_MARK: &str = "…";
 
-/// Upper bound on the size of a record. The largest changes every setting, with old and new values of maximum
-/// length.
+/// Upper bound on the size of a record. The largest record is one that changes every setting, with old and
+/// new values of maximum length.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
 /// Returns whether any command in these consecutive records may have changed more topics than were recorded.

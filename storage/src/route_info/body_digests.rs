@@ -9,8 +9,7 @@ use crate::Position;
 use crate::command::Registration;
 
 impl RouteInfo {
-    /// Returns the current group version if the request with this digest is known to be a no-op at that
-    /// version.
+    /// Returns the current group version if the request with this digest is a known no-op at that version.
     #[must_use]
     pub fn unchanged_by(&self, broker: &BrokerKey, digest: u128) -> Option<Position> {
         let live = self.live.get(broker)?;
@@ -18,8 +17,9 @@ impl RouteInfo {
         (live.body == Some(BodyDigest { digest, group_version })).then_some(group_version)
     }
 
-    /// Keeps the digests of the group's other brokers valid, provided that this registration touches nothing
-    /// that theirs set. This is the usual case when a slave follows a change on its master.
+    /// Keeps the digests of the other brokers in the group valid, provided that this registration changes
+    /// nothing that their registrations set. This is the usual case when a slave follows a change on its
+    /// master.
     ///
     /// Must be called before the group version advances to `at`.
     pub(super) fn carry_digests_over(&mut self, at: Position, plan: &Plan<'_>, r: &Registration) {

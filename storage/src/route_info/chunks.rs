@@ -30,9 +30,9 @@ pub(super) const CHUNK_HEAD_BYTES: usize = 1 + 4;
 pub(super) enum Record {
     /// The first record.
     Head(Head),
-    /// A broker name.
+    /// A broker group.
     BrokerData(Name, BrokerData),
-    /// A cluster and its broker names.
+    /// A cluster and the names of its broker groups.
     Cluster(Name, Vec<Name>),
     /// A live broker.
     BrokerLiveInfo(BrokerKey, BrokerLiveInfo),

@@ -12,7 +12,7 @@ impl RouteInfo {
         let holder = group.address(r.id).filter(|holder| **holder != r.address);
         let key = holder.and_then(|holder| self.broker_key(&r.broker, holder));
         let state = key.as_ref().and_then(|key| self.live.get(key)).map(|l| l.data_version.state_version);
-        // A higher state version is a switch by a controller, not a conflict.
+        // A higher state version indicates a controller-driven failover, not a conflict.
         if state.is_some_and(|state| state == r.data_version.state_version) {
             events.push(self.conflict(ConflictKind::Address, r));
         }

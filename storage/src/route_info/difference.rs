@@ -1,4 +1,4 @@
-//! Lets the receiving node skip a no-op registration and propose only the difference for any other.
+//! Lets the receiving node skip no-op registrations and propose only the difference for the rest.
 
 use super::{RegistrationCheck, RouteInfo};
 use crate::Position;
@@ -8,8 +8,8 @@ impl RouteInfo {
     /// Predicts the effect of a full registration, using the same rules as apply.
     ///
     /// The difference holds only what apply needs. It is equivalent to the full registration only at the
-    /// group version that it names. That version also covers the settings that affect registration, so they
-    /// are already accounted for.
+    /// group version that it was computed against. That version also covers the settings that affect
+    /// registration, so they are already accounted for.
     #[must_use]
     pub fn check_registration(&self, whole: &Registration) -> RegistrationCheck {
         let plan = match self.plan_registration(whole) {

@@ -32,7 +32,7 @@ impl RouteInfo {
         }
     }
 
-    /// Adding or removing a topic copies the index of each of its broker names.
+    /// Adding or removing a topic copies the index of each of its broker groups.
     fn index_rows(&self, queues: &[(Name, QueueConfig)]) -> usize {
         queues.iter().map(|(broker, _)| self.topic_count(broker)).sum::<usize>() / NUMBERS_PER_ROW
     }

@@ -1,4 +1,4 @@
-//! The replicated state of the mass eviction guard: whether it is active, and since which entry.
+//! The replicated state of the mass eviction guard: whether it is active, and which entry activated it.
 
 use super::RouteInfo;
 use crate::Position;

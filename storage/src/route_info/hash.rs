@@ -325,7 +325,8 @@ impl RouteInfo {
             h.flag(successor.is_some());
             h.number(successor.unwrap_or_default());
         }
-        // Secrets are excluded: `status` shows this hash, which could be used to confirm a guess.
+        // Secrets are excluded: `status` shows this hash, so an attacker could use it to verify a guessed
+        // secret.
         for (key, user) in &self.users {
             h.text("user");
             h.text(key);

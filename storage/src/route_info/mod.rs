@@ -9,12 +9,12 @@
 //! [`RouteInfo::check_registration`] and [`RouteInfo::prepare`] call the same function.
 //!
 //! - `plan`, `register`, `difference`, `conflicts`: registrations, full or as a difference;
-//! - `body_digests`: recognizes requests that are known to be no-ops;
+//! - `body_digests`: recognizes repeated no-op requests;
 //! - `topic_changes`: recently changed topics, so that only those are compared again;
 //! - `remove`: broker removals, one or hundreds at a time;
 //! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`: the other changes;
 //! - `queue_lists`: queue lists shared between topics;
-//! - `topic_index`: the topics of each broker name;
+//! - `topic_index`: the topics on each broker group;
 //! - `size`, `growth`: the size of the tables and the limits that the leader enforces;
 //! - `effort`: the estimated cost of a change;
 //! - `cluster_version`: which changes the cluster accepts;

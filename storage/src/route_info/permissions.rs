@@ -1,4 +1,4 @@
-//! Wiping and adding write permission for all topics of a broker name.
+//! Wiping and adding write permission for all topics on a broker group.
 
 use super::RouteInfo;
 use super::queue_lists::SetQueue;
@@ -44,7 +44,7 @@ impl RouteInfo {
         outcome
     }
 
-    /// Rewrites the permission of all topics of a broker name and returns how many changed. The caller must
+    /// Rewrites the permission of all topics on a broker group and returns how many changed. The caller must
     /// advance the group version.
     pub(super) fn rewrite_permissions(
         &mut self,

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Plan<'a> {
     /// Queues to set, in topic order.
     pub(super) put: Vec<(&'a Name, QueueConfig)>,
-    /// Topics to remove from this broker name, sorted.
+    /// Topics to remove from this broker group, sorted.
     pub(super) absent: Vec<Name>,
     /// Static topic mappings to set.
     pub(super) static_infos: Vec<&'a (Name, StaticTopicInfo)>,
@@ -23,10 +23,10 @@ pub(super) struct Plan<'a> {
     pub(super) filter_servers: Option<&'a Vec<Name>>,
     /// Number of distinct topics in the registration.
     pub(super) topic_count: u32,
-    /// The resulting group, and whether it differs in anything but its version.
+    /// The resulting group, and whether anything other than its version changed.
     pub(super) group: BrokerData,
     pub(super) group_changes: bool,
-    /// The resulting live entry, and whether it differs in anything but its incarnation.
+    /// The resulting live entry, and whether anything other than its incarnation changed.
     pub(super) live: BrokerLiveInfo,
     pub(super) live_changes: bool,
     /// Whether this (cluster, address) was already live under this name.
@@ -217,7 +217,7 @@ impl RouteInfo {
         if !(rule.sets_topics && rule.overwrites) {
             return Vec::new();
         }
-        // A broker may write only its own mappings, so skip those that name another broker.
+        // A broker may write only its own mappings, so skip those that belong to another broker.
         let mut last = BTreeMap::new();
         for pair in r.static_infos.iter().filter(|(_, info)| info.broker.as_ref() == Some(&r.broker)) {
             last.insert(&pair.0, pair);
@@ -274,7 +274,7 @@ impl RouteInfo {
     }
 }
 
-/// Returns the slots without this address's other ids, since an address appears only once per broker name.
+/// Returns the slots without this address's other ids, since an address appears only once per broker group.
 fn kept_slots<'a>(r: &Registration, slots: &'a [(i64, Name)]) -> Vec<&'a (i64, Name)> {
     slots.iter().filter(|(id, address)| *address != r.address || *id == r.id).collect()
 }

@@ -1,14 +1,14 @@
 //! Queue lists shared between topics.
 //!
-//! Most topics in a cluster live on the same broker names with only a few distinct queue configurations, so a
-//! command that touches thousands of topics allocates only a few lists. Sharing is not observable: the tables
-//! compare equal either way.
+//! Most topics in a cluster live on the same broker groups with only a few distinct queue configurations, so
+//! a command that touches thousands of topics allocates only a few lists. Sharing is not observable: the
+//! tables compare equal either way.
 
 use crate::command::{Name, QueueConfig};
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-/// Queues per broker name, sorted by name, without duplicates.
+/// Queues per broker group, sorted by name, without duplicates.
 pub type QueueList = Arc<[(Name, QueueConfig)]>;
 
 /// Returns the list's address, which identifies it for as long as it is alive.
@@ -30,7 +30,7 @@ fn memoized<K: Eq + std::hash::Hash>(
     list.clone()
 }
 
-/// Sets the queues on one broker name in many lists.
+/// Sets the queues on one broker group in many lists.
 pub(super) struct SetQueue<'a> {
     broker: &'a Name,
     /// The empty list, the starting point for a new topic.
@@ -45,13 +45,13 @@ impl<'a> SetQueue<'a> {
         Self { broker, empty: QueueList::default(), memo: Memo::new(), last: None }
     }
 
-    /// Returns the list for a topic that exists only on this broker name.
+    /// Returns the list for a topic that exists only on this broker group.
     pub(super) fn alone(&mut self, queue: QueueConfig) -> QueueList {
         let empty = self.empty.clone();
         self.set(&empty, queue).0
     }
 
-    /// Returns `old` with this broker name's queues set to `queue`, and the previous queues.
+    /// Returns `old` with this broker group's queues set to `queue`, and the previous queues.
     pub(super) fn set(&mut self, old: &QueueList, queue: QueueConfig) -> (QueueList, Option<QueueConfig>) {
         let call = (address(old), queue);
         if let Some((_, list, before)) = self.last.as_ref().filter(|(last, ..)| *last == call) {
@@ -71,7 +71,7 @@ impl<'a> SetQueue<'a> {
     }
 }
 
-/// Removes a sorted set of broker names from many lists.
+/// Removes a sorted set of broker groups from many lists.
 pub(super) struct WithoutBrokers<'a> {
     gone: Vec<&'a Name>,
     memo: Memo<()>,
@@ -82,7 +82,7 @@ impl<'a> WithoutBrokers<'a> {
         Self { gone: gone.collect(), memo: Memo::new() }
     }
 
-    /// Returns `old` without the removed broker names.
+    /// Returns `old` without the removed broker groups.
     pub(super) fn of(&mut self, old: &QueueList) -> QueueList {
         let gone = &self.gone;
         memoized(&mut self.memo, old, (), |old| {
@@ -113,7 +113,7 @@ impl ListInterner {
 }
 
 /// An LRU cache of lists and their encodings. With it, hashing, writing or reading 10,000 topics that share a
-/// list of 300 broker names processes that list only once.
+/// list of 300 broker groups processes that list only once.
 #[derive(Default)]
 pub(super) struct RecentLists(VecDeque<(QueueList, Vec<u8>)>);
 

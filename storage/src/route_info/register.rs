@@ -76,7 +76,7 @@ impl RouteInfo {
         for (key, cause) in &plan.leaving {
             let Some(live) = self.live.get(key).cloned() else { continue };
             if live.broker == r.broker {
-                // `put_broker` rewrites its slot along with the rest of the group.
+                // `put_broker` rewrites this broker's slot along with the rest of the group.
                 self.forget_live(key);
                 events.push(removed_event(key, &live, *cause));
             } else {

@@ -75,7 +75,7 @@ impl RouteInfo {
         self.count_bytes(live + filters, 0);
     }
 
-    /// Restores the invariants after brokers were detached. `touched` maps each affected broker name to its
+    /// Restores the invariants after brokers were detached. `touched` maps each affected broker group to its
     /// previous lowest id and address.
     pub(super) fn settle(
         &mut self,
@@ -103,7 +103,7 @@ impl RouteInfo {
         self.forget_names(at, &gone, events);
     }
 
-    /// Removes empty broker names from the groups, clusters, topics and static mappings.
+    /// Removes empty broker groups from the group, cluster, topic and static mapping tables.
     fn forget_names(&mut self, at: Position, gone: &BTreeSet<Name>, events: &mut Vec<Event>) {
         if gone.is_empty() {
             return;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// Overhead per topic, excluding its name.
 const TOPIC_BYTES: usize = 128;
-/// Overhead per topic and broker name: the queues and the reverse index entry.
+/// Overhead per topic and broker group: the queues and the reverse index entry.
 const QUEUES_BYTES: usize = 64;
 /// Overhead per broker, excluding its names.
 const BROKER_BYTES: usize = 512;
@@ -44,7 +44,7 @@ impl RouteInfo {
     }
 }
 
-/// Returns the size of a topic that is on `brokers` broker names.
+/// Returns the size of a topic that is on `brokers` broker groups.
 pub(super) fn topic_bytes(name: &str, brokers: usize) -> usize {
     TOPIC_BYTES + name.len() + brokers * QUEUES_BYTES
 }

@@ -33,7 +33,7 @@ impl BrokerKey {
 pub struct Topic {
     /// Position of the last command that changed these queues or this topic's static mappings.
     pub version: Position,
-    /// Queues per broker name. Topics with equal queues share one list.
+    /// Queues per broker group. Topics with equal queues share one list.
     pub queues: QueueList,
     /// Derived: the topic's key in the reverse index.
     #[serde(skip)]
@@ -47,7 +47,7 @@ impl PartialEq for Topic {
 }
 
 impl Topic {
-    /// Returns the queues on one broker name.
+    /// Returns the queues on one broker group.
     #[must_use]
     pub fn queue(&self, broker: &str) -> Option<QueueConfig> {
         let found = self.queues.binary_search_by(|(name, _)| (**name).cmp(broker)).ok()?;
@@ -55,18 +55,18 @@ impl Topic {
     }
 }
 
-/// A broker name: a master and its slaves.
+/// A broker group: a master and its slaves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerData {
-    /// Cluster of the first registration of the name.
+    /// Cluster from the group's first registration.
     pub cluster: Name,
-    /// Zone of the last registration.
+    /// Zone from the last registration.
     pub zone: Option<Name>,
-    /// `enableActingMaster` of the last registration.
+    /// `enableActingMaster` from the last registration.
     pub acting_master: bool,
     /// Broker id → address. Sorted by id, never empty, and without duplicate ids or addresses.
     pub brokers: Arc<[(i64, Name)]>,
-    /// Position of the last command that touched this broker name.
+    /// Position of the last command that touched this broker group.
     pub version: Position,
 }
 
@@ -97,7 +97,7 @@ pub struct BrokerLiveInfo {
     pub broker: Name,
     /// Broker id.
     pub id: i64,
-    /// Version of its topic table.
+    /// Version of the broker's topic table.
     pub data_version: DataVersion,
     /// Idle time after which the broker expires, in milliseconds.
     pub timeout_ms: u64,
@@ -105,8 +105,8 @@ pub struct BrokerLiveInfo {
     pub ha_address: Option<Name>,
     /// Position of the command that created or last changed this registration.
     pub incarnation: Position,
-    /// Digest of the request behind that command, if the command had one. Snapshots store it as a separate
-    /// record.
+    /// Digest of the request that produced that command, if the command had one. Snapshots store it as a
+    /// separate record.
     #[serde(skip)]
     pub body: Option<BodyDigest>,
 }
@@ -159,9 +159,9 @@ pub struct RouteInfo {
     pub(super) audit: Vector<CountedRecord>,
     /// Derived: see [`RouteInfo::history_bytes`].
     pub(super) audit_bytes: usize,
-    /// Derived: broker name → its topics.
+    /// Derived: broker group → its topics.
     pub(super) topic_index: TopicIndex,
-    /// Derived: broker name → topics changed by its recent registrations.
+    /// Derived: broker group → topics changed by its recent registrations.
     pub(super) topic_changes: OrdMap<Name, TopicChanges>,
     /// See [`RouteInfo::brokers_version`].
     pub(super) brokers_version: Position,
@@ -213,7 +213,7 @@ impl RouteInfo {
         self.groups.iter()
     }
 
-    /// Returns all clusters with their broker names, sorted by name.
+    /// Returns all clusters with their broker group names, sorted by name.
     pub fn clusters(&self) -> impl ExactSizeIterator<Item = (&Name, &OrdSet<Name>)> {
         self.clusters.iter()
     }
@@ -235,19 +235,19 @@ impl RouteInfo {
         self.filter_servers.get(broker)
     }
 
-    /// Returns a topic's static mappings by broker name.
+    /// Returns a topic's static mappings by broker group.
     #[must_use]
     pub fn static_topic(&self, topic: &str) -> Option<&OrdMap<Name, Arc<StaticTopicInfo>>> {
         self.static_topics.get(topic)
     }
 
-    /// Returns the topics on any of these broker names, sorted and deduplicated.
+    /// Returns the topics on any of these broker groups, sorted and deduplicated.
     #[must_use]
     pub fn topics_of<'a>(&self, brokers: impl IntoIterator<Item = &'a Name>) -> Vec<&Name> {
         self.topic_index.names(brokers)
     }
 
-    /// Returns the number of topics on a broker name.
+    /// Returns the number of topics on a broker group.
     #[must_use]
     pub fn topic_count(&self, broker: &str) -> usize {
         self.topic_index.numbers(broker).len()
@@ -298,10 +298,10 @@ impl RouteInfo {
         self.brokers_version
     }
 
-    /// Returns the version of a broker name; see [`BrokerData::version`].
+    /// Returns the version of a broker group; see [`BrokerData::version`].
     ///
-    /// Changing a setting that affects registration advances every group's version. An unknown name has a
-    /// version that no known name can have, so a difference computed before the name was removed always
+    /// Changing a setting that affects registration advances every group's version. An unknown group has a
+    /// version that no existing group can have, so a difference computed before the group was removed always
     /// conflicts.
     #[must_use]
     pub fn group_version(&self, broker: &str) -> Position {
@@ -311,13 +311,13 @@ impl RouteInfo {
         }
     }
 
-    /// Returns a topic's queues on one broker name.
+    /// Returns a topic's queues on one broker group.
     #[must_use]
     pub fn queue(&self, topic: &str, broker: &str) -> Option<QueueConfig> {
         self.topics.get(topic)?.queue(broker)
     }
 
-    /// Returns the key of the broker with this address under this broker name.
+    /// Returns the key of the broker with this address in this broker group.
     #[must_use]
     pub fn broker_key(&self, broker: &str, address: &Name) -> Option<BrokerKey> {
         let group = self.groups.get(broker)?;
@@ -325,7 +325,7 @@ impl RouteInfo {
             let key = BrokerKey { cluster: cluster.clone(), address: address.clone() };
             self.live.get(&key).is_some_and(|live| &*live.broker == broker).then_some(key)
         };
-        // A name rarely spans clusters, so try the group's own cluster first.
+        // A group rarely spans clusters, so try its own cluster first.
         key_in(&group.cluster).or_else(|| {
             self.clusters.iter().filter(|(_, names)| names.contains(broker)).find_map(|(c, _)| key_in(c))
         })

@@ -1,4 +1,4 @@
-//! Tracks the topics that a broker name's recent registrations changed.
+//! Tracks the topics changed by each broker group's recent registrations.
 //!
 //! A node that compared a registration at an earlier group version only has to compare these topics again.
 //! This is derived state and is not stored, so after loading a snapshot the node compares all topics.
@@ -7,7 +7,7 @@ use crate::Position;
 use crate::command::Name;
 use std::sync::Arc;
 
-/// Maximum number of changes remembered per broker name.
+/// Maximum number of changes remembered per broker group.
 const CHANGES_MAX: usize = 8;
 /// Maximum number of topic names across those changes.
 const NAMES_MAX: usize = 64;
@@ -20,7 +20,7 @@ struct TopicChange {
     topics: Arc<[Name]>,
 }
 
-/// A broker name's recent changes. Each starts at the version where the previous one ended.
+/// A broker group's recent changes. Each starts at the version where the previous one ended.
 #[derive(Debug, Clone, Default)]
 pub(super) struct TopicChanges(Arc<[TopicChange]>);
 

@@ -1,4 +1,5 @@
-//! The reverse index from broker name to topics. Topics are stored as sorted numbers, at four bytes per pair.
+//! The reverse index from broker group to topics. Topics are stored as sorted numbers, at four bytes per
+//! pair.
 //!
 //! The numbers must never be observable, because they differ between a node that replayed the log and one
 //! that loaded a snapshot. Results are therefore always sorted by name.
@@ -12,7 +13,7 @@ use std::sync::Arc;
 /// Identifies a topic for as long as it exists.
 pub(super) type TopicNumber = u32;
 
-/// Maps each broker name to its topics.
+/// Maps each broker group to its topics.
 #[derive(Debug, Clone, Default)]
 pub(super) struct TopicIndex {
     names: OrdMap<TopicNumber, Name>,
@@ -32,13 +33,13 @@ impl TopicIndex {
         number
     }
 
-    /// Frees the number of a topic that is no longer listed under any broker name.
+    /// Frees the number of a topic that is no longer listed under any broker group.
     pub(super) fn remove_topic(&mut self, number: TopicNumber) {
         self.names.remove(&number);
         self.free.push_back(number);
     }
 
-    /// Adds topics to a broker name. They must not be listed there yet.
+    /// Adds topics to a broker group. They must not be listed there yet.
     pub(super) fn list(&mut self, broker: &Name, topics: &[TopicNumber]) {
         if !topics.is_empty() {
             let mut all = [self.numbers(broker), topics].concat();
@@ -48,7 +49,7 @@ impl TopicIndex {
         }
     }
 
-    /// Removes topics from a broker name.
+    /// Removes topics from a broker group.
     pub(super) fn unlist(&mut self, broker: &Name, mut topics: Vec<TopicNumber>) {
         topics.sort_unstable();
         let Some(listed) = self.by_broker.get_mut(broker).filter(|_| !topics.is_empty()) else { return };
@@ -58,17 +59,17 @@ impl TopicIndex {
         }
     }
 
-    /// Removes all topics from a broker name.
+    /// Removes all topics from a broker group.
     pub(super) fn unlist_all(&mut self, broker: &Name) {
         self.by_broker.remove(broker);
     }
 
-    /// Returns the topics of a broker name.
+    /// Returns the topics on a broker group.
     pub(super) fn numbers(&self, broker: &str) -> &[TopicNumber] {
         self.by_broker.get(broker).map_or(&[], |numbers| numbers)
     }
 
-    /// Returns the topics on any of these broker names, sorted and deduplicated.
+    /// Returns the topics on any of these broker groups, sorted and deduplicated.
     pub(super) fn names<'a>(&self, brokers: impl IntoIterator<Item = &'a Name>) -> Vec<&Name> {
         let mut seen = vec![false; self.names.len() + self.free.len()];
         let is_first = |number: &&TopicNumber| {

@@ -1,4 +1,4 @@
-//! The topic table: queues per broker name, with its reverse index.
+//! The topic table: queues per broker group, with its reverse index.
 
 use super::queue_lists::{SetQueue, WithoutBrokers, address};
 use super::size::topic_bytes;
@@ -20,8 +20,8 @@ const NEIGHBORS: usize = 8;
 const WALK_PER_SEARCH: usize = 8;
 
 impl RouteInfo {
-    /// Returns a function that looks up a topic's queues on `broker`. It must be called in name order, for
-    /// about `count` topics.
+    /// Returns a function that looks up a topic's queues on `broker`. Call that function in topic name order,
+    /// for about `count` topics.
     pub(super) fn queues_on(&self, broker: &str, count: usize) -> impl FnMut(&Name) -> Option<QueueConfig> {
         let mut walk = (count * WALK_PER_SEARCH > self.topics.len()).then(|| self.topics.iter().peekable());
         let mut last = (0, None);
@@ -40,7 +40,7 @@ impl RouteInfo {
         }
     }
 
-    /// Sets the queues of topics on one broker name and emits an event for each. The caller must advance the
+    /// Sets the queues of topics on one broker group and emits an event for each. The caller must advance the
     /// group version.
     pub(super) fn put_queues(
         &mut self,
@@ -95,7 +95,7 @@ impl RouteInfo {
         }
     }
 
-    /// Sets one topic's queues on one broker name. Returns the table's copy of the topic name, the topic
+    /// Sets one topic's queues on one broker group. Returns the table's copy of the topic name, the topic
     /// number and the previous queues.
     fn put_queue(
         &mut self,
@@ -120,7 +120,7 @@ impl RouteInfo {
         (key, number, old)
     }
 
-    /// Removes topics from one broker name. The caller must advance the group version.
+    /// Removes topics from one broker group. The caller must advance the group version.
     pub(super) fn drop_queues(&mut self, at: Position, topics: &[Name], broker: &Name) {
         let mut without = WithoutBrokers::new([broker].into_iter());
         self.unlist(topics, broker);
@@ -129,14 +129,14 @@ impl RouteInfo {
         }
     }
 
-    /// Removes topics from a broker name's index. They must still be in the table.
+    /// Removes topics from a broker group's index. They must still be in the table.
     fn unlist(&mut self, topics: &[Name], broker: &Name) {
         let numbers = topics.iter().filter_map(|name| Some(self.topics.get(name)?.number));
         self.topic_index.unlist(broker, numbers.collect());
     }
 
-    /// Removes all queues of the broker names in `gone`. Each list is rebuilt once, regardless of how many
-    /// names there are.
+    /// Removes all queues of the broker groups in `gone`. Each list is rebuilt once, regardless of the number
+    /// of groups.
     pub(super) fn drop_queues_of(&mut self, at: Position, gone: &BTreeSet<Name>, events: &mut Vec<Event>) {
         let touched: Vec<Name> = self.topics_of(gone).into_iter().cloned().collect();
         for broker in gone {
@@ -150,7 +150,7 @@ impl RouteInfo {
         }
     }
 
-    /// Removes broker names from a topic and deletes the topic if none remain. Returns whether it was
+    /// Removes broker groups from a topic and deletes the topic if none remain. Returns whether it was
     /// deleted.
     fn subtract_queues(&mut self, at: Position, name: &Name, without: &mut WithoutBrokers<'_>) -> bool {
         let Some(topic) = self.topics.get(name) else { return false };
@@ -209,7 +209,7 @@ impl RouteInfo {
         Outcome::Done { changed: true }
     }
 
-    /// Returns the broker names that DELETE_TOPIC would remove the topic from.
+    /// Returns the broker groups that DELETE_TOPIC would remove the topic from.
     pub(super) fn plan_delete_topic(&self, command: &DeleteTopic) -> BTreeSet<Name> {
         let Some(topic) = self.topics.get(&command.topic) else { return BTreeSet::new() };
         let names = topic.queues.iter().map(|(name, _)| name);

@@ -1,4 +1,4 @@
-//! The table of users of the RocketMQ port.
+//! The user table for the RocketMQ port.
 
 use super::RouteInfo;
 use crate::command::{Name, SetUser};

@@ -45,7 +45,7 @@ pub trait Snapshots: Send + Sync + 'static {
     /// Returns all complete snapshots (at most two), oldest first.
     fn all(&self) -> Vec<SnapshotMeta>;
 
-    /// Starts a new snapshot. It has no effect until [`SnapshotWriter::commit`] returns.
+    /// Starts a new snapshot. The store is unaffected until [`SnapshotWriter::commit`] returns.
     ///
     /// # Errors
     /// Fails if the store cannot be written.

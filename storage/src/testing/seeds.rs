@@ -2,7 +2,7 @@
 
 use std::io;
 
-/// Writes a fuzz target's seeds to files if `FUZZ_CORPUS` names the corpus root, as it does in `make fuzz`.
+/// Writes a fuzz target's seeds to files if `FUZZ_CORPUS` is set to the corpus root, as it is by `make fuzz`.
 ///
 /// # Errors
 /// Fails if a file cannot be written.

@@ -202,7 +202,7 @@ fn missing_segments_are_detected() {
         let error = open(&files).unwrap_err().to_string();
         assert!(error.contains("docs/runbooks/"), "{error}");
     }
-    // If the oldest segment is missing, the error names that file instead of blaming the next one.
+    // If the oldest segment is missing, the error reports that file instead of blaming the next one.
     let oldest = files.copy();
     oldest.remove(&segment(1)).unwrap();
     assert_refused(

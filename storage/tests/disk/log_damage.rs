@@ -1,5 +1,5 @@
-//! Corrupts a log at every offset. It must either be rejected unmodified, or be truncated only where no write
-//! was acknowledged.
+//! Corrupts a log at every offset. The log must either be rejected unmodified, or be truncated only where no
+//! write was acknowledged.
 
 use bytes::Bytes;
 use proptest::prelude::*;

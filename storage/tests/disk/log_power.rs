@@ -1,4 +1,4 @@
-//! Cuts the power at every operation of random histories. The log must recover to a state that it once had,
+//! Cuts the power at every operation of random histories. The log must recover to one of its earlier states,
 //! and that state must include every acknowledged write.
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The data directory, the log and the snapshots under crashes, power cuts and damage.
+//! Tests the data directory, the log and the snapshots against crashes, power cuts and corruption.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod directory;

@@ -48,7 +48,7 @@ async fn disconnect_removes_a_broker_after_a_same_version_topic_change() {
     assert_eq!(removals(&nodes[0], &broker), [Cause::Disconnected]);
 }
 
-/// The leader probes and waits for current members only.
+/// The leader probes and waits for only the current members.
 #[tokio::test(start_paused = true)]
 async fn removed_nodes_that_still_run_do_not_delay_broker_removal() {
     let mut nodes = simulated::cluster(5).await;
@@ -76,7 +76,7 @@ async fn removed_nodes_that_still_run_do_not_delay_broker_removal() {
 /// Repeatedly closes all of a broker's connections, and asserts that it is removed promptly.
 async fn assert_prompt_removal(nodes: &[Node]) {
     const ROUNDS: usize = 5;
-    /// A leader that waits for an unresponsive node takes a full second.
+    /// Waiting for an unresponsive node would delay the leader by a full second.
     const AT_ONCE: Duration = Duration::from_millis(500);
     let broker = Broker::new("b", 2);
     for _ in 0..ROUNDS {
@@ -172,7 +172,7 @@ async fn heartbeat_only_connection_keeps_a_broker_until_it_closes() {
     }
 }
 
-/// The node closed the connections, so that is no evidence that the brokers died.
+/// The node closed the connections itself, so the disconnects do not mean that the brokers died.
 #[tokio::test(start_paused = true)]
 async fn brokers_of_a_node_that_stops_live_until_their_timeout() {
     let mut nodes = simulated::cluster(3).await;
@@ -258,7 +258,7 @@ async fn closing_an_old_connection_spares_a_reconnected_broker() {
 }
 
 /// The broker disconnects and registers again before the leader can decide. It may disappear briefly, but its
-/// last acknowledged registration must hold.
+/// last acknowledged registration must take effect.
 #[tokio::test(start_paused = true)]
 async fn immediately_reconnecting_broker_is_routed_once_acknowledged() {
     let nodes = simulated::cluster(3).await;

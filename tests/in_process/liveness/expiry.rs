@@ -1,4 +1,4 @@
-//! When idle brokers expire, and which brokers must not count as idle.
+//! Tests when idle brokers expire, and which brokers must not count as idle.
 
 use super::{
     assert_expired, assert_stays, broker, gone, registered, registered_everywhere, removals, until,
@@ -201,7 +201,7 @@ async fn check_expiry_after_leader_loss(end: impl AsyncFnOnce(Node, &[Node])) {
     let living = broker("living", 3_000);
     let _silent = registered(&nodes[0], &silent).await;
     let silent_since = Instant::now();
-    // The live broker registers only at the old leader, then sends its heartbeats to another node.
+    // The live broker registers only with the old leader, then sends its heartbeats to another node.
     let _living = registered(&former, &living).await;
     let mut beats_over = Client::connect(nodes[1].address()).await;
     let mut beats = [(&mut beats_over, living.query_data_version().oneway())];

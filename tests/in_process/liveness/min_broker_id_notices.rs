@@ -94,7 +94,7 @@ async fn enable_notices(node: &Node) {
     until("notices are enabled", async || client.ask(&change).await.code == 0).await;
 }
 
-/// The number of notices that the nodes have queued since they started.
+/// Returns the number of notices that the nodes have queued since they started.
 fn notices_queued(nodes: &[Node]) -> u64 {
     nodes.iter().map(|node| node.running.notices.due.get()).sum()
 }

@@ -1,4 +1,4 @@
-//! When brokers are kept or removed. Most tests use three nodes on paused time.
+//! Tests when brokers are kept or removed. Most tests use three nodes on paused time.
 
 mod disconnects;
 mod expiry;
@@ -20,14 +20,14 @@ fn broker(name: &str, timeout_ms: i64) -> Broker {
     Broker { timeout_ms: Some(timeout_ms), ..Broker::new(name, 2) }
 }
 
-/// Registers the broker at a node and returns the connection.
+/// Registers the broker with a node and returns the connection.
 async fn registered(node: &Node, broker: &Broker) -> Client {
     let mut client = Client::connect(node.address()).await;
     client.done(&broker.register()).await;
     client
 }
 
-/// Like [`registered`], at every node. Afterward, all nodes route to the broker.
+/// Like [`registered`], but registers with every node. Afterward, all nodes route to the broker.
 async fn registered_everywhere(nodes: &[Node], broker: &Broker) -> Vec<Client> {
     let mut clients = Vec::new();
     for node in nodes {
@@ -43,7 +43,8 @@ async fn send_oneway(client: &mut Client, command: RemotingCommand) {
     assert_eq!(client.route("no such topic").await, Err(17));
 }
 
-/// Whether this node routes to the broker. Returns `None` if the node lacks the topic but may be behind.
+/// Returns whether this node routes to the broker. Returns `None` if the node lacks the topic but may be
+/// behind.
 async fn routes_to(node: &Node, broker: &Broker) -> Option<bool> {
     match Client::connect_when_listening(node.address()).await.route(&broker.topics[0].0).await {
         Ok(route) => Some(route["brokerDatas"].to_string().contains(&format!("\"{}\"", broker.address))),
@@ -77,7 +78,7 @@ pub(crate) async fn removal_barrier(nodes: &[Node], name: &str) {
     gone(nodes, &other).await;
 }
 
-/// The cause of each removal of the broker, from the node's audit log.
+/// Returns the cause of each of the broker's removals, from the node's audit log.
 fn removals(node: &Node, broker: &Broker) -> Vec<Cause> {
     let table = node.running.node.table();
     let causes = table.audit().filter_map(|record| match &record.event {

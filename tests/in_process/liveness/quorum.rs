@@ -116,8 +116,8 @@ async fn without_a_quorum_registrations_fail_and_lookups_succeed() {
     assert_eq!(answer.code, 1, "{:?}", answer.remark);
     let answer = connection.ask(&Broker::new("new", 2).register()).await;
     assert_eq!(answer.code, 1, "{:?}", answer.remark);
-    // Brokers register under a lock that their senders need, so requests must fail fast once the cluster has
-    // been leaderless for a while.
+    // While registering, brokers hold a lock that their senders also need, so requests must fail fast once
+    // the cluster has been leaderless for a while.
     for request in [Broker::new("new", 2).register(), kept.unregister(), kept.register()] {
         let begun = Instant::now();
         let answer = connection.ask(&request).await;
@@ -144,7 +144,8 @@ async fn without_a_quorum_registrations_fail_and_lookups_succeed() {
     }
 }
 
-/// A broker that keeps sending heartbeats stays. A silent one gets a full timeout once the quorum is back.
+/// A broker that keeps sending heartbeats stays registered. A silent one gets a full timeout once the quorum
+/// is back.
 #[tokio::test(start_paused = true)]
 async fn expiry_is_suspended_without_a_quorum() {
     let mut nodes = simulated::cluster(3).await;
@@ -161,7 +162,7 @@ async fn expiry_is_suspended_without_a_quorum() {
         let since_leader = || survivor.running.node.status().since_leader_contact.unwrap_or_default();
         until("the outage exceeds the broker's timeout", async || since_leader() > Duration::from_secs(4))
             .await;
-        // Only the idle time before the loss of the quorum counts, plus at most one second after it.
+        // Only the idle time before the quorum was lost counts, plus at most one second afterward.
         let idle_ms = survivor.running.liveness.idle_ms(&key).unwrap();
         assert!(idle_ms < 3_000, "idle for {idle_ms} ms: time without a quorum was counted");
         assert_stays(std::slice::from_ref(&survivor), &silent).await;
@@ -187,7 +188,7 @@ async fn expiry_is_suspended_without_a_quorum() {
 /// one removes it.
 #[tokio::test(start_paused = true)]
 async fn removal_that_loses_its_quorum_completes_after_recovery() {
-    /// Measured from the return of the quorum.
+    /// Measured from the moment the quorum is restored.
     const GONE_WITHIN: Duration = Duration::from_secs(8);
     /// The delay after the first kill. A node counts as reachable for one second, and the leader waits that
     /// long for its report.

@@ -60,7 +60,7 @@ async fn broker_survives_any_order_of_removal_registration_and_heartbeat() {
         let removed_first = order.iter().position(|step| *step == Removal)
             < order.iter().position(|step| *step == Registration);
         for changed in [true, false] {
-            // A leader never decides on a removal after it has seen the unchanged registration.
+            // A leader never decides to remove a broker after it has seen the unchanged registration.
             if changed || removed_first {
                 one_order(&nodes, &format!("b{at}{changed}"), order, changed, removed_first).await;
             }

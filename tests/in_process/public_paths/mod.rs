@@ -1,9 +1,10 @@
-//! Names every public Rust path of the three crates, so that removing or renaming one breaks the build of the tests.
-//! Nothing here runs, and no code is generated for it.
+//! References every public Rust path in the three crates, so that removing or renaming one breaks the test
+//! build. Nothing here runs, and no code is generated for it.
 //!
-//! To extend it, find the block of the item's module in the file of its crate. Add a module, type, trait, function or
-//! constant to the `use` there, and a member to the macro call of its type. A generic method needs concrete types:
-//! name it with `call!`. Never remove a name that was released; deprecate the item instead.
+//! To add an item, open the file for its crate and find the block for its module. Add a module, type, trait,
+//! function or constant to that block's `use`; add a member to the macro call for its type. A generic method
+//! needs concrete types, so reference it with `call!`. Never remove a name that was released; deprecate the
+//! item instead.
 
 #![allow(unused_imports, dead_code, deprecated, reason = "items are named, not used")]
 
@@ -45,7 +46,7 @@ macro_rules! trait_items {
     };
 }
 
-/// A generic method, with the types of its arguments; `_` stands for one that is not generic.
+/// A generic method, with its argument types; `_` stands for an argument that is not generic.
 macro_rules! call {
     ($function:expr, $($argument:ty),+) => {
         const _: fn() = || {

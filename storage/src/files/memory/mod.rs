@@ -56,8 +56,8 @@ impl MemoryFiles {
         lock(&self.0).capacity = bytes;
     }
 
-    /// Simulates a power loss and reboot. Synced data survives, and the seed decides the fate of the rest.
-    /// Invalidates all handles and locks.
+    /// Simulates a power loss and reboot. Synced data survives, and the seed determines what happens to the
+    /// rest. Invalidates all handles and locks.
     pub fn power_cut(&self, seed: u64) {
         let mut random = SplitMix::new(seed);
         let mut disk = lock(&self.0);

@@ -9,7 +9,8 @@ use crate::{At, Change, LogId};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-/// A registration, checked twice against tables that lag by the given number of entries, or any other change.
+/// A registration, checked twice against tables that lag by the given number of entries, or some other
+/// change.
 #[derive(Debug, Clone)]
 enum Step {
     Register { whole: Box<Registration>, first_lag: usize, second_lag: usize },

@@ -16,7 +16,7 @@ fn small_command_touching_many_topics_is_expensive() {
     for expensive in [
         asked("c", "b", "a0"),
         Change::SetWritePermission(SetWritePermission { broker: "b".into(), writable: false }),
-        // The address moves to another name, or the name loses its master.
+        // The address moves to another group, or the group loses its master.
         Reg::new("c", "other", 0, "a0").topics(&few).change(),
         Reg::new("c", "b", 1, "a0").topics(&few).change(),
     ] {

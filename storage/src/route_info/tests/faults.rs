@@ -83,7 +83,7 @@ fn leader_fills_in_incarnation_of_requested_removal() {
     let Change::RemoveBrokers(prepared) = &command.change else { panic!("expected a removal") };
     assert_eq!(prepared.brokers.len(), 1, "an unknown broker is dropped");
     assert_eq!(prepared.brokers[0].incarnation, w.incarnation("c", "a"));
-    // A broker that re-registers before the removal is applied stays.
+    // A broker that re-registers before the removal is applied stays registered.
     w.reg(Reg::new("c", "b", 0, "a").topics(TWO).version(2));
     assert_eq!(w.run(command.change), Outcome::Removed { count: 0 });
 }
@@ -159,10 +159,10 @@ fn an_address_moves_with_its_broker() {
     assert!(w.table.filter_servers(&key("c", "a")).is_none() && w.table.static_topic("t1").is_none());
     let moved = |e: &Event| matches!(e, Event::BrokerRemoved { cause: RemovedBy::Moved, .. });
     assert!(w.events.iter().any(moved));
-    // The same address in another cluster, under another name, is another broker.
+    // The same address in another cluster, under another name, is a different broker.
     w.reg(Reg::new("c2", "third", 0, "a").topics(TWO));
     assert_eq!(w.ids("new"), "0=a");
-    // A broker that changes its cluster moves.
+    // A broker that changes its cluster is moved to the new one.
     w.reg(Reg::new("c3", "third", 0, "a").topics(TWO));
     assert!(w.table.live(&key("c2", "a")).is_none() && w.table.live(&key("c3", "a")).is_some());
 }

@@ -1,4 +1,4 @@
-//! Tests that the history is bounded in bytes for any names, and identical on all nodes.
+//! Tests that the history is bounded in bytes for arbitrary names, and identical on all nodes.
 
 use super::world::{Reg, World, asked, command};
 use crate::limits::{HISTORY_BYTES_MAX, HISTORY_NAME_BYTES_MAX, TOPIC_BYTES_MAX};

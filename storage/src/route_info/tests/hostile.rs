@@ -153,7 +153,7 @@ fn settings() -> impl Strategy<Value = UpdateSettings> {
         .prop_map(|properties| UpdateSettings { properties })
 }
 
-/// Generates any change except a registration.
+/// Generates an arbitrary change other than a registration.
 pub(super) fn other_change() -> impl Strategy<Value = Change> {
     let namespace = || name(&["ORDER_TOPIC_CONFIG", "n"]);
     let register_topic = (topic(), vec((broker(), queue()), 0..3))
@@ -178,7 +178,7 @@ pub(super) fn other_change() -> impl Strategy<Value = Change> {
     ]
 }
 
-/// Generates any change.
+/// Generates an arbitrary change.
 pub(super) fn change() -> impl Strategy<Value = Change> {
     let register = registration().prop_map(|r| Change::RegisterBroker(Box::new(r)));
     prop_oneof![3 => register, 2 => other_change()]

@@ -106,7 +106,8 @@ proptest! {
         prop_assert_eq!(saved(&load(&saved(&one))), saved(&one));
     }
 
-    /// Any change visible in a route also changes one of the versions that the route is cached under.
+    /// Every change that is visible in a route also changes one of the versions that the route is cached
+    /// under.
     #[test]
     fn route_changes_advance_versions(changes in vec(change(), 1..40)) {
         let mut table = RouteInfo::default();

@@ -9,7 +9,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-/// A registration and the group version at which the tables were found to contain it.
+/// A registration and the group version at which it matched the tables.
 type Known = (Registration, Position);
 
 #[derive(Debug, Clone)]
@@ -96,7 +96,7 @@ proptest! {
         }
     }
 
-    /// Comparing only the topics that may differ gives the same result as comparing all of them.
+    /// Comparing only the topics that may differ produces the same result as comparing all of them.
     #[test]
     fn partial_check_matches_full_check(steps in vec(step(), 1..40)) {
         let mut table = RouteInfo::default();
@@ -145,7 +145,7 @@ fn recent_topic_changes_are_tracked() {
     assert_eq!(since(&w, versions[14]), names(1));
     assert_eq!(since(&w, versions[7]), names(8));
     assert_eq!(since(&w, versions[6]), None, "only the last few changes are kept");
-    // A change to another broker name does not affect this one.
+    // A change to another broker group does not affect this one.
     w.reg(Reg::new("c", "x", 0, "x").topics(TWO));
     assert_eq!(since(&w, versions[14]), names(1));
     w.write_permission("b", false);

@@ -57,14 +57,14 @@ impl World {
         self.run(Change::SetWritePermission(SetWritePermission { broker: broker.into(), writable }))
     }
 
-    /// Formats a route as `name:readQueues/perm` per broker name. Empty for an unknown topic.
+    /// Formats a route as `name:readQueues/perm` per broker group. Empty for an unknown topic.
     pub(super) fn route(&self, topic: &str) -> String {
         let Some(topic) = self.table.topic(topic) else { return String::new() };
         let queues = topic.queues.iter().map(|(name, q)| format!("{name}:{}/{}", q.read, q.perm));
         queues.collect::<Vec<_>>().join(" ")
     }
 
-    /// Formats a group as `id=address` per broker. Empty for an unknown broker name.
+    /// Formats a group as `id=address` per broker. Empty for an unknown broker group.
     pub(super) fn ids(&self, broker: &str) -> String {
         let Some(group) = self.table.group(broker) else { return String::new() };
         group.brokers.iter().map(|(id, address)| format!("{id}={address}")).collect::<Vec<_>>().join(" ")

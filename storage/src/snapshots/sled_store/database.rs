@@ -12,7 +12,8 @@ use std::time::Duration;
 /// memory, because sled allocates several buffers of this size.
 const SEGMENT_BYTES: usize = 8 << 20;
 
-/// Size of sled's page cache. It can be small, because a snapshot is written and read sequentially, once.
+/// Size of sled's page cache. A small cache is enough, because a snapshot is written and read sequentially,
+/// once.
 const CACHE_BYTES: u64 = 4 << 20;
 
 /// Retry count and interval for a held lock, 1 s in total. sled's background threads may hold the file

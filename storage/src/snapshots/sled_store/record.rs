@@ -4,7 +4,7 @@ use crate::format::{self, FORMAT};
 use crate::snapshots::{CHUNK_BYTES_MAX, SnapshotMeta};
 use serde::{Deserialize, Serialize};
 
-/// Key of the pointer record. It cannot collide with a chunk key, which is four bytes long.
+/// Key of the pointer record. Chunk keys are four bytes long, so they cannot collide with it.
 pub(super) const POINTER_KEY: &[u8] = b"pointer";
 
 /// The manifest of a complete snapshot. Written only after every chunk is durable.

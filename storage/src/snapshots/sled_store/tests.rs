@@ -174,7 +174,7 @@ fn oversized_chunk_is_rejected() {
 
 #[test]
 fn no_value_is_stored_in_a_blob_file() {
-    // sled never syncs such files.
+    // sled never syncs blob files.
     let directory = TempDir::new().unwrap();
     write(&SledSnapshots::open(directory.path()).unwrap(), 1, &chunks(1, 100, CHUNK_BYTES_MAX));
     let names: Vec<_> = files(directory.path()).into_keys().collect();
@@ -184,7 +184,7 @@ fn no_value_is_stored_in_a_blob_file() {
 
 #[test]
 fn reading_changes_no_file() {
-    // The seal relies on this: however a reader is interrupted, the files must still match it.
+    // The seal relies on this: the files must still match it no matter when a reader is interrupted.
     let directory = TempDir::new().unwrap();
     for (index, count) in [(1, 1), (2, 16), (3, 130)] {
         write(&SledSnapshots::open(directory.path()).unwrap(), index, &chunks(index, count, CHUNK_BYTES_MAX));

@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use twox_hash::XxHash3_128;
 
-/// Maximum number of open, read and close cycles for a finished database's files to stop changing. sled does
-/// housekeeping when it reopens a database; four cycles are enough in practice.
+/// Maximum number of open, read and close cycles to wait for a finished database's files to stop changing.
+/// sled does housekeeping when it reopens a database; four cycles are enough in practice.
 const SETTLE_ROUNDS_MAX: u32 = 10;
 
 pub(super) struct Writer {
@@ -113,8 +113,8 @@ impl Drop for Writer {
 }
 
 /// Opens, reads back and closes the database until doing so no longer changes its files. The resulting seal
-/// then stays valid however a later reader is interrupted. This also ensures that a snapshot is committed
-/// only after it has been read in full.
+/// then stays valid no matter when a later reader is interrupted. This also ensures that a snapshot is
+/// committed only after it has been read in full.
 fn settle(directory: &Path, pointer: &Pointer) -> Result<Seal, SnapshotError> {
     let mut before = None;
     for _ in 0..SETTLE_ROUNDS_MAX {

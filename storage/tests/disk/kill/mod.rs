@@ -81,8 +81,8 @@ impl Hit {
     }
 }
 
-/// Writes and kills `rounds` times in one directory, after which `often` must hold. Then runs up to twice as
-/// many extra rounds until `rare` holds.
+/// Runs and kills the writer `rounds` times in one directory, after which `often` must hold. Then runs up to
+/// twice as many extra rounds until `rare` holds.
 fn rounds(
     part: &str,
     rounds: u64,

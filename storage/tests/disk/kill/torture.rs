@@ -5,7 +5,8 @@
 //! torture checker DIR HISTORY [--only snapshots|log]       exits with 1 if acknowledged data is missing
 //! ```
 //!
-//! The test in `mod.rs` drives the same code with kill -9, `scripts/power-cut.sh` with power cuts.
+//! The test in `mod.rs` drives the same code with kill -9, and `scripts/power-cut.sh` drives it with power
+//! cuts.
 
 #![allow(unreachable_pub, reason = "the harness is shared with a test")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]

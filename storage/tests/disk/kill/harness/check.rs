@@ -24,15 +24,15 @@ pub struct DiskState {
 #[derive(Debug, Default)]
 pub struct Summary {
     pub found: DiskState,
-    /// Number of log operations acknowledged to this writer.
+    /// Number of log operations acknowledged during this writer's run.
     pub acknowledged: u64,
     /// Log operations that were submitted but not acknowledged.
     pub in_flight: Vec<Operation>,
-    /// Number of snapshots acknowledged to this writer.
+    /// Number of snapshots acknowledged during this writer's run.
     pub snapshots_acknowledged: usize,
     /// Whether the writer was killed while committing a snapshot.
     pub in_snapshot: bool,
-    /// Whether that snapshot was ahead of the log, like one installed from the leader.
+    /// Whether the interrupted snapshot was ahead of the log, like one installed from the leader.
     pub in_install: bool,
 }
 

@@ -19,7 +19,7 @@ fn bytes(random: &mut SplitMix, count: usize) -> Bytes {
     bytes.into()
 }
 
-/// Returns a generator seeded by the identity of the data to generate.
+/// Returns a generator seeded from the values that identify the data.
 fn generator(kind: u64, id: LogId, number: u64) -> SplitMix {
     let mut mix =
         SplitMix::new(kind ^ id.term.rotate_left(17) ^ id.index.rotate_left(34) ^ number.rotate_left(51));

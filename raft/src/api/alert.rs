@@ -3,7 +3,7 @@
 use super::NodeId;
 use std::fmt;
 
-/// An alert of this node.
+/// An alert raised on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Alert {
     /// The encoded [`AlertKey`].
@@ -41,14 +41,15 @@ impl Alert {
 
 /// The cause of an alert.
 ///
-/// `Display` and [`AlertKey::decode`] are its encoding in a node's status. Nodes of different releases
-/// exchange that, and operators acknowledge alerts by it, so the encoding never changes.
+/// `Display` and [`AlertKey::decode`] define how the key is encoded in a node's status. Nodes running
+/// different releases exchange encoded keys, and operators use them to acknowledge alerts, so the encoding
+/// never changes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum AlertKey {
-    /// This node has no leader with a majority.
+    /// This node knows of no leader that is backed by a majority.
     NoLeader,
-    /// This node leads, and some members do not respond.
+    /// This node is the leader, and some members are not responding.
     Unreached,
     /// Votes took longer than an election timeout to sync.
     SlowDisks,
@@ -60,13 +61,13 @@ pub enum AlertKey {
     Bootstrap,
     /// The cluster ID cannot be saved.
     ClusterId,
-    /// This build does not support the version of what the leader sends.
+    /// This build does not support the cluster version of the data that the leader sends.
     ClusterVersion,
     /// The initial settings cannot be committed.
     InitialCommands,
     /// Peers cannot reach this node at its configured address.
     OwnAddress,
-    /// The disk hangs.
+    /// The disk is hung.
     Disk,
     /// The disk is nearly full.
     DiskSpace,
@@ -78,25 +79,25 @@ pub enum AlertKey {
     OwnDirectory,
     /// This node's data directory is fenced: it may no longer take part in Raft.
     Fenced,
-    /// The mass eviction guard is holding brokers.
+    /// The mass eviction guard is holding back broker evictions.
     EvictionGuard,
-    /// Brokers of the nameservers being replaced are missing.
+    /// Some brokers known to the nameservers being replaced are missing.
     Adoption,
     /// `aclMode=enforce` has no effect, because there are no users.
     NoUsers,
     /// The credentials with this name failed to reload, or expire soon.
     Credentials(String),
-    /// The handshake with this peer fails.
+    /// Handshakes with this peer are failing.
     Peer(NodeId),
-    /// This peer speaks another version of the peer protocol.
+    /// This peer speaks a different version of the peer protocol.
     VersionOf(NodeId),
-    /// This peer knows another process with this node's ID.
+    /// This peer has seen another process with this node's ID.
     RefusedBy(NodeId),
-    /// A process claims this ID, but has another data directory.
+    /// A process claims this ID, but has a different data directory.
     DirectoryOf(NodeId),
-    /// A process runs on a copy of this member's data directory.
+    /// A process is running on a copy of this member's data directory.
     IncarnationOf(NodeId),
-    /// The tables of this node differ from another's.
+    /// This node's tables differ from those on another node.
     StateOf(NodeId),
     /// A key from a newer release.
     Unknown(String),
@@ -144,7 +145,7 @@ impl AlertKey {
         }
     }
 
-    /// The node that the key names.
+    /// The node that the key refers to.
     #[must_use]
     pub fn node(&self) -> Option<NodeId> {
         match self {

@@ -39,8 +39,8 @@ pub enum MemberChange {
 }
 
 impl MemberChange {
-    /// Part of the message with which the leader refuses to promote a lagging learner. Commands of release
-    /// 0.1.0 retry on it.
+    /// Part of the error message that the leader returns when it refuses to promote a lagging learner. The
+    /// commands in release 0.1.0 retry when they see it.
     pub const NOT_CAUGHT_UP: &str = "has not caught up yet";
 }
 

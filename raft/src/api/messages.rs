@@ -15,7 +15,7 @@ pub trait PeerMessages: Send + Sync + 'static {
     fn handle(&self, from: NodeId, message: Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send + '_>>;
 }
 
-/// A message got no reply.
+/// The error returned when a message gets no reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("no answer from node {to}: {reason}")]
 pub struct MessageError {

@@ -1,4 +1,4 @@
-//! The configuration and credentials that a node starts with, and the errors of starting it.
+//! The configuration and credentials that a node starts with, and the errors that can occur at startup.
 
 use crate::api::{Member, NodeId};
 use arc_swap::ArcSwap;
@@ -77,8 +77,8 @@ pub struct SnapshotPolicy {
 impl Default for SnapshotPolicy {
     fn default() -> Self {
         Self {
-            // Startup replays the log after the last snapshot. This much takes about a second if it creates
-            // topics.
+            // Startup replays the log after the last snapshot. Replaying this much takes about a second if
+            // the entries create topics.
             log_bytes: 16 << 20,
             entries: 50_000,
             age: Duration::from_secs(3600),
@@ -99,9 +99,9 @@ pub struct PeerCredentials {
 /// TLS configuration for connections between nodes.
 #[derive(Debug, Clone)]
 pub struct PeerTls {
-    /// For outbound connections.
+    /// The configuration for outbound connections.
     pub client: Arc<ClientConfig>,
-    /// For inbound connections.
+    /// The configuration for inbound connections.
     pub server: Arc<ServerConfig>,
     /// If `true`, certificates authenticate both ends and TLS starts with the first byte. If `false`, the
     /// secret authenticates them and TLS starts after the handshake.
@@ -109,7 +109,8 @@ pub struct PeerTls {
 }
 
 impl PeerCredentials {
-    /// Returns a fixed secret without TLS. For simulations, which cannot reproduce the randomness in TLS.
+    /// Returns a fixed secret without TLS. Intended for simulations, which cannot reproduce the randomness in
+    /// TLS.
     #[must_use]
     pub fn unencrypted(secret: &[u8]) -> Arc<ArcSwap<Self>> {
         Arc::new(ArcSwap::from_pointee(Self { secrets: vec![Secret::new(secret)], tls: None }))

@@ -19,7 +19,7 @@ pub struct LeaderState {
 /// A node's lifecycle phase, which determines whether it may serve lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// The node has no cluster yet. It is waiting for bootstrap, or to be added by a member.
+    /// The node has no cluster yet. It is waiting for the bootstrap, or for a member to add it.
     Waiting,
     /// The node has not yet applied everything that the leader had committed at first contact.
     Recovering,
@@ -42,7 +42,8 @@ pub struct Status {
     pub directory_id: u128,
     /// The lifecycle phase.
     pub phase: Phase,
-    /// The leader. It is also `None` if there was no recent contact, or if the leader has no majority.
+    /// The current leader. The leader is also reported as `None` if there was no recent contact, or if the
+    /// leader has no majority.
     pub leadership: LeaderState,
     /// The time since the last contact with a leader, or `None` before the first. Zero on a leader with a
     /// valid lease.
@@ -81,7 +82,7 @@ pub struct Status {
 pub struct Lag {
     /// The number of entries that this node knows are committed but has not applied.
     pub entries: u64,
-    /// How long this node has known the oldest of them to be committed, in running time.
+    /// The running time since this node learned that the oldest of those entries was committed.
     pub age: Duration,
     /// `age` is over the limit: the node is not keeping up with the leader.
     pub is_behind: bool,
@@ -101,14 +102,15 @@ impl Lag {
 pub struct MemberStatus {
     /// The member's ID and peer address.
     pub member: Member,
-    /// The random ID of its data directory.
+    /// The random ID of the member's data directory.
     pub directory_id: u128,
     /// `false` for a learner.
     pub voter: bool,
-    /// Whether a connection to it is open. Always `true` for this node.
+    /// Whether a connection to the member is open. Always `true` for this node.
     pub reachable: bool,
-    /// The highest cluster version that it supports. Only set on the leader, while the member is reachable.
+    /// The highest cluster version that the member supports. Only set on the leader, while the member is
+    /// reachable.
     pub known_version: Option<ClusterVersion>,
-    /// The last entry known to be in its log. Only set on the leader.
+    /// The last entry known to be in the member's log. Only set on the leader.
     pub matched: Option<LogId>,
 }

@@ -128,7 +128,7 @@ impl AppliedStatePublisher {
         let _ = self.events.send(Arc::new(AppliedEntry { id, events, origins, replay, replaced: false }));
     }
 
-    /// Publishes the state of a snapshot, then the event that the tables were replaced.
+    /// Publishes the state from a snapshot, then an event signaling that the tables were replaced.
     pub(crate) fn publish_snapshot(&self, state: AppliedState, id: LogId) {
         // Snapshots are never taken before the first command entry.
         self.publish(state, id, true);

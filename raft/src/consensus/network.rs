@@ -140,7 +140,7 @@ impl PeerClient {
         }
     }
 
-    /// Also returns the ID of the process that replied.
+    /// Requests a vote, and returns the response with the ID of the process that replied.
     async fn ask_vote(
         &self,
         request: Request,
@@ -192,7 +192,7 @@ impl PeerClient {
     }
 }
 
-/// Reads one message's worth of chunks, starting at `first`. Returns none at the end of the snapshot.
+/// Reads one message's worth of chunks, starting at `first`. Returns no chunks at the end of the snapshot.
 async fn read_chunks(stored: &Arc<dyn SnapshotReader>, first: u32) -> io::Result<Vec<Bytes>> {
     let stored = Arc::clone(stored);
     let read = move || {
@@ -256,7 +256,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RpcError> {
-        // Each campaign starts with a pre-vote, so this is where one is held back. With slow disks the
+        // Each campaign starts with a pre-vote, so this is the place to delay a campaign. With slow disks the
         // election timer expires during every sync, and a new term would discard the votes that are being
         // written.
         if self.local.vote_sync.is_election_running() || self.peer.voting.try_write().is_err() {

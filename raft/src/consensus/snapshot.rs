@@ -65,7 +65,7 @@ pub(crate) fn build(
     Ok((meta, bytes))
 }
 
-/// Loads and verifies the tables of a complete snapshot.
+/// Loads and verifies the tables from a complete snapshot.
 pub(crate) fn load(
     meta: &SnapshotMeta,
     stored: &dyn SnapshotReader,

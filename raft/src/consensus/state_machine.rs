@@ -205,7 +205,7 @@ impl RaftStateMachine<Types> for StateMachine {
         let table = blocking(move || match data {
             SnapshotData::Stored(stored, source) => {
                 let table = Arc::new(snapshot::load(&stored, &*source.open(stored.last)?, known)?);
-                // A no-op for this node's own store. Only openraft's test suite passes a different one.
+                // A no-op for this node's own store. Only openraft's test suite passes a different store.
                 let state = AppliedState { table: Arc::clone(&table), membership };
                 snapshot::build(&state, &snapshots, stored.unix_ms)?;
                 Ok(Arc::unwrap_or_clone(table))

@@ -31,15 +31,15 @@ impl openraft::RaftTypeConfig for Types {
     type ErrorSource = openraft::impls::BoxedErrorSource;
 }
 
-/// openraft's log id.
+/// openraft's log ID.
 pub(crate) type RaftLogId = openraft::type_config::alias::LogIdOf<Types>;
 /// openraft's vote.
 pub(crate) type RaftVote = openraft::type_config::alias::VoteOf<Types>;
 /// openraft's log entry.
 pub(crate) type RaftEntry = openraft::type_config::alias::EntryOf<Types>;
-/// A membership, without the id of its entry.
+/// A membership, without the ID of its entry.
 pub(crate) type Membership = openraft::Membership<u64, Contact>;
-/// A membership with the id of its entry.
+/// A membership with the ID of its entry.
 pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Types>;
 /// openraft's snapshot metadata.
 pub(crate) type RaftSnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
@@ -60,7 +60,7 @@ impl fmt::Display for Batch {
     }
 }
 
-/// The outcomes of the commands of an entry, in order. Empty for entries without commands.
+/// The outcomes of the commands in an entry, in order. Empty for entries without commands.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct EntryOutcomes(pub(crate) Vec<Outcome>);
 

@@ -20,8 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a majority must be ahead before it counts as faster. A shared disk stalls all its nodes at once.
 const BEHIND_MIN: Duration = Duration::from_millis(500);
-/// Replaces [`BEHIND_MIN`] if the majority is slow too. Slow disks overtake each other, by several syncs when
-/// starting a new segment.
+/// Replaces [`BEHIND_MIN`] if the majority is slow too. Slow disks take turns being ahead, and the gap can
+/// reach several syncs when one starts a new segment.
 const BEHIND_SLOW_MIN: Duration = Duration::from_secs(15);
 /// A leader that fails to transfer leadership for this many maximum election timeouts stops sending
 /// heartbeats, to force an election.
@@ -152,7 +152,7 @@ impl DiskWatch {
         })
     }
 
-    /// Stops the heartbeats of a leader that should be replaced and could not transfer its leadership.
+    /// Stops sending heartbeats if this leader should be replaced but could not transfer its leadership.
     fn stop_heartbeats_if(&mut self, should_yield: bool) {
         let silent_after = SILENT_TIMEOUTS * self.monitor.election_timeout_max();
         let is_due = should_yield && self.hung_since.is_some_and(|at| at.elapsed() > silent_after);

@@ -28,7 +28,7 @@ impl MemberWatch {
         Self { local, raft, monitor, unreached: Mutex::default() }
     }
 
-    /// Returns an alert naming the members that this leader has been unable to reach for a while.
+    /// Returns an alert listing the members that this leader has been unable to reach for a while.
     pub(crate) fn alert(&self, members: &[MemberStatus]) -> Option<String> {
         let unreached = self.unreached.lock();
         alert(members, |id| unreached.lost_for(id, Instant::now()))

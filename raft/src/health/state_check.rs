@@ -1,5 +1,5 @@
-//! Equal logs must produce equal tables. The leader compares state hashes after its election, whenever a member has
-//! restarted, and periodically. A node that disagrees with a majority of the voters is fenced.
+//! Equal logs must produce equal tables. The leader compares state hashes after its election, whenever a
+//! member has restarted, and periodically. A node that disagrees with a majority of the voters is fenced.
 
 use crate::api::{AlertKey, NodeId};
 use crate::consensus::applied_state::AppliedStatePublisher;
@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often to compare a member when nothing else triggers a comparison.
 const CHECK_INTERVAL: Duration = Duration::from_secs(600);
-/// Includes the time to hash the tables.
+/// The reply timeout, which includes the time to hash the tables.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout for reaching the comparison index, and for transferring leadership.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -80,7 +80,8 @@ impl StateCheck {
         ready.map(|(id, _)| (id, self.peers.peer(id).process())).collect()
     }
 
-    /// Compares all `members` if any is due, because it takes a majority to tell which node is wrong.
+    /// Compares all `members` if any of them is due, because a majority is needed to tell which node is
+    /// wrong.
     async fn compare_if_due(
         &self,
         term: u64,

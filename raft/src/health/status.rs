@@ -37,7 +37,8 @@ impl StatusReporter {
         let snapshot = self.snapshots.latest();
         let since_leader_contact = self.monitor.since_contact();
         let state = self.monitor.leadership();
-        // Report a leader only if it is in recent contact and has its majority, as an operator would expect.
+        // Report a leader only if it is in recent contact and is backed by a majority, as an operator would
+        // expect.
         let is_recent = since_leader_contact.is_some_and(|since| since < self.monitor.peer_timeout());
         let leader = state.leader.filter(|_| is_recent);
         let NodeState { phase, lag, .. } = self.monitor.state();
@@ -84,13 +85,14 @@ impl StatusReporter {
         };
         if let Some(missing) = missing {
             alerts.push(missing);
-            // A slow vote alone is no incident. It matters when a node is missing, because it delays failover.
+            // A slow vote alone is not an incident. It matters when a node is missing, because it delays
+            // failover.
             alerts.extend(self.slow_disks(&members).map(|text| Alert::new(&AlertKey::SlowDisks, text)));
         }
         alerts
     }
 
-    /// Returns an alert naming the nodes whose last vote took longer than an election timeout.
+    /// Returns an alert listing the nodes whose last vote took longer than an election timeout.
     fn slow_disks(&self, members: &[MemberStatus]) -> Option<String> {
         let limit = Duration::from_millis(self.local.options.timing.election_min_ms);
         let slow = members.iter().filter_map(|status| {

@@ -1,7 +1,7 @@
 //! The alerts that components raise and clear.
 //!
-//! Some causes show only in a message, such as a failed handshake. Their alert expires unless it is raised
-//! again.
+//! Some problems, such as a failed handshake, are visible only when a message arrives. Their alerts expire
+//! unless they are raised again.
 
 use crate::api::{self, AlertKey};
 use parking_lot::{Mutex, MutexGuard};
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// Each key is logged at most this often.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// The lifetime of an expiring alert. A node retries its peers every few seconds at least.
+/// The lifetime of an expiring alert. A node retries its peers at least every few seconds.
 const TTL: Duration = Duration::from_secs(10);
 
 /// The current alerts.

@@ -63,7 +63,7 @@ pub(crate) enum IncarnationRefusal {
 }
 
 impl IncarnationRefusal {
-    /// Returns the reason to fence the refused process permanently, if this refusal proves one.
+    /// If this refusal is grounds for fencing the process permanently, returns the reason.
     pub(crate) fn fence_reason(self) -> Option<Outdated> {
         match self {
             Self::OlderStart { .. } | Self::OlderVote { .. } | Self::OlderLog { .. } => {
@@ -71,7 +71,7 @@ impl IncarnationRefusal {
             }
             Self::RunsTwice => Some(Outdated::RunsTwice),
             Self::Outdated(why) => Some(why),
-            // These do not show which of the two processes is the original.
+            // These refusals do not show which of the two processes is the original.
             Self::Replaced | Self::AnotherAnswers => None,
         }
     }
@@ -111,7 +111,7 @@ impl MemberIncarnation {
         Self { directory_id, incarnation, replaced: None, vote: None, acknowledged: None, ended }
     }
 
-    /// Creates the successor of `before`, which inherits its vote and acknowledged entry.
+    /// Creates the successor to `before`. The successor inherits the vote and the acknowledged entry.
     fn after(before: Option<&Self>, claim: &ProcessClaim, ended: CancellationToken) -> Self {
         let new = Self::new(claim.directory_id, claim.incarnation, ended);
         let Some(before) = before else { return new };
@@ -153,7 +153,7 @@ impl MemberIncarnation {
 }
 
 impl Incarnations {
-    /// Restores the state that the data directory has persisted.
+    /// Restores the state persisted in the data directory.
     pub(crate) fn new(
         own: Option<Incarnation>,
         fenced: Option<OutdatedStart>,
@@ -243,7 +243,7 @@ impl Incarnations {
     }
 
     /// Forgets a member's incarnation if it is one of these fenced processes, so that the original is not
-    /// mistaken for a rollback. Returns whether it was.
+    /// mistaken for a rollback. Returns whether the incarnation was forgotten.
     pub(crate) fn forget(&self, node_id: u64, processes: [u64; 2]) -> bool {
         let mut known = self.lock();
         let is_known =

@@ -12,15 +12,15 @@ use storage::LogId;
 pub(crate) struct Contact {
     /// The `host:port` of the peer port.
     pub(crate) address: String,
-    /// The random ID of the data directory. A node with the same node ID but another directory is not this
-    /// member.
+    /// The random ID of the data directory. A node with the same node ID but a different directory is not
+    /// this member.
     pub(crate) directory_id: u128,
 }
 
 /// One membership configuration from the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct MemberSet {
-    /// The log ID of its entry, or `None` before the first membership.
+    /// The log ID of the membership entry, or `None` before the first membership.
     pub(crate) at: Option<LogId>,
     /// In a joint configuration, the union of both voter sets.
     pub(crate) voters: BTreeSet<NodeId>,

@@ -75,8 +75,8 @@ impl LocalNode {
         }
     }
 
-    /// Fences this node until it restarts: its tables are not the cluster's. It stops serving and never
-    /// campaigns.
+    /// Fences this node until it restarts: its tables differ from the cluster's. The node stops serving and
+    /// never campaigns.
     pub(crate) fn mark_diverged(&self, evidence: &str) {
         self.diverged.store(true, Ordering::Relaxed);
         let id = self.id();
@@ -98,7 +98,7 @@ impl LocalNode {
         self.differing.lock()
     }
 
-    /// The term of this node's last vote. It has voted in no later one.
+    /// The term of this node's last vote. The node has not voted in any later term.
     pub(crate) fn stored_term(&self) -> u64 {
         self.log.state().vote.map_or(0, |vote| vote.term)
     }

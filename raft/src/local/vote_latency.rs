@@ -7,10 +7,10 @@ use tokio::time::Instant;
 
 /// How long a candidate waits for a vote. Syncs that take longer prevent an election.
 pub(crate) const VOTE_TIMEOUT: Duration = Duration::from_secs(4);
-/// How long alerts mention a slow vote.
+/// How long a slow vote is reported in alerts.
 const REPORTED_FOR: Duration = Duration::from_secs(60);
 
-/// The last vote of one node: when it completed, and its latency.
+/// The completion time and latency of a node's last vote.
 #[derive(Default)]
 pub(crate) struct VoteLatency(Mutex<Option<(Instant, Duration)>>);
 
@@ -20,8 +20,8 @@ impl VoteLatency {
         *self.lock() = Some((Instant::now(), started.elapsed()));
     }
 
-    /// Whether the election of that vote may still be running. Two more syncs follow a vote: the winner's of
-    /// its victory, and the voter's of its new leader.
+    /// Whether the election that the last vote belongs to may still be running. Two more syncs follow a vote:
+    /// the winner persists its victory, and the voter persists its new leader.
     pub(crate) fn is_election_running(&self) -> bool {
         self.lock().is_some_and(|(at, latency)| at.elapsed() < (2 * latency).min(VOTE_TIMEOUT))
     }

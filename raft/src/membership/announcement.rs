@@ -81,7 +81,8 @@ impl AddressAnnouncement {
         }
     }
 
-    /// Returns an alert if the listed address fails to reach this node because it listens on another port.
+    /// Returns an alert if this node is unreachable at the listed address because it listens on a different
+    /// port.
     async fn wrong_port(&self, listed: &str) -> Option<String> {
         let (_, listens) = self.local.options.listen_address.as_ref()?.rsplit_once(':')?;
         let (_, port) = listed.rsplit_once(':').filter(|(_, port)| *port != listens)?;

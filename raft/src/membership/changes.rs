@@ -106,7 +106,7 @@ impl MemberChanges {
             let outcome = this.ask_until_decided(&change, deadline).await;
             let is_visible = this.wait_until_visible(&change, &outcome, deadline).await;
             match outcome {
-                // An earlier leader already removed the node, so the current one does not know it.
+                // An earlier leader already removed the node, so the current leader has no record of it.
                 (ProposalOutcome::Refused(_), Asked::Again)
                     if is_visible && matches!(change, WireMemberChange::Remove { .. }) =>
                 {
@@ -118,7 +118,8 @@ impl MemberChanges {
         run_to_completion(&self.local, changed).await.into_result()
     }
 
-    /// Retries on the next leader if one is lost. The new leader finishes what the old one started.
+    /// Retries on the next leader if the current one is lost. The new leader finishes what the old one
+    /// started.
     async fn ask_until_decided(
         self: &Arc<Self>,
         change: &WireMemberChange,
@@ -128,7 +129,7 @@ impl MemberChanges {
         loop {
             let outcome = self.ask(change, deadline).await;
             let outcome = match outcome {
-                // A slow election does not mean that the change started by the lost leader was refused.
+                // A slow election does not mean that the change started by the previous leader was refused.
                 ProposalOutcome::Refused(why) if asked == Asked::Again && self.monitor.leader().is_none() => {
                     ProposalOutcome::Unknown(why)
                 }

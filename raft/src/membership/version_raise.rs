@@ -16,7 +16,7 @@ use storage::command::Origin;
 use storage::{Change, ClusterVersion, Command};
 use tokio::time::sleep;
 
-/// Short, because a new cluster also starts at the first version.
+/// The interval is short because a new cluster also starts at the first version.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Raises the cluster version while this node is the leader.

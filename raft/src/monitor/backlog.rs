@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// Resolution of the age.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
-/// Enough for nine hours, in 1.5 MiB.
+/// Enough samples for nine hours. They occupy 1.5 MiB.
 const SAMPLES_MAX: usize = 65_536;
 
 #[derive(Default)]
@@ -16,7 +16,8 @@ pub(super) struct Backlog {
 }
 
 impl Backlog {
-    /// Advances by `elapsed`, and returns how long the oldest unapplied entry has been known to be committed.
+    /// Advances by `elapsed`, and returns the time since this node learned that the oldest unapplied entry
+    /// was committed.
     pub(super) fn age(&mut self, elapsed: Duration, committed: u64, applied: u64) -> Duration {
         self.now += elapsed;
         while self.samples.front().is_some_and(|(_, index)| *index <= applied) {

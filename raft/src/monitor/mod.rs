@@ -1,7 +1,7 @@
 //! What this node knows about itself and the leader.
 //!
-//! [`state`] has the rules, as a pure step function. One task (`node::observer`) runs it, and publishes the result here.
-//! [`Monitor`] is the handle through which other components report facts and read the result.
+//! [`state`] has the rules, as a pure step function. One task (`node::observer`) runs it, and publishes the
+//! result here. [`Monitor`] is the handle through which other components report facts and read the result.
 
 mod backlog;
 pub(crate) mod state;
@@ -27,9 +27,10 @@ pub(crate) struct Monitor {
     raft: Raft,
     applied: Arc<AppliedStatePublisher>,
 
-    /// The last accepted message of a leader: its term, and when it arrived.
+    /// The term and arrival time of the last message accepted from a leader.
     heard: watch::Sender<Option<(u64, Instant)>>,
-    /// The highest commit index that any leader has sent. Heartbeats carry it, so a node that cannot append knows it too.
+    /// The highest commit index that any leader has sent. Heartbeats carry it, so a node that cannot append
+    /// knows it too.
     leader_commit: AtomicU64,
     /// The term in which this node is transferring its leadership, or 0.
     transfer_term: AtomicU64,
@@ -41,7 +42,7 @@ pub(crate) struct Monitor {
     started: Instant,
 }
 
-/// Reporting facts.
+/// Methods for reporting facts.
 impl Monitor {
     pub(crate) fn new(local: Arc<LocalNode>, raft: Raft, applied: Arc<AppliedStatePublisher>) -> Self {
         Self {
@@ -62,7 +63,8 @@ impl Monitor {
     pub(crate) fn record_contact(&self, term: u64) {
         let now = Instant::now();
         self.heard.send_if_modified(|heard| {
-            // A steady stream of appends is sampled by the next tick. Anything else is worth a step now.
+            // A steady stream of appends is sampled by the next tick. Anything else triggers a step
+            // immediately.
             heard.replace((term, now)).is_none_or(|(last, at)| last != term || now >= at + RunningClock::TICK)
         });
     }
@@ -83,13 +85,13 @@ impl Monitor {
     }
 }
 
-/// For the task that runs the step function.
+/// Methods for the task that runs the step function.
 impl Monitor {
     pub(crate) fn subscribe_contact(&self) -> watch::Receiver<Option<(u64, Instant)>> {
         self.heard.subscribe()
     }
 
-    /// Whether this process has heard the leader of `term`.
+    /// Whether this process has heard from the leader of `term`.
     pub(crate) fn has_heard(&self, term: u64) -> bool {
         self.heard.borrow().is_some_and(|(heard, _)| heard == term)
     }
@@ -144,7 +146,7 @@ impl Monitor {
     }
 }
 
-/// Reading.
+/// Methods for reading the state.
 impl Monitor {
     /// The state as of the last step.
     pub(crate) fn state(&self) -> NodeState {
@@ -155,7 +157,8 @@ impl Monitor {
         self.state.subscribe()
     }
 
-    /// Whether this node is [current](state). Takes no lock, and expires by itself during a pause.
+    /// Whether this node is [current](state). Takes no lock, and the status expires on its own if the process
+    /// is paused.
     pub(crate) fn is_current(&self) -> bool {
         let until_ms = self.current_until_ms.load(Ordering::Acquire);
         self.started.elapsed().as_millis() < u128::from(until_ms) && !self.local.is_diverged()
@@ -173,7 +176,7 @@ impl Monitor {
         committed.map_or(0, |id| id.index).max(self.leader_commit.load(Ordering::Relaxed))
     }
 
-    /// The term and its leader, however long ago that leader was heard.
+    /// The term and its leader, regardless of when that leader was last heard from.
     pub(crate) fn leadership(&self) -> LeaderState {
         *self.leadership.borrow()
     }
@@ -182,7 +185,8 @@ impl Monitor {
         self.leadership.subscribe()
     }
 
-    /// The leader to send requests to. One without recent contact is probably dead, and a sent request cannot be recalled.
+    /// The leader to send requests to. A leader that has not been heard from recently is probably dead, and a
+    /// sent request cannot be recalled.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         let LeaderState { leader, leading, .. } = self.leadership();
         let leader = leader.filter(|leader| leading || *leader != self.local.id())?;
@@ -198,17 +202,17 @@ impl Monitor {
         last_contact.max(self.heard_at()).map(|at| at.elapsed())
     }
 
-    /// The term, if this node leads it and is not transferring its leadership.
+    /// The term, if this node is its leader and is not transferring its leadership.
     pub(crate) fn term_to_propose_in(&self) -> Option<u64> {
         let state = self.leadership();
         let is_transferring = self.transfer_term.load(Ordering::Acquire) == state.term;
         (state.leading && !is_transferring).then_some(state.term)
     }
 
-    /// The term, if this node leads it with a valid lease.
+    /// The term, if this node is its leader and holds a valid lease.
     ///
-    /// A lease is a hint for liveness, never a proof: followers forget it when they restart, and may have other timeouts.
-    /// Acknowledging a write requires a read index.
+    /// A lease is a hint for liveness, never a proof: followers forget it when they restart, and may use
+    /// different timeouts. Acknowledging a write requires a read index.
     pub(crate) fn lease(&self) -> Option<u64> {
         self.lease_with_age().map(|(term, _)| term)
     }
@@ -248,15 +252,15 @@ impl Monitor {
     }
 }
 
-/// Waiting. A request must not wait for its deadline in vain: a broker registers under a lock that its senders need, and
-/// another nameserver may be able to respond.
+/// Methods for waiting. A request that cannot succeed must not wait out its deadline: a registering broker
+/// holds a lock that its senders need, and another nameserver may be able to respond.
 impl Monitor {
     /// Resolves once this node has had no leader for [`CONTACT_TIMEOUT`].
     pub(crate) async fn leaderless(&self) {
         self.wait_for(|state| self.is_leaderless(state)).await;
     }
 
-    /// Resolves once a node other than `leader` leads.
+    /// Resolves once a node other than `leader` is the leader.
     pub(crate) async fn replaced(&self, leader: NodeId) {
         let is_other = |state: &LeaderState| state.leader.is_some_and(|now| now != leader);
         // `self` holds the sender, so the channel is open.

@@ -1,11 +1,15 @@
-//! What a node knows about itself, as a pure state machine: [`Tracker::step`] turns [`Inputs`] into a [`NodeState`].
+//! What a node knows about itself, as a pure state machine: [`Tracker::step`] turns [`Inputs`] into a
+//! [`NodeState`].
 //!
-//! A node is *current* when its tables hold everything that was acknowledged until a moment ago. That takes three things:
+//! A node is *current* when its tables hold everything that was acknowledged up to a moment ago. That
+//! requires three things:
 //!
-//! 1. **Contact.** It has heard a leader within [`CONTACT_TIMEOUT`]. A longer silence starts a new *contact epoch*.
-//! 2. **Catch-up.** It has applied a read index that it requested in this epoch. A message from the leader is not enough:
-//!    it may have waited in a socket while this process was paused. The first catch-up after a start ends *recovery*.
-//! 3. **No lag.** It appends and applies what the leader sends.
+//! 1. **Contact.** The node has heard from a leader within [`CONTACT_TIMEOUT`]. A longer silence starts a new
+//!    *contact epoch*.
+//! 2. **Catch-up.** The node has applied a read index that it requested in this epoch. A message from the
+//!    leader is not enough: it may have been sitting in a socket buffer while this process was paused. The
+//!    first catch-up after startup ends *recovery*.
+//! 3. **No lag.** The node appends and applies what the leader sends.
 
 use super::backlog::Backlog;
 use crate::api::{Lag, NodeId, Phase};
@@ -26,7 +30,7 @@ const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeState {
-    /// Where the node is in its life cycle.
+    /// The node's lifecycle phase.
     pub phase: Phase,
     /// Whether the membership lists this node as a voter.
     pub is_voter: bool,
@@ -34,17 +38,18 @@ pub struct NodeState {
     pub is_diverged: bool,
     /// The index of the last applied entry.
     pub applied: Option<u64>,
-    /// A leader that can take requests now.
+    /// A leader that can currently accept requests.
     pub leader: Option<NodeId>,
     /// Running time without such a leader.
     pub leaderless_for: Duration,
     /// Running time since the last contact with any leader.
     pub silent_for: Duration,
-    /// Whether this member has heard no leader for longer than an election takes.
+    /// Whether this member has not heard from a leader for longer than an election takes.
     pub is_quorum_lost: bool,
-    /// When this node last heard a leader, or led with a lease.
+    /// When this node last heard from a leader, or held the lease as the leader.
     pub last_contact: Option<Instant>,
-    /// When this node last had contact and was current. Heartbeats of a leader without a quorum do not advance this.
+    /// When this node last had contact and was current. Heartbeats from a leader without a quorum do not
+    /// advance this.
     pub fresh_at: Option<Instant>,
     /// The time until which this node is current, unless a later state supersedes this one.
     pub current_until: Option<Instant>,
@@ -71,7 +76,7 @@ impl Default for NodeState {
     }
 }
 
-/// The facts that one step looks at.
+/// The inputs to one step.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Inputs {
     pub(crate) is_stopping: bool,
@@ -82,13 +87,13 @@ pub(crate) struct Inputs {
     pub(crate) is_voter: bool,
     pub(crate) is_diverged: bool,
     pub(crate) is_disk_full: bool,
-    /// The cluster's initial settings are applied. Responses before that would be wrong.
+    /// The cluster's initial settings are applied. Any response sent before then would be wrong.
     pub(crate) has_initial_commands: bool,
-    /// A leader that can take requests now.
+    /// A leader that can currently accept requests.
     pub(crate) leader: Option<NodeId>,
-    /// When a message of another leader was last accepted.
+    /// When this node last accepted a message from another leader.
     pub(crate) heard_at: Option<Instant>,
-    /// If this node leads with a lease: when a quorum last acknowledged it.
+    /// When a quorum last acknowledged this node, if it is the leader and holds a lease.
     pub(crate) lease_acked_at: Option<Instant>,
     pub(crate) committed: u64,
     pub(crate) applied: Option<u64>,
@@ -119,17 +124,18 @@ pub(crate) struct Tracker {
     election_timeout: Duration,
     clock: RunningClock,
     state: NodeState,
-    /// The last proof of a leader. On the leader that is its quorum's acknowledgment, however long its lease is.
+    /// When this node last had evidence of a leader. On the leader itself, this is the last acknowledgment
+    /// from a quorum, regardless of the length of the lease.
     proven_at: Option<Instant>,
     epoch: u64,
     /// The last epoch in which this node caught up; `None` until it has recovered.
     caught_up_in: Option<u64>,
-    /// The read index that this node is catching up with.
+    /// The read index that this node is catching up to.
     target: Option<ReadIndex>,
     backlog: Backlog,
     /// The last leader that this node was in contact with.
     last_leader: Option<NodeId>,
-    /// The loss of that leader was reported.
+    /// Whether the loss of that leader has been reported.
     is_leader_lost: bool,
     /// How long that loss has lasted.
     outage: Duration,
@@ -162,7 +168,8 @@ impl Tracker {
         is_wanted.then_some(self.epoch)
     }
 
-    /// Whether the node is waiting for entries to be applied, so that each of them deserves a step.
+    /// Whether the node is waiting for entries to be applied, in which case each applied entry should trigger
+    /// a step.
     pub(crate) fn is_catching_up(&self) -> bool {
         self.caught_up_in.is_none() || self.target.is_some()
     }
@@ -198,10 +205,10 @@ impl Tracker {
 
     fn track_catch_up(&mut self, inputs: &Inputs) -> Option<Event> {
         let is_recovering = self.caught_up_in.is_none();
-        // Recovery may take long, so it keeps its target even if contact is lost meanwhile.
+        // Recovery can take a long time, so it keeps its target even if contact is lost meanwhile.
         self.target = inputs.read_index.or(self.target).filter(|to| is_recovering || to.epoch == self.epoch);
         let reached = self.target.filter(|target| inputs.applied >= Some(target.index));
-        // A new leader has applied all that earlier leaders committed.
+        // A new leader has applied everything that earlier leaders committed.
         let is_new_leader = is_recovering && inputs.lease_acked_at.is_some();
         let epoch = if is_new_leader { self.epoch } else { reached?.epoch };
         if !inputs.has_initial_commands {
@@ -220,7 +227,7 @@ impl Tracker {
         let lag = &mut self.state.lag;
         let applied = inputs.applied.unwrap_or(0);
         lag.entries = inputs.committed.saturating_sub(applied);
-        // A recovering node has much to apply, and is not ready anyway.
+        // A recovering node has a lot to apply, and is not ready anyway.
         if self.caught_up_in.is_none() {
             return;
         }
@@ -235,7 +242,7 @@ impl Tracker {
 
     fn track_leader(&mut self, inputs: &Inputs, had_contact: bool, ran: Duration) -> Option<Event> {
         let state = &mut self.state;
-        // The time spent waiting for a cluster is no outage.
+        // The time spent waiting for a cluster does not count as an outage.
         let has_just_joined = state.phase == Phase::Waiting && inputs.is_initialized;
         let outage = state.silent_for + ran;
         state.silent_for = if had_contact || has_just_joined { Duration::ZERO } else { outage };
@@ -290,7 +297,7 @@ impl Tracker {
         let is_current = self.is_caught_up() && self.state.lag.keeps_up() && !self.state.is_diverged;
         let state = &mut self.state;
         state.current_until = self.proven_at.filter(|_| is_current).map(|at| at + CONTACT_TIMEOUT);
-        // With a full disk, `lag.age` tells how old the tables are.
+        // With a full disk, `lag.age` indicates how old the tables are.
         if state.current_until > Some(now) || state.lag.disk_full {
             state.fresh_at = state.last_contact;
         }

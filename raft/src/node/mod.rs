@@ -110,11 +110,11 @@ impl Node {
         pending.end(self.inner.proposer.propose(command, deadline).await)
     }
 
-    /// Proposes a command that the leader of `term` decided on itself, such as an expiry or a disconnect. It
-    /// is never forwarded, and is refused unless this node is the leader in exactly that term.
+    /// Proposes a command that originates on the leader of `term`, such as an expiry or a disconnect. It is
+    /// never forwarded, and is refused unless this node is the leader in exactly that term.
     ///
     /// # Errors
-    /// As [`Node::propose`].
+    /// The same as for [`Node::propose`].
     pub async fn propose_in_term(
         &self,
         term: u64,
@@ -239,14 +239,14 @@ impl Node {
         self.inner.status.status()
     }
 
-    /// The alerts of [`Node::status`], each with its key.
+    /// The alerts in [`Node::status`], each with its key.
     #[must_use]
     pub fn alerts(&self) -> Vec<crate::api::Alert> {
         self.inner.status.alerts()
     }
 
-    /// Transfers leadership to a voter, by default the one with the longest log, and waits until it leads.
-    /// Works on any node. Returns the new leader.
+    /// Transfers leadership to a voter, by default the one with the longest log, and waits until that voter
+    /// is the leader. Works on any node. Returns the new leader.
     ///
     /// # Errors
     /// There is no leader, or the target is not a voter or was not elected in time.
@@ -270,7 +270,7 @@ impl Node {
         self.inner.monitor.leader().filter(|leader| *leader != self.inner.local.id())
     }
 
-    /// Routes the messages of `channel` to `handler` instead of [`Parts::messages`].
+    /// Routes messages on `channel` to `handler` instead of [`Parts::messages`].
     pub fn answer_channel(&self, channel: u8, handler: Arc<dyn PeerMessages>) {
         self.inner.messages.set(channel, handler);
     }

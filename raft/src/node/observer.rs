@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
-/// The target of these log lines. Operators select them together with the monitor's own.
+/// The target of these log lines. Operators filter for them together with the monitor's own.
 const LOG_TARGET: &str = "raft::monitor";
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
 const READ_INDEX_BACKOFF: Duration = Duration::from_millis(20);
@@ -38,8 +38,8 @@ pub(super) struct Observer {
 }
 
 impl Observer {
-    /// Takes the first step at once, so that callers never see a blank state. The future runs until the node
-    /// stops.
+    /// Runs the first step immediately, so that callers never see a blank state. The future runs until the
+    /// node stops.
     pub(super) fn start(self: Arc<Self>) -> impl Future<Output = ()> {
         let mut tracker = Tracker::new(self.monitor.election_timeout_max(), Instant::now());
         self.step(&mut tracker, None);
@@ -146,8 +146,8 @@ impl Observer {
         let term = server.vote.leader_id.term;
         let is_elected = server.state == ServerState::Leader;
         let leading = is_elected && self.applied.applied().is_some_and(|id| id.term == term);
-        // After a restart the vote still names the previous leader, which counts only once it has sent a
-        // message.
+        // After a restart the vote still refers to the previous leader. Ignore that leader until it has sent
+        // a message.
         let leader = server.current_leader.filter(|_| is_elected || self.monitor.has_heard(term));
         self.monitor.publish_leadership(LeaderState { term, leader, leading });
         is_elected && !leading

@@ -1,4 +1,4 @@
-//! Tests of a follower's components, without any other nodes.
+//! Tests for a follower's components, without any other nodes.
 //!
 //! If a snapshot is installed while log writes are in flight, a purge can overtake the apply and openraft's
 //! core panics. The installer avoids this openraft bug by waiting until the log is idle.
@@ -258,7 +258,7 @@ async fn append_of_a_newer_cluster_version_is_rejected() {
     node.shutdown().await;
 }
 
-/// Skipping the entry would make the tables diverge, so the process exits and names the version it needs.
+/// Skipping the entry would make the tables diverge, so the process exits and reports the version it needs.
 #[tokio::test(start_paused = true)]
 async fn committed_entry_of_a_newer_cluster_version_is_fatal() {
     let Follower { node, rpc, .. } = follower_with_log().await;

@@ -102,7 +102,7 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
     local.alerts.raise_expiring(AlertKey::Peer(target), text);
 }
 
-/// Logs that this node refused a caller with another peer protocol version.
+/// Logs that this node refused a caller with a different peer protocol version.
 pub(crate) fn log_other_version(local: &LocalNode, hello: &Hello, from: &str) {
     let text = other_version(local.id(), hello.info.node_id, from, hello.protocol);
     local.warn("callers of other versions", text);
@@ -129,9 +129,9 @@ pub(crate) fn log_truncated_tail(local: &LocalNode, peer: &NodeInfo) {
     local.warn(&format!("truncated tail of node {id}"), text);
 }
 
-/// Reports that a peer expects this node to have another data directory. If this node's own membership
-/// records the directory that it has, then the peer is wrong or far behind, and no alert should advise
-/// replacing this node.
+/// Reports that a peer expects this node to have a different data directory. If this node's own membership
+/// records its current directory, then the peer is wrong or far behind, and no alert should advise replacing
+/// this node.
 fn own_directory(local: &LocalNode, peer: &str) {
     let me = local.id();
     if local.members.load().contact(me).is_some_and(|known| known.directory_id == local.directory_id) {

@@ -18,9 +18,10 @@ use tokio_util::sync::CancellationToken;
 /// A node that connected to this one.
 pub(crate) struct Caller {
     pub(crate) info: NodeInfo,
-    /// Its process ID, if both nodes count incarnations.
+    /// The caller's process ID, if both nodes count incarnations.
     pub(crate) process: Option<u64>,
-    /// Its certificate, if the node was unknown during the handshake and the host name could not be verified.
+    /// The caller's certificate, if the node was unknown during the handshake and the host name could not be
+    /// verified.
     unchecked: Option<CallerCertificate>,
 }
 
@@ -138,13 +139,13 @@ fn check_certificate(
         let is_ours = hello.info.cluster_id == local.directory.cluster_id();
         return Some(if is_ours { Refusal::CallerRemoved } else { Refusal::CallerUnknown });
     }
-    // A node that is about to be added has no known host name yet. Until it does, it can only ask about the
-    // cluster.
+    // A node that is about to be added has no known host name yet. Until it has one, it can only ask about
+    // the cluster.
     let only_asks = hello.channel == ChannelKind::Call && local.addresses(id).is_empty();
     (!certificate.take_if(|_| !only_asks)?.names(local, id)).then_some(Refusal::CallerName)
 }
 
-/// A node without a cluster joins the first one whose membership records its data directory.
+/// A node without a cluster joins the first cluster whose membership records its data directory.
 async fn join_cluster(local: &LocalNode, caller: &NodeInfo, request: &ConnectionRequest) -> io::Result<()> {
     let Some(cluster_id) = caller.cluster_id else { return Ok(()) };
     let by_raft = !matches!(request.channel, ChannelKind::Call | ChannelKind::Message(_));

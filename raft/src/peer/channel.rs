@@ -123,8 +123,8 @@ impl PeerChannel {
         }
     }
 
-    /// Returns the attempt that is in progress or holds an open connection, or starts a new one. It runs in
-    /// its own task, so that one caller's deadline does not cancel it.
+    /// Returns the attempt that is in progress or holds an open connection, or starts a new one. The attempt
+    /// runs in its own task, so that one caller's deadline does not cancel it.
     fn attempt(&self) -> watch::Receiver<Attempt> {
         let mut current = self.current.lock();
         let mut not_before = Instant::now();

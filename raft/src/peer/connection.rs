@@ -24,7 +24,7 @@ const WRITE_STALL: Duration = Duration::from_secs(5);
 /// Small frames are coalesced into one write up to this size.
 const COALESCE_BYTES: usize = 64 << 10;
 
-/// A call got no reply.
+/// The error returned when a call gets no reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CallError {
     /// The request was not sent, so it had no effect.

@@ -28,7 +28,7 @@ pub(crate) struct Connector {
 pub(super) struct Target {
     pub(super) id: NodeId,
     pub(super) channel: ChannelKind,
-    /// The data directory that it must have, if known.
+    /// The data directory that the node must have, if known.
     pub(super) directory: Option<u128>,
 }
 

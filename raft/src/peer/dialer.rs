@@ -150,7 +150,7 @@ impl Dialer {
     fn report(&self, target: NodeId, failed: &[DialFailure]) {
         let local = self.local();
         let mut other_version = false;
-        // A node that is killed during a handshake hangs up just like one with another secret. Clear that
+        // A node that is killed during a handshake hangs up just like one with a different secret. Clear that
         // false alert once it refuses connections.
         let is_down = |failed: &DialFailure| matches!(&failed.error, HandshakeError::Broken(e) if e.kind() == ErrorKind::ConnectionRefused);
         if failed.iter().all(is_down) {

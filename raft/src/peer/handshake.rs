@@ -6,7 +6,8 @@
 //! client → server   Hello       client info, expected node, nonce, proof over the transcript
 //! server → client   Welcome     server info, optional refusal, proof over the transcript
 //! ```
-//! A client without the secret learns nothing but the challenge. A server without it learns which node called.
+//! A client without the secret learns nothing but the challenge. A server without it learns which node
+//! called.
 //!
 //! The layout of these three messages never changes, so that nodes of different versions can refuse each
 //! other with a clear error. Extensions such as [`super::incarnation`] follow the handshake if both ends

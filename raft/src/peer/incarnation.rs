@@ -57,7 +57,7 @@ struct ServerVerdict {
     refused: Option<IncarnationRefusal>,
 }
 
-/// A message of the exchange.
+/// A message in the exchange.
 trait Message: Serialize + DeserializeOwned {
     /// The proof covers this name, so it is part of the wire format and must not change.
     const NAME: &'static str;
@@ -117,9 +117,9 @@ impl PeerProcess {
 /// Where a peer's process was encountered.
 #[derive(Debug, Clone, Copy)]
 enum Location<'a> {
-    /// This node dialed it at this address.
+    /// This node dialed the process at this address.
     ListensAt(&'a str),
-    /// It connected from this address.
+    /// The process connected from this address.
     ConnectsFrom(&'a str),
 }
 
@@ -216,7 +216,8 @@ async fn check(
     Ok(match local.incarnations.accept(&claim, &listening) {
         Ok(ended) => {
             save_seen(local, claim.node_id);
-            // The member restarted with the right data. A refused process that still runs raises them again.
+            // The member restarted with the right data. A refused process that is still running will raise
+            // the alerts again.
             for key in AlertKey::identity_of(claim.node_id) {
                 local.alerts.clear(&key);
             }
@@ -324,7 +325,8 @@ fn refuse_fenced(
     Err(refuse(local, info.node_id, IncarnationRefusal::Outdated(outdated.why), location))
 }
 
-/// Raises an alert when a peer refuses this process, and fences this node if the refusal proves a copy.
+/// Raises an alert when a peer refuses this process, and fences this node if the refusal proves that it is
+/// running on a copy.
 fn refused_by_peer(local: &Arc<LocalNode>, peer: NodeId, refusal: IncarnationRefusal) {
     match refusal.fence_reason() {
         Some(why) => {

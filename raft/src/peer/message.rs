@@ -49,7 +49,7 @@ pub(crate) enum Request {
     /// The receiver's state hash at an index differs from that of a majority of the voters. An older build
     /// replies [`Reply::Unavailable`] and keeps serving.
     Outvoted { index: u64 },
-    /// Asks for the term of the node's last vote. An older build answers [`Reply::Unavailable`].
+    /// Asks for the term of the node's last vote. An older build replies [`Reply::Unavailable`].
     Term,
 }
 
@@ -103,9 +103,9 @@ pub(crate) struct Append {
 }
 
 impl Append {
-    /// Whether the leader's log lacks an entry that this node has applied: it has an entry of a later term at
-    /// or before that index. Only a voter that has lost acknowledged entries can cause this. The log of a
-    /// deposed leader, whose term is below this node's, proves nothing.
+    /// Whether the leader's log lacks an entry that this node has applied: that log has an entry from a later
+    /// term at or before that index. Only a voter that has lost acknowledged entries can cause this. The log
+    /// of a deposed leader, whose term is below this node's, proves nothing.
     pub(crate) fn contradicts(&self, applied: LogId, term: u64) -> bool {
         let mut ids = self.entries.iter().map(|entry| entry.id).chain(self.previous).chain(self.committed);
         self.vote.term >= term && ids.any(|id| id.term > applied.term && id.index <= applied.index)
@@ -189,7 +189,7 @@ pub(crate) enum WireMemberChange {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Dial {
     pub(crate) id: u64,
-    /// The `host:port` of its peer port.
+    /// The `host:port` of the node's peer port.
     pub(crate) address: String,
     pub(crate) directory_id: u128,
 }
@@ -200,9 +200,9 @@ pub(crate) struct BootstrapInfo {
     pub(crate) cluster_id: Option<u128>,
     /// Whether the node has a log or any state.
     pub(crate) initialized: bool,
-    /// The IDs and addresses in its `--members`, sorted by ID.
+    /// The IDs and addresses in the node's `--members`, sorted by ID.
     pub(crate) members: Vec<(u64, String)>,
-    /// The hash of its initial commands.
+    /// The hash of the node's initial commands.
     pub(crate) fingerprint: u128,
 }
 
@@ -229,8 +229,8 @@ pub(crate) use tests::samples;
 mod tests {
     use super::*;
 
-    /// Figure 8 of the Raft paper: the leader of term 4 has committed entries of term 2 that the one of term
-    /// 3 lacks.
+    /// Figure 8 of the Raft paper: the leader of term 4 has committed entries from term 2 that the leader of
+    /// term 3 lacks.
     #[test]
     fn only_a_current_leader_contradicts_applied_entries() {
         let append = |term| Append {

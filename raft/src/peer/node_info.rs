@@ -1,4 +1,4 @@
-//! The description of itself that a node sends in a handshake.
+//! The information that a node sends about itself in a handshake.
 
 use crate::local::LocalNode;
 use serde::{Deserialize, Serialize};
@@ -23,9 +23,9 @@ pub(crate) struct NodeInfo {
     /// The capability flags, and the [`NodeInfo::known_version`].
     pub(crate) capabilities: u64,
     pub(crate) vote: Option<Vote>,
-    /// The last entry in its log.
+    /// The last entry in the node's log.
     pub(crate) last: Option<LogId>,
-    /// The log ID of its latest committed membership.
+    /// The log ID of the node's latest committed membership.
     pub(crate) members_at: Option<LogId>,
     /// The node truncated an unsynced log tail at startup, and has not caught up since.
     pub(crate) tail_truncated: bool,

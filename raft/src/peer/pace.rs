@@ -7,12 +7,12 @@ use tokio::time::Instant;
 /// How long a peer counts as slow after a slow append. Disks that were slow together recover a sync or two
 /// apart, which should not trigger an election.
 const SLOW_FOR: Duration = Duration::from_secs(10);
-/// A peer is near for [`NEAR_FOR`] after one heartbeat round trip this short. One is enough, because load
-/// delays most replies but distance delays all of them.
+/// A peer counts as nearby for [`NEAR_FOR`] after a single heartbeat round trip this short. One is enough,
+/// because load delays most replies but distance delays all of them.
 const NEAR_ROUND_TRIP: Duration = Duration::from_millis(1);
 const NEAR_FOR: Duration = Duration::from_secs(60);
 
-/// Tracks whether a peer is near, and whether its disk is slow.
+/// Tracks whether a peer is nearby, and whether its disk is slow.
 #[derive(Default)]
 pub(crate) struct Pace(Mutex<LastEvents>);
 

@@ -21,7 +21,7 @@ pub(crate) struct Peer {
     /// Heartbeat round-trip times.
     pub(crate) round_trips: Arc<Histogram>,
     pub(crate) pace: Pace,
-    /// How long it took to answer this node's last vote request.
+    /// How long the peer took to answer this node's last vote request.
     pub(crate) vote_latency: VoteLatency,
     /// Read-locked by each vote request in flight.
     pub(crate) voting: tokio::sync::RwLock<()>,

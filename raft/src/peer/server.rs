@@ -39,7 +39,7 @@ pub(crate) trait RpcHandler: Send + Sync + 'static {
     fn connection(self: Arc<Self>, from: Caller, channel: ChannelKind) -> Box<dyn ConnectionHandler>;
 }
 
-/// Handles the requests of one connection.
+/// Handles the requests on one connection.
 pub(crate) trait ConnectionHandler: Send + Sync + 'static {
     fn handle(&self, request: Request) -> Handled<'_>;
 }

@@ -1,6 +1,6 @@
 //! Connection slots for the peer port. Unauthenticated clients cannot lock out a node: a new connection
 //! evicts an old unauthenticated one, and a real handshake takes only milliseconds. Once authenticated, a
-//! connection moves to a slot of its node, where unauthenticated clients cannot evict it.
+//! connection moves to a slot reserved for its node, where unauthenticated clients cannot evict it.
 
 use super::handshake::ChannelKind;
 use crate::api::NodeId;
@@ -80,7 +80,7 @@ impl State {
             .filter(|holder| matches!(holder, Holder::Unauthenticated { .. }))
     }
 
-    /// Evicts the oldest unauthenticated connection of the host that has the most, so that a flooding host
+    /// Evicts the oldest unauthenticated connection from the host that has the most, so that a flooding host
     /// evicts its own connections.
     fn evict_from_busiest_host(&mut self) -> bool {
         let of_address = |holder: &&Holder| self.unauthenticated().filter(|other| other == holder).count();
@@ -102,7 +102,7 @@ impl State {
 }
 
 impl Slot {
-    /// Moves the connection to a slot of the node that it authenticated as.
+    /// Moves the connection to a slot reserved for the node that it authenticated as.
     pub(crate) fn authenticated(&self, id: NodeId, channel: ChannelKind, member: bool) {
         let mut state = self.slots.state();
         // Already evicted: the connection is about to close.

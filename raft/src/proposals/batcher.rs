@@ -1,17 +1,7 @@
 //! The task that batches queued commands into log entries.
 //!
-//! - Commands share an entry, but each has its own outcome.
-//! - A change that is already in flight is not proposed again: its caller shares the first outcome.
-//! - A no-op is answered from the leader's table.
-//! - Both shortcuts need a read index obtained after the command arrived. Without one, a newer write may have
-//!   committed that neither the table nor the changes in flight reflect. The proposer fetches the index and
-//!   queues the command again.
-//! - A change that registers a broker whose removal is in flight is always proposed, after the removal. The
-//!   table does not reflect the removal yet, so a shortcut would report success for a broker that is about to
-//!   be removed. `storage` identifies these changes.
-//! - A command is refused if, together with those in flight, it would push part of the tables over its size
-//!   limit.
-//! - An expired command is dropped before anything is appended.
+//! Commands share an entry, but each has its own outcome. See `draft.rs` for the rules on no-ops, duplicates,
+//! size limits and expired commands.
 
 use super::draft::{Draft, Drafter};
 use super::entry;

@@ -1,4 +1,16 @@
-//! Selects the commands of a batch that need to go into a log entry.
+//! Selects the commands in a batch that need to go into a log entry.
+//!
+//! - A change that is already in flight is not proposed again: its caller shares the first outcome.
+//! - A no-op is answered from the leader's table.
+//! - Both shortcuts need a read index obtained after the command arrived. Without one, a newer write may have
+//!   committed that neither the table nor the changes in flight reflect. The proposer fetches the index and
+//!   queues the command again.
+//! - A change that registers a broker whose removal is in flight is always proposed, after the removal. The
+//!   table does not reflect the removal yet, so a shortcut would report success for a broker that is about to
+//!   be removed. `storage` identifies these changes.
+//! - A command is refused if, together with those in flight, it would push part of the tables over its size
+//!   limit.
+//! - An expired command is dropped before anything is appended.
 
 use super::encoded::EncodedCommand;
 use super::in_flight::{InFlight, notify, request_read_index};

@@ -23,7 +23,7 @@ use tokio::time::{Instant, timeout_at};
 use tracing::Span;
 
 static PROPOSALS: SlowLog = SlowLog::new("proposal");
-/// Covers forwarded commands and those that the leader originates.
+/// Logs the latency of forwarded commands and of those that the leader originates.
 static AT_LEADER: SlowLog = SlowLog::new("commit");
 
 /// Proposes commands: locally on the leader, by forwarding on any other node.

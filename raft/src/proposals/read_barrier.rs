@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// Minimum interval between rounds under load, so that more callers share each round.
 const ROUND_INTERVAL: Duration = Duration::from_micros(500);
-/// How long rounds ask all voters after the witness fails. It may be hung or run an older version.
+/// How long rounds ask all voters after the witness fails. The witness may be hung or running an older
+/// version.
 const WITNESS_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Obtains read indexes, locally on the leader and by request elsewhere.
@@ -134,7 +135,7 @@ impl ReadBarrier {
     }
 }
 
-/// The outcome on a node whose leadership no quorum has confirmed.
+/// The outcome when no quorum has confirmed this node's leadership.
 pub(crate) fn not_confirmed<T>() -> ProposalOutcome<T> {
     ProposalOutcome::NotLeader("no quorum confirmed this node's leadership".to_owned())
 }

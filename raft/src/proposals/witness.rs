@@ -28,8 +28,8 @@ pub(crate) struct Witness {
 }
 
 impl Witness {
-    /// Returns the term this node leads, if it forms a quorum with `voter`. The caller must still check the
-    /// voter's term.
+    /// Returns the term if this node is the leader and forms a quorum with `voter`. The caller must still
+    /// check the voter's term.
     pub(super) fn term_with(&self, voter: NodeId) -> Option<u64> {
         let term = self.monitor.term_to_propose_in()?;
         (self.local.stored_term() == term && is_quorum(&self.raft, [self.local.id(), voter])).then_some(term)

@@ -37,7 +37,8 @@ impl CallRpc {
         }
         let from = &caller.info;
         let is_member = caller.is_member(&self.local);
-        // A node without a cluster knows no members, but the nodes that bootstrap or add it need to ask.
+        // A node without a cluster knows no members, but the nodes that bootstrap or add it need to send it
+        // this request.
         if let Request::Dial(dial) = &request
             && (is_member || self.local.directory.cluster_id().is_none())
         {

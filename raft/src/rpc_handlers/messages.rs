@@ -1,4 +1,4 @@
-//! The handlers of the application's messages, by channel.
+//! Handlers for application messages, by channel.
 
 use crate::api::PeerMessages;
 use parking_lot::Mutex;

@@ -87,8 +87,8 @@ impl RaftRpc {
         self.appended(term, self.raft.append_entries(request).await)
     }
 
-    /// Rejects an entry of an unsupported cluster version. The node keeps its state, and resumes after an
-    /// upgrade.
+    /// Rejects an entry that requires an unsupported cluster version. The node keeps its state, and resumes
+    /// after an upgrade.
     fn not_known(&self, id: LogId, needed: ClusterVersion) -> Reply {
         let reason = not_known(id, needed, self.local.options.known_version);
         let me = self.local.id();

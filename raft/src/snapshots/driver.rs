@@ -105,7 +105,7 @@ impl SnapshotDriver {
         let bytes = self.log.appended_bytes().saturating_sub(self.last.log_bytes);
         wanted
             || entries >= policy.entries
-            // Scale with the size of the state, or a large one would keep the disk busy with snapshots.
+            // Scale with the size of the state, or a large state would keep the disk busy with snapshots.
             || bytes >= policy.log_bytes.max(self.last.bytes)
             || self.last.made.elapsed() >= policy.age
     }

@@ -1,4 +1,4 @@
-//! General utilities that know nothing of Raft. The server crate uses them too.
+//! General utilities that are independent of Raft. The server crate uses them too.
 
 mod clock;
 mod histogram;

@@ -1,4 +1,4 @@
-//! Moves long work off the async threads, which also carry heartbeats and lookups.
+//! Moves long-running work off the async threads, which also handle heartbeats and lookups.
 //!
 //! On a single-threaded runtime, as in the simulation, all work runs inline. That keeps the order of events
 //! deterministic.
@@ -43,7 +43,7 @@ impl Cost {
         Self(rows.saturating_mul(256))
     }
 
-    /// Whether the work is too long for an async thread.
+    /// Whether the work takes too long to run on an async thread.
     #[must_use]
     pub fn is_high(self) -> bool {
         self > Self::INLINE_MAX

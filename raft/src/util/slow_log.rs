@@ -8,8 +8,8 @@ use tokio::time::Instant;
 /// The threshold for a warning: the default maximum election timeout, and a sixth of the clients' timeout.
 const SLOW_THRESHOLD: Duration = Duration::from_millis(500);
 
-/// Logs the latency of one kind of operation. These tend to be slow together, so it warns at most once per 10
-/// s.
+/// Logs the latency of one kind of operation. Slow operations tend to come in bursts, so the log warns at
+/// most once per 10 s.
 #[derive(Debug)]
 pub struct SlowLog {
     kind: &'static str,

@@ -1,4 +1,4 @@
-//! Rate-limits warnings that a peer can trigger at will to one line of each kind per 10 s.
+//! Rate limiting for warnings that a peer can trigger at will: one line of each kind per 10 s.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;

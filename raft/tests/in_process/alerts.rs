@@ -1,4 +1,4 @@
-//! Operator alerts are accurate, name the affected node, and clear when their cause is gone.
+//! Operator alerts are accurate, identify the affected node, and clear when their cause is gone.
 
 use crate::common::{Cluster, Disk, eventually, free_address};
 

@@ -52,7 +52,7 @@ async fn only_the_bootstrap_needs_all_listed_nodes() {
 #[tokio::test(start_paused = true)]
 async fn forwarded_write_survives_arrival_of_membership() {
     let mut cluster = Cluster::new(3, |_| ());
-    // With a full disk it accepts heartbeats, but no entries.
+    // With a full disk, the node accepts heartbeats, but no entries.
     cluster.disks[2].directory.set_space(SpaceLevel::Min);
     for id in 1..=3 {
         cluster.start(id).await;
@@ -73,7 +73,7 @@ async fn forwarded_write_survives_arrival_of_membership() {
         eventually("the leader has the first write", || log.state().last > before).await;
         cluster.disks[2].directory.set_space(SpaceLevel::Ok);
         eventually("the follower has the membership", || follower.status().members.len() == 3).await;
-        // The first call that knows the leader's data directory reconnects.
+        // The first call after the follower learns the leader's data directory opens a new connection.
         let release = async {
             tokio::time::sleep(Duration::from_millis(50)).await;
             hang(false);
@@ -86,7 +86,8 @@ async fn forwarded_write_survives_arrival_of_membership() {
     cluster.stop().await;
 }
 
-/// Initial commands in later options change nothing, although the cluster has not had a command yet.
+/// Initial commands added to the options later have no effect, even if the cluster has not applied any
+/// command yet.
 #[tokio::test(start_paused = true)]
 async fn initial_commands_added_after_bootstrap_are_ignored() {
     let mut cluster = Cluster::started(3, |_| ()).await;

@@ -76,7 +76,7 @@ async fn follower_with_full_disk_gets_only_heartbeats() {
         cluster.node(leader).propose(put(&format!("k{i}"), "v"), in_secs(5)).await.unwrap();
     }
     let node = cluster.node(full);
-    // Heartbeats still tell it how far behind it is.
+    // Heartbeats still tell the node how far behind it is.
     eventually("it knows that it is behind", || node.status().lag.is_behind).await;
     let status = node.status();
     assert_eq!(status.last, last);

@@ -61,7 +61,7 @@ async fn lost_reply_yields_unknown_outcome_without_retry() {
     assert!(matches!(&answer, Err(ProposeError::Unknown(_))), "{answer:?}");
     assert!(asked.elapsed() < Duration::from_secs(10), "there was time to send it again");
     assert_eq!(cluster.partitions.times_sent(), 1);
-    // In this case it was executed. New commands get a definite outcome again.
+    // In this case the command was executed. New commands get a definite outcome again.
     let done = asker.propose(put("next", "v"), in_secs(5)).await.unwrap();
     cluster.node(leader).wait_applied(done.position.index, in_secs(5)).await.unwrap();
     assert!(cluster.node(leader).table().kv("test", "the-needle").is_some());
@@ -75,7 +75,7 @@ async fn leader_drops_an_expired_forwarded_command() {
     let leader = cluster.leader().await;
     let follower = cluster.node(cluster.follower_of(leader));
     follower.propose(put("first", "v"), in_secs(5)).await.unwrap();
-    // Both in-flight slots wait for the leader's disk, which two nodes need for a majority.
+    // Both in-flight slots wait for the leader's disk, because a majority of two nodes includes the leader.
     let log = Arc::clone(&cluster.disks[leader as usize - 1].log);
     let last = log.state().last.unwrap().index;
     log.hang(true);

@@ -191,8 +191,8 @@ async fn cancelled_transfer_does_not_block_writes() {
     cluster.stop().await;
 }
 
-/// A leader that dies between the two steps of a change leaves a joint configuration that no ordinary entry
-/// completes.
+/// A leader that dies between the two steps of a change leaves a joint configuration behind, and ordinary
+/// entries do not complete it.
 #[tokio::test(start_paused = true)]
 async fn new_leader_completes_a_joint_configuration() {
     let mut cluster = Cluster::started(3, |_| ()).await;

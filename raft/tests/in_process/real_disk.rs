@@ -35,7 +35,7 @@ async fn retry<T, E: std::fmt::Debug>(mut attempt: impl AsyncFnMut() -> Result<T
     }
 }
 
-/// Returns a free address below the ephemeral range, so that no outgoing connection takes the port while its
+/// Returns a free address below the ephemeral range, so that no outgoing connection claims the port while its
 /// node is down.
 fn free_address() -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);

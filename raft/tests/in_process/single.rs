@@ -45,7 +45,7 @@ async fn equal_commands_in_flight_share_an_entry() {
     cluster.stop().await;
 }
 
-/// Attempts to get concurrent commands into the same entry.
+/// The number of attempts to get concurrent commands into the same entry.
 const TRIES: usize = 50;
 
 /// A broker's row in the table must be ignored while its removal is in flight.
@@ -57,8 +57,8 @@ async fn a_registration_behind_a_removal_is_not_lost() {
     node.propose(register("a:1"), in_secs(5)).await.unwrap();
     assert!(known());
 
-    // The two share an entry unless a pause separates them. Against the old table, the registration is a
-    // no-op.
+    // The two commands share an entry unless a pause separates them. Against the old table, the registration
+    // is a no-op.
     let mut together = false;
     for _ in 0..TRIES {
         let (removed, registered) =
@@ -75,7 +75,8 @@ async fn a_registration_behind_a_removal_is_not_lost() {
     }
     assert!(together && known());
 
-    // The same registration before and after another broker's removal: the second is deduplicated.
+    // The same registration is sent before and after another broker's removal. The second one is
+    // deduplicated.
     let mut shared = false;
     for _ in 0..TRIES {
         node.propose(remove("a:1"), in_secs(5)).await.unwrap();

@@ -123,7 +123,8 @@ async fn disks_recovering_one_sync_apart_cause_no_election() {
     cluster.stop().await;
 }
 
-/// Until the task is aborted, makes a write and those queued behind it durable after `sync`.
+/// Delays each write, and those queued behind it, by `sync` before making them durable. Runs until the task
+/// is aborted.
 fn delay_syncs(log: &Arc<MemoryLog>, sync: Duration) -> JoinHandle<()> {
     let log = Arc::clone(log);
     log.hang(true);
@@ -153,7 +154,7 @@ async fn voters_with_slow_disks_elect_a_leader_and_the_alert_names_them() {
         let delays: Vec<_> = survivors.iter().map(delay).collect();
 
         cluster.kill(old);
-        // On the paused clock.
+        // This deadline is on the paused clock.
         let limit = in_secs(10);
         let node = cluster.node(cluster.leader().await);
         while let Err(error) = node.propose(put("k", "after"), limit).await {

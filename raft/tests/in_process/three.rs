@@ -145,7 +145,7 @@ async fn isolated_node_rejoins_without_bumping_the_term() {
     let isolated = cluster.follower_of(leader);
     let term = cluster.node(leader).leadership().borrow().term;
     cluster.partitions.isolate(isolated);
-    // Several election timeouts.
+    // Wait for several election timeouts.
     tokio::time::sleep(Duration::from_millis(3000)).await;
     cluster.node(leader).propose(put("k", "v"), in_secs(5)).await.unwrap();
     let cut_off = cluster.node(isolated);
@@ -214,7 +214,7 @@ async fn a_node_catches_up_by_snapshot() {
     assert!(status.purged.is_some_and(|p| p.index > 40), "{status:?}");
     assert_eq!(cluster.node(late).table().state_hash(), cluster.node(leader).table().state_hash());
     eventually("recovered", || cluster.node(late).status().phase == Phase::Recovered).await;
-    // Restart it, so that it loads the snapshot from its own disk.
+    // Restart the node, so that it loads the snapshot from its own disk.
     cluster.kill(late);
     cluster.start(late).await;
     cluster.node(late).wait_applied(last, in_secs(20)).await.unwrap();
@@ -229,7 +229,7 @@ async fn large_entries_are_sent_in_bounded_pieces() {
     let term = cluster.node(leader).leadership().borrow().term;
     let late = cluster.follower_of(leader);
     cluster.kill(late);
-    // Together they exceed the largest peer frame.
+    // Together these writes exceed the largest peer frame.
     for i in 0..PEER_FRAME_BYTES_MAX / (5 << 20) + 2 {
         let value = "v".repeat(5 << 20);
         cluster.node(leader).propose(put_in(&format!("n{i}"), "k", &value), in_secs(20)).await.unwrap();

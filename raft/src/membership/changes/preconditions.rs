@@ -1,4 +1,4 @@
-//! Checks that the leader runs before changing the membership.
+//! The checks that the leader performs before changing the membership.
 
 use super::{MemberChanges, POLL_INTERVAL};
 use crate::api::{MemberChange, NodeId, check_peer_address};

@@ -1,4 +1,4 @@
-//! Tests of the exchange, mostly with several processes that claim the same node ID.
+//! Tests for the exchange, mostly with several processes that claim the same node ID.
 
 use super::*;
 use crate::api::{Directory, Member, Options, SnapshotPolicy, Timing};

@@ -148,14 +148,14 @@ pub fn put_in(namespace: &str, key: &str, value: &str) -> Command {
     Command { origin: Origin::default(), change }
 }
 
-/// An unused address of the in-memory network.
+/// An unused address on the in-memory network.
 pub fn free_address() -> String {
     static NEXT: AtomicU32 = AtomicU32::new(10_000);
     format!("127.0.0.1:{}", NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Limits the paused clock to twice the real speed for the rest of the test. The disk watchdog is a thread
-/// that samples in real time, and would miss a hang that passes in an instant.
+/// that samples in real time, and would miss a hang that is over instantly.
 #[allow(clippy::disallowed_methods, reason = "it paces the clock, and waits for no condition")]
 pub fn slow_clock_for_watchdog() {
     const STEP: Duration = Duration::from_millis(10);
@@ -250,7 +250,7 @@ impl Cluster {
         address
     }
 
-    /// Starts all nodes and waits until one leads.
+    /// Starts all nodes and waits until one is the leader.
     pub async fn started(count: usize, adjust: impl Fn(&mut Options)) -> Self {
         let mut cluster = Self::new(count, adjust);
         for id in 1..=count as u64 {
@@ -285,7 +285,8 @@ impl Cluster {
         (1..).zip(&self.nodes).filter(|(_, n)| n.is_some()).map(|(id, _)| id).collect()
     }
 
-    /// Waits for a running leader that all running nodes in its term follow, and returns it.
+    /// Waits until a running node is the leader and all running nodes in its term follow it. Returns that
+    /// leader.
     pub async fn leader(&self) -> NodeId {
         self.leader_among(&self.running()).await
     }

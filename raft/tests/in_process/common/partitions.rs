@@ -39,7 +39,7 @@ struct LostReply {
     asker: NodeId,
     /// Bytes that identify the request.
     needle: Vec<u8>,
-    /// How many times it was sent.
+    /// How many times the request was sent.
     sent: usize,
 }
 
@@ -164,7 +164,7 @@ struct FaultyStream {
     b: Option<NodeId>,
     partitions: Arc<Partitions>,
     stream: BoxedStream,
-    /// Writes so far. The connecting side writes once for the handshake.
+    /// The number of writes so far. The connecting side writes once for the handshake.
     writes: usize,
     loses_answer: bool,
 }

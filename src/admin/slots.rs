@@ -7,11 +7,10 @@
 
 use crate::util::counter::Counter;
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::VecDeque;
+use raft::util::{EvictionQueue, Ticket};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 
 /// How long a new connection is safe from eviction: its request may be in transit, or not read yet.
 const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
@@ -37,10 +36,8 @@ pub(super) struct ConnectionSlots {
 
 #[derive(Debug, Default)]
 struct State {
-    next: u64,
     running: usize,
-    /// Longest-waiting first.
-    waiting: VecDeque<Waiting>,
+    waiting: EvictionQueue<Waiting>,
     /// When a handler last started.
     handler_started: Option<Instant>,
     /// When a connection that had sent no request was last evicted.
@@ -49,8 +46,6 @@ struct State {
 
 #[derive(Debug)]
 struct Waiting {
-    number: u64,
-    evicted: CancellationToken,
     since: Instant,
     /// Whether the connection has yet to send a request.
     is_silent: bool,
@@ -60,8 +55,7 @@ struct Waiting {
 #[derive(Debug)]
 pub(super) struct Slot {
     slots: Arc<ConnectionSlots>,
-    number: u64,
-    evicted: CancellationToken,
+    ticket: Ticket,
 }
 
 /// Protects a slot from eviction while a handler runs.
@@ -94,20 +88,13 @@ impl ConnectionSlots {
 
     fn try_acquire(self: &Arc<Self>) -> Option<Arc<Slot>> {
         let mut state = self.state();
-        if state.waiting.len() + state.running >= self.max {
+        if state.waiting.iter().len() + state.running >= self.max {
             state.evict()?;
             self.evicted.add_one();
         }
-        state.next += 1;
-        let number = state.next;
-        let evicted = CancellationToken::new();
-        state.waiting.push_back(Waiting {
-            number,
-            evicted: evicted.clone(),
-            since: Instant::now(),
-            is_silent: true,
-        });
-        Some(Arc::new(Slot { slots: Arc::clone(self), number, evicted }))
+        let ticket = Ticket::default();
+        state.waiting.push(&ticket, Waiting { since: Instant::now(), is_silent: true });
+        Some(Arc::new(Slot { slots: Arc::clone(self), ticket }))
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -122,9 +109,7 @@ impl State {
         let grace = |waiting: &Waiting| {
             if waiting.is_silent && !is_flooded { FIRST_REQUEST_GRACE } else { SHORT_GRACE }
         };
-        let at = self.waiting.iter().position(|waiting| waiting.since.elapsed() >= grace(waiting))?;
-        let victim = self.waiting.remove(at)?;
-        victim.evicted.cancel();
+        let victim = self.waiting.evict(|waiting| waiting.since.elapsed() >= grace(waiting))?;
         if victim.is_silent {
             self.silent_evicted = Some(Instant::now());
         }
@@ -132,26 +117,20 @@ impl State {
     }
 
     fn is_stuck(&self) -> bool {
-        self.waiting.is_empty() && self.handler_started.is_some_and(|at| at.elapsed() >= STUCK_AFTER)
-    }
-
-    /// Removes a connection from the waiting list. Returns whether it was on it.
-    fn remove_waiting(&mut self, number: u64) -> bool {
-        let at = self.waiting.iter().position(|waiting| waiting.number == number);
-        at.is_some_and(|at| self.waiting.remove(at).is_some())
+        self.waiting.iter().len() == 0 && self.handler_started.is_some_and(|at| at.elapsed() >= STUCK_AFTER)
     }
 }
 
 impl Slot {
     /// Waits until the connection is evicted.
     pub(super) async fn evicted(&self) {
-        self.evicted.cancelled().await;
+        self.ticket.evicted().await;
     }
 
     /// Marks the start of a handler. Returns `None` if the connection was evicted meanwhile.
     pub(super) fn run(self: &Arc<Self>) -> Option<HandlerGuard> {
         let mut state = self.slots.state();
-        if !state.remove_waiting(self.number) {
+        if !state.waiting.remove(&self.ticket) {
             return None;
         }
         state.running += 1;
@@ -162,21 +141,16 @@ impl Slot {
 
 impl Drop for HandlerGuard {
     fn drop(&mut self) {
-        let Slot { slots, number, evicted } = &*self.0;
+        let Slot { slots, ticket } = &*self.0;
         let mut state = slots.state();
         state.running -= 1;
-        state.waiting.push_back(Waiting {
-            number: *number,
-            evicted: evicted.clone(),
-            since: Instant::now(),
-            is_silent: false,
-        });
+        state.waiting.push(ticket, Waiting { since: Instant::now(), is_silent: false });
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.slots.state().remove_waiting(self.number);
+        self.slots.state().waiting.remove(&self.ticket);
     }
 }
 
@@ -190,17 +164,17 @@ mod tests {
         let (first, second) = (slots.acquire().await.unwrap(), slots.acquire().await.unwrap());
         let running = first.run().unwrap();
         let third = slots.acquire().await.unwrap();
-        assert!(second.evicted.is_cancelled() && second.run().is_none());
+        assert!(second.ticket.is_evicted() && second.run().is_none());
         let also_running = third.run().unwrap();
         assert!(slots.acquire().await.is_none(), "both are running");
         drop((running, also_running));
         drop(second);
         let _fourth = slots.acquire().await.unwrap();
-        assert!(first.evicted.is_cancelled() && !third.evicted.is_cancelled(), "the first has waited longer");
+        assert!(first.ticket.is_evicted() && !third.ticket.is_evicted(), "the first has waited longer");
         drop(third);
         let _fifth = slots.acquire().await.unwrap();
         assert_eq!((slots.evicted.get(), slots.refused.get()), (2, 1));
-        assert_eq!(slots.state().waiting.len(), 2);
+        assert_eq!(slots.state().waiting.iter().len(), 2);
     }
 
     #[tokio::test(start_paused = true)]

@@ -76,9 +76,9 @@ impl NodeView {
         std::mem::take(&mut self.sessions).into_keys().collect()
     }
 
-    /// Adopts the sessions of a full report, and returns the equivalent changes. A session that vanished
-    /// counts as closed by the node unless the report says otherwise. Sessions in the `first` report opened
-    /// at an unknown time, so they delay removals but settle no disconnects.
+    /// Replaces the sessions with those in a full report, and returns the resulting changes. A missing
+    /// session counts as closed by the node unless the report says otherwise. If `first` is set, the start
+    /// times are unknown, so the sessions delay removals but do not resolve pending disconnects.
     pub(super) fn replace(&mut self, full: &FullReport, first: bool) -> Vec<SessionChange> {
         let sessions = full.sessions.iter().map(|(broker, strength, _)| (broker.clone(), *strength));
         let before = std::mem::replace(&mut self.sessions, sessions.collect());

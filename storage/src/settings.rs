@@ -32,7 +32,7 @@ pub struct Settings {
 /// How the replicated settings treat a property name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingKind {
-    /// Replicated and effective.
+    /// Replicated, and takes effect.
     Replicated,
     /// Replicated and reported, but has no effect.
     WithoutEffect,

@@ -8,27 +8,12 @@ use crate::limits::{
     CONNECTIONS_PER_CHANNEL_MAX, NON_MEMBER_CONNECTIONS_MAX, UNAUTHENTICATED_MAX,
     UNAUTHENTICATED_PER_HOST_MAX,
 };
-use parking_lot::{Mutex, MutexGuard};
-use std::collections::VecDeque;
+use crate::util::{EvictionQueue, Ticket};
+use parking_lot::Mutex;
 use std::sync::Arc;
-use tokio_util::sync::CancellationToken;
 
 #[derive(Debug, Default)]
-pub(crate) struct ConnectionSlots(Mutex<State>);
-
-#[derive(Debug, Default)]
-struct State {
-    next: u64,
-    /// Oldest first.
-    entries: VecDeque<Entry>,
-}
-
-#[derive(Debug)]
-struct Entry {
-    number: u64,
-    holder: Holder,
-    evicted: CancellationToken,
-}
+pub(crate) struct ConnectionSlots(Mutex<EvictionQueue<Holder>>);
 
 /// The kind of connection that holds a slot.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,8 +33,7 @@ enum Holder {
 #[derive(Debug)]
 pub(crate) struct Slot {
     slots: Arc<ConnectionSlots>,
-    number: u64,
-    evicted: CancellationToken,
+    ticket: Ticket,
 }
 
 impl ConnectionSlots {
@@ -58,75 +42,57 @@ impl ConnectionSlots {
     pub(crate) fn acquire(self: &Arc<Self>, from: &str) -> (Slot, bool) {
         let host = from.rsplit_once(':').map_or(from, |(host, _)| host).to_owned();
         let holder = Holder::Unauthenticated { host };
-        let mut state = self.state();
-        let did_evict = state.evict_oldest(UNAUTHENTICATED_PER_HOST_MAX, |entry| entry.holder == holder)
-            || state.unauthenticated().count() >= UNAUTHENTICATED_MAX && state.evict_from_busiest_host();
-        state.next += 1;
-        let (number, evicted) = (state.next, CancellationToken::new());
-        state.entries.push_back(Entry { number, holder, evicted: evicted.clone() });
-        (Slot { slots: Arc::clone(self), number, evicted }, did_evict)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock()
+        let mut queue = self.0.lock();
+        let did_evict = evict_if_full(&mut queue, UNAUTHENTICATED_PER_HOST_MAX, |other| *other == holder)
+            || evict_from_busiest_host_if_full(&mut queue);
+        let ticket = Ticket::default();
+        queue.push(&ticket, holder);
+        (Slot { slots: Arc::clone(self), ticket }, did_evict)
     }
 }
 
-impl State {
-    fn unauthenticated(&self) -> impl DoubleEndedIterator<Item = &Holder> {
-        self.entries
-            .iter()
-            .map(|entry| &entry.holder)
-            .filter(|holder| matches!(holder, Holder::Unauthenticated { .. }))
-    }
+/// Evicts the oldest matching connection if there are at least `max` of them.
+fn evict_if_full(queue: &mut EvictionQueue<Holder>, max: usize, matches: impl Fn(&Holder) -> bool) -> bool {
+    queue.iter().filter(|holder| matches(holder)).count() >= max && queue.evict(matches).is_some()
+}
 
-    /// Evicts the oldest unauthenticated connection from the host that has the most, so that a flooding host
-    /// evicts its own connections.
-    fn evict_from_busiest_host(&mut self) -> bool {
-        let of_address = |holder: &&Holder| self.unauthenticated().filter(|other| other == holder).count();
-        let busiest = self.unauthenticated().rev().max_by_key(of_address).cloned();
-        busiest.is_some_and(|busiest| self.evict_oldest(1, |entry| entry.holder == busiest))
+/// Enforces the limit on all unauthenticated connections. A flooding host evicts its own.
+fn evict_from_busiest_host_if_full(queue: &mut EvictionQueue<Holder>) -> bool {
+    let unauthenticated = || queue.iter().filter(|holder| matches!(holder, Holder::Unauthenticated { .. }));
+    if unauthenticated().count() < UNAUTHENTICATED_MAX {
+        return false;
     }
-
-    /// Evicts the oldest matching connection if there are at least `max` of them.
-    fn evict_oldest(&mut self, max: usize, matches: impl Fn(&Entry) -> bool) -> bool {
-        if self.entries.iter().filter(|entry| matches(entry)).count() < max {
-            return false;
-        }
-        let oldest = self.entries.iter().position(matches);
-        if let Some(entry) = oldest.and_then(|at| self.entries.remove(at)) {
-            entry.evicted.cancel();
-        }
-        true
-    }
+    let connections = |host: &&Holder| unauthenticated().filter(|other| other == host).count();
+    let busiest = unauthenticated().rev().max_by_key(connections).cloned();
+    queue.evict(|holder| Some(holder) == busiest.as_ref()).is_some()
 }
 
 impl Slot {
     /// Moves the connection to a slot reserved for the node that it authenticated as.
     pub(crate) fn authenticated(&self, id: NodeId, channel: ChannelKind, member: bool) {
-        let mut state = self.slots.state();
-        // Already evicted: the connection is about to close.
-        let Some(at) = state.entries.iter().position(|entry| entry.number == self.number) else { return };
-        let Some(mut entry) = state.entries.remove(at) else { return };
-        entry.holder = Holder::Node { id, channel, member };
-        state.evict_oldest(CONNECTIONS_PER_CHANNEL_MAX, |older| older.holder == entry.holder);
-        if !member {
-            state.evict_oldest(NON_MEMBER_CONNECTIONS_MAX, |older| {
-                matches!(older.holder, Holder::Node { member: false, .. })
-            });
+        let mut queue = self.slots.0.lock();
+        // An evicted connection is about to close.
+        if !queue.remove(&self.ticket) {
+            return;
         }
-        state.entries.push_back(entry);
+        let holder = Holder::Node { id, channel, member };
+        evict_if_full(&mut queue, CONNECTIONS_PER_CHANNEL_MAX, |other| *other == holder);
+        if !member {
+            let is_non_member = |other: &Holder| matches!(other, Holder::Node { member: false, .. });
+            evict_if_full(&mut queue, NON_MEMBER_CONNECTIONS_MAX, is_non_member);
+        }
+        queue.push(&self.ticket, holder);
     }
 
     /// Resolves when the connection is evicted.
     pub(crate) async fn evicted(&self) {
-        self.evicted.cancelled().await;
+        self.ticket.evicted().await;
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.slots.state().entries.retain(|entry| entry.number != self.number);
+        self.slots.0.lock().remove(&self.ticket);
     }
 }
 
@@ -135,7 +101,7 @@ mod tests {
     use super::*;
 
     fn evicted(slots: &[Slot]) -> Vec<usize> {
-        (0..).zip(slots).filter(|(_, slot)| slot.evicted.is_cancelled()).map(|(at, _)| at).collect()
+        (0..).zip(slots).filter(|(_, slot)| slot.ticket.is_evicted()).map(|(at, _)| at).collect()
     }
 
     #[test]
@@ -174,6 +140,6 @@ mod tests {
         let _third = authenticated(2, ChannelKind::Append, true);
         assert_eq!((evicted(&of_member), evicted(&again)), (vec![1], vec![]));
         // Authenticating the last connection freed one unauthenticated slot.
-        assert_eq!(slots.state().entries.len(), 23 + 24 + 16);
+        assert_eq!(slots.0.lock().iter().len(), 23 + 24 + 16);
     }
 }

@@ -1,6 +1,7 @@
 //! General utilities that are independent of Raft. The server crate uses them too.
 
 mod clock;
+mod eviction_queue;
 mod histogram;
 mod niceness;
 mod offload;
@@ -8,6 +9,7 @@ mod slow_log;
 mod warn_limit;
 
 pub use clock::RunningClock;
+pub use eviction_queue::{EvictionQueue, Ticket};
 pub use histogram::Histogram;
 pub use niceness::{niceness, set_niceness};
 pub use offload::{Cost, Priority, background, blocking, offload};

@@ -40,7 +40,6 @@ async fn deposed_leader_does_not_acknowledge_no_op_member_changes() {
 async fn deposed_leader_is_current_for_a_second_not_its_whole_lease() {
     let cluster = deposed().await;
     let node = cluster.node(1);
-    // Reading the status renews a leader's contact with itself.
     eventually("it is not current", || node.status().leadership.leading && !node.is_current()).await;
     assert!(node.is_leader_with_lease().is_some());
 }

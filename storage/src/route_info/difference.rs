@@ -9,7 +9,7 @@ impl RouteInfo {
     ///
     /// The difference holds only what apply needs. It is equivalent to the full registration only at the
     /// group version that it was computed against. That version also covers the settings that affect
-    /// registration, so they are already accounted for.
+    /// registration, so those settings are already accounted for.
     #[must_use]
     pub fn check_registration(&self, whole: &Registration) -> RegistrationCheck {
         let plan = match self.plan_registration(whole) {

@@ -68,7 +68,7 @@ impl PeerMessages for DigestQueryHandler {
     }
 }
 
-/// Holds a query while its body is being parsed and applied.
+/// Delays the reply while the matching registration body is being parsed and applied.
 async fn hold(node: &Node, cache: &DigestCache, DigestQuery { digest, broker }: DigestQuery) -> DigestStatus {
     let mut applied = node.applied();
     let asked = Instant::now();

@@ -20,6 +20,7 @@ use raft::{AppliedEntry, NodeId};
 use raft_namesrv::min_broker_id::MinBrokerIdNotice;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 use storage::command::Cause;
 use storage::outcome::{Event, RemovedBy};
 use storage::route_info::BrokerKey;
@@ -184,8 +185,8 @@ impl Observations {
             if removed.cause != RemovedBy::Moved {
                 self.newest.removed(&removed.key);
             }
-            if matches!(removed.cause, RemovedBy::Removal(Cause::Expired { .. })) {
-                self.known.expired(now, &removed.key);
+            if let RemovedBy::Removal(Cause::Expired { idle_ms }) = removed.cause {
+                self.known.expired(now, Duration::from_millis(idle_ms), &removed.key);
             }
             self.log(now, || format!("{} removed at node {node}: {:?}", removed.key.address, removed.cause));
             // A term without a leader violates another invariant.

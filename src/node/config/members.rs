@@ -81,7 +81,7 @@ mod tests {
             ("1=a.example:1,2=A.example:1", "same id or address"),
             ("1=a:0", "port 0"),
             ("1=0.0.0.0:1", "wildcard"),
-            ("1=[::]:1", "no host"),
+            ("1=[::]:1", "wildcard"),
             ("1=a b:1", "no spaces"),
             ("1=a:99999", "up to 65535"),
             ("1=a:1,,2=b:2", "'' is not ID="),

@@ -6,6 +6,7 @@ use crate::host::Moment;
 use crate::record::Observations;
 use raft::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use storage::route_info::BrokerKey;
 
 #[derive(Default)]
@@ -16,8 +17,8 @@ pub(crate) struct RegisteredIsKnown {
     newest: u64,
     present: BTreeSet<BrokerKey>,
     gone: BTreeMap<BrokerKey, Moment>,
-    /// When each broker last expired.
-    expired: BTreeMap<BrokerKey, Moment>,
+    /// When each broker last expired, and when the idle time that it expired for began.
+    expired: BTreeMap<BrokerKey, (Moment, Moment)>,
 }
 
 impl RegisteredIsKnown {
@@ -25,8 +26,8 @@ impl RegisteredIsKnown {
         self.left.insert((node, key.clone()), now);
     }
 
-    pub(crate) fn expired(&mut self, now: Moment, key: &BrokerKey) {
-        self.expired.insert(key.clone(), now);
+    pub(crate) fn expired(&mut self, now: Moment, idle: Duration, key: &BrokerKey) {
+        self.expired.insert(key.clone(), (now, now.saturating_sub(idle)));
     }
 
     /// Records a broker that registered but was already gone from the next table that the node published.
@@ -60,7 +61,10 @@ impl Observations {
         // A node that has gone down since may have had it.
         let in_table = self.has(node, key) || since(left) || !self.present.contains_key(&node);
         let gone = self.known.gone.get(key);
-        let newest = self.known.present.contains(key) || since(gone) && !since(self.known.expired.get(key));
+        // A response can be delayed for longer than the broker's timeout. That expiry is legitimate.
+        let expired = self.known.expired.get(key);
+        let was_ignored = expired.is_some_and(|(at, idle_since)| *at >= sent && *idle_since < sent);
+        let newest = self.known.present.contains(key) || since(gone) && !was_ignored;
         if in_table && newest {
             return;
         }

@@ -60,7 +60,7 @@ fn invalid_members_and_ports_are_rejected_before_any_write() {
     };
     refused(&["--members", "1=a:0"], 2, "port 0");
     refused(&["--members", "1=0.0.0.0:9976"], 2, "wildcard");
-    refused(&["--members", "1=[::]:9976"], 2, "no host");
+    refused(&["--members", "1=[::]:9976"], 2, "wildcard");
     refused(&["--members", "1=a b:9976"], 2, "no spaces");
     refused(&["--members", "1=a:1,2=A:1"], 2, "same id or address");
     refused(&["--listen", "127.0.0.1:9876", "--peer-listen", "127.0.0.1:10076"], 1, "are the same");

@@ -85,25 +85,25 @@ fn clients_get_the_advertised_address_and_never_a_wildcard() {
 
 #[test]
 fn failures_have_stable_codes() {
-    let code = |exit_code, command: String| {
-        let document: Value = until_exits(exit_code, &format!("{command} --json")).parse().unwrap();
-        document["code"].as_str().unwrap().to_owned()
+    // Commands are repeated, because an election or a timeout on a busy machine has a code of its own.
+    let fails_with = |exit_code, command: String, code: &str| {
+        until_prints(exit_code, &format!("{command} --json"), &format!(r#""code":"{code}""#));
     };
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = cluster(dir.path());
     let node = nodes.remove(0);
-    assert_eq!(code(2, "status --no-such-flag".to_owned()), "usage");
-    assert_eq!(code(1, format!("topics -n {}", free_address())), "port-closed");
-    assert_eq!(code(1, format!("topics -n {}", node.http())), "wrong-port");
-    assert_eq!(code(1, format!("members remove 9 -n {}", node.at())), "failed");
+    fails_with(2, "status --no-such-flag".to_owned(), "usage");
+    fails_with(1, format!("topics -n {}", free_address()), "port-closed");
+    fails_with(1, format!("topics -n {}", node.http()), "wrong-port");
+    fails_with(1, format!("members remove 9 -n {}", node.at()), "failed");
 
     drop(nodes);
     until("the leader is lost", || status(&node)["stale"] == true);
-    assert_eq!(code(1, format!("kv put n k v -n {}", node.at())), "no-leader");
-    assert_eq!(code(1, format!("transfer --http {}", node.http())), "no-leader");
-    assert_eq!(code(1, format!("watch --http {}", node.http())), "no-leader");
+    fails_with(1, format!("kv put n k v -n {}", node.at()), "no-leader");
+    fails_with(1, format!("transfer --http {}", node.http()), "no-leader");
+    fails_with(1, format!("watch --http {}", node.http()), "no-leader");
     let backup = dir.path().join("backup");
-    assert_eq!(code(1, format!("backup {} --http {}", backup.display(), node.http())), "no-leader");
+    fails_with(1, format!("backup {} --http {}", backup.display(), node.http()), "no-leader");
     assert!(get(&node.http(), "/api/v1/kv?linearizable=true").contains("x-error-code: no-leader"));
 }
 

@@ -12,6 +12,8 @@ SEED ?=
 DURATION_S ?= 60
 # How long messages flow in `make soak`.
 SOAK_MINUTES ?= 10
+# How many masters fail in `make failover-rounds`.
+ROUNDS ?= 20
 
 .DEFAULT_GOAL := help
 .PHONY: help
@@ -106,10 +108,21 @@ package-test: ## the Debian package under systemd, in a container (as root)
 migration-test: ## from Java's nameservers to a cluster and back, while messages flow
 	scripts/migration-test.sh --release $(JAVA_RELEASE)
 
-MANIFESTS ?= deploy/kubernetes/raft-namesrv.yaml
+.PHONY: failover-test failover-rounds
+failover-test: ## real brokers fail over, and move here from Java's controller, while messages flow
+	scripts/failover-test.sh --release $(JAVA_RELEASE)
+	scripts/failover-test.sh --release $(JAVA_RELEASE) --import
+
+failover-rounds: ## ROUNDS failovers of real brokers while nodes are killed; counts lost messages
+	scripts/failover-test.sh --release $(JAVA_RELEASE) --rounds $(ROUNDS)
+
+MANIFESTS ?= deploy/kubernetes
+# $(call render,FILE,OPTIONS OF HELM)
+render = rendered=$$(helm template raft-namesrv deploy/kubernetes/chart --kube-version 1.27 --set existingSecret=raft-namesrv $(2)) && \
+  printf '%s\n' '\# Written by `make manifests`. README.md says how to use it.' "$$rendered" | grep . >$(MANIFESTS)/$(1)
 manifests: ## write the plain Kubernetes manifests from the chart
-	rendered=$$(helm template raft-namesrv deploy/kubernetes/chart --kube-version 1.27 --set existingSecret=raft-namesrv) && \
-	  printf '%s\n' '# Written by `make manifests`. README.md says how to use it.' "$$rendered" | grep . >$(MANIFESTS)
+	$(call render,raft-namesrv.yaml)
+	$(call render,backup.yaml,--set backup.enabled=true --show-only templates/backup.yaml)
 
 .PHONY: chaos dead-host power-cut
 chaos: ## every kind of fault under load for DURATION_S seconds, with a checked history

@@ -89,7 +89,7 @@ async fn write(leader: &Node, writers: usize) -> Vec<Duration> {
     all.join_all().await.concat()
 }
 
-/// Times small synced writes to a file that is already sized, as the log does them.
+/// Times small synced writes to a presized file, the way the log writes.
 fn syncs(path: &Path) -> Vec<Duration> {
     let file = std::fs::File::create(path).unwrap();
     file.set_len(1 << 20).unwrap();

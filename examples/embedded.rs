@@ -1,4 +1,4 @@
-//! Runs three nodes in this process, stops the leader, and looks a topic up at the others.
+//! Runs three nodes in this process, stops the leader, and looks up a topic on the others.
 //!
 //! ```console
 //! $ cargo run --example embedded

@@ -1,8 +1,12 @@
 #!/usr/bin/env bash
-# Measures Java's nameserver, one node, three nodes and a bare server, and writes a page of tables and a plot.
+# Measures one and three nodes next to Java's nameserver and a bare server, and writes a page of tables and a plot.
 #   scripts/bench.sh [--seconds N] [--runs N] [--out DIR] [--release VERSION] [--before BINARY] [PART...]
 #   scripts/bench.sh --report [--out DIR]        rewrites the page from DIR/results.json, without measuring
 # Parts (default: all):
+#   fleet          300 brokers and 100,000 topics, each on its own 30 brokers: registration, lookups, memory, events
+#   tenfold        one node with ten times that fleet
+#   clients        the cost of a client and of a learner
+#   controller     1,000 brokers in controller mode: heartbeats and polls
 #   lookups        8 brokers x 1,000 topics; 64 connections with 1 and 16 requests in flight each, and over TLS
 #   registrations  the same brokers register repeatedly: unchanged, and with one topic changed
 #   large          8 brokers x 60,000 topics and 300 x 10,000: registration, lookups, memory, mass removal
@@ -10,8 +14,9 @@
 #   commits        durable writes at three nodes, and one sync of the same disk (benches/commits.rs)
 # Options:
 #   --seconds  duration of each measurement (8)
-#   --runs     repetitions of all parts (3); the page shows median, minimum and maximum
-#   --out      directory for README.md, plot.svg and results.json (docs/benchmarks), rewritten after each part
+#   --runs     repetitions of each part (5); the page shows median, minimum and maximum
+#   --out      directory for README.md, plot.svg and results.json (docs/benchmarks), rewritten after each part;
+#              results of other parts are kept if they come from the same kind of machine
 #   --release  RocketMQ version (5.5.0)
 #   --before   another build to measure; the comparison is printed and not saved
 # BIN names the server's binary (default: the release build). BARE_BIN and COMMITS_BIN name builds of
@@ -20,7 +25,7 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
-seconds=8 runs=3 out=$repository/docs/benchmarks release=5.5.0 before='' report_only='' parts=()
+seconds=8 runs=5 out=$repository/docs/benchmarks release=5.5.0 before='' report_only='' parts=()
 while [ $# -gt 0 ]; do
   case "$1" in
     -h | --help) usage; exit 0 ;;
@@ -30,7 +35,7 @@ while [ $# -gt 0 ]; do
     --out) out=${2:?}; shift ;;
     --release) release=${2:?}; shift ;;
     --before) before=${2:?}; shift ;;
-    lookups | registrations | large | events | commits) parts+=("$1") ;;
+    fleet | tenfold | clients | controller | lookups | registrations | large | events | commits) parts+=("$1") ;;
     *) die "unknown argument $1; see --help" ;;
   esac
   shift
@@ -44,7 +49,7 @@ fi
 [[ $runs =~ ^[1-9][0-9]*$ ]] || die "--runs $runs is not a positive integer"
 [[ $seconds =~ ^[1-9][0-9]*$ ]] || die "--seconds $seconds is not a positive integer"
 warmup_seconds=$((2 * seconds))
-[ ${#parts[@]} -gt 0 ] || parts=(lookups registrations large events commits)
+[ ${#parts[@]} -gt 0 ] || parts=(fleet tenfold clients controller lookups registrations large events commits)
 ours=(one three)
 if [ -n "$before" ]; then
   [ -x "$before" ] || die "--before $before is no executable file"
@@ -68,24 +73,31 @@ built() {
 # Build before the first measurement, and only what the chosen parts need.
 for part in "${parts[@]}"; do
   case $part in
-    lookups | registrations | large) BARE_BIN=${BARE_BIN:-$(built bare)} ;;
+    fleet | lookups | registrations | large) BARE_BIN=${BARE_BIN:-$(built bare)} ;;
     commits) COMMITS_BIN=${COMMITS_BIN:-$(built commits)} ;;
   esac
 done
 
+# The heap limit is about twice the live data of the large tables. With the JVM's default, memory use shows the machine's size.
 start_java() {
-  printf '%s\n' "listenPort=$base_port" "rocketmqHome=$work/data" "kvConfigPath=$work/data/kv.json" >"$work/namesrv.conf"
-  spawn java java "-Duser.home=$work/data" "-Drmq.logback.configurationFile=$repository/tests/interop/logback.xml" \
-    -cp "$(cat "$work/classpath")" org.apache.rocketmq.namesrv.NamesrvStartup -c "$work/namesrv.conf"
+  local address port
+  for address in ${addresses//,/ }; do
+    port=${address#*:}
+    printf '%s\n' "listenPort=$port" "rocketmqHome=$work/data" "kvConfigPath=$work/data/$port.json" >"$work/$port.conf"
+    spawn "java$port" java "-Xmx${java_heap:-256m}" "-Duser.home=$work/data" \
+      "-Drmq.logback.configurationFile=$repository/tests/interop/logback.xml" \
+      -cp "$(cat "$work/classpath")" org.apache.rocketmq.namesrv.NamesrvStartup -c "$work/$port.conf"
+  done
 }
+start_three_java() { start_java; }
 
-start_one() { spawn one "${1:-$BIN}" serve --listen "$addresses" --data "$work/data/one"; }
+start_one() { spawn one "${1:-$BIN}" serve --listen "$addresses" --data "$work/data/one" -DhttpTrustLoopback=true; }
 
 start_three() {
   local node members=1=127.0.0.1:$((base_port + 100)),2=127.0.0.1:$((base_port + 101)),3=127.0.0.1:$((base_port + 102))
   for node in 1 2 3; do
     spawn "node$node" "${1:-$BIN}" serve --listen "127.0.0.1:$((base_port + node - 1))" --node-id "$node" \
-      --members "$members" --data "$work/data/$node"
+      --members "$members" --data "$work/data/$node" -DhttpTrustLoopback=true
   done
 }
 
@@ -109,7 +121,7 @@ start_bare() {
   end one KILL
 }
 start_three_bare() { start_bare; }
-all_registered() { "$BIN" route bench-topic-00000 --addr "$1" | grep -o 'bench-[0-9][0-9]*' | sort -u | wc -l | grep -qx "$2"; }
+all_registered() { "$BIN" route bench-topic-00000 --addr "$1" --no-discover | grep -o 'bench-[0-9][0-9]*' | sort -u | wc -l | grep -qx "$2"; }
 
 # start SERVER: it runs alone, on an empty directory. Both kinds of nameserver log warnings only.
 start() {
@@ -136,21 +148,37 @@ measure() {
   echo "run $run, $workload: $server" >&2
   [ "$server $1" != "bare lookups" ] || more=(--brokers 0)
   # The JVM compiles what runs often.
-  [ "$server" != java ] || seconds=$warmup_seconds bench "$@" >/dev/null
+  [[ $server != *java ]] || seconds=$warmup_seconds bench "$@" >/dev/null
   report=$(bench "$@" "${more[@]}" --pid "${processes// /,}")
   record "$server" "$workload" report "$report"
 }
 
-# scenario SERVER NAME: one scenario of bench_large.py, at new processes.
+# scenario SERVER SCRIPT NAME: runs one scenario of scripts/lib/bench_SCRIPT.py against new processes.
 scenario() {
-  local server=$1 name=$2 warmup=0 processes figures
+  local server=$1 script=$repository/scripts/lib/bench_$2.py name=$3 warmup=0 processes figures
   echo "run $run, $name: $server" >&2
-  start "$server"
-  [ "$server" != java ] || warmup=$warmup_seconds
-  processes=${pids[java]:-${pids[node1]},${pids[node2]},${pids[node3]}}
-  figures=$(python3 "$repository/scripts/lib/bench_large.py" "$name" "$BIN" "$addresses" "$processes" "$seconds" "$warmup")
+  java_heap=512m start "$server"
+  [[ $server != *java ]] || warmup=$warmup_seconds
+  # In the order of the addresses.
+  processes=$(for process in "${!pids[@]}"; do echo "$process ${pids[$process]}"; done | sort | cut -d' ' -f2 | paste -sd,)
+  figures=$(python3 -B "$script" "$name" "$BIN" "$addresses" "$processes" "$seconds" "$warmup")
   record "$server" "$name" figures "$figures"
 }
+
+fleet() {
+  for server in java three_java "${ours[@]}"; do
+    scenario "$server" fleet fleet
+  done
+  bare_brokers=30 start bare
+  measure bare fleet lookups --topics 100000 --spread 30
+  scenario three fleet fleet_burst
+}
+
+tenfold() { scenario one fleet tenfold; }
+
+clients() { scenario three clients clients; }
+
+controller() { scenario three controller controller; }
 
 lookups() {
   for server in java "${ours[@]}" bare; do
@@ -162,7 +190,7 @@ lookups() {
 }
 
 registrations() {
-  for server in java "${ours[@]}" bare three_bare; do
+  for server in java three_java "${ours[@]}" bare three_bare; do
     start "$server"
     measure "$server" unchanged registrations
     [[ $server == *bare ]] || measure "$server" changed registrations --change
@@ -171,8 +199,8 @@ registrations() {
 
 large() {
   for server in java ${before:+three_before} three; do
-    scenario "$server" burst
-    scenario "$server" vanish
+    scenario "$server" large burst
+    scenario "$server" large vanish
   done
   bare_brokers=300 start bare
   measure bare vanish lookups
@@ -180,9 +208,9 @@ large() {
 
 events() {
   for server in java ${before:+three_before} three; do
-    scenario "$server" list
+    scenario "$server" large list
     # Java keeps no routes on disk.
-    [ "$server" = java ] || scenario "$server" restart
+    [ "$server" = java ] || scenario "$server" large restart
   done
 }
 

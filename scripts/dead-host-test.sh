@@ -107,7 +107,7 @@ all_nodes() {
   local says=$1 one route broker named
   shift
   for one in "${address[@]}"; do
-    route=$("$BIN" route --addr "$one" --json play-topic-0) || return 1
+    route=$("$BIN" route --no-discover --addr "$one" --json play-topic-0) || return 1
     for broker in "$@"; do
       named=no
       if [[ "$route" == *"\"play-broker-$broker\""* ]]; then named=yes; fi

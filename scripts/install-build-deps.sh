@@ -6,7 +6,7 @@
 #         recordings  nothing; accepted for older callers
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
 #         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
-#         interop     JDK 17, Maven, Go, Python 3, OpenSSL, for scripts/interop.sh and scripts/soak.sh
+#         interop     JDK 17, Maven, Go, Python 3, OpenSSL, ip, socat, jq, for scripts/interop.sh and the other scripts that run RocketMQ
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
 #         compose     Compose 2 (conda-forge, by micromamba), for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
@@ -58,6 +58,10 @@ for group in "$@"; do
       need go golang-go
       need python3 python3
       need openssl openssl
+      need ip iproute2
+      need unshare util-linux
+      need socat socat
+      need jq jq
       ;;
     containers)
       need dockerd docker.io

@@ -3,13 +3,14 @@
 # slave acts for a master that is killed; the leader is killed while messages flow, and hangs; two of three nodes die;
 # all nodes are restarted; a broker of 4.9.7 comes and goes.
 #   scripts/interop.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--nameserver ours|java] [--keep]
-#                      [--acting-master | --address-server | --secure]
+#                      [--acting-master | --address-server | --secure | --operations]
 # --release     which RocketMQ is started
 # --header      the header serialization that brokers and Java clients use
 # --nameserver  java: three of Java's own nameservers, to see that the checks are right
 # --acting-master  only what is checked of slaves that act for their master
 # --address-server  instead: a broker and clients that know only /rocketmq/nsaddr, while a node is replaced
 # --secure      instead: Java with TLS and Go without, all signing, while the certificate is replaced; forged requests
+# --operations  instead: a drain under a running producer, and address views for a client behind forwarded ports; needs root
 # --keep        leave the working folder, with all logs
 # Needs JDK 17, Maven and Go (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the
 # release build). The last line is 'N passed, N failed'; the exit code is 1 if any failed.
@@ -21,6 +22,7 @@ header=json
 nameserver=ours
 keep=no
 parts=all
+arguments=("$@")
 while [ $# -gt 0 ]; do
   case "$1" in
     -h | --help) usage; exit 0 ;;
@@ -30,6 +32,7 @@ while [ $# -gt 0 ]; do
     --acting-master) parts="acting master" ;;
     --address-server) parts="address server" ;;
     --secure) parts=secure ;;
+    --operations) parts=operations ;;
     --keep) keep=yes ;;
     *) die "unknown argument $1; see --help" ;;
   esac
@@ -45,7 +48,15 @@ done
 . "$repository/scripts/lib/interop-broker-4.sh"
 . "$repository/scripts/lib/interop-address-server.sh"
 . "$repository/scripts/lib/interop-secure.sh"
+. "$repository/scripts/lib/interop-operations.sh"
+. "$repository/scripts/lib/interop-drain.sh"
+. "$repository/scripts/lib/interop-views.sh"
 
+if [ "$parts" = operations ]; then
+  check_operations "${arguments[@]}"
+  summary
+  exit
+fi
 build
 if [ "$parts" = secure ]; then
   check_secure

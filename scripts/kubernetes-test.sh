@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The chart on a real Kubernetes of the test's own: names appear late, pods are updated one at a time and change their
-# addresses, a volume is lost, the cluster grows, shrinks and is recovered. Its API server validates the plain manifests.
+# addresses, a volume is lost, the cluster grows, shrinks, is recovered and is backed up. Its API server validates the
+# plain manifests.
 #   scripts/kubernetes-test.sh [--keep | --help]
 # --keep  leave the working folder, with all logs
 # With IPV6=yes, the cluster has only IPv6 addresses.
@@ -13,7 +14,7 @@ set -euo pipefail
 
 prepare kubernetes "$@"
 chart=deploy/kubernetes/chart
-manifests=deploy/kubernetes/raft-namesrv.yaml
+manifests=deploy/kubernetes
 ours=--selector=app.kubernetes.io/instance=raft-namesrv
 
 cleanup() {
@@ -47,7 +48,8 @@ have_the_key() {
 }
 
 manifests_are_rendered() {
-  inside make --silent manifests MANIFESTS="$work/rendered.yaml" && diff "$repository/$manifests" "$work/rendered.yaml"
+  inside make --silent manifests MANIFESTS="$work" \
+    && diff {"$repository/$manifests","$work"}/raft-namesrv.yaml && diff {"$repository/$manifests","$work"}/backup.yaml
 }
 
 server_accepts() { kubectl apply --dry-run=server --validate=strict --warnings-as-errors --filename "$1"; }
@@ -71,11 +73,42 @@ remove_fourth() {
   at 0 members remove "$(members | grep -oE '[0-9]+04\b')"
 }
 
+# The schedule is February 30, so that only the test starts jobs.
+enable_backups() {
+  helm upgrade raft-namesrv "$chart" --reset-then-reuse-values --set 'backup.enabled=true,backup.keep=2,backup.schedule=0 0 30 2 *'
+}
+
+# back_up JOB
+back_up() {
+  kubectl create job "$1" --from cronjob/raft-namesrv-backup && kubectl wait --for condition=Complete "job/$1" --timeout 120s && return
+  kubectl logs "job/$1"
+  return 1
+}
+
+# file_of JOB: the name of the backup that it stored.
+file_of() { kubectl logs "job/$1" | sed -n 's|^file .*/||p'; }
+
+# Nothing enforces the policy here, so this only evaluates the selector of its rule for backups.
+policy_admits_the_jobs() {
+  local selector
+  selector=$(kubectl get networkpolicy/raft-namesrv --output json \
+    | jq -r '.spec.ingress[2].from[0].podSelector.matchLabels | to_entries | map("\(.key)=\(.value)") | join(",")')
+  prints backup-3 kubectl get pods --selector "$selector" --output name
+}
+
+fetch_backups() {
+  sed 's/data-raft-namesrv-0/raft-namesrv-backup/' "$repository/$manifests/tools-pod.yaml" | kubectl create --filename - \
+    && kubectl wait --for condition=Ready pod/raft-namesrv-tools --timeout 120s \
+    && kubectl cp raft-namesrv-tools:/var/lib/raft-namesrv/backups "$work/backups"
+}
+
+newest_two_are_kept() { diff <(file_of backup-2 && file_of backup-3) <(ls "$work/backups"); }
+
 start_daemon_with_image
 start_kubernetes
 check 'Kubernetes has the images' load_images
 end dockerd
-check '  volumes' make_volumes 7
+check '  volumes' make_volumes 8
 check '  and a machine' eventually 120 kubectl wait --for condition=Ready node/machine
 check '  that runs only restricted pods' kubectl label namespace default pod-security.kubernetes.io/{enforce,warn}=restricted
 go_on
@@ -83,7 +116,8 @@ go_on
 check 'helm lint accepts the chart' helm lint --strict "$chart"
 check '  which refuses a misspelt value' prints 'replica.* not allowed' helm template "$chart" --set replica=5
 check 'the API server accepts the chart with all values set' all_values_are_valid
-check '  and the plain manifests' server_accepts "$manifests"
+check '  and the plain manifests' server_accepts "$manifests/raft-namesrv.yaml"
+check '  also those for backups' server_accepts "$manifests/backup.yaml"
 check '  which are what make manifests writes' manifests_are_rendered
 check 'before 1.34, the readiness probe spaces an update' prints 'successThreshold: 16$' helm template "$chart" --kube-version 1.33
 check '  and from then on minReadySeconds' prints 'minReadySeconds: 30$' helm template "$chart" --kube-version 1.34
@@ -145,5 +179,21 @@ check '  healthy' eventually 60 at 0 status
 bundle() { at 0 debug bundle - | tar -tz; }
 check 'a debug bundle has the logs of the other pods' prints 'node-[0-9]+03/log.txt' bundle
 
+check 'backups are off by default' prints 'No resources' kubectl get cronjobs
+check '  and are enabled' enable_backups
+check 'a job from the CronJob stores a backup' back_up backup-1
+go_on
+check '  so does a second' back_up backup-2
+check '  and a third' back_up backup-3
+check '  the cluster has recorded that' prints '^[0-9]+$' at 1 kv get RAFT_NAMESRV_BACKUP storedAtUnixSeconds
+check '  their pods do not count as nodes' prints '^raft-namesrv-0 raft-namesrv-1 raft-namesrv-2$' of_pods metadata.name
+check '  but the network policy admits them' policy_admits_the_jobs
+check 'the backups are fetched' fetch_backups
+check '  only the newest two are left' newest_two_are_kept
+check '  they are valid' prints '^kv entries +4$' "$BIN" backup show "$work/backups/$(file_of backup-3)"
+check '  and private' prints '^600$' kubectl exec raft-namesrv-tools -- stat -c %a "/var/lib/raft-namesrv/backups/$(file_of backup-2)"
+check '  the pods go' kubectl delete pod/raft-namesrv-tools job/backup-{1,2,3} --cascade=foreground --timeout 120s
+
 check 'the chart uninstalls' helm uninstall raft-namesrv --cascade foreground --wait
+check '  and keeps the backups' prints '^Bound$' kubectl get persistentvolumeclaim/raft-namesrv-backup --output 'jsonpath={.status.phase}'
 summary

@@ -79,6 +79,12 @@ for node in 1 2 3; do
   check "promtool accepts names and help at node $node" metrics_are_clean "$node"
 done
 check 'a healthy cluster has no critical alert' wait_until 60 has_data 'absent(ALERTS{severity="critical"})'
+backup_alert='ALERTS{alertname="NamesrvBackupTooOld"}'
+check '  and none for backups, since it takes none' has_data "absent($backup_alert)"
+check 'a scheduled backup fails' prints 'cannot write' "$BIN" backup --dir "$work/no/such" --alert-after 3h --addr "$addresses"
+check '  which sets its alert off' wait_until 60 has_data "$backup_alert"
+check '  the next one succeeds' "$BIN" backup --dir "$work/backups" --alert-after 3h --addr "$addresses"
+check '  which clears it' wait_until 60 has_data "absent($backup_alert)"
 nodes kill 2
 nodes kill 3
 check 'two dead nodes set the alerts off' all_have_data \

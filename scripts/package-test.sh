@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The Debian package in a container that runs systemd: built, installed, started, killed, upgraded and purged.
+# The Debian package in a container that runs systemd: built, installed, started, killed, backed up, upgraded and purged.
 #   scripts/package-test.sh [--keep | --help]
 # --keep  leave the working folder, with the package
 # Runs as root and installs what is missing (scripts/install-build-deps.sh containers package). BIN names the server's
@@ -45,6 +45,34 @@ configure() {
 
 has_the_key() { eventually 60 prints '^kept$' on_host raft-namesrv kv get TEST key; }
 
+backups=/var/backups/raft-namesrv
+
+back_up() { on_host systemctl start raft-namesrv-backup.service; }
+
+# backup_fails REASON
+backup_fails() { ! back_up && eventually 30 prints "$1" on_host journalctl --unit raft-namesrv-backup; }
+
+backup_files() { on_host find "$backups" -type f | sort; }
+
+# backups_are FILES
+backups_are() { diff <(echo "$1") <(backup_files); }
+
+# replaced_oldest FILES: of these two, the older one is gone, and there is a new one.
+replaced_oldest() { [ "$(backup_files | wc -l)" = 2 ] && [ "$(backup_files | head -n 1)" = "$(tail -n 1 <<<"$1")" ]; }
+
+configure_backups() {
+  on_host sh -ec '
+    install -g raft-namesrv -m 0640 /dev/null /etc/raft-namesrv/backup-token
+    raft-namesrv token backup --add-to /var/lib/raft-namesrv/http-tokens >/etc/raft-namesrv/backup-token
+    echo BACKUP_KEEP=2 >>/etc/raft-namesrv/environment
+    mkdir /etc/systemd/system/raft-namesrv-backup.timer.d
+    printf "%s\n" [Timer] OnCalendar= OnActiveSec=1 AccuracySec=1 RandomizedDelaySec=0 \
+      >/etc/systemd/system/raft-namesrv-backup.timer.d/soon.conf
+    systemctl daemon-reload'
+}
+
+backup_unit() { on_host systemctl show --value --property ActiveState "raft-namesrv-backup.$1"; }
+
 start_any_daemon
 check 'the package builds' build_package 1
 check '  and a later revision of it' build_package 2
@@ -62,7 +90,8 @@ check 'the package installs' on_host apt-get install --yes /packages/1.deb
 go_on
 check '  and starts nothing' prints '^inactive$' unit ActiveState
 check '  the data directory is private' prints '^raft-namesrv 700$' on_host stat -c '%U %a' /var/lib/raft-namesrv
-check '  systemd accepts the unit' on_host systemd-analyze verify --man=no raft-namesrv.service
+check '  systemd accepts the units' on_host systemd-analyze verify --man=no raft-namesrv.service raft-namesrv-backup.{service,timer}
+check '  backups are off' prints '^disabled$' on_host systemctl is-enabled raft-namesrv-backup.timer
 check 'the node is configured' configure
 check '  and started' on_host systemctl enable --now raft-namesrv
 check '  it becomes ready' eventually 60 on_host raft-namesrv probe
@@ -91,7 +120,29 @@ check 'the node is restarted' on_host systemctl restart raft-namesrv
 check '  and has the key' has_the_key
 check '  and takes the token' on_host raft-namesrv backup first.backup --token-file token
 
+check 'a scheduled backup fails without its token' backup_fails 'backup-token: No such file'
+check 'backups are configured' configure_backups
+check '  the service stores one' back_up
+check '  and another' back_up
+go_on
+before=$(backup_files)
+check '  the timer is enabled' on_host systemctl enable --now raft-namesrv-backup.timer
+check '  and its backup replaces the oldest' eventually 60 replaced_oldest "$before"
+check '  the service ends' eventually 60 prints '^inactive$' backup_unit service
+before=$(backup_files)
+newest=$(tail -n 1 <<<"$before")
+check '  the file is valid' prints '^kv entries +3$' on_host raft-namesrv backup show "$newest"
+check '  and private' prints '^raft-namesrv 600$' on_host stat -c '%U %a' "$newest"
+check '  like its directory' prints '^raft-namesrv 700$' on_host stat -c '%U %a' "$backups"
+check '  the cluster has recorded it' prints '^[0-9]+$' on_host raft-namesrv kv get RAFT_NAMESRV_BACKUP storedAtUnixSeconds
+on_host sed -i '/ backup$/d' /var/lib/raft-namesrv/http-tokens
+check 'a backup fails once its token is revoked' backup_fails 'valid token'
+check '  and deletes nothing' backups_are "$before"
+
 check 'the package is purged' on_host apt-get purge --yes raft-namesrv
 check '  which stops the node' prints '^inactive$' unit ActiveState
 check '  and keeps its data' on_host test -s /var/lib/raft-namesrv/marker
+check '  and the backups' backups_are "$before"
+check '  but stops the timer' prints '^inactive$' backup_unit timer
+check '  and disables it' on_host test ! -L /etc/systemd/system/timers.target.wants/raft-namesrv-backup.timer
 summary

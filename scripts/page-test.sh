@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the page in headless Chromium against three nodes: all views, both themes, a phone, the keyboard, the rules of
-# accessibility, and nodes that lag or die.
+# accessibility, a large fleet, and brokers and nodes that lag or die.
 #   scripts/page-test.sh [--help]
 # Needs Node.js 20 or later with npm, and: scripts/install-build-deps.sh page. Environment: BIN, the server's binary
 # (default: the release build); CHROMIUM (default: chromium on the PATH); SCREENSHOTS, their folder (target/screenshots).
@@ -18,6 +18,8 @@ npm ci --prefix "$repository/tests/page" --ignore-scripts --no-audit --no-fund >
 . "$repository/scripts/lib/chaos.sh"
 trap chaos_cleanup EXIT
 
+# The brokers that the tests kill could add up to a mass eviction.
+export NODE_ARGS=-DmassEvictionGuard=false
 start_nodes
 spawn play "$BIN" play --addr "$addresses" --brokers 3 --topics 1200
 export CHROMIUM DIR=$work/nodes BASE_PORT=$base_port SCREENSHOTS=${SCREENSHOTS:-$repository/target/screenshots}

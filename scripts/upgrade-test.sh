@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # docs/runbooks/upgrade.md with two builds: a cluster of the former build takes writes and is upgraded node by node.
+# The state hashes must agree while the builds are mixed, and the controller must fail a broker over afterward.
 #   scripts/upgrade-test.sh [REVISION]
 # REVISION  what the former build is made from (default: the last commit that knew an earlier cluster version)
 # FORMER_BIN names a former binary instead. The exit code is that of the test.

@@ -39,6 +39,7 @@
 //! | `remoting` | frames, headers, requests, replies and their JSON bodies |
 //! | `security` | access control, the audit log, credentials |
 //! | [`liveness`] | which brokers are alive |
+//! | `controller` | elects the masters of brokers in controller mode |
 //! | `namesrv` | the nameserver's rules, request execution, readiness |
 //! | [`server`] | the RocketMQ port: connections, back-pressure, drain |
 //! | [`node`] | configuration, data directory, logging, the handles of a running node |
@@ -55,6 +56,7 @@
 pub mod admin;
 #[cfg(feature = "cli")]
 pub mod cli;
+mod controller;
 mod embed;
 #[cfg(any(test, fuzzing))]
 #[doc(hidden)]

@@ -13,6 +13,10 @@ pub(crate) const SIGNED_FIELDS_MAX: usize = 64;
 pub(crate) const COMPRESSED_PART_BYTES_MAX: u32 = 16 << 20;
 /// Queue entries in one REGISTER_TOPIC_IN_NAMESRV.
 pub(crate) const TOPIC_QUEUES_MAX: usize = 10_000;
+/// The body of a controller request, which is a SyncStateSet or a list of broker names.
+pub(crate) const CONTROLLER_BODY_BYTES_MAX: usize = 1 << 20;
+/// The body of an operator's command, which is an address view.
+pub(crate) const OPERATION_BODY_BYTES_MAX: usize = 1 << 20;
 /// Queues of a static topic on one broker. A route must carry all of them.
 pub(crate) const STATIC_QUEUES_MAX: usize = 32_768;
 
@@ -22,12 +26,14 @@ pub(crate) const STATIC_QUEUES_MAX: usize = 32_768;
 pub(crate) const BROKERS_PER_CONNECTION_MAX: usize = 1_024;
 /// Names of all brokers with a session, and of those with a pending disconnect. A full report carries them.
 pub(crate) const SESSION_NAMES_BYTES_MAX: usize = 8 << 20;
-/// Departed brokers, and unsettled disconnects, that one node remembers.
+/// Departed brokers and unsettled disconnects that one node tracks.
 pub(crate) const DEPARTED_SESSIONS_MAX: usize = 65_536;
 /// Session changes waiting to be reported. Beyond that, a full report replaces them.
 pub(crate) const REPORT_CHANGES_MAX: usize = 8_192;
 /// Heartbeats in one report.
 pub(crate) const REPORT_HEARTBEATS_MAX: usize = 4_096;
+/// Brokers in controller mode whose heartbeats one node tracks.
+pub(crate) const TRACKED_REPLICAS_MAX: usize = 65_536;
 /// Brokers that one command removes.
 pub(crate) const REMOVALS_MAX: usize = 4_096;
 /// Notices waiting to be sent to brokers. Further ones are dropped with a warning.

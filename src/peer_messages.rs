@@ -6,7 +6,7 @@
 
 /// Liveness reports, which must arrive in order.
 pub(crate) const LIVENESS_CHANNEL: u8 = 0;
-/// Quick queries: status and idle times.
+/// Quick queries: status, idle times and surveys of controlled groups.
 pub(crate) const QUERY_CHANNEL: u8 = 1;
 /// Queries about a body digest. The leader holds many at once. These queries have no tag, since nothing else
 /// uses this channel.

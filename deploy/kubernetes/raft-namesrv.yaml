@@ -23,6 +23,13 @@ spec:
             matchLabels:
               app.kubernetes.io/name: raft-namesrv
               app.kubernetes.io/instance: "raft-namesrv"
+    # The pods of the backup CronJob, if there is one.
+    - ports: [{ port: 10076 }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: raft-namesrv-backup
+              app.kubernetes.io/instance: raft-namesrv-backup
 ---
 # Source: raft-namesrv/templates/disruption-budget.yaml
 apiVersion: policy/v1

@@ -1,11 +1,17 @@
-# Holds the volume of a stopped node for `recover`, `restore` or `verify`. Set the image and the claim; README.md has the steps.
+# Holds the volume of a stopped node for `recover`, `restore` or `verify`, or the volume with the backups.
+# Set the image and the claim; README.md has the steps.
 apiVersion: v1
 kind: Pod
 metadata:
   name: raft-namesrv-tools
 spec:
   terminationGracePeriodSeconds: 1
-  securityContext: { runAsNonRoot: true, runAsUser: 9876, fsGroup: 9876, seccompProfile: { type: RuntimeDefault } }
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 9876
+    fsGroup: 9876
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: { type: RuntimeDefault }
   containers:
     - name: tools
       image: raft-namesrv

@@ -241,3 +241,88 @@ tests:
       - expr: count by (job) (ALERTS{alertname="NamesrvBrokerWithoutMaster",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvGroupWithoutMaster
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_controller_problem_groups{job="namesrv-a",instance="1",problem="no_master"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_controller_problem_groups{job="namesrv-b",instance="1",problem="no_master"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvGroupWithoutMaster, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvGroupWithoutMaster",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvGroupSingleCopy
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_controller_problem_groups{job="namesrv-a",instance="1",problem="single_copy"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_controller_problem_groups{job="namesrv-b",instance="1",problem="single_copy"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvGroupSingleCopy, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvGroupSingleCopy",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvUncleanElection
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_controller_problem_groups{job="namesrv-a",instance="1",problem="unclean_election"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_controller_problem_groups{job="namesrv-b",instance="1",problem="unclean_election"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvUncleanElection, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvUncleanElection",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvFailoverSuspended
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_controller_problem_groups{job="namesrv-a",instance="1",problem="failover_suspended"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_controller_problem_groups{job="namesrv-b",instance="1",problem="failover_suspended"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvFailoverSuspended, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvFailoverSuspended",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvBrokersRefused
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_controller_problem_groups{job="namesrv-a",instance="1",problem="refused_brokers"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_controller_problem_groups{job="namesrv-b",instance="1",problem="refused_brokers"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvBrokersRefused, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvBrokersRefused",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvBackupTooOld
+    interval: 1m
+    input_series:
+      # The job stops after one backup. The only node restarts at 100m, and exports zeros until it has its tables.
+      - {series: 'rocketmq_namesrv_backup_max_age_seconds{job="namesrv-a",instance="1"}', values: 3600x99 stale _x9 0 0 3600x70}
+      - {series: 'rocketmq_namesrv_backup_stored_timestamp_seconds{job="namesrv-a",instance="1"}', values: 60x99 stale _x9 0 0 60x70}
+      # Backups succeed. Node 1 restarts with old tables, and node 2 is cut off with an old timestamp.
+      - {series: 'rocketmq_namesrv_backup_max_age_seconds{job="namesrv-b",instance="1"}', values: 3600x89 stale _x3 3600x90}
+      - {series: 'rocketmq_namesrv_backup_stored_timestamp_seconds{job="namesrv-b",instance="1"}', values: 0+60x89 stale _x3 60x17 6720+60x70}
+      - {series: 'rocketmq_namesrv_backup_max_age_seconds{job="namesrv-b",instance="2"}', values: 3600x180}
+      - {series: 'rocketmq_namesrv_backup_stored_timestamp_seconds{job="namesrv-b",instance="2"}', values: 60x180}
+      # No scheduled backups.
+      - {series: 'rocketmq_namesrv_backup_max_age_seconds{job="namesrv-c",instance="1"}', values: 0x180}
+      - {series: 'rocketmq_namesrv_backup_stored_timestamp_seconds{job="namesrv-c",instance="1"}', values: 0x180}
+      # A job that never succeeds starts at 80m, and the alert is disabled at 120m.
+      - {series: 'rocketmq_namesrv_backup_max_age_seconds{job="namesrv-d",instance="1"}', values: 0x79 3600x39 0x60}
+      - {series: 'rocketmq_namesrv_backup_stored_timestamp_seconds{job="namesrv-d",instance="1"}', values: 0x180}
+    alert_rule_test: [{alertname: NamesrvBackupTooOld, eval_time: 76m, exp_alerts: []}]
+    promql_expr_test:
+      # Only these ever fire, and "a" does so in each of the 100 minutes, through its restart.
+      - expr: count by (job) (count_over_time(ALERTS{alertname="NamesrvBackupTooOld",alertstate="firing"}[3h]))
+        eval_time: 176m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}, {labels: '{job="namesrv-d"}', value: 1}]
+      - expr: sum(count_over_time(ALERTS{alertname="NamesrvBackupTooOld",alertstate="firing",job="namesrv-a"}[3h]))
+        eval_time: 176m
+        exp_samples: [{labels: '{}', value: 100}]
+      - expr: count by (job) (ALERTS{alertname="NamesrvBackupTooOld"})
+        eval_time: 150m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]

@@ -125,7 +125,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The tables of {{ $labels.instance }} take more than 80% of stateBytesMax."
-          description: "Delete unused topics or KV entries, or raise the limit at all nodes."
+          description: "Delete unused topics or KV entries, or raise the limit on all nodes."
 
       - alert: NamesrvConnectionsNearLimit
         expr: |
@@ -171,3 +171,59 @@ groups:
         annotations:
           summary: "A broker name of {{ $labels.job }} has only slaves, so it takes no messages."
           description: "raft-namesrv brokers shows which one lacks id 0; start its master."
+
+      - alert: NamesrvGroupWithoutMaster
+        expr: |
+          max by (job) (rocketmq_namesrv_controller_problem_groups{problem="no_master"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A controlled broker group of {{ $labels.job }} has no living master."
+          description: "raft-namesrv controller status says why."
+
+      - alert: NamesrvGroupSingleCopy
+        expr: |
+          max by (job) (rocketmq_namesrv_controller_problem_groups{problem="single_copy"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A controlled broker group of {{ $labels.job }} has only its master in sync, so it cannot fail over."
+          description: "raft-namesrv controller status shows the lag of each replica."
+
+      - alert: NamesrvUncleanElection
+        expr: |
+          max by (job) (rocketmq_namesrv_controller_problem_groups{problem="unclean_election"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A master of {{ $labels.job }} was elected from outside the SyncStateSet; messages may be lost."
+          description: "raft-namesrv why BROKER shows the offsets of the candidates."
+
+      - alert: NamesrvFailoverSuspended
+        expr: |
+          max by (job) (rocketmq_namesrv_controller_problem_groups{problem="failover_suspended"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A controlled broker group of {{ $labels.job }} gets no automatic failover."
+          description: "raft-namesrv controller status says why."
+
+      - alert: NamesrvBrokersRefused
+        expr: |
+          max by (job) (rocketmq_namesrv_controller_problem_groups{problem="refused_brokers"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The controller of {{ $labels.job }} refuses brokers that it does not know."
+          description: "See docs/controller.md."
+
+      # Silent until `backup --alert-after` has run. The ranges bridge restarts, during which a node exports nothing or old values.
+      - alert: NamesrvBackupTooOld
+        expr: |
+          time() - max by (job) (max_over_time(rocketmq_namesrv_backup_stored_timestamp_seconds[30m]))
+            > (max by (job) (max_over_time(rocketmq_namesrv_backup_max_age_seconds[30m])) > 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The scheduled backup of {{ $labels.job }} is overdue."
+          description: "Read the log of the timer's service or of the CronJob; see docs/runbooks/backup.md."

@@ -45,6 +45,7 @@ mod snapshots;
 pub mod util;
 
 pub use api::*;
+#[doc(hidden)]
 pub use monitor::state::{CONTACT_TIMEOUT, NodeState};
 pub use node::{Node, Parts};
 pub use offline::{NewCluster, StoredState};

@@ -9,7 +9,7 @@ pub(crate) const QUEUED_COMMANDS_MAX: usize = 65_536;
 pub(crate) const ENTRIES_IN_FLIGHT_MAX: usize = 2;
 /// Entries in one append. The size in bytes is limited when the entries are read.
 pub(crate) const APPEND_ENTRIES_MAX: u64 = 1024;
-/// Applied entries that a subscriber may lag behind. Beyond that it must reread the tables.
+/// How many applied entries a subscriber may fall behind before it must reread the tables.
 pub(crate) const SUBSCRIBER_LAG_MAX: usize = 4096;
 
 // The peer port

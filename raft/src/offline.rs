@@ -9,6 +9,7 @@ use crate::local::Contact;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, mpsc};
+use storage::command::{Change, ClusterEvent, Command, Origin};
 use storage::log::{Done, Entry, Log, Payload};
 use storage::snapshots::{SnapshotMeta, SnapshotReader, Snapshots};
 use storage::{ClusterVersion, LogId, RouteInfo, Vote};
@@ -80,7 +81,13 @@ impl NewCluster {
     ) -> io::Result<()> {
         let Self { mut table, revision, member: Member { id, address } } = self;
         table.forget_members();
-        table.apply_entry(revision, &[]);
+        table.mark_controller_restored(revision.index);
+        let restored = ClusterEvent::Restored { revision: table.revision().map_or(0, |id| id.index) };
+        let change = Change::RecordClusterEvent(Box::new(restored));
+        let origin = Origin { node: id, unix_ms, ..Origin::default() };
+        // The state keeps its cluster version, so that the release that wrote it can still open it.
+        let record = table.check_version(&change).is_ok().then_some(Command { origin, change });
+        table.apply_entry(revision, record.as_slice());
         let nodes = BTreeMap::from([(id, Contact { address, directory_id })]);
         let membership = Membership::new(vec![BTreeSet::from([id])], nodes).map_err(io::Error::other)?;
         let membership = Arc::new(StoredMembership::new(Some(raft_log_id(revision)), membership));

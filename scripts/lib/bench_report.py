@@ -17,6 +17,7 @@ from statistics import median
 
 SERVERS = {
     "java": ("Java, one node", "#c2702d"),
+    "three_java": ("Java, three nodes", "#94501a"),
     "one_before": ("other build, one node", "#b9cfdf"),
     "one": ("raft-namesrv, one node", "#6aa6d8"),
     "three_before": ("other build, three nodes", "#8fa3b8"),
@@ -35,10 +36,94 @@ LOAD = {
 
 # Workload, title, how it is measured, and the columns by their keys in `figures`.
 TABLES = [
+    (
+        "fleet",
+        "Irregular fleet",
+        "`scripts/bench.sh fleet`: 300 brokers and 100,000 topics, each topic on its own 30 brokers and with its own queue\n"
+        "count. The brokers register one after another, then 64 connections look up random topics. A route is about 6 KB.",
+        {"registerCpuSeconds": "CPU to register the fleet, s", **LOAD},
+    ),
+    (
+        "fleet",
+        "Irregular fleet: mass removal",
+        "150 of those brokers then disconnect during 1,000 lookups per second.",
+        {"vanishMs": "removed from every node's routes after, ms", "vanishP99Ms": "lookup p99, ms"},
+    ),
+    (
+        "fleet_burst",
+        "Irregular fleet: burst and restart",
+        "All 300 brokers register at the same moment. Then one node is killed and restarted.",
+        {
+            "burstSeconds": "all registered after, s",
+            "elections": "elections",
+            "settledMiB": "settled memory, MiB",
+            "burstGrowth": "peak ÷ settled memory",
+            "restartMs": "restarted node serves after, ms",
+        },
+    ),
+    (
+        "tenfold",
+        "Ten times the fleet",
+        "`scripts/bench.sh tenfold`: 1,000 brokers and 1,000,000 topics, each on 30 brokers.",
+        {"registerCpuSeconds": "CPU to register the fleet, s", **LOAD, "peakMiB": "peak memory, MiB"},
+    ),
+    (
+        "tenfold",
+        "Ten times the fleet: operations",
+        "The topic search is the web page's query. The refusal is that of a new broker beyond `stateBytesMax`.",
+        {
+            "restartMs": "restart, ms",
+            "backupSeconds": "backup, s",
+            "catchUpSeconds": "a new learner serves after, s",
+            "statusSeconds": "`status --hash`, s",
+            "topicPageMs": "topic search, ms",
+            "refusalMs": "refusal, ms",
+        },
+    ),
+    (
+        "clients",
+        "Many clients",
+        "`scripts/bench.sh clients`: as many clients as the limit on open files allows connect to one node of a cluster with the\n"
+        "irregular fleet. Each looks up 20 topics per 30 s. Then that node is killed, and all of them connect to a second node at\n"
+        "once and look up their topics. CPU and memory are those of the node that the clients use.",
+        {
+            "clients": "clients",
+            "pollCpuPercent": "CPU while polling, % of a core",
+            "clientKiB": "memory per client, KiB",
+            "reconnectSeconds": "all served again after, s",
+            "reconnectCpuSeconds": "CPU to reconnect, s",
+            "reconnectGrowthMiB": "memory to reconnect, MiB",
+        },
+    ),
+    (
+        "clients",
+        "Learners: writes",
+        "The leader's CPU time per KV write in µs, at 200 writes per second, with three voters and up to four learners.",
+        {f"writeCpuUs{count}": f"{count} nodes" for count in range(3, 8)},
+    ),
+    (
+        "clients",
+        "Learners: idle",
+        "The leader's CPU use without requests, in % of a core.",
+        {f"idleCpuPercent{count}": f"{count} nodes" for count in range(3, 8)},
+    ),
+    (
+        "clients",
+        "Learners: joining",
+        "The leader's CPU time in ms to add a learner and send it the irregular fleet.",
+        {f"joinCpuMs{count}": f"node {count}" for count in range(4, 8)},
+    ),
+    (
+        "controller",
+        "Controller",
+        "`scripts/bench.sh controller`: 1,000 brokers in 500 groups each send one heartbeat per second to every node, evenly spread,\n"
+        "for 20 s. For another 20 s they also poll one node as Java's brokers do. CPU is that of the busiest node, in % of a core.",
+        {"heartbeatCpuPercent": "CPU for heartbeats", "pollCpuPercent": "CPU with polls", "entries": "log entries"},
+    ),
     ("lookups", "Lookups", "`raft-namesrv bench lookups`: one request in flight per connection.", LOAD),
-    ("pipelined", "Pipelined lookups", "`raft-namesrv bench lookups --depth 16`", LOAD),
-    ("tls", "Pipelined lookups over TLS", "`raft-namesrv bench lookups --depth 16 --tls --insecure-skip-tls-verify`", LOAD),
-    ("unchanged", "Unchanged registrations", "`raft-namesrv bench registrations`", LOAD),
+    ("pipelined", "Pipelined lookups", "`raft-namesrv bench lookups --depth 16`.", LOAD),
+    ("tls", "Pipelined lookups over TLS", "`raft-namesrv bench lookups --depth 16 --tls --insecure-skip-tls-verify`.", LOAD),
+    ("unchanged", "Unchanged registrations", "`raft-namesrv bench registrations`.", LOAD),
     (
         "changed",
         "Registrations that change one topic",
@@ -103,17 +188,17 @@ Each cell is the **median** of the runs, followed by the minimum and maximum. `s
 
 | | |
 | --- | --- |
-| Command | `scripts/bench.sh --seconds {seconds} --runs {runs}`, on {date} |
+| Command | `scripts/bench.sh --seconds {seconds}`, last run on {date}; each table states its number of runs |
 | Machine | {cores} cores ({cpu}), {memoryGiB} GiB, {system}, data on {fileSystem} |
-| Servers | {version}; RocketMQ {release} on {java}, with the JVM's default options |
-| Duration | {seconds} s per measurement; Java first gets {warmupSeconds} s of the same load as a warm-up |
+| Servers | {version}; RocketMQ {release} on {java}, with `-Xmx512m` for large tables (a collection leaves about 300 MiB of the irregular fleet), otherwise `-Xmx256m` |
+| Duration | {seconds} s per measurement; Java first gets {warmupSeconds} s of the same load as a warm-up, and registers 60 brokers before the irregular fleet |
 
 - The servers and the load generator share the machine and talk over loopback, so three nodes compete for the same
   cores. Compare the rows of one table; absolute figures depend on the machine.
-- Every run starts new processes on empty directories and measures one kind of server at a time.
+- Every run starts new processes on empty directories and measures each kind of server in turn.
 - Unless stated otherwise there are 8 brokers with 1,000 topics each, and lookups use 64 connections.
-- At three nodes, a registration counts as one request although the broker sends it to all three. CPU time is the sum
-  of all server processes; memory is that of the largest.
+- A broker registers with every nameserver, so compare three nodes with three Java nodes. A registration counts as one
+  request. CPU time is the sum of all server processes; memory is that of the largest.
 - The bare server (`benches/bare.rs`) answers every frame with the same bytes. It shows what the sockets alone cost.
 
 ![Median requests per second; the tables have the same figures](plot.svg)"""
@@ -175,11 +260,12 @@ def tables(results):
         rows = {name: [samples(results, workload, server, key) for key in columns] for server, (name, _) in SERVERS.items()}
         rows = {name: row for name, row in rows.items() if any(row)}
         if rows:
-            yield f"\n## {title}\n\n{how}\n"
+            runs = run_count(result for result in results if result["workload"] == workload)
+            yield f"\n## {title}\n\n{how} Runs: {runs}.\n"
             yield f"| server | {' | '.join(columns.values())} |"
             yield "| --- |" + " ---: |" * len(columns)
             for name, row in rows.items():
-                yield f"| {name} | {' | '.join(cell(values, run_count(results)) for values in row)} |"
+                yield f"| {name} | {' | '.join(cell(values, runs) for values in row)} |"
 
 
 def plot(results):
@@ -228,15 +314,27 @@ def read_lines(source):
     return [json.loads(line) for line in Path(source).read_text("utf-8").splitlines()]
 
 
+def earlier_results(path, records):
+    """The saved results of workloads that `records` lacks, if they were measured with the same method."""
+    if not path.exists():
+        return []
+    head, *results = json.loads(path.read_text("utf-8"))
+    if head["method"] | {"date": ""} != records[0]["method"] | {"date": ""}:
+        return []
+    measured = {record["workload"] for record in records[1:]}
+    return [result for result in results if result["workload"] not in measured]
+
+
 def save(source, out):
     kept = [record for record in read_lines(source) if not record.get("server", "").endswith("_before")]
+    kept += earlier_results(Path(out, "results.json"), kept)
     Path(out, "results.json").write_text("[\n" + ",\n".join(map(json.dumps, kept)) + "\n]\n", "utf-8")
     page(out)
 
 
 def page(out):
     head, *results = json.loads(Path(out, "results.json").read_text("utf-8"))
-    introduction = INTRODUCTION.format(runs=run_count(results), **head["method"])
+    introduction = INTRODUCTION.format(**head["method"])
     Path(out, "README.md").write_text("\n".join([introduction, *tables(results), SLOW_DISKS]) + "\n", "utf-8")
     Path(out, "plot.svg").write_text(plot(results), "utf-8")
 

@@ -146,9 +146,14 @@ check_slave() {
 slave_has_all() { wait_until 75 has_as_much "$@" || has_as_much "$@"; }
 
 has_as_much() {
-  local one two
   grep -q "\"$2\"" "$work/$1-1/store/config/topics.json" || ! echo 'the slave does not know the topic' || return 1
-  one=$(end_of_log "127.0.0.1:${broker_port[$1-0]}") && two=$(end_of_log "127.0.0.1:${broker_port[$1-1]}") \
+  has_replicated "$1"
+}
+
+# has_replicated GROUP: the slave's commit log is as long as its master's.
+has_replicated() {
+  local one two
+  one=$(end_of_log "$(broker_address "$1-0")") && two=$(end_of_log "$(broker_address "$1-1")") \
     && echo "$one $two" && [ "$one" = "$two" ]
 }
 
@@ -203,7 +208,8 @@ check_hung_node() {
   local victim
   victim=$(leader)
   # A broker registers the retry topic of a new consumer group before it answers the group's first heartbeat, and waits
-  # that long for each nameserver: 24 s by default, more than a client has patience.
+  # that long for each nameserver: 24 s by default, while a client's heartbeat times out after 3 s. Even at 2 s it can
+  # time out, queued behind a periodic registration; AllQueues in Exchange.java handles the consequence.
   check 'brokers wait 2 s for a nameserver' set_register_timeout_ms 2000
   signal_nameserver "$victim" STOP
   check "node $victim hangs: a new Java producer sends" client produce Survivor 20

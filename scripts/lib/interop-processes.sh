@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034,SC2154  # variables of interop.sh
-# Sourced by interop.sh, migration-test.sh and soak.sh: how nameservers, brokers and clients are built, started and spoken to.
+# Sourced by the scripts that run real RocketMQ: how nameservers, brokers and clients are built, started and spoken to.
 
 interop=$repository/tests/interop
 work=$(mktemp -d)
@@ -30,7 +30,12 @@ fetch_jars() {
 
 build_java() {
   fetch_jars "$release"
-  classpath="$work/classes:$(cat "$work/classpath-$release")"
+  compile_java "$(cat "$work/classpath-$release")"
+}
+
+# compile_java JARS: sets $classpath.
+compile_java() {
+  classpath=$work/classes:$1
   javac -nowarn -cp "$classpath" -d "$work/classes" "$interop"/java/interop/*.java
 }
 
@@ -40,14 +45,18 @@ build() {
   [ "$nameserver" = java ] || binary
 }
 
+# A command that executes the JVM, such as `ip netns exec NAME`.
+java_launcher=()
+
 # run_java NAME MAIN ARGUMENT...: replaces this (sub)shell; the JVM's home is $work/NAME.
 run_java() {
   local home=$work/$1 main=$2
   shift 2
   mkdir -p "$home"
   export ROCKETMQ_HOME=$home
-  exec java "${java_options[@]}" "-Duser.home=$home" "-Djava.io.tmpdir=$home" "-Drocketmq.home.dir=$home" \
-    "-Drocketmq.client.logRoot=$home" "-Drocketmq.client.localOffsetStoreDir=$home" -cp "$classpath" "$main" "$@"
+  exec "${java_launcher[@]}" java "${java_options[@]}" "-Duser.home=$home" "-Djava.io.tmpdir=$home" \
+    "-Drocketmq.home.dir=$home" "-Drocketmq.client.logRoot=$home" "-Drocketmq.client.localOffsetStoreDir=$home" \
+    -cp "$classpath" "$main" "$@"
 }
 
 booted() { grep -q 'boot success' "$work/$1.out"; }
@@ -109,6 +118,11 @@ has_counted() (
 
 # A broker listens on its port and on the port two below; replication has the next one.
 declare -A broker_port=()
+# Only for brokers that are not on loopback.
+declare -A broker_host=()
+
+# broker_address NAME-ID
+broker_address() { echo "${broker_host[$1]:-127.0.0.1}:${broker_port[$1]}"; }
 
 # start_broker NAME ID NAMESERVERS [SETTING...]: does not wait for it.
 start_broker() {
@@ -116,15 +130,15 @@ start_broker() {
   local broker=$name-$id home=$work/$name-$id
   [ "$id" = 0 ] || role=SLAVE
   if [ -z "${broker_port[$broker]:-}" ]; then broker_port[$broker]=$(free_base -2 1); fi
-  local port=${broker_port[$broker]}
+  local host=${broker_host[$broker]:-127.0.0.1} port=${broker_port[$broker]}
   mkdir -p "$home"
   cat >"$home/broker.conf" <<CONF
 brokerClusterName=InteropCluster
 brokerName=$name
 brokerId=$id
 brokerRole=$role
-brokerIP1=127.0.0.1
-brokerIP2=127.0.0.1
+brokerIP1=$host
+brokerIP2=$host
 listenPort=$port
 haListenPort=$((port + 1))
 ${3:+namesrvAddr=$3}
@@ -143,7 +157,7 @@ CONF
 }
 
 await_broker() {
-  wait_until 60 booted "$1" || die "broker $1 does not start: $(tail -n 5 "$work/$1.out")"
+  wait_until 300 booted "$1" || die "broker $1 does not start: $(tail -n 5 "$work/$1.out")"
 }
 
 start_brokers() {

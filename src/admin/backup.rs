@@ -54,7 +54,7 @@ async fn begin(node: &raft::Node, stale: bool, peer: SocketAddr) -> Result<Body,
     let status = node.status();
     let cluster_id = status.cluster_id.ok_or_else(no_tables)?;
     let permit = BACKUPS.try_acquire().map_err(|_| {
-        unavailable(format!("this node is sending {BACKUPS_MAX} backups already; try again later"))
+        unavailable(format!("this node is already sending {BACKUPS_MAX} backups; try again later"))
     })?;
     if !stale {
         node.read_barrier(Instant::now() + BARRIER_TIMEOUT).await.map_err(|error| {

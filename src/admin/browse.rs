@@ -1,15 +1,16 @@
 //! The endpoints for browsing the tables. A node responds from its local state, ready or not, and reports its
-//! revision: the view of a lagging node is exactly what an operator wants to see.
+//! revision: a lagging node's own view is exactly what an operator wants to see.
 
-use super::lists::{self, ListQuery, Lookup};
+use super::lists::{self, Lookup};
 use super::member_status;
 use crate::namesrv::handlers::NodeSettings;
 use crate::node::RunningNode;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use axum::{Json, Router};
 use futures_util::future::join_all;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,11 +22,6 @@ use tokio::time::Instant;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
-    let list = |of: fn(&RouteInfo, &ListQuery) -> Value| {
-        get(move |State(running), Query(query): Query<ListQuery>| {
-            read_local(running, move |table| of(table, &query))
-        })
-    };
     let one =
         |running: RunningNode, lookup: Lookup| read_local(running.clone(), move |_| lookup.answer(&running));
     Router::new()
@@ -47,6 +43,12 @@ pub(super) fn router(running: RunningNode, own: NodeSettings) -> Router {
             get(move |State(running)| read_local(running, move |table| settings(table, &own))),
         )
         .with_state(running)
+}
+
+fn list<Q: DeserializeOwned + Send + 'static>(of: fn(&RouteInfo, &Q) -> Value) -> MethodRouter<RunningNode> {
+    get(move |State(running): State<RunningNode>, Query(query): Query<Q>| {
+        read_local(running, move |table| of(table, &query))
+    })
 }
 
 /// Reads the local tables on a background thread: a search scans a whole table, and must not delay lookups.
@@ -71,7 +73,7 @@ async fn all(running: RunningNode, lookup: Lookup) -> Json<Vec<Value>> {
             member_status::look_up(running, id, lookup, deadline).await
         };
         answer.map_or_else(
-            |error| json!({"id": id, "error": error}),
+            |error| json!({"id": id, "code": error.code, "error": error.message}),
             |answer| json!({"id": id, "answer": answer}),
         )
     };

@@ -1,18 +1,20 @@
-//! Draining. A drained node serves no clients and does not lead, so it can stop without disruption. It still
-//! votes.
+//! Draining. A drained node serves no clients and gives up leadership, so it can stop without disruption. It
+//! still votes.
 
 use super::api::StatusView;
-use super::member_status;
+use super::authorize::Operator;
+use super::{cluster_events, member_status};
 use crate::node::RunningNode;
-use axum::Json;
 use axum::extract::{ConnectInfo, State};
 use axum::http::StatusCode;
+use axum::{Extension, Json};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft::{MemberStatus, NodeId};
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::time::Duration;
+use storage::command::ClusterEvent;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Timeout for each step: finding another ready node, transferring leadership, and disconnecting clients.
@@ -32,12 +34,15 @@ pub(super) struct DrainRequest {
 pub(super) async fn begin(
     State(running): State<RunningNode>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    Extension(operator): Extension<Operator>,
     Json(DrainRequest { force }): Json<DrainRequest>,
 ) -> Result<Json<StatusView>, (StatusCode, String)> {
     tracing::info!(%peer, force, "asked to drain this node");
+    let was_drained = running.server.is_drained();
     // Spawned, so that the drain completes even if the caller disconnects.
     let drained =
         tokio::spawn(drain(running.clone(), force)).await.unwrap_or_else(|error| Err(error.to_string()));
+    record_change(&running, was_drained, operator).await;
     drained.map_err(|why| (StatusCode::CONFLICT, why + "\n"))?;
     Ok(Json(StatusView::of(&running, false).await))
 }
@@ -46,10 +51,26 @@ pub(super) async fn begin(
 pub(super) async fn end(
     State(running): State<RunningNode>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    Extension(operator): Extension<Operator>,
 ) -> Json<StatusView> {
     tracing::info!(%peer, "asked to undo the drain");
+    let was_drained = running.server.is_drained();
     running.server.set_drained(false);
+    record_change(&running, was_drained, operator).await;
     Json(StatusView::of(&running, false).await)
+}
+
+async fn record_change(running: &RunningNode, was_drained: bool, operator: Operator) {
+    let drained = running.server.is_drained();
+    if drained != was_drained {
+        let origin = operator.origin(&running.node);
+        cluster_events::record(
+            running,
+            ClusterEvent::NodeDrained { node: origin.node, drained },
+            origin.peer,
+        )
+        .await;
+    }
 }
 
 async fn drain(running: RunningNode, force: bool) -> Result<(), String> {
@@ -91,15 +112,15 @@ pub(crate) async fn resign(running: &RunningNode, within: Duration) -> Result<()
     running.node.transfer(successor, deadline).await.map(drop).map_err(|error| error.to_string())
 }
 
-/// Resigns whenever this node leads while drained. It still runs for election, because it may be the only
-/// node that can win.
+/// Steps down whenever this node is the leader while drained. The node still campaigns, because it may be the
+/// only node that can win.
 pub(crate) async fn resign_while_drained(running: RunningNode) {
     loop {
         sleep(POLL_INTERVAL).await;
         if !running.server.is_drained() || running.node.is_leader_with_lease().is_none() {
             continue;
         }
-        // Drained nodes must not pass the leadership around among themselves.
+        // Leadership must not bounce between drained nodes.
         let voters = others(&running).into_iter().filter(|other| other.voter).collect();
         if first_ready(&running, voters, Instant::now() + STEP_TIMEOUT).await.is_some()
             && let Err(why) = resign(&running, STEP_TIMEOUT).await

@@ -1,9 +1,11 @@
 //! Error responses of the JSON API.
 
 use crate::remoting::error_code::{ErrorCode, HTTP_HEADER};
-use axum::http::StatusCode;
+use axum::Json;
+use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use raft::{Node, ProposeError, ReadError};
+use serde_json::json;
 
 /// An error response: one line of text, with its code in a header.
 #[derive(Debug)]
@@ -35,6 +37,10 @@ impl ApiError {
         }
     }
 
+    pub(super) fn with_code(self, code: ErrorCode) -> Self {
+        Self { code, ..self }
+    }
+
     pub(super) fn with_message(self, message: String) -> Self {
         Self { message, ..self }
     }
@@ -44,4 +50,21 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         (self.status, [(HTTP_HEADER, self.code.as_str())], self.message + "\n").into_response()
     }
+}
+
+/// Responds to a path that no route has.
+pub(super) async fn not_found(uri: Uri) -> Response {
+    routing_error(StatusCode::NOT_FOUND, "not-found", &format!("unknown path {}", uri.path()))
+}
+
+/// Responds to a method that a route does not accept. The router adds the `Allow` header.
+pub(super) async fn method_not_allowed(method: Method, uri: Uri) -> Response {
+    let what = format!("{} does not accept {method}", uri.path());
+    routing_error(StatusCode::METHOD_NOT_ALLOWED, "method-not-allowed", &what)
+}
+
+/// The fields have the same names as in a command's JSON error.
+fn routing_error(status: StatusCode, code: &str, what: &str) -> Response {
+    let error = format!("{what}; GET /api/v1 lists the routes");
+    (status, Json(json!({"code": code, "error": error}))).into_response()
 }

@@ -1,13 +1,19 @@
-//! `GET /api/v1/history`: the history of a topic, broker, setting or KV entry, from the tables' audit ring.
+//! `GET /api/v1/history`: the history of a topic, broker, setting, user, view or KV entry.
 
-use super::api::seconds;
-use crate::namesrv::event_log::describe_conflict;
+mod describe;
+
+use crate::namesrv::health::{self, GroupHealth, Mark};
+use crate::util::phrases::{counted, first_of};
+use describe::{describe, describe_queues, names};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use storage::RouteInfo;
-use storage::command::{Cause, Name, PERM_READ, PERM_WRITE, QueueConfig};
-use storage::outcome::{Event, PermissionCause, RemovedBy};
-use storage::route_info::AuditRecord;
+use storage::command::Name;
+use storage::outcome::Event;
+use storage::route_info::{AuditRecord, Section};
+
+/// The number of broker names that the sentence about a topic lists.
+const LISTED_BROKERS_MAX: usize = 3;
 
 /// The history of one name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +29,7 @@ pub struct HistoryView {
     pub records: Vec<RecordView>,
     /// Number of older records that were omitted.
     pub left_out: usize,
-    /// Time of the oldest retained record on any subject, in milliseconds since the Unix epoch.
+    /// The time since which the history is complete for this kind of subject, in milliseconds since the Unix epoch.
     pub since_unix_ms: Option<u64>,
 }
 
@@ -31,7 +37,7 @@ pub struct HistoryView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RecordView {
-    /// Wall clock of the proposing node, in milliseconds since the Unix epoch.
+    /// Wall-clock time on the proposing node, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
     /// Index of the event's log entry.
     pub revision: u64,
@@ -51,14 +57,52 @@ pub struct RecordView {
     pub what: String,
 }
 
+/// The history of a topic or broker, and its health.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MarkedHistory {
+    #[serde(flatten)]
+    pub(crate) history: HistoryView,
+    /// The marked broker names among the subject and those that host it.
+    #[serde(default)]
+    pub(crate) marked: Vec<MarkedName>,
+    /// For a topic: whether it has a writable queue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) writable: Option<bool>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MarkedName {
+    pub(crate) broker: Name,
+    pub(crate) marks: Vec<Mark>,
+}
+
+impl MarkedHistory {
+    pub(super) fn new(table: &RouteInfo, about: &str, limit: usize, groups: Vec<GroupHealth>) -> Self {
+        let subject = Subject::new(table, about);
+        let is_related = |group: &GroupHealth| {
+            group.broker == about
+                || table.queue(about, &group.broker).is_some()
+                || group.members.iter().any(|member| member.address == about)
+                || (group.members.is_empty() && subject.is(&group.broker))
+        };
+        let marked = groups.into_iter().filter(|group| !group.marks.is_empty() && is_related(group));
+        Self {
+            history: HistoryView::new(table, about, limit),
+            marked: marked.map(|GroupHealth { broker, marks, .. }| MarkedName { broker, marks }).collect(),
+            writable: table.topic_row(about).map(|topic| health::is_writable(table, topic)),
+        }
+    }
+}
+
 impl HistoryView {
-    /// Collects what the tables and the audit ring hold about a topic, a broker group or a broker's address.
+    /// Collects what the tables and the history hold about a topic, a broker group or a broker's address.
     #[must_use]
     pub fn new(table: &RouteInfo, about: &str, limit: usize) -> Self {
         let subject = Subject::new(table, about);
         let now =
             now(table, about).ok_or_else(|| format!("{about} is neither a topic nor a broker in the table"));
-        Self::collect(table, about.to_owned(), now, limit, |event| subject.concerns(event))
+        let sections = [Section::Admin, Section::Removals, Section::Brokers, Section::Topics];
+        Self::collect(table, &sections, about.to_owned(), now, limit, |event| subject.concerns(event))
     }
 
     /// Collects the history of a replicated setting.
@@ -68,6 +112,7 @@ impl HistoryView {
         let now = now.ok_or_else(|| format!("{name} is not a replicated setting"));
         Self::collect(
             table,
+            &[Section::Admin],
             format!("setting {name}"),
             now,
             limit,
@@ -83,6 +128,7 @@ impl HistoryView {
         let now = now.ok_or_else(|| format!("there is no {about}"));
         Self::collect(
             table,
+            &[Section::Kv],
             about,
             now,
             limit,
@@ -98,6 +144,7 @@ impl HistoryView {
             |event: &Event| matches!(event, Event::UserChanged { access_key, .. } if **access_key == *name);
         Self::collect(
             table,
+            &[Section::Admin],
             format!("user {name}"),
             now.ok_or_else(|| format!("there is no user {name}")),
             limit,
@@ -105,15 +152,66 @@ impl HistoryView {
         )
     }
 
-    /// `now` describes the current state: `Ok` if the subject exists, `Err` if not.
+    /// Collects the history of an address view.
+    pub(super) fn of_view(table: &RouteInfo, name: &str, limit: usize) -> Self {
+        let now = table.address_view(name).map(|view| {
+            let networks = first_of(&view.networks, view.networks.len());
+            format!("view {name} has {} for clients in {networks}", counted(view.addresses.len(), "mapping"))
+        });
+        let concerns =
+            |event: &Event| matches!(event, Event::ViewChanged { name: changed, .. } if *changed == name);
+        Self::collect(
+            table,
+            &[Section::Admin],
+            format!("view {name}"),
+            now.ok_or_else(|| format!("there is no view {name}")),
+            limit,
+            concerns,
+        )
+    }
+
+    /// Collects one section of the history.
+    pub(super) fn of_section(table: &RouteInfo, section: Section, limit: usize) -> Self {
+        let about = format!("{section:?}").to_lowercase();
+        let records: Vec<_> =
+            table.history().into_iter().filter(|r| Section::of(&r.event) == Some(section)).collect();
+        let now = format!("the {about} section of the history has {}", counted(records.len(), "record"));
+        Self::of_records(table, &[section], about, Ok(now), limit, records)
+    }
+
+    /// `now` describes the current state: `Ok` if the subject exists, `Err` if not. `sections` are those that can
+    /// hold its records.
     fn collect(
         table: &RouteInfo,
+        sections: &[Section],
         about: String,
         now: Result<String, String>,
         limit: usize,
         concerns: impl Fn(&Event) -> bool,
     ) -> Self {
-        let records: Vec<&AuditRecord> = table.audit().filter(|record| concerns(&record.event)).collect();
+        let mut records: Vec<&AuditRecord> = table.history();
+        records.retain(|record| concerns(&record.event));
+        // The history summarizes large changes, but the feed may still have this topic's part in them.
+        let is_detailed: BTreeSet<_> = records
+            .iter()
+            .filter(|record| names(&record.event).0.is_some())
+            .map(|record| record.at)
+            .collect();
+        let details =
+            table.audit().filter(|record| names(&record.event).0.is_some() && concerns(&record.event));
+        records.extend(details.filter(|record| !is_detailed.contains(&record.at)));
+        records.sort_by_key(|record| record.at);
+        Self::of_records(table, sections, about, now, limit, records)
+    }
+
+    fn of_records(
+        table: &RouteInfo,
+        sections: &[Section],
+        about: String,
+        now: Result<String, String>,
+        limit: usize,
+        records: Vec<&AuditRecord>,
+    ) -> Self {
         let left_out = records.len().saturating_sub(limit);
         Self {
             about,
@@ -121,7 +219,7 @@ impl HistoryView {
             now: now.unwrap_or_else(|nothing| nothing),
             records: records.into_iter().skip(left_out).filter_map(RecordView::new).collect(),
             left_out,
-            since_unix_ms: table.audit().next().map(|record| record.origin.unix_ms),
+            since_unix_ms: table.history_start(sections).map(|record| record.origin.unix_ms),
         }
     }
 }
@@ -153,10 +251,12 @@ pub(super) struct Subject<'a> {
 impl<'a> Subject<'a> {
     pub(super) fn new(table: &RouteInfo, name: &'a str) -> Self {
         let now =
-            table.topic(name).into_iter().flat_map(|topic| topic.queues.iter()).map(|(broker, _)| broker);
-        let before = table.audit().filter_map(|record| match names(&record.event) {
-            (Some(topic), Some(broker)) if **topic == *name => Some(broker),
-            _ => None,
+            table.topic_row(name).into_iter().flat_map(|topic| topic.queues()).map(|(broker, _)| broker);
+        let before = table.audit().chain(table.history_section(Section::Topics)).filter_map(|record| {
+            match names(&record.event) {
+                (Some(topic), Some(broker)) if **topic == *name => Some(broker),
+                _ => None,
+            }
         });
         Self { name, hosting_brokers: now.chain(before).cloned().collect() }
     }
@@ -168,10 +268,17 @@ impl<'a> Subject<'a> {
             | Event::TopicGone { topic, .. } => **topic == *self.name,
             Event::BrokerRegistered { broker, address, .. }
             | Event::BrokerRemoved { broker, address, .. } => **address == *self.name || self.is(broker),
+            Event::GroupChanged { broker, change } => {
+                change.address().is_some_and(|address| **address == *self.name) || self.is(broker)
+            }
+            Event::Registration(summary) => summary.address == self.name || self.is(&summary.broker),
             Event::NameGone { broker, .. }
+            | Event::DrainChanged { broker, .. }
             | Event::PermissionChanged { broker, .. }
             | Event::Conflict { broker, .. } => self.is(broker),
             Event::ClusterGone { .. }
+            | Event::ViewChanged { .. }
+            | Event::Cluster(_)
             | Event::MinBrokerIdChanged { .. }
             | Event::KvChanged { .. }
             | Event::SettingsChanged { .. }
@@ -188,13 +295,12 @@ impl<'a> Subject<'a> {
 /// Describes the current state of a name; `None` if it is not in the tables.
 fn now(table: &RouteInfo, name: &str) -> Option<String> {
     let mut found = Vec::new();
-    if let Some(topic) = table.topic(name) {
-        let brokers: Vec<String> = topic
-            .queues
-            .iter()
-            .map(|(broker, queues)| format!("{broker} ({})", describe_queues(*queues)))
-            .collect();
-        found.push(format!("topic {name} is on {}", brokers.join(", ")));
+    if let Some(topic) = table.topic_row(name) {
+        let listed = topic.queues().take(LISTED_BROKERS_MAX);
+        let listed = listed.map(|(broker, queues)| {
+            format!("{broker} ({})", describe_queues(table.served_queues(broker, *queues)))
+        });
+        found.push(format!("topic {name} is on {}", first_of(&listed.collect::<Vec<_>>(), topic.ids.len())));
     }
     if let Some(group) = table.group(name) {
         let processes: Vec<String> =
@@ -206,117 +312,19 @@ fn now(table: &RouteInfo, name: &str) -> Option<String> {
             processes.join(", ")
         ));
     }
+    if let Some(origin) = table.drain(name) {
+        found.push(format!("{name} was drained by {}", origin.peer));
+    }
+    let controlled = table.controlled_group(name);
+    if !controlled.is_absent() {
+        let master =
+            controlled.master.map_or_else(|| "no master".to_owned(), |id| format!("replica {id} as master"));
+        found.push(format!("the controller has {master} of {name} in epoch {}", controlled.master_epoch));
+    }
     for (key, live) in table.live_brokers().filter(|(key, _)| *key.address == *name) {
         found.push(format!("{name} is id {} of broker {} in cluster {}", live.id, live.broker, key.cluster));
     }
     (!found.is_empty()).then(|| found.join("; "))
-}
-
-/// Returns the topic and the broker name that an event refers to.
-fn names(event: &Event) -> (Option<&Name>, Option<&Name>) {
-    match event {
-        Event::TopicNew { topic, broker, .. } | Event::TopicChanged { topic, broker, .. } => {
-            (Some(topic), Some(broker))
-        }
-        Event::TopicGone { topic, broker } => (Some(topic), broker.as_ref()),
-        Event::BrokerRegistered { broker, .. }
-        | Event::BrokerRemoved { broker, .. }
-        | Event::NameGone { broker, .. }
-        | Event::PermissionChanged { broker, .. }
-        | Event::MinBrokerIdChanged { broker, .. }
-        | Event::Conflict { broker, .. } => (None, Some(broker)),
-        Event::ClusterGone { .. }
-        | Event::KvChanged { .. }
-        | Event::SettingsChanged { .. }
-        | Event::UserChanged { .. }
-        | Event::EvictionGuardChanged { .. } => (None, None),
-    }
-}
-
-/// Returns an event's kind and description; `None` for events that histories omit.
-fn describe(event: &Event) -> Option<(&'static str, String)> {
-    Some(match event {
-        Event::BrokerRegistered { cluster, broker, id, address, .. } => {
-            ("brokerRegistered", format!("{broker} id {id} at {address} registered in cluster {cluster}"))
-        }
-        Event::BrokerRemoved { broker, id, address, cause, .. } => {
-            ("brokerRemoved", format!("{broker} id {id} at {address} removed: {}", reason(*cause)))
-        }
-        Event::NameGone { cluster, broker } => (
-            "brokerNameGone",
-            format!("{broker} has no process left in cluster {cluster}; its topics were removed"),
-        ),
-        Event::TopicNew { topic, broker, queues, resurrected } => {
-            let again =
-                if *resurrected { ", though it had been deleted: the broker still has it" } else { "" };
-            ("topicNew", format!("{topic} new on {broker}: {}{again}", describe_queues(*queues)))
-        }
-        Event::TopicChanged { topic, broker, old, new } => (
-            "topicChanged",
-            format!(
-                "{topic} changed on {broker}: {}, before: {}",
-                describe_queues(*new),
-                describe_queues(*old)
-            ),
-        ),
-        Event::TopicGone { topic, broker } => {
-            let from = broker.as_ref().map_or_else(String::new, |broker| format!(" from {broker}"));
-            ("topicGone", format!("{topic} gone{from}"))
-        }
-        Event::PermissionChanged { broker, writable, why, topics } => {
-            let what = if *writable { "restored" } else { "wiped" };
-            let why = match why {
-                PermissionCause::Asked => "",
-                PermissionCause::MasterGone => ": its master is gone, a slave acts as the master",
-            };
-            ("permissionChanged", format!("write permission of {broker} {what} ({topics} topics){why}"))
-        }
-        Event::Conflict { kind, broker, id, holder, claimant } => (
-            "conflict",
-            format!(
-                "{}: {broker} id {id}, held by {holder}, claimed by {claimant}",
-                describe_conflict(*kind)
-            ),
-        ),
-        Event::KvChanged { namespace, key, deleted } => {
-            ("kvChanged", format!("KV entry {namespace}/{key} {}", if *deleted { "deleted" } else { "put" }))
-        }
-        Event::SettingsChanged { changes } => {
-            let texts = changes.iter().map(|(name, old, new)| format!("{name} changed from {old} to {new}"));
-            ("settingsChanged", texts.collect::<Vec<_>>().join(", "))
-        }
-        Event::EvictionGuardChanged { active } => {
-            let what = if *active { "began: most brokers are gone at once" } else { "ended" };
-            ("evictionGuardChanged", format!("the mass eviction guard {what}"))
-        }
-        Event::UserChanged { access_key, role } => {
-            let what = role.map_or_else(|| "deleted".to_owned(), |role| format!("set with role {role}"));
-            ("userChanged", format!("user {access_key} {what}"))
-        }
-        Event::ClusterGone { .. } | Event::MinBrokerIdChanged { .. } => return None,
-    })
-}
-
-fn reason(cause: RemovedBy) -> String {
-    match cause {
-        RemovedBy::Removal(Cause::Expired { idle_ms }) => {
-            format!("idle for {}", seconds(idle_ms))
-        }
-        RemovedBy::Removal(Cause::Disconnected) => "it closed its last connection".to_owned(),
-        RemovedBy::Removal(Cause::Asked) => "it unregistered".to_owned(),
-        RemovedBy::Moved => "its address registered elsewhere".to_owned(),
-        RemovedBy::Replaced => "another address took its id".to_owned(),
-    }
-}
-
-fn describe_queues(queues: QueueConfig) -> String {
-    let permission = match (queues.perm & PERM_READ != 0, queues.perm & PERM_WRITE != 0) {
-        (true, true) => "read+write",
-        (true, false) => "read only",
-        (false, true) => "write only",
-        (false, false) => "no access",
-    };
-    format!("{} read and {} write queues, {permission}", queues.read, queues.write)
 }
 
 #[cfg(test)]

@@ -1,35 +1,69 @@
 //! Paginated, searchable lists of topics, KV entries and history. Responses stay small however large the
 //! tables are.
 
+mod order;
+mod topics;
+
 use super::api::{route_body, route_json};
 use super::history::RecordView;
+use crate::namesrv::health::is_writable;
 use crate::node::RunningNode;
 use crate::security::access::AuditQuery;
-use serde::{Deserialize, Serialize};
+use order::{directed, first, natural};
+use serde::de::value::StrDeserializer;
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
 use storage::RouteInfo;
-use twox_hash::XxHash3_64;
+use storage::route_info::Section;
+use topics::TopicsQuery;
 
 const PAGE_ITEMS: usize = 50;
 /// KV values are truncated to this size in lists.
 const VALUE_BYTES_MAX: usize = 1 << 10;
 
-/// Selects a page of a list.
+/// Selects a page of KV entries.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct ListQuery {
+pub(super) struct KvQuery {
     /// Case-insensitive substring filter.
     search: String,
     /// Items to skip.
     offset: usize,
+    /// Sorts in natural order. Without it, entries are sorted by the bytes of namespace and key.
+    sort: Option<KvColumn>,
+    descending: bool,
 }
 
-/// Selects a page of topics. Pages start at a name, so that nodes with different tables can be compared.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum KvColumn {
+    Namespace,
+    Key,
+}
+
+/// Selects a page of the history.
+#[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct TopicsQuery {
+pub(super) struct ChangesQuery {
     search: String,
-    after: Option<String>,
+    offset: usize,
+    /// Empty for all sections.
+    #[serde(deserialize_with = "comma_separated")]
+    sections: Vec<Section>,
+}
+
+fn comma_separated<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Section>, D::Error> {
+    let list = String::deserialize(deserializer)?;
+    let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
+    names.map(|name| Section::deserialize(StrDeserializer::<D::Error>::new(name))).collect()
+}
+
+/// An item of `GET /api/v1/changes`.
+#[derive(Debug, Serialize)]
+struct SectionedRecord {
+    #[serde(flatten)]
+    record: RecordView,
+    section: Section,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -52,13 +86,18 @@ impl Lookup {
         let table = &running.node.table();
         match self {
             Self::Requests(query) => json!(running.service.audit.records(query)),
-            Self::Topics(query) => topics(table, query),
-            Self::Route(RouteQuery { topic }) => {
-                let route = route_json(&route_body(table, topic));
-                json!({"revision": table.revision().map(|id| id.index), "route": route})
-            }
+            Self::Topics(query) => topics::list(table, query),
+            Self::Route(RouteQuery { topic }) => route(table, topic),
         }
     }
+}
+
+fn route(table: &RouteInfo, topic: &str) -> Value {
+    json!({
+        "revision": table.revision().map(|id| id.index),
+        "route": route_json(&route_body(table, topic)),
+        "writable": table.topic_row(topic).is_some_and(|topic| is_writable(table, topic)),
+    })
 }
 
 fn matcher(search: &str) -> impl Fn(&[&str]) -> bool + use<> {
@@ -66,71 +105,52 @@ fn matcher(search: &str) -> impl Fn(&[&str]) -> bool + use<> {
     move |texts| search.is_empty() || texts.iter().any(|text| text.to_lowercase().contains(&search))
 }
 
-/// Counts all items, and renders the first page of those that are not skipped. `skipped` receives each item
-/// and its index.
-fn page<T>(
-    table: &RouteInfo,
-    found: impl Iterator<Item = T>,
-    skipped: impl Fn(usize, &T) -> bool,
-    show: impl Fn(T) -> Value,
-) -> Value {
-    let mut total = 0;
-    let mut offset = 0;
-    let mut items = Vec::new();
-    for item in found {
-        if skipped(total, &item) {
-            offset += 1;
-        } else if items.len() < PAGE_ITEMS {
-            items.push(show(item));
-        }
-        total += 1;
-    }
-    json!({"revision": table.revision().map(|id| id.index), "total": total, "offset": offset, "items": items})
+/// Renders one page of a list of `total` items, of which `offset` precede the page.
+fn page(table: &RouteInfo, total: usize, offset: usize, items: impl Iterator<Item = Value>) -> Value {
+    json!({
+        "revision": table.revision().map(|id| id.index),
+        "total": total,
+        "offset": offset.min(total),
+        "items": items.take(PAGE_ITEMS).collect::<Value>(),
+    })
 }
 
-/// Topics by name. Equal digests mean that clients get the same route.
-fn topics(table: &RouteInfo, query: &TopicsQuery) -> Value {
-    let matches = matcher(&query.search);
-    let found =
-        table.topics().map(|(name, topic)| (&**name, &topic.queues)).filter(|(name, _)| matches(&[name]));
-    page(
-        table,
-        found,
-        |_, (name, _)| Some(*name) <= query.after.as_deref(),
-        |(name, queues)| {
-            json!({
-                "name": name,
-                "brokerNames": queues.len(),
-                "readQueues": queues.iter().map(|(_, queues)| i64::from(queues.read)).sum::<i64>(),
-                "writeQueues": queues.iter().map(|(_, queues)| i64::from(queues.write)).sum::<i64>(),
-                "routeDigest": format!("{:016x}", XxHash3_64::oneshot(&route_body(table, name))),
-            })
-        },
-    )
-}
-
-/// KV entries by namespace and key. The search does not look at values, which may total gigabytes.
-pub(super) fn kv(table: &RouteInfo, query: &ListQuery) -> Value {
+/// KV entries. The search ignores values, which may total gigabytes.
+pub(super) fn kv(table: &RouteInfo, query: &KvQuery) -> Value {
     let matches = matcher(&query.search);
     let all = table.kv_namespaces().flat_map(|(namespace, keys)| {
-        keys.iter().filter_map(move |(key, value)| Some([&**namespace, &**key, value.as_deref()?]))
+        keys.iter().filter_map(move |(key, value)| Some((&**namespace, &**key, value.as_deref()?)))
     });
-    let found = all.filter(|[namespace, key, _]| matches(&[namespace, key]));
-    page(
-        table,
-        found,
-        |at, _| at < query.offset,
-        |[namespace, key, value]| {
-            let (shown, rest) = value.split_at(value.floor_char_boundary(VALUE_BYTES_MAX));
-            json!({"namespace": namespace, "key": key, "value": shown, "bytesLeftOut": rest.len()})
-        },
-    )
+    let mut total = 0;
+    let found = all.filter(|(namespace, key, _)| matches(&[namespace, key])).inspect(|_| total += 1);
+    let entries = first(found, query.offset.saturating_add(PAGE_ITEMS), |a, b| {
+        let order = match query.sort {
+            None => (a.0, a.1).cmp(&(b.0, b.1)),
+            Some(KvColumn::Namespace) => natural(a.0, b.0).then_with(|| natural(a.1, b.1)),
+            Some(KvColumn::Key) => natural(a.1, b.1).then_with(|| natural(a.0, b.0)),
+        };
+        directed(order, query.descending)
+    });
+    let items = entries.into_iter().skip(query.offset).map(|(namespace, key, value)| {
+        let (shown, rest) = value.split_at(value.floor_char_boundary(VALUE_BYTES_MAX));
+        json!({"namespace": namespace, "key": key, "value": shown, "bytesLeftOut": rest.len()})
+    });
+    page(table, total, query.offset, items)
 }
 
 /// The history, newest first.
-pub(super) fn changes(table: &RouteInfo, query: &ListQuery) -> Value {
+pub(super) fn changes(table: &RouteInfo, query: &ChangesQuery) -> Value {
     let matches = matcher(&query.search);
-    let all = table.audit().rev().filter_map(RecordView::new);
-    let found = all.filter(|record| matches(&[&record.what, &record.kind, &record.peer]));
-    page(table, found, |at, _| at < query.offset, |record| json!(record))
+    let selected = table.history().into_iter().rev().filter_map(|record| {
+        let is_selected = |section: &Section| query.sections.is_empty() || query.sections.contains(section);
+        let section = Section::of(&record.event).filter(is_selected)?;
+        Some(SectionedRecord { record: RecordView::new(record)?, section })
+    });
+    let found: Vec<_> = selected
+        .filter(|SectionedRecord { record, .. }| matches(&[&record.what, &record.kind, &record.peer]))
+        .collect();
+    page(table, found.len(), query.offset, found.iter().skip(query.offset).map(|record| json!(record)))
 }
+
+#[cfg(test)]
+mod tests;

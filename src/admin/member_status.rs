@@ -29,23 +29,44 @@ pub(super) async fn ask(
         .map_err(|_| "it runs an older build, which answers only if --addr or --http names it".to_owned())
 }
 
+/// Why a member's part of a response is missing.
+pub(super) struct LookupError {
+    /// A stable identifier.
+    pub(super) code: &'static str,
+    pub(super) message: String,
+}
+
+impl LookupError {
+    fn unavailable(why: impl std::fmt::Display) -> Self {
+        Self { code: "unavailable", message: why.to_string() }
+    }
+}
+
 /// Asks another member about its routes or its audit log.
 pub(super) async fn look_up(
     running: &RunningNode,
     id: NodeId,
     lookup: &Lookup,
     deadline: Instant,
-) -> Result<Value, String> {
-    let question = serde_json::to_vec(lookup).map_err(|error| error.to_string())?;
+) -> Result<Value, LookupError> {
+    let question = serde_json::to_vec(lookup).map_err(LookupError::unavailable)?;
     let answer = running.node.message(id, SLOW_QUERY_CHANNEL, question.into(), deadline).await;
-    serde_json::from_slice(&answer.map_err(|error| error.reason)?)
-        .map_err(|_| "it is stopping, or runs an older build".to_owned())
+    parse_answer(&answer.map_err(|error| LookupError::unavailable(error.reason))?)
+}
+
+/// An older build sends an empty answer to a query that it cannot parse.
+fn parse_answer(answer: &[u8]) -> Result<Value, LookupError> {
+    serde_json::from_slice(answer).map_err(|_| LookupError {
+        code: "unsupported",
+        message: "it is stopping, or runs an older build".to_owned(),
+    })
 }
 
 /// Executes a lookup on this node.
-pub(super) async fn look_up_here(running: &RunningNode, lookup: Lookup) -> Result<Value, String> {
+pub(super) async fn look_up_here(running: &RunningNode, lookup: Lookup) -> Result<Value, LookupError> {
     let running = running.clone();
-    raft::background(move || lookup.answer(&running)).await.map_err(|error| error.to_string())
+    let answer = raft::background(move || lookup.answer(&running)).await;
+    answer.map_err(LookupError::unavailable)
 }
 
 /// Returns `None` for a query that this build does not understand.
@@ -105,5 +126,15 @@ impl Questions {
         };
         let questions = futures_util::stream::poll_fn(|cx| self.0.poll_recv(cx));
         questions.for_each_concurrent(PEER_QUERIES_MAX, answer).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse_answer;
+
+    #[test]
+    fn empty_answer_of_an_older_build_has_the_code_that_the_page_expects() {
+        assert_eq!(parse_answer(b"").unwrap_err().code, "unsupported");
     }
 }

@@ -2,6 +2,7 @@
 //! client-controlled value, such as a topic or an address.
 
 mod consensus;
+mod controller;
 mod disk;
 mod out;
 mod process;
@@ -10,6 +11,7 @@ pub(super) use disk::DiskUsage;
 pub(super) use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
 use super::api::{CountsView, Readiness};
+use super::backup_schedule;
 use super::slots::ConnectionSlots;
 use crate::liveness::Totals;
 use crate::node::RunningNode;
@@ -27,6 +29,7 @@ use raft::Status;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use storage::RouteInfo;
 
 /// The sources of a node's metrics. Cheap to clone.
 #[derive(Clone)]
@@ -65,12 +68,14 @@ impl Collector for NodeMetrics {
         versions(&mut out, &status)?;
         self.disk.write(&mut out)?;
         tables(&mut out, running, self.state_bytes_max)?;
+        backups(&mut out, &running.node.table())?;
         port(&mut out, running)?;
         responses(&mut out, &running.server.counters().responses)?;
         budgets(&mut out, running.service.budgets())?;
         http(&mut out, &self.slots)?;
         security(&mut out, running)?;
         registrations(&mut out, running)?;
+        controller::write(&mut out, running)?;
         liveness(&mut out, running)
     }
 }
@@ -178,6 +183,21 @@ fn tables(out: &mut MetricWriter<'_>, running: &RunningNode, bytes_max: usize) -
     out.gauge("brokers", "Registered broker processes", None, counts.brokers as u64)?;
     out.gauge("broker_names", "Registered broker names", None, counts.broker_names as u64)?;
     out.gauge("clusters", "RocketMQ clusters in the table", None, counts.clusters as u64)
+}
+
+fn backups(out: &mut MetricWriter<'_>, table: &RouteInfo) -> fmt::Result {
+    out.gauge(
+        "backup_stored_timestamp",
+        "When `backup --alert-after` last stored a backup; 0 if it never has",
+        Some(&Unit::Seconds),
+        backup_schedule::stored_at_unix_seconds(table),
+    )?;
+    out.gauge(
+        "backup_max_age",
+        "The value of `backup --alert-after`; 0 if no backups are expected",
+        Some(&Unit::Seconds),
+        backup_schedule::max_age_seconds(table),
+    )
 }
 
 fn port(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {

@@ -3,6 +3,7 @@
 //!
 //! - [`server`] accepts connections, limited by [`slots`].
 //! - [`authorize`] checks tokens, and [`routes`] handles the requests.
+//! - [`openapi`] describes all routes; a new route or field belongs in `openapi.yaml`.
 //! - [`page`] is the web page, which reads from [`browse`].
 //! - [`watch`] streams changes.
 
@@ -10,15 +11,20 @@ mod address_server;
 pub mod api;
 pub(crate) mod authorize;
 mod backup;
+pub(crate) mod backup_schedule;
 mod browse;
 mod cluster;
+pub(crate) mod cluster_events;
+mod controller;
 pub(crate) mod drain;
 mod error;
+pub(crate) mod fleet;
 mod freshness;
 pub mod history;
 mod lists;
 pub(crate) mod member_status;
 mod metrics;
+mod openapi;
 mod page;
 mod routes;
 mod server;
@@ -50,6 +56,8 @@ pub(crate) async fn serve(listener: TcpListener, running: RunningNode, config: N
         .merge(browse::router(running, config.settings))
         .layer(mark_stale)
         .merge(page::router())
+        .fallback(error::not_found)
+        .method_not_allowed_fallback(error::method_not_allowed)
         .layer(axum::middleware::from_fn_with_state(authorizer, authorize::check));
     tokio::join!(disk.follow(config.data), server::run(listener, tls, router, slots));
 }

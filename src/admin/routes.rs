@@ -1,24 +1,26 @@
-//! The paths of the HTTP port and their handlers.
+//! HTTP routes and their handlers.
 
-use super::api::{self, MemberChangeRequest, MemberView, Readiness, StatusView};
+use super::api::{MemberChangeRequest, MemberView, Readiness, StatusView};
 use super::error::ApiError;
 use super::freshness::Freshness;
-use super::history::HistoryView;
+use super::history::{HistoryView, MarkedHistory};
 use super::metrics::{self, NodeMetrics};
-use super::{address_server, cluster, drain, users};
+use super::{address_server, cluster, controller, drain, fleet, openapi, users};
 use crate::node::RunningNode;
+use crate::remoting::error_code::ErrorCode;
 use axum::Json;
 use axum::Router;
 use axum::extract::{ConnectInfo, FromRef, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, options, post};
-use raft::{NodeId, ProposeError};
+use raft::{NodeId, ProposeError, Refusal, RequestError};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use storage::RouteInfo;
+use storage::route_info::Section;
 use storage::settings::{SettingKind, Settings};
 use tokio::time::Instant;
 
@@ -47,17 +49,25 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .route("/livez", get(livez).options(livez))
         .route("/readyz", get(readyz).options(readyz))
         .route("/metrics", get(metrics))
+        .route("/api/v1", get(openapi::show))
+        .route("/api/v1/openapi.json", get(openapi::show))
         .route("/api/v1/status", get(status))
         .route("/api/v1/cluster", get(cluster::show))
         .route("/api/v1/alerts", post(cluster::acknowledge))
         .route("/api/v1/drain", post(drain::begin).delete(drain::end))
         .route("/rocketmq/", get(address_server::list))
         .route("/rocketmq/{*subgroup}", get(address_server::list))
-        .route("/api/v1/brokers", get(brokers))
+        .route("/api/v1/brokers", get(fleet::brokers))
+        .route("/api/v1/fleet", get(fleet::show))
+        .route("/api/v1/views", get(fleet::views))
+        .route("/api/v1/controller", get(controller::show))
+        .route("/api/v1/controller/elect", post(controller::elect))
+        .route("/api/v1/controller/import", post(controller::import))
         .route("/api/v1/config", get(config))
         .route("/api/v1/log", get(async || crate::node::recent_log::RECENT.text()))
         .route("/api/v1/history", get(history))
         .route("/api/v1/backup", get(super::backup::get))
+        .route("/api/v1/backup/schedule", post(super::backup_schedule::report))
         .route("/api/v1/kv", get(kv))
         .route("/api/v1/users", get(users::list).post(users::change))
         .route("/api/v1/members", post(members))
@@ -112,15 +122,6 @@ async fn config(State(running): State<RunningNode>) -> Response {
     Json(serde_json::json!({ "node": running.shown_settings, "cluster": cluster })).into_response()
 }
 
-/// Timeout for fetching broker idle times from the leader.
-const IDLE_TIMES_TIMEOUT: Duration = Duration::from_secs(1);
-
-async fn brokers(State(running): State<RunningNode>, Query(freshness): Query<Freshness>) -> Response {
-    let idle = running.liveness.idle_times(Instant::now() + IDLE_TIMES_TIMEOUT).await;
-    let table = freshness.table(&running).await;
-    table.map(|table| Json(api::brokers(&table, |broker| idle.get(broker).copied()))).into_response()
-}
-
 /// Default number of records that `/api/v1/history` returns.
 const HISTORY_LIMIT: usize = 100;
 
@@ -132,6 +133,10 @@ struct HistoryQuery {
     setting: Option<String>,
     /// Or the access key of a user.
     user: Option<String>,
+    /// Or the name of an address view.
+    view: Option<String>,
+    /// Or `admin`, `cluster` or another section.
+    section: Option<Section>,
     /// Or a KV entry.
     namespace: Option<String>,
     key: Option<String>,
@@ -146,14 +151,27 @@ async fn history(State(running): State<RunningNode>, Query(query): Query<History
     }
     let limit = query.limit.unwrap_or(HISTORY_LIMIT);
     let table = running.node.table();
-    let view = match (query.about, query.setting, query.user, query.namespace.zip(query.key)) {
-        (Some(about), None, None, None) => HistoryView::new(&table, &about, limit),
-        (None, Some(name), None, None) => HistoryView::of_setting(&table, &name, limit),
-        (None, None, Some(user), None) => HistoryView::of_user(&table, &user, limit),
-        (None, None, None, Some((namespace, key))) => HistoryView::of_kv(&table, &namespace, &key, limit),
-        _ => {
-            return (StatusCode::BAD_REQUEST, "specify one of: about, setting, user, or namespace and key\n")
+    let kv = query.namespace.zip(query.key);
+    let view = match (query.about, query.setting, query.user, query.view, query.section, kv) {
+        (Some(about), None, None, None, None, None) => {
+            let seen = fleet::observe(&running).await;
+            let collect =
+                move || Json(MarkedHistory::new(&table, &about, limit, fleet::groups(&table, &seen)));
+            return raft::background(collect)
+                .await
+                .map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
                 .into_response();
+        }
+        (None, Some(name), None, None, None, None) => HistoryView::of_setting(&table, &name, limit),
+        (None, None, Some(user), None, None, None) => HistoryView::of_user(&table, &user, limit),
+        (None, None, None, Some(view), None, None) => HistoryView::of_view(&table, &view, limit),
+        (None, None, None, None, Some(section), None) => HistoryView::of_section(&table, section, limit),
+        (None, None, None, None, None, Some((namespace, key))) => {
+            HistoryView::of_kv(&table, &namespace, &key, limit)
+        }
+        _ => {
+            let usage = "specify one of: about, setting, user, view, section, or namespace and key\n";
+            return (StatusCode::BAD_REQUEST, usage).into_response();
         }
     };
     Json(view).into_response()
@@ -181,11 +199,18 @@ async fn members(
     // The leader logs the outcome.
     let change = raft::MemberChange::from(request);
     tracing::info!(%peer, "asked to change the members: {change}");
-    match running.node.change_members(change, Instant::now() + MEMBERS_TIMEOUT).await {
+    match running.node.try_change_members(change, Instant::now() + MEMBERS_TIMEOUT).await {
         Ok(()) => Json(running.node.status().members.iter().map(MemberView::new).collect::<Vec<_>>())
             .into_response(),
         Err(error) => {
-            conflict(&running, &error, "the members were not changed", "the members may have been changed")
+            let is_behind = matches!(error, RequestError::Refused(Refusal::NotCaughtUp(_)));
+            let error = conflict(
+                &running,
+                &error.into(),
+                "the members were not changed",
+                "the members may have been changed",
+            );
+            if is_behind { error.with_code(ErrorCode::NotCaughtUp) } else { error }.into_response()
         }
     }
 }
@@ -213,14 +238,15 @@ async fn transfer(
             &error,
             "leadership was not transferred",
             "leadership may have been transferred",
-        ),
+        )
+        .into_response(),
     }
 }
 
-fn conflict(running: &RunningNode, error: &ProposeError, if_refused: &str, if_unknown: &str) -> Response {
+fn conflict(running: &RunningNode, error: &ProposeError, if_refused: &str, if_unknown: &str) -> ApiError {
     let text = match error {
         ProposeError::Refused(why) => format!("{if_refused}: {why}"),
         ProposeError::Unknown(why) => format!("{if_unknown}: {why}"),
     };
-    ApiError::of_write(error, &running.node).with_message(text).into_response()
+    ApiError::of_write(error, &running.node).with_message(text)
 }

@@ -141,7 +141,7 @@ async fn answer(
     }
     head.extensions.insert(ConnectInfo(peer));
     let too_large = || {
-        let text = format!("the body has more than {HTTP_BODY_BYTES_MAX} bytes\n");
+        let text = format!("the body exceeds the limit of {HTTP_BODY_BYTES_MAX} bytes\n");
         Ok((StatusCode::PAYLOAD_TOO_LARGE, text).into_response())
     };
     if body.size_hint().lower() > HTTP_BODY_BYTES_MAX as u64 {

@@ -1,4 +1,4 @@
-//! Connection slots of the HTTP port.
+//! Connection slots for the HTTP port.
 //!
 //! A connection is either waiting (for a request, or for its client to read the response) or running a
 //! handler. When all slots are taken, new connections queue in the kernel, and a connection that has waited
@@ -23,7 +23,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(1);
 /// Delay between attempts to get a slot.
 const RETRY_DELAY: Duration = Duration::from_millis(2);
 
-/// The connection slots of one port.
+/// The connection slots for one port.
 #[derive(Debug)]
 pub(super) struct ConnectionSlots {
     max: usize,

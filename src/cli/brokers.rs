@@ -1,11 +1,23 @@
-//! `brokers`: lists every registered broker process and the time since it was last heard from.
+//! `brokers`: lists the brokers with their state, and drains, evicts or releases them.
 
-use super::{Failure, http, output, output::Format, target::Target};
-use crate::admin::api::{BrokerView, seconds};
+use super::operate::{self, Mode};
+use super::target::{self, Target};
+use super::{Failure, http, output, output::Format};
+use crate::admin::api::seconds;
+use crate::admin::fleet::{FleetView, MarkedBroker};
+use crate::namesrv::health::{GroupHealth, Mark};
+use crate::namesrv::operations::{Operation, Verb};
+use clap::Subcommand;
+use hyper::{Method, StatusCode};
+
+const HEADER: [&str; 8] = ["CLUSTER", "BROKER", "ID", "ADDRESS", "IDLE", "TIMEOUT", "TOPICS", "STATE"];
 
 /// Flags of `brokers`.
 #[derive(Debug, clap::Args)]
+#[command(mut_args = target::also_after_subcommand)]
 pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Option<Action>,
     /// List only the brokers in this RocketMQ cluster
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
@@ -13,27 +25,105 @@ pub(crate) struct Args {
     target: Target,
 }
 
-/// Lists the brokers known to the first node that responds.
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Keep producers away from a broker name until `undrain`; consumers still read from it
+    Drain {
+        /// Broker name
+        name: String,
+        /// Accept a name that is not registered, to drain it in advance
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        mode: Mode,
+    },
+    /// Let producers send to a drained broker name again
+    Undrain {
+        /// Broker name
+        name: String,
+        #[command(flatten)]
+        mode: Mode,
+    },
+    /// Remove a broker from the routes now; if it is still running, it returns with its next registration
+    Evict {
+        /// A broker name, for all of its processes, or the address of one process
+        #[arg(value_name = "NAME|IP:PORT")]
+        broker: String,
+        #[command(flatten)]
+        mode: Mode,
+    },
+    /// Remove brokers that seem dead, but that the mass eviction guard keeps in the routes
+    Release {
+        /// A broker name, or the address of one process [default: all held brokers]
+        #[arg(value_name = "NAME|IP:PORT")]
+        broker: Option<String>,
+        #[command(flatten)]
+        mode: Mode,
+    },
+}
+
+/// Lists the brokers known to the first node that responds, or changes one.
 ///
 /// # Errors
-/// Fails if no node responds.
+/// Fails if no node responds, or the change is rejected.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    let mut brokers: Vec<BrokerView> = http::table(&args.target, "/api/v1/brokers").await?;
-    brokers.retain(|b| args.cluster.as_ref().is_none_or(|cluster| *cluster == b.cluster));
-    if args.target.format() == Format::Json {
+    let Some(action) = &args.action else { return list(args).await };
+    if args.cluster.is_some() {
+        return Err(Failure::arguments("--cluster only filters the list of brokers; remove it".to_owned()));
+    }
+    let (operation, mode) = match action {
+        Action::Drain { name, force, mode } => {
+            (Operation { force: *force, ..Operation::new(Verb::Drain, Some(name)) }, mode)
+        }
+        Action::Undrain { name, mode } => (Operation::new(Verb::Undrain, Some(name)), mode),
+        Action::Evict { broker, mode } => (Operation::new(Verb::Evict, Some(broker)), mode),
+        Action::Release { broker, mode } => (Operation::new(Verb::Release, broker.as_deref()), mode),
+    };
+    operate::run(operation, *mode, &args.target).await
+}
+
+async fn list(args: &Args) -> Result<(), Failure> {
+    let target = &args.target;
+    let is_selected = |cluster: Option<&str>| args.cluster.is_none() || args.cluster.as_deref() == cluster;
+    let (http, mut brokers): (_, Vec<MarkedBroker>) =
+        http::table_and_source(target, "/api/v1/brokers").await?;
+    brokers.retain(|broker| is_selected(Some(&broker.process.cluster)));
+    if target.format() == Format::Json {
         return Ok(output::json(&brokers)?);
     }
-    let rows = brokers.iter().map(|b| {
-        let idle = b.idle_ms.map_or_else(|| "-".to_owned(), seconds);
-        [
-            b.cluster.clone(),
-            b.broker.clone(),
-            b.id.to_string(),
-            b.address.clone(),
-            idle,
-            format!("{} s", b.timeout_ms / 1000),
-            b.topics.to_string(),
-        ]
-    });
-    Ok(output::table(["CLUSTER", "BROKER", "ID", "ADDRESS", "IDLE", "TIMEOUT", "TOPICS"], rows.collect())?)
+    let path = "/api/v1/fleet?marked=true";
+    let marked = match http::api_at(&http, Method::GET, path, String::new(), target.timeout()).await {
+        Ok(FleetView { groups, .. }) => Some(groups),
+        // Older releases report no marks.
+        Err(failure) if failure.http_status == Some(StatusCode::NOT_FOUND) => None,
+        Err(failure) => {
+            output::warning(&format!("drained or lost brokers may be missing: {}", failure.message));
+            None
+        }
+    };
+    let unmarked = if marked.is_some() { "ok" } else { "-" };
+    let absent =
+        marked.iter().flatten().filter(|g| g.members.is_empty() && is_selected(g.cluster.as_deref()));
+    let rows = brokers.iter().map(|broker| process_row(broker, unmarked)).chain(absent.map(absent_row));
+    Ok(output::table(HEADER, rows.collect())?)
+}
+
+/// `unmarked` is the state of a process without marks.
+fn process_row(MarkedBroker { process, marks }: &MarkedBroker, unmarked: &str) -> [String; 8] {
+    [
+        process.cluster.clone(),
+        process.broker.clone(),
+        process.id.to_string(),
+        process.address.clone(),
+        process.idle_ms.map_or_else(|| "-".to_owned(), seconds),
+        format!("{} s", process.timeout_ms / 1000),
+        process.topics.to_string(),
+        if marks.is_empty() { unmarked.to_owned() } else { Mark::list(marks) },
+    ]
+}
+
+/// Returns the row of a broker name without a registered process.
+fn absent_row(group: &GroupHealth) -> [String; 8] {
+    let (cluster, state) = (group.cluster.as_deref().unwrap_or("-"), Mark::list(&group.marks));
+    [cluster, &group.broker, "-", "-", "-", "-", &group.topics.to_string(), &state].map(str::to_owned)
 }

@@ -18,7 +18,10 @@ pub(crate) enum Cause {
     WrongPort,
     /// The cluster has unacknowledged alerts.
     Alerts,
+    /// `status --check-brokers` has found a problem, or cannot tell.
+    Brokers,
     NoLeader,
+    NotCaughtUp,
     OutcomeUnknown,
     TokenRequired,
     SignatureRequired,
@@ -30,6 +33,7 @@ impl Cause {
     pub(crate) fn of(code: ErrorCode) -> Option<Self> {
         match code {
             ErrorCode::NoLeader => Some(Self::NoLeader),
+            ErrorCode::NotCaughtUp => Some(Self::NotCaughtUp),
             ErrorCode::OutcomeUnknown => Some(Self::OutcomeUnknown),
             ErrorCode::SignatureRequired => Some(Self::SignatureRequired),
             ErrorCode::Refused => None,
@@ -49,7 +53,9 @@ impl Cause {
             Self::HttpPortNotFound => "http-port-not-found",
             Self::WrongPort => "wrong-port",
             Self::Alerts => "alerts",
+            Self::Brokers => "brokers",
             Self::NoLeader => ErrorCode::NoLeader.as_str(),
+            Self::NotCaughtUp => ErrorCode::NotCaughtUp.as_str(),
             Self::OutcomeUnknown => ErrorCode::OutcomeUnknown.as_str(),
             Self::TokenRequired => "token-required",
             Self::SignatureRequired => ErrorCode::SignatureRequired.as_str(),
@@ -73,6 +79,9 @@ impl Cause {
                 "--addr needs the RocketMQ port (by default 9876), and --http the HTTP port (10076)"
             }
             Self::Alerts => "`raft-namesrv docs alerts` explains how to resolve each alert",
+            Self::Brokers => {
+                "`raft-namesrv brokers` lists the brokers, and `raft-namesrv why NAME` their history"
+            }
             Self::NoLeader => {
                 "is a majority running? Check `raft-namesrv status`, and see `raft-namesrv docs lost-quorum`"
             }
@@ -82,7 +91,7 @@ impl Cause {
             }
             Self::SignatureRequired => "sign with --access-key and --secret-key-file",
             // The messages already include advice.
-            Self::OutcomeUnknown | Self::WatchGap => return None,
+            Self::NotCaughtUp | Self::OutcomeUnknown | Self::WatchGap => return None,
         })
     }
 }

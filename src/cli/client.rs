@@ -3,6 +3,7 @@
 use super::cause::{Cause, MAY_HAVE_BEEN_APPLIED};
 use super::target::HTTP_SCHEME;
 use super::{Failure, identity};
+use crate::namesrv::operations::is_dry_run;
 use crate::node::client::{Connection, within};
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::{ADDRESSES_ONLY, ReadMode, properties, remarks};
@@ -67,7 +68,7 @@ impl Client {
         if let Some(port) = self.connection.other_port {
             return Err(Failure::refused(format!("{} is {port}", self.address)).with(Some(Cause::WrongPort)));
         }
-        if is_change(command.code) {
+        if is_change(command.code) && !is_dry_run(command) {
             return Err(self.failure(why + MAY_HAVE_BEEN_APPLIED).with(Some(Cause::OutcomeUnknown)));
         }
         Err(self.failure(why).with(Some(Cause::Unreachable)))
@@ -82,7 +83,11 @@ impl Client {
         self.success(response)
     }
 
-    fn success(&self, response: RemotingCommand) -> Result<RemotingCommand, Failure> {
+    /// Turns an error response into a failure with its code and remark.
+    ///
+    /// # Errors
+    /// Fails on an error response.
+    pub(crate) fn success(&self, response: RemotingCommand) -> Result<RemotingCommand, Failure> {
         if response.code == result::SUCCESS {
             return Ok(response);
         }

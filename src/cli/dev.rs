@@ -151,6 +151,7 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
         format!("--listen={address}"),
         format!("--members={members}"),
         "-DhttpTrustLoopback=true".to_owned(),
+        "-DenableControllerInNamesrv=true".to_owned(),
     ];
     flags.extend(fitting_connection_limit());
     let words: Vec<_> = flags.iter().map(|flag| shell_word(flag)).collect();
@@ -210,6 +211,8 @@ fn print_instructions(program: &Path, nodes: &[NodeProcess], data: &Path) -> Res
          {program} play -n '{all}' --brokers 4 --topics 100\n  \
          # fetch a topic's route from each node and compare the results\n  \
          {program} route play-topic-0 -n '{all}'\n  \
+         # watch a broker failover every 5 s; `controller status` shows the groups meanwhile\n  \
+         {program} play -n '{all}' --first 100 --brokers 1 --replicas 3 --die-every 5\n  \
          # kill and restart nodes under load, and check the history\n  \
          {program} chaos -n '{all}' --stop-command {kill} --start-command '{restart}'\n\n\
          Kill a node with `kill -9 PID` and check the status again; `{restart}` restarts it.\n\

@@ -86,7 +86,7 @@ impl From<RunError> for Failure {
 }
 
 impl From<io::Error> for Failure {
-    /// Only for output errors. Any other I/O error needs a message that says what was attempted.
+    /// Only for output errors. Any other I/O error needs a message that describes the failed operation.
     fn from(error: io::Error) -> Self {
         let exit_code = if error.kind() == io::ErrorKind::BrokenPipe { 0 } else { 1 };
         Self::new(exit_code, format!("cannot print: {error}"))

@@ -208,13 +208,24 @@ pub(crate) async fn cluster_at(http: &str, hash: bool, timeout: Duration) -> Res
 /// # Errors
 /// Fails if [`api`] would fail at every address.
 pub(crate) async fn table<T: DeserializeOwned>(target: &Target, path: &str) -> Result<T, Failure> {
+    Ok(table_and_source(target, path).await?.1)
+}
+
+/// Like [`table`], but also returns the HTTP address that served it.
+///
+/// # Errors
+/// See [`table`].
+pub(crate) async fn table_and_source<T: DeserializeOwned>(
+    target: &Target,
+    path: &str,
+) -> Result<(String, T), Failure> {
     let read = async |address: &str| {
         let Located { http, status } = locate(address, target.timeout()).await?;
         let table = api_at(&http, Method::GET, path, String::new(), target.timeout()).await?;
         if status.stale {
             output::warning(&format!("node {} has no leader, so this may be out of date", status.node_id));
         }
-        Ok(table)
+        Ok((http, table))
     };
     target.first(read).await
 }

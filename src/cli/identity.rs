@@ -1,5 +1,6 @@
 //! Client credentials and TLS trust. These flags apply to all commands.
 
+use super::help::{ADDRESS_FLAGS, CONNECTION_HEADING};
 use super::output;
 use crate::node::client::{ClientCredentials, Identity};
 use crate::util::text;
@@ -9,7 +10,7 @@ static IDENTITY: OnceLock<Identity> = OnceLock::new();
 
 #[derive(Debug, clap::Args)]
 #[group(id = "identity")]
-#[command(next_help_heading = "As a client of secured nodes")]
+#[command(next_help_heading = CONNECTION_HEADING, next_display_order = ADDRESS_FLAGS.len())]
 pub(super) struct Args {
     /// File with a token for the HTTP port, required for changes and backups
     #[arg(long, global = true, env = "RAFT_NAMESRV_TOKEN_FILE", value_name = "FILE")]

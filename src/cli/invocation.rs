@@ -1,6 +1,6 @@
 //! Parses the process's arguments and environment into a command.
 
-use super::{Cli, Command, output, serve};
+use super::{Cli, Command, help, output, serve};
 use clap::{Arg, CommandFactory, FromArgMatches};
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -73,7 +73,7 @@ fn is_named(arguments: &[OsString], name: &str) -> bool {
 }
 
 fn parse_with(mut arguments: Vec<OsString>, client_variables: bool) -> Result<Cli, clap::Error> {
-    let mut command = without_empty_variables(Cli::command());
+    let mut command = without_empty_variables(help::with_examples(help::with_headings(Cli::command())));
     if !client_variables {
         command = command.mut_args(|arg| arg.env(None));
     }

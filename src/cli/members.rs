@@ -3,10 +3,10 @@
 use super::cause::Cause;
 use super::http::{self, SURVEY_TIMEOUT};
 use super::{Failure, output, output::Format, target::Target};
-use crate::admin::api::{MemberChangeRequest, MemberView, StatusView};
+use crate::admin::api::{MemberChangeRequest, MemberView};
 use crate::node::config::{parse_member, parse_node_id};
 use clap::Subcommand;
-use hyper::{Method, StatusCode};
+use hyper::Method;
 use indicatif::ProgressBar;
 use raft::{Member, NodeId};
 use std::time::Duration;
@@ -104,7 +104,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let progress = ProgressBar::new_spinner().with_message("changing the members");
     progress.enable_steady_tick(Duration::from_millis(250));
     let changed = match args.action {
-        Action::Promote { id, wait: true, .. } => promote_when_caught_up(id, body, target).await,
+        Action::Promote { wait: true, .. } => promote_when_caught_up(body, target).await,
         _ => request(body, target).await,
     };
     progress.finish_and_clear();
@@ -112,39 +112,17 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     print(&address, members, target).await
 }
 
-/// Retries a promotion while the learner is behind. Other failures are not retried.
-async fn promote_when_caught_up(
-    id: NodeId,
-    body: String,
-    target: &Target,
-) -> Result<(String, Vec<MemberView>), Failure> {
+/// Retries a promotion for as long as the leader reports that the learner is behind.
+async fn promote_when_caught_up(body: String, target: &Target) -> Result<(String, Vec<MemberView>), Failure> {
     let deadline = Instant::now() + target.timeout_or(CHANGE_TIMEOUT);
-    let mut was_caught_up = false;
     loop {
-        let committed = leader_status(target).await.and_then(|leader| leader.committed_index);
-        let failure = match request(body.clone(), target).await {
-            Err(failure) if failure.http_status == Some(StatusCode::CONFLICT) && failure.cause.is_none() => {
-                failure
+        match request(body.clone(), target).await {
+            Err(failure) if failure.cause == Some(Cause::NotCaughtUp) && Instant::now() < deadline => {
+                tokio::time::sleep(PROMOTE_PAUSE).await;
             }
             result => return result,
-        };
-        let is_behind = leader_status(target).await.is_none_or(|leader| {
-            let mut learners = leader.members.iter().filter(|member| !member.voter);
-            learners.any(|learner| learner.id == id && learner.matched_index < committed)
-        });
-        // A learner that has caught up only just now gets one more attempt.
-        if Instant::now() >= deadline || (was_caught_up && !is_behind) {
-            return Err(failure);
         }
-        was_caught_up = !is_behind;
-        tokio::time::sleep(PROMOTE_PAUSE).await;
     }
-}
-
-async fn leader_status(target: &Target) -> Option<StatusView> {
-    let member = http::any_member(target).await.ok()?;
-    let cluster = http::cluster_at(&member.http, false, target.timeout().min(SURVEY_TIMEOUT)).await.ok()?;
-    cluster.nodes.into_iter().filter_map(|node| node.status).find(|status| status.leading)
 }
 
 /// Sends a change to any member, which forwards it to the leader. Returns that member's HTTP address and the

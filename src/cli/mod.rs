@@ -8,21 +8,26 @@ mod brokers;
 mod cause;
 mod chaos;
 pub(crate) mod client;
+mod controller;
 mod data;
 mod debug;
 mod dev;
+mod discovery;
 mod docs;
 mod drain;
 mod failure;
+mod help;
 mod http;
 mod identity;
 mod invocation;
 mod kv;
 mod man;
 mod members;
+mod operate;
 mod output;
 mod play;
 mod probe;
+mod replicas;
 mod route;
 mod serve;
 mod settings;
@@ -33,6 +38,7 @@ mod token;
 mod topics;
 mod transfer;
 mod users;
+mod views;
 mod watch;
 mod why;
 
@@ -66,17 +72,21 @@ enum Command {
     Bench(bench::Args),
     /// Inject faults into a cluster under load, and check the history; exit code 6 for a violation, 7 if inconclusive
     Chaos(Box<chaos::Args>),
-    /// Show all nodes and alerts; exit code 5 if the cluster is unhealthy
+    /// Show all nodes, alerts and the health of the brokers; exit code 5 if the cluster is unhealthy
     Status(status::Args),
     /// List or acknowledge alerts
     Alerts(alerts::Args),
-    /// Show a topic's route, and check that all addresses agree
+    /// Show a topic's route and the state of its brokers, and compare it across nodes
     Route(route::Args),
-    /// List the topics, and check that all addresses agree
+    /// List the topics and check that all addresses agree, or delete a topic's route
     Topics(topics::Args),
-    /// List the brokers and how long each has been idle
+    /// List the brokers and their state, or drain, evict or release them
     Brokers(brokers::Args),
-    /// Show who changed a topic, broker, setting, KV entry or user and when, or show the audit log
+    /// List and change address views, which map broker addresses for the clients in given networks
+    Views(views::Args),
+    /// Show and operate broker failover: masters, SyncStateSets, switchovers and imports
+    Controller(controller::Args),
+    /// Show who changed a topic, broker, setting, KV entry, user or view and when, or show the audit log
     Why(why::Args),
     /// Stream all changes, or those of one topic; with --json, one document per line
     Watch(watch::Args),
@@ -157,6 +167,8 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Route(args) => route::run(&args).await,
         Command::Topics(args) => topics::run(&args).await,
         Command::Brokers(args) => brokers::run(&args).await,
+        Command::Views(args) => views::run(&args).await,
+        Command::Controller(args) => controller::run(args).await,
         Command::Why(args) => why::run(&args).await,
         Command::Watch(args) => watch::run(&args).await,
         Command::Kv(args) => kv::run(&args).await,

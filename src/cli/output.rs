@@ -4,7 +4,7 @@ use super::Failure;
 use crate::util::printable::{Keep, printable, printable_json};
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Whether a JSON document has been written to stdout.
@@ -73,14 +73,30 @@ pub(crate) fn json_line<T: Serialize>(value: &T) -> io::Result<()> {
 pub(crate) fn failure_as_json(failure: &Failure) {
     let is_wanted = std::env::args_os().take_while(|word| word != "--").any(|word| word == "--json");
     if is_wanted && !HAS_DOCUMENT.load(Ordering::Relaxed) {
-        let document = serde_json::json!({
-            "error": failure.message,
-            "code": failure.code(),
-            "advice": failure.advice(),
-            "exitCode": failure.exit_code,
-        });
-        drop(write(&printable_json(&document.to_string())));
+        drop(write(&printable_json(&failure_document(failure).to_string())));
     }
+}
+
+/// Returns the JSON form of a failure.
+pub(crate) fn failure_document(failure: &Failure) -> serde_json::Value {
+    serde_json::json!({
+        "error": failure.message,
+        "code": failure.code(),
+        "advice": failure.advice(),
+        "exitCode": failure.exit_code,
+    })
+}
+
+/// Clears the terminal. Writes an empty line if stdout is not one.
+///
+/// # Errors
+/// Fails if the pipe is closed or the disk is full.
+pub(crate) fn new_screen() -> io::Result<()> {
+    const HOME_AND_ERASE: &[u8] = b"\x1b[H\x1b[J";
+    if io::stdout().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb") {
+        return io::stdout().write_all(HOME_AND_ERASE);
+    }
+    write("")
 }
 
 /// Writes a warning to stderr.

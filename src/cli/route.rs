@@ -1,12 +1,24 @@
 //! `route`: fetches a topic's route from each address and compares the results.
+//!
+//! Only the given addresses decide the exit code. Discovered members add to the output, but may lag or be
+//! unreachable.
+
+mod health;
 
 use super::client::Client;
-use super::{Failure, output, output::Format, target::Target, target::warn_skipped};
+use super::discovery::{self, Discovery};
+use super::{Failure, http, output, output::Format, target::Target, target::warn_skipped};
+use crate::admin::fleet::FleetView;
+use crate::remoting::protocol::{AS_CLIENT, VIEW};
 use crate::remoting::wire::codes::{request, result};
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_ok};
+use health::RouteHealth;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
+
+const HEADER: [&str; 7] = ["BROKER", "CLUSTER", "READ", "WRITE", "PERM", "ADDRESSES", "STATE"];
 
 /// Flags of `route`.
 #[derive(Debug, clap::Args)]
@@ -16,6 +28,11 @@ pub(crate) struct Args {
     /// Include every acknowledged change, by having each node check with the leader first (raft-namesrv only)
     #[arg(long)]
     linearizable: bool,
+    /// Show the route that a client at this address gets, and which address view applies (raft-namesrv only)
+    #[arg(long, value_name = "IP")]
+    as_client: Option<IpAddr>,
+    #[command(flatten)]
+    discovery: Discovery,
     #[command(flatten)]
     target: Target,
 }
@@ -25,6 +42,17 @@ struct RouteLookup {
     address: String,
     route: Result<Value, Failure>,
     revision: Option<String>,
+    /// The address view that the nameserver applied.
+    view: Option<String>,
+}
+
+/// What the command learns through a node's HTTP port. Empty if that is unreachable.
+#[derive(Default)]
+struct Extras {
+    /// The marked broker names that host the topic.
+    fleet: Option<FleetView>,
+    /// The lookups at the other members.
+    discovered: Vec<RouteLookup>,
 }
 
 /// Fetches the route from each address and compares the results.
@@ -33,61 +61,96 @@ struct RouteLookup {
 /// Fails if no address responds, the topic does not exist, or the routes differ.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     let addresses = args.target.addresses();
-    let timeout = args.target.timeout();
     addresses.iter().try_for_each(|address| Client::check(address))?;
-    let lookups =
-        join_all(addresses.iter().map(|address| look_up(address, &args.topic, args.linearizable, timeout)))
-            .await;
+    let given = join_all(addresses.iter().map(|address| look_up(address, args, args.target.timeout())));
+    let (given, Extras { fleet, discovered }) = tokio::join!(given, fetch_extras(args));
+    let (unanswered, discovered): (Vec<_>, Vec<_>) =
+        discovered.into_iter().partition(|lookup| lookup.route.as_ref().is_err_and(Failure::is_unanswered));
+    let lookups: Vec<&RouteLookup> = given.iter().chain(&discovered).collect();
     match args.target.format() {
-        Format::Json => output::json(&as_json(&lookups))?,
-        Format::Text => print(&args.topic, &lookups)?,
+        Format::Json => {
+            let one =
+                |(at, lookup): (usize, &&RouteLookup)| as_json(lookup, at >= given.len(), fleet.as_ref());
+            output::json(&lookups.iter().enumerate().map(one).collect::<Vec<_>>())?;
+        }
+        Format::Text => print(args, &lookups, fleet.as_ref())?,
     }
-    check(&args.topic, &lookups)
+    warn_skipped(unanswered.iter().filter_map(|lookup| lookup.route.as_ref().err()));
+    if let Some(Ok(route)) = given.first().map(|lookup| &lookup.route) {
+        warn_of_differences(route, &discovered);
+    }
+    check(&args.topic, &given)
 }
 
-async fn look_up(address: &str, topic: &str, linearizable: bool, timeout: Duration) -> RouteLookup {
-    let fetched = fetch(address, topic, linearizable, timeout).await;
-    let (route, revision) = match fetched {
-        Ok((route, revision)) => (Ok(route), revision),
-        Err(failure) => (Err(failure), None),
+async fn fetch_extras(args: &Args) -> Extras {
+    let target = &args.target;
+    let attempts = target.addresses().iter().map(|address| Box::pin(http::locate(address, target.timeout())));
+    // A firewall may drop connections to the HTTP port, which the route does not need.
+    let located = tokio::time::timeout(discovery::step_timeout(target) / 2, select_ok(attempts)).await;
+    let Ok(Ok((node, _))) = located else { return Extras::default() };
+    let ask_members = async {
+        if !args.discovery.is_enabled(target) {
+            return Vec::new();
+        }
+        let others = discovery::other_client_addresses(&node, target).await;
+        join_all(others.iter().map(|address| look_up(address, args, discovery::step_timeout(target)))).await
     };
-    RouteLookup { address: address.to_owned(), route, revision }
+    let (fleet, discovered) = tokio::join!(health::fetch_marked(&node, &args.topic, target), ask_members);
+    Extras { fleet, discovered }
 }
 
-async fn fetch(
-    address: &str,
-    topic: &str,
-    linearizable: bool,
-    timeout: Duration,
-) -> Result<(Value, Option<String>), Failure> {
+async fn look_up(address: &str, args: &Args, timeout: Duration) -> RouteLookup {
+    fetch(address, args, timeout).await.unwrap_or_else(|failure| RouteLookup {
+        address: address.to_owned(),
+        route: Err(failure),
+        revision: None,
+        view: None,
+    })
+}
+
+async fn fetch(address: &str, args: &Args, timeout: Duration) -> Result<RouteLookup, Failure> {
     let mut client = Client::connect(address, timeout).await?;
-    let mode = if linearizable { "linearizable" } else { "local" };
-    let command = client
+    let mode = if args.linearizable { "linearizable" } else { "local" };
+    let mut command = client
         .request(request::GET_ROUTEINFO_BY_TOPIC)
-        .with("topic", topic)
+        .with("topic", &args.topic)
         .with("acceptStandardJsonOnly", "true")
         .with("__READ_MODE", mode);
+    if let Some(ip) = args.as_client {
+        command = command.with(AS_CLIENT, &ip.to_string());
+    }
     let response = client.call(&command).await?;
     if response.code != result::SUCCESS {
         let remark = response.remark.unwrap_or_default();
         let first = remark.lines().next().unwrap_or_default();
         return Err(Failure::refused(format!("code {}: {first}", response.code)));
     }
-    let revision = response.field("__REVISION").map(str::to_owned);
+    let [revision, view] = ["__REVISION", VIEW].map(|key| response.field(key).map(str::to_owned));
     let route = serde_json::from_slice(&response.body)
         .map_err(|e| Failure::refused(format!("{address}: invalid JSON in the route: {e}")))?;
-    Ok((route, revision))
+    Ok(RouteLookup { address: address.to_owned(), route: Ok(route), revision, view })
 }
 
-fn as_json(lookups: &[RouteLookup]) -> Value {
-    let one = |a: &RouteLookup| match &a.route {
-        Ok(route) => json!({ "address": a.address, "revision": a.revision, "route": route }),
-        Err(error) => json!({ "address": a.address, "error": error.message }),
-    };
-    lookups.iter().map(one).collect()
+fn as_json(lookup: &RouteLookup, discovered: bool, fleet: Option<&FleetView>) -> Value {
+    let RouteLookup { address, route, revision, view } = lookup;
+    match route {
+        Ok(route) => {
+            let health = RouteHealth::new(route, fleet);
+            json!({
+                "address": address,
+                "discovered": discovered,
+                "revision": revision,
+                "route": route,
+                "view": view,
+                "marked": health.marked(),
+                "writable": health.writable,
+            })
+        }
+        Err(error) => json!({ "address": address, "discovered": discovered, "error": error.message }),
+    }
 }
 
-fn print(topic: &str, lookups: &[RouteLookup]) -> Result<(), Failure> {
+fn print(args: &Args, lookups: &[&RouteLookup], fleet: Option<&FleetView>) -> Result<(), Failure> {
     for (number, lookup) in lookups.iter().enumerate() {
         let at = lookup.revision.as_ref().map_or_else(String::new, |r| format!(" (revision {r})"));
         match &lookup.route {
@@ -99,13 +162,48 @@ fn print(topic: &str, lookups: &[RouteLookup]) -> Result<(), Failure> {
                 if let Some(equal) = equal {
                     output::line(&format!("{}{at}: the same as {}", lookup.address, equal.address))?;
                 } else {
-                    output::line(&format!("{topic} at {}{at}", lookup.address))?;
-                    output::table(["BROKER", "CLUSTER", "READ", "WRITE", "PERM", "ADDRESSES"], rows(route))?;
+                    output::line(&format!("{} at {}{at}", args.topic, lookup.address))?;
+                    print_route(args, route, lookup.view.as_deref(), fleet)?;
                 }
             }
         }
     }
     Ok(())
+}
+
+fn print_route(
+    args: &Args,
+    route: &Value,
+    view: Option<&str>,
+    fleet: Option<&FleetView>,
+) -> Result<(), Failure> {
+    let health = RouteHealth::new(route, fleet);
+    let with_state = |[broker, cluster, read, write, perm, addresses]: [String; 6]| {
+        let state = health.state(&broker);
+        [broker, cluster, read, write, perm, addresses, state]
+    };
+    output::table(HEADER, rows(route).into_iter().map(with_state).collect())?;
+    if !health.writable {
+        output::line(&format!("{} has no writable queue", args.topic))?;
+    }
+    match (view, args.as_client) {
+        (Some(view), Some(client)) => output::line(&format!("view {view} applies to {client}"))?,
+        (Some(view), None) => output::line(&format!("view {view} applies to this host"))?,
+        (None, Some(client)) => output::line(&format!("no view applies to {client}"))?,
+        (None, None) => {}
+    }
+    Ok(())
+}
+
+fn warn_of_differences(route: &Value, discovered: &[RouteLookup]) {
+    let differing =
+        discovered.iter().filter(|other| !other.route.as_ref().is_ok_and(|r| same_route(r, route)));
+    for other in differing {
+        output::warning(&format!(
+            "the member at {} responds differently; if it only lags, --linearizable shows the same route",
+            other.address
+        ));
+    }
 }
 
 /// Returns one row per broker group: name, cluster, read queues, write queues, permission and addresses.

@@ -1,10 +1,15 @@
-//! `status`: prints one line per node, followed by the deduplicated alerts.
+//! `status`: prints one line per node, followed by the deduplicated alerts and the health of the brokers.
+
+mod brokers;
+mod refresh;
 
 use super::alerts::{self, rough_time};
 use super::survey::Survey;
 use super::{Failure, output, output::Format, target::Target};
 use crate::admin::api::{AlertView, ClusterView, NodeView, StatusView};
+use brokers::BrokerHealth;
 use indicatif::BinaryBytes;
+use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -12,7 +17,7 @@ use tokio::time::{Instant, sleep};
 const ABOUT: &str = "\
     One address is enough: that node queries all members. LAG: entries that the leader has committed and the node has not \
     applied. SNAPSHOT: age of the latest snapshot. VERSION: the node's release, with the cluster version in parentheses. Exit \
-    code 0: healthy; 5: an alert is unacknowledged; 1: no address responds.";
+    code 0: healthy; 5: an alert is unacknowledged, or --check-brokers fails; 1: no address responds.";
 
 const HEADER: [&str; 10] =
     ["ADDRESS", "NODE", "ROLE", "TERM", "REVISION", "LAG", "DISK FREE", "SNAPSHOT", "VERSION", "READY"];
@@ -30,6 +35,15 @@ pub(crate) struct Args {
     /// Wait up to this long, such as 60s, for the cluster to become healthy
     #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
     wait: Option<Duration>,
+    /// Also exit with code 5 if a broker is marked, a topic has no writable queue, or their health is unknown
+    #[arg(long)]
+    check_brokers: bool,
+    /// Refresh until Ctrl-C; with --json, print one document per line
+    #[arg(long, conflicts_with_all = ["wait", "check_brokers"])]
+    watch: bool,
+    /// Pause between the refreshes of --watch
+    #[arg(long, value_name = "TIME", default_value = "2s", requires = "watch", value_parser = refresh::parse_interval)]
+    interval: Duration,
     #[command(flatten)]
     target: Target,
 }
@@ -39,25 +53,69 @@ pub(crate) struct Args {
 /// # Errors
 /// Fails if no address responds or the cluster is unhealthy.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
+    if args.watch {
+        return refresh::run(args).await;
+    }
     let begun = Instant::now();
-    let survey = loop {
-        let survey = Survey::take(&args.target, args.hash).await;
-        if survey.as_ref().is_ok_and(|survey| survey.cluster.healthy)
-            || begun.elapsed() >= args.wait.unwrap_or_default()
-        {
-            break survey?;
+    let is_healthy = |status: &Status| status.survey.cluster.healthy && status.check_brokers(args).is_ok();
+    let status = loop {
+        let status = Status::take(&args.target, args.hash).await;
+        if status.as_ref().is_ok_and(is_healthy) || begun.elapsed() >= args.wait.unwrap_or_default() {
+            break status?;
         }
         sleep(WAIT_PAUSE).await;
     };
     let printed = match args.target.format() {
-        Format::Json => output::json(&survey.cluster).map_err(Failure::from),
-        Format::Text => print(&survey.cluster),
+        Format::Json => output::json(&status.document()).map_err(Failure::from),
+        Format::Text => status.print(),
     };
     // A broken pipe exits with code 0, which must not mask an unhealthy cluster.
-    survey.result().and(printed)
+    status.survey.result().and(status.check_brokers(args)).and(printed)
 }
 
-fn print(cluster: &ClusterView) -> Result<(), Failure> {
+/// The state of the nodes and of the brokers.
+struct Status {
+    survey: Survey,
+    brokers: BrokerHealth,
+}
+
+impl Status {
+    async fn take(target: &Target, hash: bool) -> Result<Self, Failure> {
+        let survey = Survey::take(target, hash).await?;
+        Ok(Self { brokers: BrokerHealth::fetch(&survey.reporters, target).await, survey })
+    }
+
+    fn check_brokers(&self, args: &Args) -> Result<(), Failure> {
+        if args.check_brokers { self.brokers.check() } else { Ok(()) }
+    }
+
+    fn document(&self) -> Document<'_> {
+        Document { cluster: &self.survey.cluster, brokers: self.brokers.as_json() }
+    }
+
+    fn print(&self) -> Result<(), Failure> {
+        let cluster = &self.survey.cluster;
+        print_nodes(cluster)?;
+        alerts::print(&cluster.alerts)?;
+        self.brokers.print()?;
+        let health = match (cluster.healthy, self.brokers.needs_attention()) {
+            (true, false) => "healthy",
+            (true, true) => "brokers need attention, the nodes are fine",
+            (false, _) => "not healthy",
+        };
+        Ok(output::line(&format!("{health}; {}", tolerance(cluster)))?)
+    }
+}
+
+/// The output of `--json`.
+#[derive(serde::Serialize)]
+struct Document<'a> {
+    #[serde(flatten)]
+    cluster: &'a ClusterView,
+    brokers: Value,
+}
+
+fn print_nodes(cluster: &ClusterView) -> Result<(), Failure> {
     let statuses = || cluster.nodes.iter().filter_map(|node| node.status.as_ref());
     let committed =
         statuses().filter(|status| status.leading).filter_map(|status| status.committed_index).max();
@@ -71,10 +129,13 @@ fn print(cluster: &ClusterView) -> Result<(), Failure> {
             ))?;
         }
     }
-    alerts::print(&cluster.alerts)?;
-    let health = if cluster.healthy { "healthy" } else { "not healthy" };
-    let is_led = statuses().any(|status| status.leader.is_some());
-    let tolerance = match cluster.failure_tolerance {
+    Ok(())
+}
+
+fn tolerance(cluster: &ClusterView) -> String {
+    let is_led =
+        cluster.nodes.iter().filter_map(|node| node.status.as_ref()).any(|status| status.leader.is_some());
+    match cluster.failure_tolerance {
         _ if cluster.alerts.iter().any(|alert| alert.key == AlertView::NO_QUORUM) => {
             "writes are refused".to_owned()
         }
@@ -82,8 +143,7 @@ fn print(cluster: &ClusterView) -> Result<(), Failure> {
         0 => "writes stop if a voter fails".to_owned(),
         1 => "the failure of one voter is tolerated".to_owned(),
         more => format!("the failure of {more} voters is tolerated"),
-    };
-    Ok(output::line(&format!("{health}; {tolerance}"))?)
+    }
 }
 
 /// `committed` is the leader's commit index, because a partitioned node does not know how far behind it is.

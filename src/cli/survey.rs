@@ -24,6 +24,7 @@ struct StatusQuery {
 /// The cluster as the node at one address sees it.
 struct ClusterReport<'a> {
     address: &'a str,
+    http: String,
     reporter: StatusView,
     nodes: Vec<NodeView>,
 }
@@ -31,6 +32,8 @@ struct ClusterReport<'a> {
 /// The merged cluster view, and the failures of the addresses that did not respond.
 pub(super) struct Survey {
     pub(super) cluster: ClusterView,
+    /// The HTTP addresses of the cluster's nodes that were asked directly, the most up-to-date first.
+    pub(super) reporters: Vec<String>,
     unanswered: Vec<Failure>,
 }
 
@@ -47,16 +50,17 @@ impl Survey {
                 Err(failure) => unanswered.push(failure),
             }
         }
-        // Take the membership from the most up-to-date node.
+        // Use the membership from the most up-to-date node.
         reports.sort_by_key(|report| Reverse((report.reporter.leader.is_some(), report.reporter.revision)));
         let Some(best) = reports.first() else { return Err(combine_failures(unanswered)) };
         let mut nodes = best.nodes.clone();
-        let ours = reports.iter().filter(|report| !is_foreign(&report.reporter, &best.reporter));
-        for status in ours.flat_map(|report| &report.nodes).filter_map(|node| node.status.clone()) {
+        let ours = || reports.iter().filter(|report| !is_foreign(&report.reporter, &best.reporter));
+        for status in ours().flat_map(|report| &report.nodes).filter_map(|node| node.status.clone()) {
             NodeView::add(&mut nodes, status);
         }
         join_all(nodes.iter_mut().map(|node| query.fetch_missing_status(node, &best.reporter))).await;
-        Ok(Self { cluster: ClusterView::new(nodes, disagreements(&reports)), unanswered })
+        let reporters = ours().map(|report| report.http.clone()).collect();
+        Ok(Self { cluster: ClusterView::new(nodes, disagreements(&reports)), reporters, unanswered })
     }
 
     /// Returns the command's result, once the cluster view has been printed.
@@ -79,11 +83,11 @@ impl StatusQuery {
         let nodes = if reporter.client_address.is_none() {
             let client_address = (!address.starts_with(HTTP_SCHEME)).then(|| address.to_owned());
             let status = self.status_at(&http, self.timeout).await?;
-            NodeView::all_known_to(StatusView { client_address, http_address: Some(http), ..status })
+            NodeView::all_known_to(StatusView { client_address, http_address: Some(http.clone()), ..status })
         } else {
             http::cluster_at(&http, self.hash, self.timeout).await?.nodes
         };
-        Ok(ClusterReport { address, reporter, nodes })
+        Ok(ClusterReport { address, http, reporter, nodes })
     }
 
     /// A member that its peers reject or cannot reach may still respond at its published HTTP address.

@@ -75,10 +75,21 @@ pub(crate) struct Target {
     timeout_ms: Option<u64>,
 }
 
+/// Makes the flags of [`Target`] valid both before and after a command's optional subcommand.
+pub(super) fn also_after_subcommand(arg: clap::Arg) -> clap::Arg {
+    let is_target = matches!(arg.get_id().as_str(), "addr" | "http" | "json" | "timeout_ms");
+    if is_target { arg.global(true) } else { arg }
+}
+
 impl Target {
     /// All addresses, in the order given.
     pub(crate) fn addresses(&self) -> &[String] {
         &self.http.as_ref().unwrap_or(&self.addr).0
+    }
+
+    /// Returns the same options for other addresses.
+    pub(super) fn with_addresses(&self, addresses: Vec<String>) -> Self {
+        Self { addr: Addresses(addresses), http: None, ..self.clone() }
     }
 
     pub(crate) fn format(&self) -> Format {
@@ -190,8 +201,11 @@ pub(crate) fn combine_failures(failures: Vec<Failure>) -> Failure {
     let causes = || failures.iter().filter_map(|failure| failure.cause);
     // Any other cause would suggest that nothing was changed.
     let cause = causes().find(|cause| *cause == Cause::OutcomeUnknown).or_else(|| causes().next());
+    let http_status = failures.first().and_then(|failure| failure.http_status);
+    let http_status =
+        http_status.filter(|_| failures.iter().all(|failure| failure.http_status == http_status));
     let messages: Vec<String> = failures.into_iter().map(|failure| failure.message).collect();
-    Failure { exit_code, cause, ..Failure::refused(messages.join("\n")) }
+    Failure { exit_code, cause, http_status, ..Failure::refused(messages.join("\n")) }
 }
 
 #[cfg(test)]

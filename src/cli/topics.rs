@@ -1,18 +1,38 @@
-//! `topics`: lists all topics, or those of one cluster.
+//! `topics`: lists all topics, or those of one cluster, and deletes a topic's route.
 
 use super::client::Client;
-use super::{Failure, output, output::Format, target::Target};
+use super::operate::{self, Mode};
+use super::target::{self, Target};
+use super::{Failure, output, output::Format};
+use crate::namesrv::operations::{Operation, Verb};
 use crate::remoting::wire::codes::request;
 use serde::Deserialize;
 
 /// Flags of `topics`.
 #[derive(Debug, clap::Args)]
+#[command(mut_args = target::also_after_subcommand)]
 pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Option<Action>,
     /// List only the topics served by this RocketMQ cluster
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
     #[command(flatten)]
     target: Target,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Delete a topic's route; a broker that still has the topic registers it again
+    Delete {
+        /// Topic name
+        topic: String,
+        /// Delete only the queues on the brokers of this RocketMQ cluster
+        #[arg(long, value_name = "NAME")]
+        cluster: Option<String>,
+        #[command(flatten)]
+        mode: Mode,
+    },
 }
 
 #[derive(Debug, Deserialize)]
@@ -21,11 +41,25 @@ struct TopicList {
     topics: Vec<String>,
 }
 
-/// Fetches the topics from each address and compares the lists.
+/// Lists the topics, or deletes one.
 ///
 /// # Errors
-/// Fails if no address responds, one has topic listing disabled, or the lists differ.
+/// Fails if no address responds, one has topic listing disabled, the lists differ, or the deletion is rejected.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
+    let Some(Action::Delete { topic, cluster, mode }) = &args.action else { return compare(args).await };
+    // Ignoring a `--cluster` before the subcommand would delete the topic everywhere.
+    let cluster = match (args.cluster.as_deref(), cluster.as_deref()) {
+        (Some(before), Some(after)) if before != after => {
+            return Err(Failure::arguments("--cluster is given twice; remove one".to_owned()));
+        }
+        (before, after) => before.or(after).map(Into::into),
+    };
+    operate::run(Operation { cluster, ..Operation::new(Verb::DeleteTopic, Some(topic)) }, *mode, &args.target)
+        .await
+}
+
+/// Fetches the topics from each address and compares the lists.
+async fn compare(args: &Args) -> Result<(), Failure> {
     let all = args.target.each(async |address| list(address, args).await).await;
     let Some((first_address, first)) = all.responses.first() else { return all.result(None) };
     match args.target.format() {

@@ -1,16 +1,20 @@
-//! `watch`: prints changes as they happen, and resumes at the next address when a node fails.
+//! `watch`: prints changes as they happen, and resumes at another address or member when a node fails.
 
 use super::cause::Cause;
-use super::target::{Target, combine_failures};
+use super::discovery::{Discovery, Members};
+use super::target::{HTTP_SCHEME, Target, combine_failures};
 use super::{Failure, http, output, output::Format, route, why};
 use crate::admin::watch::{PROGRESS_INTERVAL, WatchEvent};
 use hyper::StatusCode;
 use serde_json::Value;
+use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
 /// Delay before reconnecting.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// How often the list of members is refreshed.
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(30);
 /// Maximum length of an event line. The largest event is a route, which fits in a RocketMQ frame.
 const LINE_BYTES_MAX: usize = 2 * storage::limits::CLIENT_FRAME_BYTES_MAX;
 
@@ -22,6 +26,8 @@ pub(crate) struct Args {
     /// Show the changes after this revision [default: from now on]
     #[arg(long, value_name = "REVISION")]
     from: Option<u64>,
+    #[command(flatten)]
+    discovery: Discovery,
     #[command(flatten)]
     target: Target,
 }
@@ -41,30 +47,46 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 async fn follow(args: &Args) -> Failure {
     let mut watch =
         Watch { args, from: args.from, cluster_id: None, route: None, connected: false, closed: false };
-    let addresses = args.target.addresses();
-    let mut failures = Vec::new();
-    for address in addresses.iter().cycle() {
-        let mut failure = watch.read(address).await;
-        // The revision is from another cluster, or has been compacted.
-        if matches!(failure.http_status, Some(StatusCode::CONFLICT | StatusCode::GONE)) {
-            failure.cause = Some(Cause::WatchGap);
+    let mut members = Members::default();
+    loop {
+        let mut failures = Vec::new();
+        for address in args.target.addresses() {
+            let failure = watch.connect(address, &mut members).await;
+            // A conflict means that the revision is from another cluster.
+            if let Err(failure) = watch
+                .handle_disconnect(failure, &[StatusCode::CONFLICT, StatusCode::GONE], &mut failures)
+                .await
+            {
+                return failure;
+            }
         }
-        if watch.closed || failure.cause == Some(Cause::WatchGap) {
-            return failure;
+        for address in members.reachable(&args.target).await {
+            let failure = watch.connect(&address, &mut members).await;
+            // After a conflict with a discovered member, the given node may still be able to resume.
+            if let Err(failure) = watch.handle_disconnect(failure, &[StatusCode::GONE], &mut failures).await {
+                return failure;
+            }
         }
         if watch.cluster_id.is_none() {
-            failures.push(failure);
-            if failures.len() == addresses.len() {
-                break;
-            }
-            continue;
+            // The given addresses come first, and the members would only repeat their failures.
+            failures.truncate(args.target.addresses().len());
+            return combine_failures(failures);
         }
-        if std::mem::take(&mut watch.connected) {
-            output::warning(&format!("the watch resumes as soon as a node responds: {}", failure.message));
-        }
-        tokio::time::sleep(RETRY_PAUSE).await;
     }
-    combine_failures(failures)
+}
+
+/// Updates `members` periodically, so that a long watch knows the nodes that joined after it began.
+async fn keep_discovering(http: &str, target: &Target, members: &mut Members) -> Infallible {
+    loop {
+        tokio::time::sleep(DISCOVERY_INTERVAL).await;
+        discover(http, target, members).await;
+    }
+}
+
+async fn discover(http: &str, target: &Target, members: &mut Members) {
+    if let Some(current) = Members::ask(http, target).await {
+        *members = current;
+    }
 }
 
 /// The state of a watch, which persists across connections.
@@ -82,17 +104,63 @@ struct Watch<'a> {
 }
 
 impl Watch<'_> {
+    /// Watches at one address, and learns the members from it. Returns why the connection closed.
+    async fn connect(&mut self, address: &str, members: &mut Members) -> Failure {
+        let target = &self.args.target;
+        if !self.args.discovery.is_enabled(target) {
+            return self.read(address).await;
+        }
+        let http = match http::locate(address, self.timeout()).await {
+            Ok(node) => node.http,
+            Err(failure) => return failure,
+        };
+        discover(&http, target, members).await;
+        let located = format!("{HTTP_SCHEME}{http}");
+        tokio::select! {
+            failure = self.read(&located) => failure,
+            never = keep_discovering(&http, target, members) => match never {},
+        }
+    }
+
+    /// Handles a closed connection, and fails if the watch must end. `gaps` are the responses that mean that it
+    /// cannot resume. Until the watch has started, failures are added to `failures`.
+    async fn handle_disconnect(
+        &mut self,
+        mut failure: Failure,
+        gaps: &[StatusCode],
+        failures: &mut Vec<Failure>,
+    ) -> Result<(), Failure> {
+        if failure.http_status.is_some_and(|status| gaps.contains(&status)) {
+            failure.cause = Some(Cause::WatchGap);
+        }
+        if self.closed || failure.cause == Some(Cause::WatchGap) {
+            return Err(failure);
+        }
+        if self.cluster_id.is_none() {
+            failures.push(failure);
+            return Ok(());
+        }
+        if std::mem::take(&mut self.connected) {
+            output::warning(&format!("the watch resumes as soon as a node responds: {}", failure.message));
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+        Ok(())
+    }
+
+    fn timeout(&self) -> Duration {
+        self.args.target.timeout() + PROGRESS_INTERVAL
+    }
+
     /// Prints the events from one connection, and returns why it closed.
     async fn read(&mut self, address: &str) -> Failure {
-        let path = self.path();
-        let timeout = self.args.target.timeout() + PROGRESS_INTERVAL;
+        let (path, timeout) = (self.path(), self.timeout());
         let failed = |why: &str| Failure::refused(format!("{address}: {why}"));
         let mut line = Vec::new();
         let on_chunk = |bytes: &[u8]| {
             for part in bytes.split_inclusive(|byte| *byte == b'\n') {
                 line.extend_from_slice(part);
                 if line.len() > LINE_BYTES_MAX {
-                    return Err(failed(&format!("an event has more than {LINE_BYTES_MAX} bytes")));
+                    return Err(failed(&format!("an event exceeds the limit of {LINE_BYTES_MAX} bytes")));
                 }
                 if line.ends_with(b"\n")
                     && let Some(data) = std::mem::take(&mut line).strip_prefix(b"data: ")

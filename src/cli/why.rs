@@ -1,20 +1,31 @@
-//! `why`: shows the history of a topic, broker, setting or KV entry.
+//! `why`: shows the history of a topic, broker, setting, user, view or KV entry, or a section of the history.
 
 use super::{Failure, http, output, output::Format, target::Target};
-use crate::admin::history::HistoryView;
+use crate::admin::history::{HistoryView, MarkedHistory};
+use crate::namesrv::health::Mark;
 use crate::security::access::RequestRecord;
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The limit of RFC 3339. Timestamps come from other machines' clocks and may have any value.
+/// The upper limit on RFC 3339 timestamps. Timestamps come from other machines' clocks and may have any
+/// value.
 const YEAR_10000_UNIX_MS: u64 = 253_402_300_800_000;
+
+/// The number of marked broker names that the text output lists.
+const MARKED_MAX: usize = 10;
+
+const SECTIONS: [&str; 6] = ["admin", "cluster", "removals", "brokers", "topics", "kv"];
 
 /// Flags of `why`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// A topic, a broker name, or a broker's ip:port; or `setting NAME`; or `kv NAMESPACE KEY`; or `user NAME`
-    #[arg(required_unless_present = "audit")]
+    /// A topic, a broker name, or a broker's ip:port; or `setting NAME`; or `kv NAMESPACE KEY`; or `user NAME`;
+    /// or `view NAME`
+    #[arg(required_unless_present_any = ["audit", "section"])]
     subject: Vec<String>,
+    /// Show one section of the history instead, such as the administrative changes or the cluster's events
+    #[arg(long, value_parser = SECTIONS, conflicts_with_all = ["subject", "audit"])]
+    section: Option<String>,
     /// Show requests that the nodes refused or would refuse; SUBJECT then matches part of a user, address or
     /// name
     #[arg(long, group = "audit")]
@@ -38,17 +49,33 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         return audit(args).await;
     }
     let timeout = args.target.timeout();
-    let path = path(&args.subject.iter().map(String::as_str).collect::<Vec<_>>(), args.limit)?;
-    let ask = async |address: &str| http::api(address, Method::GET, &path, String::new(), timeout).await;
-    let view: HistoryView = args.target.first(ask).await?;
+    let path = match &args.section {
+        Some(section) => format!("/api/v1/history?section={section}&limit={}", args.limit),
+        None => path(&args.subject.iter().map(String::as_str).collect::<Vec<_>>(), args.limit)?,
+    };
+    let ask = async |address: &str| {
+        http::api(address, Method::GET, &path, String::new(), timeout).await.map_err(|failure| {
+            // The query is valid, so the node does not know one of its parameters.
+            if failure.http_status == Some(StatusCode::BAD_REQUEST) {
+                return Failure::refused(format!("{address} does not support this query; upgrade it"));
+            }
+            failure
+        })
+    };
+    let marked: MarkedHistory = args.target.first(ask).await?;
+    let view = &marked.history;
     match args.target.format() {
-        Format::Json => output::json(&view)?,
-        Format::Text => print(&view)?,
+        Format::Json => output::json(&marked)?,
+        Format::Text => {
+            output::line(&view.now)?;
+            print_health(&marked)?;
+            print_records(view)?;
+        }
     }
     if view.known || !view.records.is_empty() {
         return Ok(());
     }
-    Err(Failure::refused(format!("no record of {}; {}", view.about, history_start(&view))))
+    Err(Failure::refused(format!("no record of {}; {}", view.about, history_start(view))))
 }
 
 /// One node's audit records, or the error from fetching them.
@@ -97,10 +124,11 @@ fn path(subject: &[&str], limit: usize) -> Result<String, Failure> {
         [name] => query.append_pair("about", name),
         ["setting", name] => query.append_pair("setting", name),
         ["user", name] => query.append_pair("user", name),
+        ["view", name] => query.append_pair("view", name),
         ["kv", namespace, key] => query.append_pair("namespace", namespace).append_pair("key", key),
         _ => {
             return Err(Failure::arguments(
-                "expected `why NAME`, `why user NAME`, `why setting NAME` or `why kv NAMESPACE KEY`"
+                "expected `why NAME`, `why user NAME`, `why view NAME`, `why setting NAME` or `why kv NAMESPACE KEY`"
                     .to_owned(),
             ));
         }
@@ -108,8 +136,20 @@ fn path(subject: &[&str], limit: usize) -> Result<String, Failure> {
     Ok(format!("/api/v1/history?{}", query.append_pair("limit", &limit.to_string()).finish()))
 }
 
-fn print(view: &HistoryView) -> Result<(), Failure> {
-    output::line(&view.now)?;
+fn print_health(MarkedHistory { history, marked, writable }: &MarkedHistory) -> Result<(), Failure> {
+    if *writable == Some(false) {
+        output::line(&format!("{} has no writable queue", history.about))?;
+    }
+    for name in marked.iter().take(MARKED_MAX) {
+        output::line(&format!("{}: {}", name.broker, Mark::list(&name.marks)))?;
+    }
+    if marked.len() > MARKED_MAX {
+        output::line(&format!("{} more broker names are marked; see --json", marked.len() - MARKED_MAX))?;
+    }
+    Ok(())
+}
+
+fn print_records(view: &HistoryView) -> Result<(), Failure> {
     if view.records.is_empty() {
         if view.known && view.left_out == 0 {
             output::line(&format!("no change is recorded; {}", history_start(view)))?;

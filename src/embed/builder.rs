@@ -1,4 +1,4 @@
-//! Collects the settings of an embedded node.
+//! Collects the settings for an embedded node.
 
 use super::{Error, Node};
 use crate::node::client::ClientCredentials;
@@ -10,7 +10,7 @@ use std::fmt::{self, Display};
 use std::path::PathBuf;
 use storage::settings::{SettingKind, Settings};
 
-/// The settings of a node that has not started yet. [`Node::builder`] returns one.
+/// Settings for a node that has not started yet. [`Node::builder`] returns one.
 ///
 /// The defaults are those of `raft-namesrv serve`, but no environment variable is read. Invalid values are
 /// reported by [`NodeBuilder::start`].

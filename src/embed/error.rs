@@ -1,4 +1,4 @@
-//! The errors of the embedding API.
+//! Errors returned by the embedding API.
 
 use crate::node::RunError;
 

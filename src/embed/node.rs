@@ -54,7 +54,7 @@ impl Node {
         let (stop, stopped) = oneshot::channel();
         let (started, starting) = oneshot::channel();
         let (end, ended) = watch::channel(None);
-        // The limit belongs to the host program, so it is not raised.
+        // The host program controls the limit, so do not raise it.
         let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         tokio::spawn(async move {
             let shutdown = async { drop(stopped.await) };

@@ -10,6 +10,7 @@ use std::fmt;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
+use storage::controller::{Election, GroupChange};
 use storage::outcome::Event as Recorded;
 use storage::route_info::may_lack_topics;
 use storage::{LogId, RouteInfo};
@@ -49,6 +50,12 @@ pub enum Event {
     KvChanged { namespace: String, key: String, deleted: bool },
     /// Cluster settings changed: each key with its new value.
     SettingsChanged { values: Vec<(String, String)> },
+    /// The controller elected the broker at this address as the master of its group.
+    MasterElected { broker: String, address: String, master_epoch: i32 },
+    /// An operator drained a group, or ended its drain.
+    DrainChanged { broker: String, drained: bool },
+    /// An operator set or deleted an address view.
+    AddressViewChanged { name: String },
 }
 
 impl Event {
@@ -78,12 +85,24 @@ impl Event {
             Recorded::SettingsChanged { changes } => Self::SettingsChanged {
                 values: changes.into_iter().map(|(key, _, new)| (key.into(), new.into())).collect(),
             },
+            Recorded::GroupChanged { broker, change } => {
+                let GroupChange::MasterElected(Election { address, master_epoch, .. }) = *change else {
+                    return None;
+                };
+                Self::MasterElected { broker: broker.into(), address: address.into(), master_epoch }
+            }
+            Recorded::DrainChanged { broker, drained } => {
+                Self::DrainChanged { broker: broker.into(), drained }
+            }
+            Recorded::ViewChanged { name, .. } => Self::AddressViewChanged { name: name.into() },
             // These follow from the events above, or do not affect any response to a client.
             Recorded::NameGone { .. }
             | Recorded::ClusterGone { .. }
             | Recorded::MinBrokerIdChanged { .. }
             | Recorded::Conflict { .. }
             | Recorded::EvictionGuardChanged { .. }
+            | Recorded::Cluster(_)
+            | Recorded::Registration(_)
             | Recorded::UserChanged { .. } => return None,
         })
     }

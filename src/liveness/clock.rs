@@ -1,5 +1,6 @@
 //! The in-service clock, against which all idle times are measured.
 
+use raft::CONTACT_TIMEOUT;
 use raft::util::RunningClock;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -9,8 +10,6 @@ const ORIGIN: Duration = Duration::from_secs(24 * 3600);
 /// After a pause this long, peers may have closed their connections and opened new ones: a Java client waits
 /// three seconds for a reply.
 const LONG_PAUSE: Duration = Duration::from_secs(3);
-/// How long contact with a leader or a majority is assumed to last after it was last confirmed.
-pub(super) const CONTACT_FOR: Duration = raft::CONTACT_TIMEOUT;
 /// How long after a partition TCP may still deliver data sent before it, because of retransmission backoff.
 const LATE_AFTER_PARTITION: Duration = Duration::from_secs(10);
 /// How long after a pause this node may still be reading the data that queued in its sockets.
@@ -26,6 +25,11 @@ pub(super) struct Now {
 }
 
 impl Now {
+    /// Returns how long this process has been in service.
+    pub(super) fn in_service_for(self) -> Duration {
+        self.in_service.saturating_sub(ORIGIN)
+    }
+
     /// Returns the idle time in milliseconds of a broker whose last heartbeat was at this in-service time.
     pub(super) fn idle_ms(self, heartbeat: Duration) -> u64 {
         u64::try_from(self.in_service.saturating_sub(heartbeat).as_millis()).unwrap_or(u64::MAX)
@@ -45,6 +49,8 @@ impl Now {
 pub(super) struct InServiceClock {
     clock: RunningClock,
     pub(super) now: Now,
+    /// The monotonic time of the last reading.
+    pub(super) real: Instant,
     /// Running time of the last contact with a leader that had a quorum.
     leader_contact: Option<Duration>,
     /// Running time of the last contact with a majority of the voters.
@@ -63,6 +69,7 @@ impl InServiceClock {
         Self {
             clock: RunningClock::new(now),
             now: Now { running: ORIGIN, in_service: ORIGIN },
+            real: now,
             leader_contact: None,
             majority_contact: None,
             trust_disconnects_after: Duration::ZERO,
@@ -75,9 +82,10 @@ impl InServiceClock {
     /// Returns the reading at `now`. Never goes backward, even if `now` predates another caller's.
     pub(super) fn advance(&mut self, now: Instant) -> Now {
         let elapsed = self.clock.advance(now);
+        self.real = self.real.max(now);
         let before = self.now.running;
         self.now.running += elapsed.running;
-        let in_service_until = self.leader_contact.map_or(Duration::ZERO, |at| at + CONTACT_FOR);
+        let in_service_until = self.leader_contact.map_or(Duration::ZERO, |at| at + CONTACT_TIMEOUT);
         self.now.in_service += self.now.running.min(in_service_until).saturating_sub(before);
         self.pauses += u64::from(elapsed.total > elapsed.running);
         if std::mem::replace(&mut self.has_been_read, true) && elapsed.total >= LONG_PAUSE {
@@ -87,13 +95,14 @@ impl InServiceClock {
         self.now
     }
 
-    /// Records that this node leads with a valid quorum lease, or that such a leader has replied.
+    /// Records that this node is the leader and holds a valid quorum lease, or that such a leader has
+    /// replied.
     pub(super) fn reach_leader(&mut self) {
         self.leader_contact = Some(self.now.running);
         self.reach_majority();
     }
 
-    /// Records that a majority of the voters, including this node, has replied within [`CONTACT_FOR`].
+    /// Records that a majority of the voters, including this node, has replied within [`CONTACT_TIMEOUT`].
     pub(super) fn reach_majority(&mut self) {
         if self.lost_majority() {
             self.distrust_disconnects_for(LATE_AFTER_PARTITION);
@@ -112,7 +121,7 @@ impl InServiceClock {
     }
 
     fn lost_majority(&self) -> bool {
-        self.majority_contact.is_some_and(|at| self.now.running > at + CONTACT_FOR)
+        self.majority_contact.is_some_and(|at| self.now.running > at + CONTACT_TIMEOUT)
     }
 
     fn distrust_disconnects_for(&mut self, time: Duration) {
@@ -185,10 +194,10 @@ mod tests {
         let mut test = TestClock::new();
         test.run(ms(500), true);
         test.run(ms(30_000), false);
-        assert_eq!(test.elapsed(), (ms(30_500), ms(500) + CONTACT_FOR));
+        assert_eq!(test.elapsed(), (ms(30_500), ms(500) + CONTACT_TIMEOUT));
         test.clock.reach_leader();
         test.run(ms(500), true);
-        assert_eq!(test.elapsed(), (ms(31_000), ms(1_000) + CONTACT_FOR));
+        assert_eq!(test.elapsed(), (ms(31_000), ms(1_000) + CONTACT_TIMEOUT));
         let fresh = InServiceClock::new(test.at).advance(test.at + ms(150));
         assert_eq!(
             (fresh.running, fresh.in_service),

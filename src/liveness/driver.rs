@@ -5,11 +5,13 @@ use super::messages::{LeaderAnswer, Message, Reply, ReportAnswer, TableStatus, d
 use super::removals::RemovalOutcome;
 use super::tracker::{LeaderTable, Tracker};
 use super::{
-    ClosedBy, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength, Totals,
+    ClosedBy, Heartbeat, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength,
+    Survey, Totals,
 };
 use crate::peer_messages::{LIVENESS_CHANNEL, QUERY_CHANNEL};
 use arc_swap::ArcSwapOption;
 use bytes::Bytes;
+use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use raft::util::RunningClock;
@@ -18,7 +20,8 @@ use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
-use storage::command::Origin;
+use storage::command::{Name, Origin};
+use storage::deliberate_bug::Bug;
 use storage::route_info::BrokerKey;
 use storage::runtime::Runtime;
 use storage::{Change, Command};
@@ -40,6 +43,8 @@ const MEMBERS_EVERY: Duration = Duration::from_secs(1);
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for the quorum round that precedes the reply to a report.
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(400);
+/// The timeout for a node's part of a survey. A hung node delays a failover by this much.
+const SURVEY_TIMEOUT: Duration = Duration::from_millis(250);
 const PROPOSE_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// How long a proposal with an unknown outcome may still enter the log.
 const UNKNOWN_OUTCOME_WAIT: Duration = Duration::from_secs(1);
@@ -77,6 +82,7 @@ impl Liveness {
             node_id: options.node_id,
             runtime,
             wake: Notify::new(),
+            replica_disconnected: Notify::new(),
             stop: CancellationToken::new(),
             expired: expired_to,
         });
@@ -163,7 +169,59 @@ impl Liveness {
 
     /// Records that a connection has closed. All of its in-flight registrations must have completed.
     pub fn close(&self, session: SessionId, by: ClosedBy) {
-        self.driver.with(|tracker| tracker.close(session, by));
+        self.driver.with(|tracker| {
+            tracker.close(session, by);
+            if tracker.close_replicas(session, by) {
+                self.driver.replica_disconnected.notify_one();
+            }
+        });
+    }
+
+    /// Records the heartbeat of a broker in controller mode.
+    pub(crate) fn replica_heartbeat(
+        &self,
+        session: SessionId,
+        broker: &Name,
+        heartbeat: Heartbeat,
+    ) -> Result<(), SessionsFull> {
+        self.driver.with(|tracker| tracker.replica_heartbeat(session, broker, heartbeat))
+    }
+
+    /// Resolves when a broker in controller mode has closed its last connection to this node.
+    pub(crate) async fn replica_disconnected(&self) {
+        self.driver.replica_disconnected.notified().await;
+    }
+
+    /// Returns what this node has seen of these controlled groups.
+    pub(crate) fn local_survey(&self, brokers: &[Name]) -> Survey {
+        self.driver.with(|tracker| tracker.survey(brokers))
+    }
+
+    /// Asks all members what they have seen of these controlled groups. Returns `None` unless a majority of
+    /// the voters answers.
+    pub(crate) async fn survey(&self, brokers: &[Name]) -> Option<Survey> {
+        let node = self.driver.node.load_full()?;
+        let (votes, others) = self.driver.with(|Tracker { peers, .. }| {
+            (peers.votes, peers.others.iter().map(|(id, peer)| (*id, peer.votes)).collect::<Vec<_>>())
+        });
+        let message = Message::Survey(brokers.to_vec());
+        let deadline = Instant::now() + SURVEY_TIMEOUT;
+        let replies =
+            join_all(others.iter().map(|(to, _)| call(&node, *to, QUERY_CHANNEL, &message, deadline)));
+        let replies = replies.await;
+        let mut survey = self.local_survey(brokers);
+        let (mut answered, mut missing) = (usize::from(votes), 0);
+        for ((_, votes), reply) in others.into_iter().zip(replies) {
+            if let Some(Reply::Survey(part)) = reply {
+                if !Bug::OwnHeartbeatsOnly.is_on() {
+                    survey.merge(part);
+                }
+                answered += usize::from(votes);
+            } else {
+                missing += usize::from(votes);
+            }
+        }
+        (answered > missing).then_some(Survey { is_partial: missing > 0, ..survey })
     }
 
     /// Returns the milliseconds since a broker's last heartbeat: cluster-wide on the leader, and on this
@@ -184,6 +242,21 @@ impl Liveness {
             return idle.into_iter().collect();
         }
         self.driver.with(|tracker| tracker.idle_times())
+    }
+
+    /// Asks the leader which brokers the mass eviction guard is holding. Returns `None` if it does not answer.
+    pub(crate) async fn held(&self, deadline: Instant) -> Option<Vec<BrokerKey>> {
+        let node = self.driver.node.load_full()?;
+        if node.table().eviction_guard().is_none() {
+            return Some(Vec::new());
+        }
+        let Some(leader) = self.driver.with(|tracker| tracker.reporter.leader) else {
+            return self.driver.with(|tracker| tracker.held_if_leading());
+        };
+        match call(&node, leader, QUERY_CHANNEL, &Message::Held, deadline).await? {
+            Reply::Held(held) => Some(held),
+            _ => None,
+        }
     }
 
     /// Returns the status of the other nodes, based on their reports. Empty except on the leader.
@@ -207,6 +280,7 @@ struct Driver {
     node_id: NodeId,
     runtime: Arc<dyn Runtime>,
     wake: Notify,
+    replica_disconnected: Notify,
     stop: CancellationToken,
     /// Publishes the connections to close.
     expired: mpsc::UnboundedSender<SessionId>,

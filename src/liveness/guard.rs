@@ -1,5 +1,6 @@
 //! The mass eviction guard, similar to Eureka's self-preservation. When most brokers seem to vanish at once,
-//! the fault is more likely ours or the network's, and emptying the table would turn it into an outage.
+//! the fault is more likely in the nameserver or the network, and emptying the table would turn it into an
+//! outage.
 
 use super::leases::Lease;
 use super::{GuardStatus, LivenessOptions};

@@ -230,10 +230,12 @@ impl Leader {
         Some(Change::SetEvictionGuard(SetEvictionGuard { active }))
     }
 
-    /// Returns how many brokers would be removed if the guard did not hold them.
-    pub(super) fn count_held(&self, now: Now, guard: &Guard) -> usize {
+    /// Returns the brokers that would be removed if the guard did not hold them.
+    pub(super) fn held(&self, now: Now, guard: &Guard) -> impl Iterator<Item = &BrokerKey> {
         let kept = self.leases.iter().filter(|lease| !guard.counts(lease.alive));
         let pending = &self.disconnects.pending;
-        kept.filter(|lease| pending.contains_key(&lease.key) || lease.deadline() <= now.in_service).count()
+        let held =
+            kept.filter(move |lease| pending.contains_key(&lease.key) || lease.deadline() <= now.in_service);
+        held.map(|lease| &lease.key)
     }
 }

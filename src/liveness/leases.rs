@@ -8,12 +8,13 @@ use storage::Position;
 use storage::command::{Cause, Name, Removal};
 use storage::route_info::{BrokerKey, BrokerLiveInfo};
 
-/// Shorter timeouts are raised to this, because idle times are only as precise as the report interval.
+/// The minimum timeout. Shorter ones are clamped, because idle times are only as precise as the report
+/// interval.
 pub(super) const TIMEOUT_MIN: Duration = Duration::from_secs(1);
-/// Longer timeouts are lowered to this.
+/// The maximum timeout. Longer ones are clamped.
 const TIMEOUT_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
-/// After a leader change or the loss of a node, a lease has at least this or a quarter of its timeout left,
-/// whichever is longer, but no more than its timeout.
+/// After a leader change or the loss of a node, each lease gets a grace period of this duration or a quarter
+/// of its timeout, whichever is longer, capped at its timeout.
 const GRACE_MIN: Duration = Duration::from_secs(10);
 /// How late a heartbeat may arrive after its broker is lost. TCP retransmits after 0.2, 0.4 and 0.8 s, and
 /// the heartbeat must then be reported to the leader.

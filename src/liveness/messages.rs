@@ -1,10 +1,11 @@
 //! The liveness messages that nodes exchange outside the Raft log, and their encoding. New variants go at the
 //! end.
 
-use super::{RegistrationStatus, Strength};
+use super::{RegistrationStatus, Strength, Survey};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use storage::Position;
+use storage::command::Name;
 use storage::format::{self, FormatError};
 use storage::route_info::BrokerKey;
 
@@ -24,6 +25,10 @@ pub(super) enum Message {
     Ping,
     /// The sender asks the leader for the idle times of all brokers.
     IdleTimes,
+    /// The sender asks what this node has seen of these controlled groups. Since cluster version 5.
+    Survey(Vec<Name>),
+    /// The sender asks the leader which brokers the mass eviction guard is holding. Since cluster version 6.
+    Held,
 }
 
 /// The reply to a [`Message`].
@@ -36,6 +41,8 @@ pub(super) enum Reply {
     IdleTimes(Vec<(BrokerKey, u64)>),
     /// The message was not understood, or this node is not the leader.
     Refused,
+    Survey(Survey),
+    Held(Vec<BrokerKey>),
 }
 
 /// One element of the ordered stream that a process sends to a leader.
@@ -153,7 +160,7 @@ pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, FormatError> {
 pub(super) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, FormatError> {
     // Check the format number first, because another format may encode the rest differently.
     if let Some(found) = bytes.get(1).filter(|found| **found != FORMAT) {
-        let reason = format!("format {found}, this version reads {FORMAT}");
+        let reason = format!("format {found}, but this version reads {FORMAT}");
         return Err(FormatError::Broken { what: WHAT, reason });
     }
     format::decode(WHAT, bytes).map(|(_, value): (u8, T)| value)

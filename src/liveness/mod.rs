@@ -6,6 +6,9 @@
 //!
 //! `driver` → `tracker` → `sessions`, `reporter`, `peers` (every node) and `leader` → `nodes`, `leases`,
 //! `disconnects`, `removals`, `guard`. Only `driver` waits, spawns tasks or reads a clock.
+//!
+//! `replicas` tracks the heartbeats of brokers in controller mode, on the same clock. The controller draws
+//! the conclusions.
 
 mod clock;
 mod disconnects;
@@ -17,6 +20,7 @@ mod messages;
 mod nodes;
 mod peers;
 mod removals;
+mod replicas;
 mod reporter;
 mod sessions;
 mod tracker;
@@ -25,6 +29,7 @@ mod tracker;
 mod tests;
 
 pub use driver::{Liveness, Parts};
+pub(crate) use replicas::{Heartbeat, Link, Sighting, Survey};
 
 use raft::NodeId;
 use std::time::Duration;

@@ -1,8 +1,9 @@
 //! Probes and pings the other members. Pings tell a leaderless node whether it still reaches a majority,
 //! which distinguishes an election from a partition.
 
-use super::clock::{CONTACT_FOR, Now};
+use super::clock::Now;
 use super::messages::{Message, Probe};
+use raft::CONTACT_TIMEOUT;
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +16,7 @@ const PING_EVERY: Duration = Duration::from_millis(200);
 #[derive(Debug, Default)]
 pub(super) struct Peers {
     /// Whether this node is a voter.
-    votes: bool,
+    pub(super) votes: bool,
     pub(super) others: BTreeMap<NodeId, Peer>,
 }
 
@@ -49,12 +50,12 @@ impl Peers {
         self.others.entry(from).and_modify(|peer| peer.answered = Some(now.running));
     }
 
-    /// Returns whether a majority of the voters has replied within [`CONTACT_FOR`], counting this node if it
+    /// Returns whether a majority of the voters has replied within [`CONTACT_TIMEOUT`], counting this node if it
     /// votes.
     pub(super) fn has_majority(&self, now: Now) -> bool {
         let voters = self.others.values().filter(|peer| peer.votes);
         let reached = voters.clone().filter_map(|peer| peer.answered);
-        let reached = reached.filter(|at| now.running <= *at + CONTACT_FOR).count();
+        let reached = reached.filter(|at| now.running <= *at + CONTACT_TIMEOUT).count();
         (reached + usize::from(self.votes)) * 2 > voters.count() + usize::from(self.votes)
     }
 }

@@ -21,7 +21,8 @@ pub(super) enum RemovalOutcome {
 }
 
 /// The removals that this leader has proposed in its term. Proposals from earlier terms are already settled,
-/// because a leader decides only after applying an entry of its own term, which follows all of them.
+/// because a leader decides only after applying an entry from its own term, and that entry follows all of
+/// them.
 #[derive(Debug, Default)]
 pub(super) struct Removals {
     /// For each broker, the registration to remove and, once known, the index at which the outcome is final.

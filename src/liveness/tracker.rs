@@ -8,16 +8,17 @@ use super::leader::{Leader, applied_index};
 use super::messages::{Message, Reply, Report, ReportAnswer, SessionChange, TableStatus};
 use super::peers::{PING_AFTER, Peers};
 use super::removals::RemovalOutcome;
+use super::replicas::{Heartbeat, Moment, Replicas, Survey};
 use super::reporter::Reporter;
 use super::sessions::{KeyedHasher, Sessions};
 use super::{
     ClosedBy, Counters, LivenessOptions, NodeStatus, RegistrationStatus, SessionId, SessionsFull, Strength,
     Totals,
 };
-use raft::{AppliedEntry, NodeId};
+use raft::{AppliedEntry, CONTACT_TIMEOUT, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use storage::command::Cause;
+use storage::command::{Cause, Name};
 use storage::outcome::{Event, RemovedBy};
 use storage::route_info::BrokerKey;
 use storage::{Change, Position, RouteInfo};
@@ -38,8 +39,9 @@ pub(super) struct Tracker {
     keyed: KeyedHasher,
     pub(super) clock: InServiceClock,
     sessions: Sessions,
+    replicas: Replicas,
     pub(super) reporter: Reporter,
-    peers: Peers,
+    pub(super) peers: Peers,
     guard: Guard,
     /// Present while this node is the leader.
     leader: Option<Leader>,
@@ -62,6 +64,7 @@ impl Tracker {
             keyed: KeyedHasher(process),
             clock: InServiceClock::new(now),
             sessions: Sessions::new(KeyedHasher(process), options.sessions_max),
+            replicas: Replicas::default(),
             reporter: Reporter::new(process),
             peers: Peers::default(),
             guard: Guard::new(options),
@@ -111,8 +114,8 @@ impl Tracker {
         self.leader.take_if(|leader| Some(leader.term) != term);
     }
 
-    /// Records that this node currently leads with a valid quorum lease. A new leader starts from its own
-    /// full report.
+    /// Records that this node is currently the leader and holds a valid quorum lease. A new leader starts
+    /// from its own full report.
     pub(super) fn lead(&mut self, term: u64, table: &RouteInfo) {
         self.clock.reach_leader();
         self.keep_leading(Some(term));
@@ -143,6 +146,37 @@ impl Tracker {
             leader.heartbeat(now, self.node_id, broker, 0);
         }
         Ok(())
+    }
+
+    fn moment(&self) -> Moment {
+        Moment { real: self.clock.real, in_service: self.clock.now.in_service }
+    }
+
+    /// Records a controller heartbeat on a local connection.
+    pub(super) fn replica_heartbeat(
+        &mut self,
+        session: SessionId,
+        broker: &Name,
+        heartbeat: Heartbeat,
+    ) -> Result<(), SessionsFull> {
+        let noted = self.replicas.heartbeat(self.moment(), session, broker, heartbeat);
+        self.counters.sessions_refused += u64::from(noted.is_err());
+        noted
+    }
+
+    /// Records a closed connection for the replicas. Returns whether one of them has disconnected.
+    pub(super) fn close_replicas(&mut self, session: SessionId, by: ClosedBy) -> bool {
+        self.replicas.close(session, by, self.clock.trust_disconnects_after())
+    }
+
+    /// Returns what this node has seen of these controlled groups.
+    pub(super) fn survey(&self, brokers: &[Name]) -> Survey {
+        let mut groups = self.replicas.sightings(self.moment(), brokers);
+        // Without a leader, idle times stand still, and would keep a hung master alive for as long as that lasts.
+        if !self.clock.reached_leader_within(CONTACT_TIMEOUT) {
+            groups.values_mut().flatten().for_each(|sighting| sighting.idle = sighting.age);
+        }
+        Survey { groups, in_service: self.clock.now.in_service_for(), is_partial: false }
     }
 
     /// Records that a local connection has closed.
@@ -182,8 +216,8 @@ impl Tracker {
         self.sessions.strength(broker) == Some(Strength::Strong)
     }
 
-    /// Returns the revision before a long pause, as long as requests queued during the pause may still be
-    /// read.
+    /// Returns the revision from before a long pause, while the node may still be draining the request backlog
+    /// from that pause.
     pub(super) fn revision_before_pause(&self) -> Option<u64> {
         self.clock.is_reading_backlog().then_some(self.followed_before_pause)
     }
@@ -238,7 +272,9 @@ impl Tracker {
                 Reply::Received
             }
             Message::Ping => Reply::Received,
-            Message::IdleTimes if self.leader.is_none() || table.is_none() => Reply::Refused,
+            Message::Survey(brokers) => Reply::Survey(self.survey(&brokers)),
+            Message::IdleTimes | Message::Held if self.leader.is_none() || table.is_none() => Reply::Refused,
+            Message::Held => Reply::Held(self.held().cloned().collect()),
             Message::IdleTimes => Reply::IdleTimes(self.idle_times().into_iter().collect()),
         }
     }
@@ -365,10 +401,21 @@ impl Tracker {
         nodes.filter(|status| status.node != self.node_id).collect()
     }
 
-    /// Returns the guard's status and the counters. Scans the brokers only while the guard is active.
+    /// Returns the brokers that the guard is holding. Empty except on the leader. Scans the brokers only while
+    /// the guard is active.
+    fn held(&self) -> impl Iterator<Item = &BrokerKey> {
+        let leader = self.leader.iter().filter(|_| self.guard.since.is_some());
+        leader.flat_map(|leader| leader.held(self.clock.now, &self.guard))
+    }
+
+    /// Returns the held brokers, or `None` if this node is not the leader.
+    pub(super) fn held_if_leading(&self) -> Option<Vec<BrokerKey>> {
+        self.leader.is_some().then(|| self.held().cloned().collect())
+    }
+
+    /// Returns the guard's status and the counters.
     pub(super) fn totals(&self) -> Totals {
-        let leader = self.leader.as_ref().filter(|_| self.guard.since.is_some());
-        let held = leader.map_or(0, |leader| leader.count_held(self.clock.now, &self.guard));
+        let held = self.held().count();
         let counters = Counters { pauses: self.clock.pauses, ..self.counters };
         Totals { guard: self.guard.status(self.clock.now.in_service, held), counters }
     }

@@ -3,11 +3,16 @@
 //! - [`handlers`]: the request rules, as synchronous functions of the tables. [`route_cache`] holds encoded
 //!   routes.
 //! - [`service`]: executes requests, which may mean waiting for Raft. It also decides readiness.
-//! - [`min_broker_id`]: notifies brokers when the lowest ID of their group changes.
+//! - `health`: what is wrong with which broker or topic. `operations`: an operator's commands, such as a drain.
+//! - [`min_broker_id`]: notifies brokers when the lowest ID of their group changes. `notices` sends those,
+//!   and the controller's.
 //! - [`event_log`]: logs the changes made by applied entries.
 
 pub mod event_log;
 pub mod handlers;
+pub(crate) mod health;
 pub mod min_broker_id;
+pub(crate) mod notices;
+pub(crate) mod operations;
 pub mod route_cache;
 pub mod service;

@@ -1,139 +1,101 @@
-//! Caches encoded routes.
+//! Caches the parts of encoded routes.
 //!
-//! Reads fill the cache. An entry is valid while the topic and broker versions match those at which it was
-//! encoded, so table changes need no explicit eviction, and an unchanged registration invalidates nothing.
+//! In a real fleet nearly every route is different, and all of them together are hundreds of megabytes. But
+//! they consist of a few thousand distinct *fragments*, one per broker group and queue configuration. The
+//! cache holds those, and joins them for each lookup. A few routes that are requested repeatedly are also kept
+//! whole. They are keyed by their queue data, so topics with equal queues share one body.
 //!
-//! A route does not include its topic's name, so topics with the same queue list share one body. Otherwise,
-//! 10,000 routes over 300 brokers would need 500 MB, and most lookups would miss.
+//! Nothing is evicted when the tables change. Instead, a fragment is encoded again on its next use, and a
+//! whole route stays valid if none of its fragments has changed.
 
 use crate::remoting::protocol::JsonStyle;
+use crate::remoting::protocol::body::{RouteExtras, RouteFragment, encode_route};
 use crate::util::counter::Counter;
 use bytes::Bytes;
+use foldhash::HashMap;
 use parking_lot::Mutex;
-use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
-use storage::command::Name;
+use std::hash::BuildHasher;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use storage::deliberate_bug::Bug;
-use storage::route_info::{QueueList, Topic};
+use storage::route_info::{QueueDataId, QueueDataVersion};
 use storage::{Position, RouteInfo};
-use twox_hash::XxHash3_64;
 
-/// Each shard has its own lock, so connections rarely contend.
-const SHARDS: usize = 16;
-/// Approximate overhead of an entry, excluding its body.
-const ENTRY_BYTES: usize = 192;
+/// Independent caches. A lookup uses the first that is free, so only as many fill up as there are concurrent
+/// lookups.
+const SHARDS: usize = 8;
+/// Slots for whole routes, per shard. Joining is as fast as copying a body that has left the CPU cache, so more
+/// would not help.
+const ROUTE_SLOTS: u64 = 256;
+/// Approximate overhead of a fragment or a route, excluding its bytes.
+const ENTRY_BYTES: usize = 96;
 
-/// A size-bounded cache of route bodies, keyed by topic and JSON style.
+/// A size-bounded cache of encoded routes.
 #[derive(Debug)]
 pub struct RouteCache {
-    shards: Box<[Mutex<Shard>]>,
-    shard_bytes_max: usize,
-    /// Random, so that clients cannot choose topics that all hash to one shard.
-    seed: u64,
-    /// Lookups that found a valid body.
+    shards: [Mutex<Shard>; SHARDS],
+    /// The size of all shards.
+    bytes: AtomicUsize,
+    bytes_max: usize,
+    /// Lookups whose route was cached, whole or in fragments.
     pub hits: Counter,
-    /// Lookups that found no valid body.
+    /// Lookups that needed a new or changed fragment, or found no topic.
     pub misses: Counter,
+}
+
+/// A request for a route.
+pub(super) struct Lookup<'a, F> {
+    pub(super) table: &'a RouteInfo,
+    pub(super) ids: &'a [QueueDataId],
+    pub(super) style: JsonStyle,
+    pub(super) extras: RouteExtras<'a>,
+    /// Encodes the fragment of an id. The result must depend only on the id's value and on data that
+    /// [`RouteInfo::brokers_version`] covers.
+    pub(super) encode_fragment: F,
 }
 
 #[derive(Debug, Default)]
 struct Shard {
-    standard: HashMap<Name, Entry>,
-    old: HashMap<Name, Entry>,
-    /// Keys in eviction order. An entry that was used since it was queued gets a second chance.
-    order: VecDeque<(Name, JsonStyle)>,
-    shared: HashMap<SharedKey, SharedBody>,
+    /// The versions of the tables that were last seen.
+    source: Option<(QueueDataVersion, Position)>,
+    /// Incremented whenever `source` changes.
+    generation: u64,
+    fragments: HashMap<(QueueDataId, JsonStyle), CachedFragment>,
+    /// The number of times that a fragment was new or had changed.
+    changes: u64,
+    slots: HashMap<u64, Slot>,
     bytes: usize,
 }
 
-/// Everything that a shared body depends on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct SharedKey {
-    /// The memory address of the queue list.
-    queues: usize,
-    brokers: Position,
+#[derive(Debug)]
+struct CachedFragment {
+    fragment: RouteFragment,
+    /// The last generation in which the fragment is known to be valid.
+    checked: u64,
+    /// The generation in which the fragment got its content.
+    changed: u64,
+}
+
+#[derive(Debug, Default)]
+struct Slot {
+    route: Option<CachedRoute>,
+    /// The hash of the last route that was not found here. A route is stored on its second miss in a row, so
+    /// rare ones do not displace frequent ones.
+    candidate: u64,
+}
+
+#[derive(Debug)]
+struct CachedRoute {
+    ids: Box<[QueueDataId]>,
     style: JsonStyle,
-}
-
-#[derive(Debug)]
-struct SharedBody {
     body: Bytes,
-    /// Keeps the list alive, so that its address cannot be reused.
-    queues: QueueList,
-    entries: usize,
+    /// The last generation in which the body is known to be valid.
+    checked: u64,
 }
 
-impl SharedBody {
+impl CachedRoute {
     fn cost(&self) -> usize {
-        self.body.len() + size_of_val(&*self.queues) + ENTRY_BYTES
+        ENTRY_BYTES + size_of_val(&*self.ids) + self.body.len()
     }
-}
-
-#[derive(Debug)]
-struct Entry {
-    body: Bytes,
-    shared: Option<SharedKey>,
-    topic: Position,
-    brokers: Position,
-    /// A revision at which the entry is known to be valid.
-    valid_at: Option<u64>,
-    used: bool,
-}
-
-impl Shard {
-    fn map(&mut self, style: JsonStyle) -> &mut HashMap<Name, Entry> {
-        match style {
-            JsonStyle::Standard => &mut self.standard,
-            JsonStyle::Old => &mut self.old,
-        }
-    }
-
-    fn insert(&mut self, topic: &str, style: JsonStyle, queues: &QueueList, mut entry: Entry) {
-        if let Some(key) = entry.shared {
-            let first = || SharedBody { body: entry.body.clone(), queues: queues.clone(), entries: 0 };
-            let shared = self.shared.entry(key).or_insert_with(first);
-            self.bytes += if shared.entries == 0 { shared.cost() } else { 0 };
-            shared.entries += 1;
-            entry.body = shared.body.clone();
-        }
-        self.bytes += cost(topic, &entry);
-        let name = Name::from(topic);
-        match self.map(style).insert(Name::clone(&name), entry) {
-            Some(before) => self.release(topic, &before),
-            None => self.order.push_back((name, style)),
-        }
-    }
-
-    /// Accounts for a removed entry, and frees its shared body if no other entry uses it.
-    fn release(&mut self, topic: &str, entry: &Entry) {
-        self.bytes -= cost(topic, entry);
-        let Some(key) = &entry.shared else { return };
-        let Some(shared) = self.shared.get_mut(key) else { return };
-        shared.entries -= 1;
-        if shared.entries == 0 {
-            self.bytes -= shared.cost();
-            self.shared.remove(key);
-        }
-    }
-
-    fn shrink_to(&mut self, bytes_max: usize) {
-        while self.bytes > bytes_max {
-            let Some((topic, style)) = self.order.pop_front() else { return };
-            let Some(entry) = self.map(style).get_mut(&topic) else { continue };
-            if std::mem::take(&mut entry.used) {
-                self.order.push_back((topic, style));
-                continue;
-            }
-            if let Some(entry) = self.map(style).remove(&topic) {
-                self.release(&topic, &entry);
-            }
-        }
-    }
-}
-
-fn cost(topic: &str, entry: &Entry) -> usize {
-    topic.len() + ENTRY_BYTES + if entry.shared.is_some() { 0 } else { entry.body.len() }
 }
 
 impl RouteCache {
@@ -141,76 +103,137 @@ impl RouteCache {
     #[must_use]
     pub fn new(bytes_max: usize) -> Self {
         Self {
-            shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
-            shard_bytes_max: bytes_max / SHARDS,
-            seed: RandomState::new().hash_one(()),
+            shards: Default::default(),
+            bytes: AtomicUsize::new(0),
+            bytes_max,
             hits: Counter::default(),
             misses: Counter::default(),
         }
     }
 
-    /// Implements [`RouteCache::body`]. `is_shareable` is called on a miss, and returns whether the route
-    /// depends only on the topic's queues.
-    pub(super) fn get_or_encode(
-        &self,
-        table: &RouteInfo,
-        topic: &str,
-        style: JsonStyle,
-        is_shareable: impl FnOnce() -> bool,
-        encode: impl FnOnce() -> Option<Bytes>,
-    ) -> Option<Bytes> {
-        if let Some(body) = self.get(table, topic, style) {
-            self.hits.add_one();
-            return Some(body);
-        }
-        let Some(Topic { version, queues, .. }) = table.topic(topic) else {
-            self.misses.add_one();
-            return None;
-        };
-        let brokers = table.brokers_version();
-        let key = SharedKey { queues: Arc::as_ptr(queues).addr(), brokers, style };
-        let shared = is_shareable().then_some(key);
-        let found = shared.and_then(|key| Some(self.shard(topic)?.shared.get(&key)?.body.clone()));
-        let counter = if found.is_some() { &self.hits } else { &self.misses };
-        counter.add_one();
-        let body = found.or_else(encode)?;
-        if body.len() < self.shard_bytes_max
-            && let Some(mut shard) = self.shard(topic)
-        {
-            let valid_at = table.revision().map(|id| id.index);
-            let entry = Entry { body: body.clone(), shared, topic: *version, brokers, valid_at, used: false };
-            shard.insert(topic, style, queues, entry);
-            shard.shrink_to(self.shard_bytes_max);
+    /// Returns the encoded route, or `None` if the cache is disabled or busy.
+    pub(super) fn get(&self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> RouteFragment>) -> Option<Bytes> {
+        let mut shard = self.shards.iter().filter(|_| self.bytes_max > 0).find_map(Mutex::try_lock)?;
+        let (bytes_before, changes_before) = (shard.bytes, shard.changes);
+        // Whole routes may fill only half of the cache, so that they never displace the fragments.
+        let body = shard.get(lookup, (self.bytes_max / 2).saturating_sub(self.bytes()));
+        if shard.changes == changes_before { &self.hits } else { &self.misses }.add_one();
+        if shard.bytes != bytes_before {
+            // The sum wraps around, so this also subtracts.
+            self.bytes.fetch_add(shard.bytes.wrapping_sub(bytes_before), Ordering::Relaxed);
+            drop(shard);
+            self.clear_if_full();
         }
         Some(body)
+    }
+
+    fn clear_if_full(&self) {
+        if self.bytes() > self.bytes_max {
+            for mut shard in self.shards.iter().filter_map(Mutex::try_lock) {
+                self.bytes.fetch_sub(std::mem::take(&mut *shard).bytes, Ordering::Relaxed);
+            }
+        }
     }
 
     /// Returns the current size in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.shards.iter().map(|s| s.lock().bytes).sum()
+        self.bytes.load(Ordering::Relaxed)
+    }
+}
+
+impl Shard {
+    /// Returns the encoded route. It is kept whole only if it fits in `spare_bytes`.
+    fn get(
+        &mut self,
+        lookup: &Lookup<'_, impl Fn(QueueDataId) -> RouteFragment>,
+        spare_bytes: usize,
+    ) -> Bytes {
+        self.follow(lookup.table);
+        if !lookup.extras.is_empty() {
+            return self.join(lookup);
+        }
+        let hash = self.slots.hasher().hash_one((lookup.ids, lookup.style));
+        if let Some(body) = self.whole_route(hash, lookup) {
+            return body;
+        }
+        let body = self.join(lookup);
+        let slot = self.slots.entry(hash % ROUTE_SLOTS).or_default();
+        if std::mem::replace(&mut slot.candidate, hash) == hash && body.len() < spare_bytes {
+            let Lookup { ids, style, .. } = *lookup;
+            let route = CachedRoute { ids: ids.into(), style, body: body.clone(), checked: self.generation };
+            self.bytes += route.cost();
+            self.bytes -= slot.route.replace(route).map_or(0, |replaced| replaced.cost());
+        }
+        body
     }
 
-    fn shard(&self, topic: &str) -> Option<parking_lot::MutexGuard<'_, Shard>> {
-        let hash = XxHash3_64::oneshot_with_seed(self.seed, topic.as_bytes());
-        let index = usize::try_from(hash % self.shards.len() as u64).unwrap_or(0);
-        self.shards.get(index).map(|shard| shard.lock())
+    /// Starts a new generation if any fragment may differ in `table`.
+    fn follow(&mut self, table: &RouteInfo) {
+        let is_same = self.source.as_ref().is_some_and(|(ids, brokers)| {
+            table.has_queue_data_version(ids) && table.brokers_version() == *brokers
+        });
+        if !is_same && !Bug::StaleRouteCache.is_on() {
+            self.source = Some((table.queue_data_version(), table.brokers_version()));
+            self.generation += 1;
+        }
     }
 
-    fn get(&self, table: &RouteInfo, topic: &str, style: JsonStyle) -> Option<Bytes> {
-        let mut shard = self.shard(topic)?;
-        let entry = shard.map(style).get_mut(topic)?;
-        let revision = table.revision().map(|id| id.index);
-        if entry.valid_at != revision && !Bug::StaleRouteCache.is_on() {
-            let valid = table.topic(topic).is_some_and(|now| now.version == entry.topic)
-                && table.brokers_version() == entry.brokers;
-            if !valid {
+    fn whole_route(
+        &mut self,
+        hash: u64,
+        lookup: &Lookup<'_, impl Fn(QueueDataId) -> RouteFragment>,
+    ) -> Option<Bytes> {
+        let route = self.slots.get(&(hash % ROUTE_SLOTS))?.route.as_ref()?;
+        if route.style != lookup.style || *route.ids != *lookup.ids {
+            return None;
+        }
+        let (body, checked) = (route.body.clone(), route.checked);
+        if checked != self.generation {
+            if self.refresh(lookup) > checked {
                 return None;
             }
-            entry.valid_at = revision;
+            self.slots.get_mut(&(hash % ROUTE_SLOTS))?.route.as_mut()?.checked = self.generation;
         }
-        entry.used = true;
-        Some(entry.body.clone())
+        Some(body)
+    }
+
+    /// Builds the route from its fragments.
+    fn join(&mut self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> RouteFragment>) -> Bytes {
+        loop {
+            let mut fragments = Vec::with_capacity(lookup.ids.len());
+            fragments.extend(lookup.ids.iter().map_while(|id| {
+                let cached = self.fragments.get(&(*id, lookup.style))?;
+                (cached.checked == self.generation).then_some(&cached.fragment)
+            }));
+            if fragments.len() == lookup.ids.len() {
+                return encode_route(&fragments, lookup.extras, lookup.style);
+            }
+            self.refresh(lookup);
+        }
+    }
+
+    /// Brings the route's fragments up to date. Returns the last generation in which one of them changed.
+    fn refresh(&mut self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> RouteFragment>) -> u64 {
+        let generation = self.generation;
+        let mut last_change = 0;
+        for &id in lookup.ids {
+            let key = (id, lookup.style);
+            let mut cached = self.fragments.get_mut(&key);
+            if let Some(cached) = cached.take_if(|cached| cached.checked == generation) {
+                last_change = last_change.max(cached.changed);
+                continue;
+            }
+            let fragment = (lookup.encode_fragment)(id);
+            let changed = cached.filter(|old| old.fragment == fragment).map_or(generation, |old| old.changed);
+            last_change = last_change.max(changed);
+            self.changes += u64::from(changed == generation);
+            self.bytes += ENTRY_BYTES + fragment.len();
+            let replaced =
+                self.fragments.insert(key, CachedFragment { fragment, checked: generation, changed });
+            self.bytes -= replaced.map_or(0, |old| ENTRY_BYTES + old.fragment.len());
+        }
+        last_change
     }
 }
 

@@ -1,4 +1,4 @@
-//! Fatal errors of a node.
+//! Fatal node errors.
 
 /// Why a node failed to start or had to stop.
 #[derive(Debug, thiserror::Error)]

@@ -1,4 +1,4 @@
-//! The ports of a node.
+//! Binds a node's ports.
 
 use super::RunError;
 use crate::server::{ACCEPT_QUEUE, Port, dual_stack};
@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use tokio::net::TcpListener;
 
-/// The ports of a node, already bound.
+/// A node's bound ports.
 #[derive(Debug)]
 pub struct Listeners {
     /// For brokers and clients: open while the node is ready.

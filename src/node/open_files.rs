@@ -11,7 +11,7 @@ use storage::log::LogOptions;
 const RESERVED_FILES: u64 = 120;
 /// Log segments beyond `logBytesMax`: the active and preallocated ones, and those behind the last snapshot.
 const MORE_SEGMENTS: u64 = 8;
-/// A node with fewer file descriptors for connections is useless.
+/// The minimum number of file descriptors that a node needs for connections.
 const CONNECTION_FILES_MIN: u64 = 16;
 const WHAT_TO_DO: &str = "raise `ulimit -n` (systemd: LimitNOFILE=, Docker: --ulimit nofile=)";
 
@@ -35,8 +35,8 @@ pub fn fit_open_files(config: &mut NodeConfig, files: u64) -> Result<Option<Stri
     let left = files.saturating_sub(reserved);
     if left < CONNECTION_FILES_MIN {
         return Err(RunError::Refused(format!(
-            "this process may open {files} files; a node needs {} at least, {reserved} of them for the log, the \
-             snapshots and the other nodes: {WHAT_TO_DO}",
+            "this process may open {files} files; a node needs at least {}, {reserved} of them for the log, \
+             the snapshots and the other nodes: {WHAT_TO_DO}",
             reserved + CONNECTION_FILES_MIN
         )));
     }
@@ -83,6 +83,6 @@ mod tests {
         assert_eq!(fitted(1_024, 616).unwrap(), ([616, 32, 216], None), "as the warning says");
         assert_eq!(fitted(200, 20_000).unwrap().0, [20, 10, 10]);
         let refused = fitted(175, 20_000).unwrap_err().to_string();
-        assert!(refused.contains("may open 175 files") && refused.contains("needs 176"), "{refused}");
+        assert!(refused.contains("may open 175 files") && refused.contains("at least 176"), "{refused}");
     }
 }

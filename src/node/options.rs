@@ -1,4 +1,4 @@
-//! The settings of a node, parsed and checked.
+//! A node's parsed and validated settings.
 
 use super::Advertised;
 use crate::liveness::LivenessOptions;
@@ -18,7 +18,7 @@ pub const DIRECTORY_ID_KEY: &str = "directoryId";
 /// The complete configuration of a node.
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
-    /// Id of this node.
+    /// This node's id.
     pub node_id: NodeId,
     /// The data directory.
     pub data: PathBuf,
@@ -28,13 +28,13 @@ pub struct NodeConfig {
     pub advertised: Advertised,
     /// Certificates, secrets and tokens.
     pub credentials: CredentialOptions,
-    /// Raft's heartbeats and elections.
+    /// Raft heartbeat and election timing.
     pub timing: Timing,
     /// When the node takes snapshots.
     pub snapshots: SnapshotPolicy,
     /// Maximum commands per log entry.
     pub batch_commands_max: usize,
-    /// Memory limit for the tables. Above it, this node rejects writes that grow them while it is the leader.
+    /// Memory limit for the tables. Above it, the leader rejects writes that would grow them.
     pub state_bytes_max: usize,
     /// The newest cluster version that the node supports. Only tests override it.
     pub known_version: ClusterVersion,

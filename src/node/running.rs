@@ -48,6 +48,8 @@ pub struct RunningNode {
     pub liveness: Liveness,
     /// Counts the min-broker-id notifications that this node sent.
     pub notices: Arc<NoticeCounters>,
+    /// Counts the controller's notifications that this node sent.
+    pub(crate) role_notices: Arc<NoticeCounters>,
     /// Counts the conflicts between brokers that this node applied.
     pub conflicts: Arc<ConflictCounters>,
 }
@@ -73,6 +75,9 @@ impl RunningNode {
         alerts.extend(self.credentials.alerts(SystemRuntime.unix_ms()));
         alerts.extend(guard_alert(self.liveness.totals().guard));
         alerts.extend(self.service.adoption().alert().map(|text| Alert::new(&AlertKey::Adoption, text)));
+        if self.node.is_current() {
+            alerts.extend(self.service.controller.summary().alerts());
+        }
         let is_enforcing = self.server.access().mode == AclMode::Enforce;
         if is_enforcing && self.node.table().user_count() == 0 && self.node.is_current() {
             let text = "aclMode=enforce has no effect without users. Add one with `raft-namesrv users put`";
@@ -95,7 +100,7 @@ pub(crate) fn guard_alert(guard: GuardStatus) -> Option<Alert> {
     let active_for = guard.active_for.filter(|_| guard.held > 0)?;
     let text = format!(
         "the mass eviction guard has kept {} brokers that appear dead for {} s. Check the network between them and the \
-         nodes, or set massEvictionGuard=false to remove them",
+         nodes, or remove them with `raft-namesrv brokers release`",
         guard.held,
         active_for.as_secs()
     );

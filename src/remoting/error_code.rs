@@ -12,6 +12,8 @@ pub(crate) const REPLY_FIELD: &str = "__ERROR_CODE";
 pub(crate) enum ErrorCode {
     /// Nothing was changed, and this node has no leader.
     NoLeader,
+    /// Nothing was changed, because the learner to promote is still behind.
+    NotCaughtUp,
     /// Nothing was changed, for another reason.
     Refused,
     /// The change may have been applied, or may be applied later.
@@ -39,6 +41,7 @@ impl ErrorCode {
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::NoLeader => "no-leader",
+            Self::NotCaughtUp => "not-caught-up",
             Self::Refused => "refused",
             Self::OutcomeUnknown => "outcome-unknown",
             Self::SignatureRequired => "signature-required",
@@ -47,7 +50,7 @@ impl ErrorCode {
 
     /// Returns `None` for a code from a newer release.
     pub(crate) fn decode(code: &str) -> Option<Self> {
-        [Self::NoLeader, Self::Refused, Self::OutcomeUnknown, Self::SignatureRequired]
+        [Self::NoLeader, Self::NotCaughtUp, Self::Refused, Self::OutcomeUnknown, Self::SignatureRequired]
             .into_iter()
             .find(|known| known.as_str() == code)
     }

@@ -1,11 +1,11 @@
 //! The tasks that run as long as the node.
 
 use super::{publication, settings_mismatch};
-use crate::admin::{self, drain, member_status};
-use crate::namesrv::event_log;
-use crate::namesrv::min_broker_id;
+use crate::admin::{self, cluster_events, drain, member_status};
+use crate::namesrv::{event_log, min_broker_id, notices};
 use crate::node::{NodeConfig, RunningNode};
 use futures_util::future::join_all;
+use futures_util::stream;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
@@ -33,6 +33,7 @@ impl BackgroundTasks {
             tokio::spawn(following),
             tokio::spawn(Arc::clone(&running.credentials).follow(peer_address(running, config))),
             tokio::spawn(publication::keep_published(running.clone())),
+            tokio::spawn(cluster_events::keep_recorded(running.clone())),
             tokio::spawn(questions.answer_all(running.clone())),
             tokio::spawn(drain::resign_while_drained(running.clone())),
             tokio::spawn(min_broker_id::send_all(
@@ -50,6 +51,16 @@ impl BackgroundTasks {
                 config.bootstrap.clone(),
             )),
         ];
+        if let Some(mut role_notices) = running.service.take_role_notices() {
+            tasks.push(tokio::spawn(notices::send_each(
+                "role",
+                stream::poll_fn(move |cx| role_notices.poll_recv(cx)),
+                serialization,
+                running.credentials.notices.clone(),
+                config.notice_connections_max,
+                Arc::clone(&running.role_notices),
+            )));
+        }
         if let Some(http) = http {
             tasks.push(tokio::spawn(admin::serve(http, running.clone(), config.clone())));
         }

@@ -1,5 +1,5 @@
 //! Starts a node from its settings, for both `serve` and embedders. Validates the settings, assigns a pod its
-//! id, and runs the node's requests to other pods and to old nameservers.
+//! id, and sends the node's requests to other pods and to old nameservers.
 
 use super::adoption::OldNameservers;
 use super::pod::{self, Pod};
@@ -8,7 +8,7 @@ use crate::node::config::Config;
 use crate::node::{Listeners, RunError, RunningNode, fit_open_files};
 use tokio::sync::oneshot;
 
-/// A node whose settings are checked and whose id is final.
+/// A node whose settings are validated and whose id is final.
 pub(crate) struct Launch {
     pub(crate) config: Config,
     pod: Option<Pod>,

@@ -58,7 +58,7 @@ pub async fn run(
     node.end(failure).await
 }
 
-/// A running node and what it owns. When `run` is cancelled, the fields are dropped in this order: tasks
+/// A running node and its resources. When `run` is cancelled, the fields are dropped in this order: tasks
 /// before the runtime they use, the directory lock last.
 struct Started {
     serving: AbortOnDropHandle<()>,
@@ -140,6 +140,7 @@ async fn start(mut config: NodeConfig, listeners: Listeners) -> Result<Started, 
         is_pod: config.shown_settings.get(POD_NAME_KEY).is_some_and(|name| !name.is_empty()),
         shown_settings: Arc::new(config.shown_settings.clone()),
         notices: Arc::default(),
+        role_notices: Arc::default(),
         conflicts: Arc::default(),
         node,
     };

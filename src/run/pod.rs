@@ -103,7 +103,7 @@ impl Pod {
             if let Err(why) = self.request(address, &change).await
                 && warnings.allow().is_some()
             {
-                tracing::warn!("this pod is not a voter yet, retrying: {why}");
+                tracing::warn!("this pod is not a voter yet; retrying: {why}");
             }
         }
     }
@@ -156,7 +156,7 @@ impl Pod {
     }
 
     /// Returns an id higher than any that this pod has used. If the membership lists none of them, the log
-    /// length bounds them, because each took a log entry.
+    /// length is an upper bound, because adding each one required a log entry.
     fn new_id(&self, members: &[MemberView], spent: &[NodeId], last_index: u64) -> NodeId {
         let newest = members.iter().map(|member| member.id).filter(|id| self.owns(*id)).max();
         let earlier = newest.map_or(last_index, |id| id / POD_ID_STEP);
@@ -169,8 +169,8 @@ impl Pod {
     }
 
     /// Returns the next membership change. Add comes first, because it proves that the address reaches this
-    /// node. Remove comes before promote: if one pod had two votes, losing its volume again would cost the
-    /// majority.
+    /// node. Remove comes before promote: if one pod had two votes, losing its volume again would break the
+    /// quorum.
     fn next_change(&self, id: NodeId, members: &[MemberView]) -> Option<MemberChangeRequest> {
         let address = &self.listed.address;
         let Some(this) = members.iter().find(|member| member.id == id) else {

@@ -49,7 +49,7 @@ pub struct Counters {
 }
 
 /// Codes below this may have a counter of their own.
-const CODES: usize = 1000;
+const CODES: usize = 1024;
 
 /// One counter per supported request code, and one for all others.
 #[derive(Debug)]

@@ -1,5 +1,5 @@
-//! Draining. A drained server accepts no connections, and disconnects each client between requests. It keeps
-//! serving a client until then.
+//! Draining. A drained server accepts no connections, and disconnects each client between requests. Until
+//! then, the client is still served.
 
 use super::port::Port;
 use super::{Listening, Server};

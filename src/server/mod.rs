@@ -279,7 +279,7 @@ impl Server {
         let Some(permit) = self.context.admission.connection() else {
             if let Some(held_back) = self.context.warnings.refused.allow() {
                 let limit = self.context.options.limits.connections;
-                tracing::warn!(%peer, limit, held_back, "connection refused: too many");
+                tracing::warn!(%peer, limit, held_back, "connection refused: too many open connections");
             }
             return;
         };

@@ -47,7 +47,7 @@ impl ResponseTimes {
 }
 
 /// Consecutive responses from one read buffer with the same code and result. They are sent in one write, so
-/// all have the latency of the last.
+/// they all have the same latency as the last one.
 pub(super) struct ResponseRun {
     /// When the buffer was read.
     pub(super) received: Instant,

@@ -3,6 +3,7 @@
 use super::limits::DeadPeer;
 use socket2::{SockRef, TcpKeepalive};
 use std::io::{self, ErrorKind, IoSlice};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -27,6 +28,11 @@ pub trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
     /// # Errors
     /// The socket options could not be set. The connection remains usable.
     fn detect_dead_peer(&mut self, settings: &DeadPeer) -> io::Result<()>;
+
+    /// Returns the address that the peer connected to, if it is known.
+    fn local_address(&self) -> Option<SocketAddr> {
+        None
+    }
 }
 
 impl ClientStream for TcpStream {
@@ -44,6 +50,10 @@ impl ClientStream for TcpStream {
 
     fn detect_dead_peer(&mut self, settings: &DeadPeer) -> io::Result<()> {
         set_keepalive(self, settings)
+    }
+
+    fn local_address(&self) -> Option<SocketAddr> {
+        self.local_addr().ok().map(super::dual_stack::canonical)
     }
 }
 

@@ -2,5 +2,6 @@
 
 pub mod budget;
 pub mod counter;
+pub(crate) mod phrases;
 pub(crate) mod printable;
 pub(crate) mod text;

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::disallowed_methods)]
 
+use rand::SeedableRng;
+use rand::rngs::StdRng;
 use std::time::{Duration, Instant};
 use storage::command::{
     Basis, Cause, DataVersion, Name, Origin, QueueConfig, Registration, Removal, RemoveBrokers, TopicConfig,
@@ -10,34 +12,49 @@ use storage::command::{
 use storage::route_info::{BrokerKey, Loader};
 use storage::{Change, Command, LogId, RouteInfo, format};
 
-fn main() {
-    run("60,000 topics x 8 brokers", 60_000, 8, 4);
-    run("10,000 topics x 300 brokers", 10_000, 300, 150);
+/// Brokers, topics, and the number of brokers that each topic is on.
+#[derive(Clone, Copy)]
+struct Fleet {
+    brokers: usize,
+    topics: usize,
+    spread: usize,
 }
 
-fn run(title: &str, topics: usize, brokers: usize, leaving: usize) {
-    println!("{title}");
+fn main() {
+    run(Fleet { brokers: 8, topics: 60_000, spread: 8 });
+    run(Fleet { brokers: 300, topics: 10_000, spread: 300 });
+    run(Fleet { brokers: 300, topics: 100_000, spread: 30 });
+    run(Fleet { brokers: 1_000, topics: 1_000_000, spread: 30 });
+}
+
+fn run(fleet: Fleet) {
+    let Fleet { brokers, topics, spread } = fleet;
+    let leaving = brokers / 2;
+    println!("{topics} topics, each on {spread} of {brokers} brokers");
+    let topics_of = assign_topics(fleet);
+    let registration = |broker: usize, counter| registration(broker, &topics_of[broker], counter);
     let before = resident_mib();
     let mut table = RouteInfo::default();
     let mut slowest = Duration::ZERO;
-    let started = cpu_time();
+    let mut total = Duration::ZERO;
     for broker in 0..brokers {
         // Round-trip through bytes, as the log does, so that registrations do not share names.
-        let bytes = format::encode("entry", &vec![command(registration(broker, topics, 1))]).unwrap();
+        let bytes = format::encode("entry", &vec![command(registration(broker, 1))]).unwrap();
         let entry: Vec<Command> = format::decode("entry", &bytes).unwrap();
         let shared = table.clone();
-        let applying = cpu_time();
+        let applying = Instant::now();
         table.apply_entry(LogId { term: 1, index: broker as u64 + 1 }, &entry);
-        slowest = slowest.max(cpu_time() - applying);
         drop(shared);
+        slowest = slowest.max(applying.elapsed());
+        total += applying.elapsed();
     }
-    println!("  all registered in CPU {:?}, slowest apply {slowest:?}", cpu_time() - started);
+    println!("  all applied in {total:?}, the slowest in {slowest:?}");
     println!("  resident memory grew by {} MiB", resident_mib() - before);
 
-    let whole = registration(brokers / 2, topics, 1);
+    let whole = registration(brokers / 2, 1);
     time("check of an unchanged registration", || table.check_registration(&whole));
-    let mut changed = registration(brokers / 2, topics, 2);
-    changed.topics[topics / 2].queues.write += 1;
+    let mut changed = registration(brokers / 2, 2);
+    changed.topics[0].queues.write += 1;
     time("check with one changed topic", || table.check_registration(&changed));
 
     time("state hash", || table.state_hash());
@@ -54,7 +71,7 @@ fn run(title: &str, topics: usize, brokers: usize, leaving: usize) {
     let removal = removals(&table, leaving);
     let shared = table.clone();
     let applied = time(&format!("removal of {leaving} brokers in one entry"), || {
-        table.apply_entry(LogId { term: 1, index: 1_000 }, &[removal])
+        table.apply_entry(LogId { term: 1, index: 10_000 }, &[removal])
     });
     println!("  {:?}, {} events", applied.outcomes, applied.events.len());
     time("drop of the previous tables", || drop(shared));
@@ -76,9 +93,24 @@ fn cpu_time() -> Duration {
     Duration::from_nanos(nanos.unwrap_or(0))
 }
 
-fn registration(broker: usize, topics: usize, counter: i64) -> Registration {
-    let queues = QueueConfig { read: 8, write: 8, perm: 6, sys_flag: 0 };
-    let topic = |n: usize| TopicConfig { topic: format!("topic-of-a-usual-length-{n:06}").into(), queues };
+/// Returns the topic numbers of each broker.
+fn assign_topics(Fleet { brokers, topics, spread }: Fleet) -> Vec<Vec<u32>> {
+    let mut random = StdRng::seed_from_u64(1);
+    let mut topics_of = vec![Vec::new(); brokers];
+    for topic in 0..u32::try_from(topics).unwrap() {
+        for broker in rand::seq::index::sample(&mut random, brokers, spread) {
+            topics_of[broker].push(topic);
+        }
+    }
+    topics_of
+}
+
+fn registration(broker: usize, topics: &[u32], counter: i64) -> Registration {
+    let topic = |number: &u32| {
+        let count = 1 << (number % 5);
+        let queues = QueueConfig { read: count, write: count, perm: 6, sys_flag: 0 };
+        TopicConfig { topic: format!("bench-topic-{number:07}").into(), queues }
+    };
     Registration {
         cluster: "DefaultCluster".into(),
         broker: broker_name(broker),
@@ -90,7 +122,7 @@ fn registration(broker: usize, topics: usize, counter: i64) -> Registration {
         heartbeat_timeout_ms: None,
         data_version: DataVersion { state_version: 0, timestamp: 1_700_000_000_000, counter },
         filter_servers: Some(vec![]),
-        topics: (0..topics).map(topic).collect(),
+        topics: topics.iter().map(topic).collect(),
         basis: Basis::Whole,
         static_infos: vec![],
     }

@@ -45,7 +45,7 @@ pub enum BackupError {
     Foreign,
     /// The backup was written by a newer release.
     #[error(
-        "it has format {0}, and this build reads {BACKUP_FORMAT}: use the release that made it, or a later one"
+        "it has format {0}, but this build reads {BACKUP_FORMAT}; use the release that wrote it, or a later one"
     )]
     Format(u16),
     /// The backup is corrupt or truncated.

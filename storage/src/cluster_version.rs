@@ -23,8 +23,12 @@ impl ClusterVersion {
     pub const THIRD: Self = Self(3);
     /// Adds registration body digests and the forwarding of already encoded commands.
     pub const FOURTH: Self = Self(4);
+    /// Adds the controller.
+    pub const FIFTH: Self = Self(5);
+    /// Adds drains, address views, evictions and the history's sections.
+    pub const SIXTH: Self = Self(6);
     /// The highest version that this build supports.
-    pub const KNOWN: Self = Self::FOURTH;
+    pub const KNOWN: Self = Self::SIXTH;
 
     /// Returns the highest version that all members support, if it is above `self`.
     ///

@@ -3,6 +3,8 @@
 //! One node proposes a [`Command`] and every node applies it. [`crate::format`] defines the disk and wire
 //! encoding. Add new [`Change`] variants at the end, and never reorder fields.
 
+use crate::controller::UpdateGroup;
+use crate::overrides::{SetAddressView, SetDrain};
 use crate::user::User;
 use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
@@ -68,6 +70,14 @@ pub enum Change {
     SetUser(SetUser),
     /// REGISTER_BROKER plus a digest of the original request, so that no node has to parse the request again.
     RegisterBrokerWithDigest(Box<Registration>, u128),
+    /// A decision of the controller.
+    UpdateGroup(Box<UpdateGroup>),
+    /// An operator drains a broker name, or ends its drain.
+    SetDrain(SetDrain),
+    /// An operator adds, replaces or deletes an address view.
+    SetAddressView(Box<SetAddressView>),
+    /// Adds an event of the nameserver cluster to the history.
+    RecordClusterEvent(Box<ClusterEvent>),
     /// A test-only variant that version 1 builds do not support. It must stay last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
@@ -81,6 +91,9 @@ impl Change {
     #[must_use]
     pub fn needs_version(&self) -> ClusterVersion {
         match self {
+            Self::RemoveBrokers(removals) if removals.brokers.iter().any(|r| r.cause.is_by_operator()) => {
+                ClusterVersion::SIXTH
+            }
             Self::RegisterBroker(_)
             | Self::RemoveBrokers(_)
             | Self::RegisterTopic(_)
@@ -95,6 +108,10 @@ impl Change {
             }
             Self::SetUser(_) => ClusterVersion::THIRD,
             Self::RegisterBrokerWithDigest(..) => ClusterVersion::FOURTH,
+            Self::UpdateGroup(_) => ClusterVersion::FIFTH,
+            Self::SetDrain(_) | Self::SetAddressView(_) | Self::RecordClusterEvent(_) => {
+                ClusterVersion::SIXTH
+            }
             // A node that does not support the version must stop at this entry.
             Self::RaiseClusterVersion(to) => *to,
             #[cfg(any(test, feature = "test-kit"))]
@@ -114,6 +131,7 @@ impl Change {
             }
             Self::RemoveBrokers(removal) => removal.brokers.len(),
             Self::RegisterTopic(registration) => registration.queues.len(),
+            Self::SetAddressView(set) => set.view.as_ref().map_or(1, |view| 1 + view.addresses.len()),
             _ => 1,
         }
     }
@@ -294,6 +312,19 @@ pub enum Cause {
         /// Time since the last heartbeat, in milliseconds.
         idle_ms: u64,
     },
+    /// An operator evicted the broker.
+    Evicted,
+    /// An operator released the broker from the mass eviction guard.
+    Released,
+}
+
+impl Cause {
+    /// Returns whether an operator removed the broker.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_by_operator(self) -> bool {
+        matches!(self, Self::Evicted | Self::Released)
+    }
 }
 
 /// Registers one topic on already registered brokers.
@@ -407,4 +438,18 @@ pub struct SetUser {
     /// Allows deleting the last user, which opens the port to everyone. Apply enforces this because deletions
     /// can be concurrent.
     pub force: bool,
+}
+
+/// An event of the nameserver cluster itself.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum ClusterEvent {
+    /// A node leads in a new term.
+    LeaderElected { node: u64, term: u64 },
+    /// The membership has changed. The ids are sorted.
+    MembersChanged { voters: Vec<u64>, learners: Vec<u64> },
+    /// A node was drained of its clients, or accepts them again.
+    NodeDrained { node: u64, drained: bool },
+    /// `restore` or `recover` created this cluster from another one's state at this revision.
+    Restored { revision: u64 },
 }

@@ -21,6 +21,14 @@ pub enum Bug {
     LostDisconnect,
     /// The log acknowledges votes without a sync.
     SkippedVoteSync,
+    /// The controller elects replicas from outside the SyncStateSet.
+    ElectionOutsideSet,
+    /// The controller judges a master only by the heartbeats that the deciding node receives.
+    OwnHeartbeatsOnly,
+    /// A registration may claim id 0 against the controller's decision.
+    RegistrationUndoesElection,
+    /// A broker's registration ends the drain of its name.
+    RegistrationEndsDrain,
 }
 
 #[cfg(feature = "test-kit")]

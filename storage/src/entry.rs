@@ -99,7 +99,7 @@ mod tests {
         assert_eq!(needed_version(&bytes), ClusterVersion(2));
         assert_eq!(decode(&bytes, ClusterVersion(3)).unwrap(), batch);
         let refused = decode(&bytes, ClusterVersion(1)).unwrap_err();
-        assert_eq!(refused.to_string(), "log entry has format 2, this version reads up to 1");
+        assert_eq!(refused.to_string(), "log entry has format 2, but this version reads up to 1");
         assert_eq!(encode(&[old()]).unwrap(), format::encode("entry", &[old()].to_vec()).unwrap());
         assert_eq!(needed_version(&encode(&[]).unwrap()), ClusterVersion::FIRST);
     }

@@ -25,7 +25,7 @@ pub enum FormatError {
         what: &'static str,
     },
     /// The format number is not supported.
-    #[error("{what} has format {found}, this version reads up to {known}")]
+    #[error("{what} has format {found}, but this version reads up to {known}")]
     Version {
         /// Name of the value being decoded.
         what: &'static str,
@@ -151,25 +151,15 @@ pub fn decode_up_to<T: DeserializeOwned>(
     what: &'static str,
     bytes: &[u8],
 ) -> Result<T, FormatError> {
-    match decode_front(known, what, bytes)? {
-        (value, []) => Ok(value),
-        (_, rest) => Err(FormatError::Broken { what, reason: format!("{} trailing bytes", rest.len()) }),
-    }
-}
-
-/// Like [`decode_up_to`], but decodes only the leading fields of a value and also returns the remaining
-/// bytes.
-pub(crate) fn decode_front<'a, T: DeserializeOwned>(
-    known: u8,
-    what: &'static str,
-    bytes: &'a [u8],
-) -> Result<(T, &'a [u8]), FormatError> {
     let (&format, rest) = bytes.split_first().ok_or(FormatError::Empty { what })?;
     if format == 0 || format > known {
         return Err(FormatError::Version { what, found: format, known });
     }
     check_size(what, rest.len())?;
-    decode_bounded(rest).map_err(|e| FormatError::Broken { what, reason: e.to_string() })
+    match decode_bounded(rest).map_err(|e| FormatError::Broken { what, reason: e.to_string() })? {
+        (value, []) => Ok(value),
+        (_, rest) => Err(FormatError::Broken { what, reason: format!("{} trailing bytes", rest.len()) }),
+    }
 }
 
 fn decode_bounded<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), DecodeError> {
@@ -278,7 +268,7 @@ mod tests {
     fn worst_case_expansion_decodes() {
         let at_minimum = MEMORY_BYTES_MIN / GROWTH;
         for count in [0, 1, at_minimum - 10, at_minimum, at_minimum + 1, 1 << 18] {
-            // Each takes 16 bytes in memory and one byte encoded.
+            // Each element occupies 16 bytes in memory and one byte when encoded.
             let numbers = vec![0_u128; count];
             let bytes = encode("numbers", &numbers).unwrap();
             assert_eq!(decode::<Vec<u128>>("numbers", &bytes).unwrap(), numbers, "{count} numbers");

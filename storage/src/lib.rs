@@ -8,7 +8,8 @@
 //!
 //! - [`command`]: every state change as data; [`Outcome`] is the result of applying one.
 //! - [`cluster_version`]: which commands the log may contain; [`entry`]: their encoding as a log entry.
-//! - [`user`]: users, roles and secrets.
+//! - [`user`]: users, roles and secrets; `controller`: the broker groups whose masters this cluster elects.
+//! - `overrides`: drains and address views, which an operator puts on top of what brokers register.
 //! - [`removed`]: detects registrations that race with a pending removal.
 //! - [`route_info`]: the state machine, that is, the nameserver tables, which only `apply` can change.
 //! - [`log`]: entries, vote and metadata, synced before they are acknowledged; [`log_place`]: a location in
@@ -28,6 +29,8 @@ pub mod backup;
 pub mod cluster_version;
 pub mod command;
 #[doc(hidden)]
+pub mod controller;
+#[doc(hidden)]
 pub mod deliberate_bug;
 pub mod directory;
 pub mod disk;
@@ -41,6 +44,8 @@ pub mod log_place;
 pub mod marker;
 mod open_error;
 pub mod outcome;
+#[doc(hidden)]
+pub mod overrides;
 pub mod position;
 pub mod removed;
 pub mod route_info;
@@ -61,7 +66,7 @@ pub use position::{At, Position};
 pub use route_info::RouteInfo;
 pub use settings::Settings;
 
-/// The released name of [`testing`].
+/// The previously released name for [`testing`].
 #[cfg(any(test, fuzzing, feature = "test-kit"))]
 #[doc(hidden)]
 #[deprecated(note = "use `testing`")]

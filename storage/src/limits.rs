@@ -54,6 +54,8 @@ pub const ALERT_BYTES_MAX: usize = 2 << 10;
 /// a count suffices because their names are bounded.
 pub const BROKERS_MAX: usize = 32_768;
 
+/// Maximum number of replica ids in a controlled group. Every update carries all of them.
+pub const REPLICAS_MAX: usize = 256;
 /// Maximum size of an encoded command, including its origin. Larger than a client frame because compressed
 /// registrations expand.
 pub const COMMAND_BYTES_MAX: usize = 24 << 20;
@@ -82,9 +84,13 @@ pub const LOG_PAYLOAD_BYTES_MAX: usize = VALUE_BYTES_MAX + 1;
 /// Maximum size of a snapshot record, including its format number.
 pub const SNAPSHOT_RECORD_BYTES_MAX: usize = VALUE_BYTES_MAX + 1;
 
-/// Maximum size of the history, as counted by [`crate::route_info`]. Ten thousand changes with typical names
+/// Maximum size of the change feed, as counted by [`crate::route_info`]. Ten thousand changes with typical names
 /// use a quarter of it.
 pub const HISTORY_BYTES_MAX: usize = 16 << 20;
+/// Maximum number of records in each section of the history.
+pub(crate) const SECTION_RECORDS_MAX: usize = 5_000;
+/// Maximum size of each section of the history.
+pub(crate) const SECTION_BYTES_MAX: usize = 4 << 20;
 /// Maximum length of a name in the history. Longer names, which come from logs written without name limits,
 /// are truncated.
 pub const HISTORY_NAME_BYTES_MAX: usize = TOPIC_BYTES_MAX;

@@ -134,7 +134,7 @@ pub enum MarkerError {
     #[error("its marker file is empty or damaged")]
     Damaged,
     /// The file was written by a newer version.
-    #[error("it has format {0}, and this version reads {DIRECTORY_FORMAT}")]
+    #[error("it has format {0}, but this version reads {DIRECTORY_FORMAT}")]
     Format(u16),
 }
 
@@ -279,7 +279,7 @@ impl MarkerFile {
     pub fn set_seen_start(&self, seen: SeenStart) -> io::Result<()> {
         self.update(|marker| {
             marker.seen_starts.retain(|other| other.node_id != seen.node_id);
-            // Members come and go, so evict the oldest records.
+            // Membership changes over time, so evict the oldest records.
             let too_many = (marker.seen_starts.len() + 1).saturating_sub(SEEN_STARTS_MAX);
             marker.seen_starts.drain(..too_many);
             marker.seen_starts.push(seen);

@@ -1,7 +1,8 @@
 //! The outcome of a command and the events emitted while applying it.
 
 use crate::Position;
-use crate::command::{Cause, Name, QueueConfig};
+use crate::command::{Cause, ClusterEvent, Name, QueueConfig};
+use crate::controller::GroupChange;
 use crate::user::Role;
 use serde::{Deserialize, Serialize};
 
@@ -13,11 +14,12 @@ pub enum Outcome {
         /// Whether any table changed.
         changed: bool,
     },
-    /// Another broker holds this id with a higher `stateVersion`. The reply is a success with no values.
+    /// Another broker holds this id with a higher `stateVersion`, or the controller has assigned the broker
+    /// another role. The reply is a success with no values.
     Outdated,
     /// A first registration had exactly one topic. The reply is `register broker failed`.
     SingleTopic,
-    /// The difference was computed against a group version that is not the current one.
+    /// The difference, or the controller's decision, was computed against a version that is not current.
     Conflict {
         /// The current group version ([`crate::RouteInfo::group_version`]).
         group_version: Position,
@@ -190,6 +192,48 @@ pub enum Event {
         /// The new role, or `None` if the user was deleted.
         role: Option<Role>,
     },
+    /// The controller changed a group.
+    GroupChanged {
+        /// Broker name.
+        broker: Name,
+        /// What changed.
+        change: Box<GroupChange>,
+    },
+    /// An operator drained a broker name, or ended its drain.
+    DrainChanged {
+        /// Broker name.
+        broker: Name,
+        /// Whether the name is drained now.
+        drained: bool,
+    },
+    /// An operator set or deleted an address view.
+    ViewChanged {
+        /// The view's name.
+        name: Name,
+        /// The number of networks and of mapped addresses, or `None` if the view was deleted.
+        size: Option<(u32, u32)>,
+    },
+    /// An event of the nameserver cluster itself.
+    Cluster(Box<ClusterEvent>),
+    /// Stands in the history for the events of one registration. Apply never emits it.
+    Registration(Box<RegistrationSummary>),
+}
+
+/// What one registration changed.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RegistrationSummary {
+    pub cluster: Name,
+    pub broker: Name,
+    pub id: i64,
+    pub address: Name,
+    /// Whether the address was not registered under this name and id before.
+    pub joined: bool,
+    pub topics_new: u32,
+    pub topics_changed: u32,
+    pub topics_gone: u32,
+    /// The first few of these topics.
+    pub examples: Vec<Name>,
 }
 
 impl Event {
@@ -223,7 +267,15 @@ impl Event {
                 changes.iter_mut().flat_map(|(name, old, new)| [name, old, new]).for_each(visit);
             }
             Self::UserChanged { access_key, .. } => visit(access_key),
-            Self::EvictionGuardChanged { .. } => {}
+            Self::GroupChanged { broker, change } => {
+                [broker].into_iter().chain(change.address_mut()).for_each(visit);
+            }
+            Self::DrainChanged { broker: name, .. } | Self::ViewChanged { name, .. } => visit(name),
+            Self::Registration(summary) => {
+                let RegistrationSummary { cluster, broker, address, examples, .. } = &mut **summary;
+                [cluster, broker, address].into_iter().chain(examples).for_each(visit);
+            }
+            Self::EvictionGuardChanged { .. } | Self::Cluster(_) => {}
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Replicated settings, which are identical on all nodes and change only through the log.
 
+use crate::ClusterVersion;
 use crate::command::Name;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -25,7 +26,8 @@ pub struct Settings {
     pub wait_seconds_for_service: i32,
     /// `deleteTopicWithBrokerRegistration`: a registration removes the topics that it does not list.
     pub delete_topic_with_broker_registration: bool,
-    /// The latest values of Java properties that have no effect here. Default values are not stored.
+    /// The values of all other properties: those without effect here, and the controller's, which were added
+    /// after this struct became a stored format. Default values are not stored.
     pub without_effect: BTreeMap<Name, Name>,
 }
 
@@ -79,8 +81,16 @@ const fn flag(
     ReplicatedSetting { name, form: "true or false", help, slot }
 }
 
+const CONTROLLER: &str = "enableControllerInNamesrv";
+const UNCLEAN_ELECTION: &str = "enableElectUncleanMaster";
+const NOTIFY_ROLE: &str = "notifyBrokerRoleChanged";
+
+/// The settings that were added in cluster version 5. An older cluster ignores them as unknown.
+#[doc(hidden)]
+pub const CONTROLLER_SETTINGS: [&str; 2] = [UNCLEAN_ELECTION, NOTIFY_ROLE];
+
 /// All settings that have an effect, sorted by name.
-pub const REPLICATED: [ReplicatedSetting; 9] = [
+pub const REPLICATED: [ReplicatedSetting; 12] = [
     flag(
         "deleteTopicWithBrokerRegistration",
         |s| Slot::Flag(&mut s.delete_topic_with_broker_registration),
@@ -92,6 +102,16 @@ pub const REPLICATED: [ReplicatedSetting; 9] = [
         "serve code 206 (list all topics); rejected if false",
     ),
     flag(
+        CONTROLLER,
+        |_| Slot::InMap,
+        "act as the controller, which elects the masters of brokers in controller mode",
+    ),
+    flag(
+        UNCLEAN_ELECTION,
+        |_| Slot::InMap,
+        "elect a master from outside the SyncStateSet if none of its members is alive; loses acknowledged messages",
+    ),
+    flag(
         "enableTopicList",
         |s| Slot::Flag(&mut s.enable_topic_list),
         "serve codes 224, 311, 312 and 313 (cluster and unit topic lists); rejected if false",
@@ -101,6 +121,7 @@ pub const REPLICATED: [ReplicatedSetting; 9] = [
         |s| Slot::Flag(&mut s.need_wait_for_service),
         "serve no routes for waitSecondsForService after the process starts",
     ),
+    flag(NOTIFY_ROLE, |_| Slot::InMap, "send code 1008 to the brokers of a group after an election"),
     flag(
         "notifyMinBrokerIdChanged",
         |s| Slot::Flag(&mut s.notify_min_broker_id_changed),
@@ -129,15 +150,17 @@ pub const REPLICATED: [ReplicatedSetting; 9] = [
     },
 ];
 
-/// Properties that Java reports but that have no effect here, sorted by name.
-const WITHOUT_EFFECT: [Property; 24] = [
+/// The properties that are stored in [`Settings::without_effect`], sorted by name.
+const IN_MAP: [Property; 26] = [
     property("clientRequestThreadPoolNums", Form::Integer, "8"),
     property("clientRequestThreadPoolQueueCapacity", Form::Integer, "50000"),
     property("clusterTest", Form::Boolean, "false"),
     property("defaultThreadPoolNums", Form::Integer, "16"),
     property("defaultThreadPoolQueueCapacity", Form::Integer, "10000"),
-    property("enableControllerInNamesrv", Form::Boolean, "false"),
+    property(CONTROLLER, Form::Boolean, "false"),
+    property(UNCLEAN_ELECTION, Form::Boolean, "false"),
     property("enableShutdownGracefully", Form::Boolean, "false"),
+    property(NOTIFY_ROLE, Form::Boolean, "true"),
     property("productEnvName", Form::Text, "center"),
     property("scanNotActiveBrokerInterval", Form::Long, "5000"),
     property("serverAsyncSemaphoreValue", Form::Integer, "64"),
@@ -178,6 +201,8 @@ impl Default for Settings {
 enum Slot<'a> {
     Flag(&'a mut bool),
     Number(&'a mut i32),
+    /// The setting has no field; see [`IN_MAP`].
+    InMap,
 }
 
 impl Settings {
@@ -186,7 +211,7 @@ impl Settings {
     pub fn kind(name: &str) -> SettingKind {
         if replicated(name).is_some() {
             SettingKind::Replicated
-        } else if without_effect(name).is_some() {
+        } else if in_map(name).is_some() {
             SettingKind::WithoutEffect
         } else {
             SettingKind::Unknown
@@ -203,14 +228,64 @@ impl Settings {
             let text = match (setting.slot)(&mut copy) {
                 Slot::Flag(flag) => flag.to_string(),
                 Slot::Number(number) => number.to_string(),
+                Slot::InMap => continue,
             };
             all.insert(setting.name, text);
         }
-        for Property { name, default, .. } in &WITHOUT_EFFECT {
+        for Property { name, default, .. } in &IN_MAP {
             let text = self.without_effect.get(*name).map_or(*default, |text| text);
             all.insert(name, text.to_string());
         }
         all
+    }
+
+    /// Returns the properties that the state hash covers. Newer settings count only once they are changed, so
+    /// that older builds compute the same hash.
+    pub(crate) fn hashed_properties(&self) -> BTreeMap<&'static str, String> {
+        let mut all = self.properties();
+        all.retain(|name, _| !CONTROLLER_SETTINGS.contains(name) || self.without_effect.contains_key(*name));
+        all
+    }
+
+    /// Returns the lowest cluster version that can hold these settings.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_version(&self) -> ClusterVersion {
+        let is_newer = CONTROLLER_SETTINGS.iter().any(|name| self.without_effect.contains_key(*name));
+        if is_newer { ClusterVersion::FIFTH } else { ClusterVersion::FIRST }
+    }
+
+    /// `enableControllerInNamesrv`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn enables_controller(&self) -> bool {
+        self.without_effect.contains_key(CONTROLLER)
+    }
+
+    /// `enableElectUncleanMaster`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allows_unclean_election(&self) -> bool {
+        self.without_effect.contains_key(UNCLEAN_ELECTION)
+    }
+
+    /// `notifyBrokerRoleChanged`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn notifies_role_changes(&self) -> bool {
+        !self.without_effect.contains_key(NOTIFY_ROLE)
+    }
+
+    /// Like [`Settings::updated`], but ignores the names that a cluster of this version does not know.
+    pub(crate) fn updated_at(
+        &self,
+        version: ClusterVersion,
+        properties: &[(Name, Name)],
+    ) -> (Self, Vec<(Name, Name, Name)>) {
+        let mut properties = properties.to_vec();
+        properties
+            .retain(|(name, _)| version >= ClusterVersion::FIFTH || !CONTROLLER_SETTINGS.contains(&&**name));
+        self.updated(&properties)
     }
 
     /// Returns the updated settings and the changes as (name, old value, new value), sorted by name.
@@ -233,12 +308,12 @@ impl Settings {
         match replicated(name).map(|setting| (setting.slot)(self)) {
             Some(Slot::Flag(flag)) => *flag = is_true(text),
             Some(Slot::Number(number)) => *number = text.parse().unwrap_or(*number),
-            None => self.set_without_effect(name, text),
+            Some(Slot::InMap) | None => self.set_in_map(name, text),
         }
     }
 
-    fn set_without_effect(&mut self, name: &str, text: &str) {
-        let Some(Property { name, form, default }) = without_effect(name) else { return };
+    fn set_in_map(&mut self, name: &str, text: &str) {
+        let Some(Property { name, form, default }) = in_map(name) else { return };
         let text = match form {
             Form::Boolean => Some(is_true(text).to_string()),
             Form::Integer => text.parse::<i32>().ok().map(|number| number.to_string()),
@@ -261,8 +336,8 @@ fn replicated(name: &str) -> Option<&'static ReplicatedSetting> {
     REPLICATED.iter().find(|setting| setting.name == name)
 }
 
-fn without_effect(name: &str) -> Option<&'static Property> {
-    WITHOUT_EFFECT.iter().find(|property| property.name == name)
+fn in_map(name: &str) -> Option<&'static Property> {
+    IN_MAP.iter().find(|property| property.name == name)
 }
 
 fn is_true(text: &str) -> bool {
@@ -296,9 +371,13 @@ waitSecondsForService=45 writeBufferHighWaterMark=0 writeBufferLowWaterMark=0";
         let shown: Vec<String> = Settings::default()
             .properties()
             .into_iter()
+            .filter(|(name, _)| !CONTROLLER_SETTINGS.contains(name))
             .map(|(name, text)| format!("{name}={text}"))
             .collect();
         assert_eq!(shown.join(" "), JAVA_DEFAULTS);
+        assert!(
+            !Settings::default().allows_unclean_election() && Settings::default().notifies_role_changes()
+        );
     }
 
     #[test]
@@ -344,7 +423,10 @@ waitSecondsForService=45 writeBufferHighWaterMark=0 writeBufferLowWaterMark=0";
     #[test]
     fn kinds_do_not_overlap() {
         assert!(REPLICATED.iter().map(|setting| setting.name).is_sorted());
-        assert!(REPLICATED.iter().all(|setting| without_effect(setting.name).is_none()));
+        for setting in &REPLICATED {
+            let is_in_map = matches!((setting.slot)(&mut Settings::default()), Slot::InMap);
+            assert_eq!(in_map(setting.name).is_some(), is_in_map, "{}", setting.name);
+        }
         assert_eq!(Settings::kind("orderMessageEnable"), SettingKind::Replicated);
         assert_eq!(Settings::kind("clusterTest"), SettingKind::WithoutEffect);
         assert_eq!(Settings::kind("clientWorkerThreads"), SettingKind::Unknown);

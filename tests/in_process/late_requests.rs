@@ -142,8 +142,8 @@ async fn unchanged_registration_does_not_undo_the_next_on_its_connection() {
     let nodes = simulated::cluster(3).await;
     let follower = (nodes::leader(&nodes).await + 1) % 3;
     let mut connection = registered(&nodes, follower, &at("a:1", 1)).await;
-    // The follower reads both registrations before it applies this one, so it compares the first again after
-    // the second.
+    // The follower reads both registrations before it applies this one, so it rechecks the first after the
+    // second.
     nodes[follower].hang_disk(true);
     let mut elsewhere = Client::connect(nodes[(follower + 1) % 3].address()).await;
     elsewhere.done(&at("other:1", 2).register()).await;

@@ -27,7 +27,7 @@ async fn full_kv_namespace_fits_in_a_registration_response() {
     let remark = refused.remark.unwrap();
     assert_eq!(refused.code, 1);
     assert!(
-        remark.contains(ORDER) && remark.contains(&format!("at most {KV_NAMESPACE_BYTES_MAX}")),
+        remark.contains(ORDER) && remark.contains(&format!("the limit is {KV_NAMESPACE_BYTES_MAX}")),
         "{remark}"
     );
     // The limit applies to the JSON encoding, so escaped characters count twice.
@@ -59,7 +59,7 @@ async fn request_over_a_limit_is_rejected_without_effect() {
     }
     let answer = client.ask(&with_long_topic.register()).await;
     let remark = answer.remark.unwrap();
-    let expected = format!("has {} bytes, at most {TOPIC_BYTES_MAX} are allowed", TOPIC_BYTES_MAX + 1);
+    let expected = format!("has {} bytes; the limit is {TOPIC_BYTES_MAX}", TOPIC_BYTES_MAX + 1);
     assert!(remark.starts_with("topic \"ttt") && remark.ends_with(&expected), "{remark}");
     assert_eq!(node.running.node.status().last, revision, "no entry may be appended");
     let longest = "t".repeat(TOPIC_BYTES_MAX);

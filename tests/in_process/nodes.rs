@@ -18,6 +18,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use storage::ClusterVersion;
+use storage::command::ClusterEvent;
+use storage::outcome::Event;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
@@ -193,6 +195,17 @@ impl Node {
             Host::Simulated(_) => table().cluster_version() == self.config.known_version,
         })
         .await;
+        until("the leader has recorded its term and members", async || {
+            let term = self.running.node.status().leadership.term;
+            let (table, elected) = (table(), ClusterEvent::LeaderElected { node: 0, term });
+            let has_members = table.history().iter().any(|record| {
+                matches!(&record.event, Event::Cluster(event) if matches!(**event, ClusterEvent::MembersChanged { .. }))
+            });
+            matches!(self.host, Host::Simulated(_))
+                || table.cluster_version() < ClusterVersion::SIXTH
+                || (has_members && !table.is_new_cluster_event(&elected))
+        })
+        .await;
     }
 
     /// Waits for a readiness state, whether or not the client port is open yet.
@@ -215,6 +228,12 @@ impl Node {
     pub(crate) fn hang_disk(&self, hang: bool) {
         let Host::Simulated(host) = &self.host else { panic!("a real disk cannot hang") };
         host.log.hang(hang);
+    }
+
+    /// Cuts the node off from its peers until it restarts. Only for simulated nodes.
+    pub(crate) fn cut_off(&self) {
+        let Host::Simulated(host) = &self.host else { panic!("a real node cannot be cut off") };
+        host.unplugged.cancel();
     }
 
     /// Returns the index of the last applied entry.
@@ -416,6 +435,23 @@ pub(crate) async fn same_revision(nodes: &[Node]) -> u64 {
     let highest = nodes.iter().map(Node::revision).max().unwrap();
     until("all nodes have caught up", async || nodes.iter().all(|node| node.revision() >= highest)).await;
     highest
+}
+
+/// Waits until all nodes are at one revision, and asserts that their state hashes are equal.
+pub(crate) async fn assert_hashes_agree(nodes: &[Node]) {
+    until("all nodes are at one revision", async || {
+        nodes.iter().all(|node| node.revision() == nodes[0].revision())
+    })
+    .await;
+    let hashes: Vec<_> = nodes.iter().map(|node| node.running.node.table().state_hash()).collect();
+    assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{hashes:?}");
+}
+
+/// One step of a rolling upgrade: restarts the first node as the current build, and moves it to the end.
+pub(crate) async fn upgrade_next(nodes: &mut Vec<Node>) {
+    let node = nodes.remove(0).stop().await.with_known_version(ClusterVersion::KNOWN).start().await;
+    node.ready().await;
+    nodes.push(node);
 }
 
 /// Polls until a condition holds.

@@ -126,7 +126,7 @@ async fn node_catching_up_by_snapshot_serves_no_old_data() {
     }
     assert_eq!(client.route("old_t0").await, Err(17));
     back.becomes(Ready::Yes).await;
-    // The node learned of the broker from the snapshot, not from an entry. As leader it must still hold a
+    // The node learned about the broker from the snapshot, not from an entry. As leader it must still hold a
     // lease for it, with the idle time that the other nodes report.
     let elected = Instant::now();
     nodes::make_leader(&back).await;
@@ -143,7 +143,7 @@ async fn node_catching_up_by_snapshot_serves_no_old_data() {
     }
 }
 
-/// Proposes `count` entries directly at the leader, bypassing the client port.
+/// Proposes `count` entries directly to the leader, bypassing the client port.
 async fn put_entries(nodes: &[Node], count: usize) {
     /// The leader's limit on entries in flight.
     const CONCURRENCY: usize = 4;
@@ -344,7 +344,7 @@ async fn assert_reports_no_misses(client: &mut Client) {
     }
 }
 
-/// The node's log cannot show what the majority acknowledged after the node stopped.
+/// The node's log has no record of what the majority acknowledged after the node stopped.
 #[tokio::test(start_paused = true)]
 async fn restarted_node_without_a_leader_serves_hits_but_no_misses() {
     let nodes = simulated::cluster_with(3, |config| {

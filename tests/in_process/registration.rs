@@ -269,7 +269,7 @@ async fn largest_registration_replicates_and_an_oversized_one_is_rejected() {
         broker.register()
     };
     let [two, three] = [2, 3].map(|count| super::client::bytes_of(&with_topics(count)).len());
-    // Leave slack for the header's checksum field, whose number of digits varies.
+    // Leave slack for the header's checksum field, which varies in length.
     let largest = 2 + (FRAME - two - 16) / (three - two);
     client.done(&with_topics(largest)).await;
     let revision = nodes::same_revision(&nodes).await;
@@ -287,6 +287,27 @@ async fn largest_registration_replicates_and_an_oversized_one_is_rejected() {
     for node in nodes {
         node.stop().await;
     }
+}
+
+/// One copy may still be waiting to be compared with the old table when the other is applied.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn registration_overtaken_by_its_own_copy_succeeds() {
+    let node = Node::alone().await;
+    let frames: Vec<_> =
+        (0..32).map(|n| bytes_of(&Broker::new(&format!("b{n}"), 1_000).register())).collect();
+    let mut clients = Vec::new();
+    for _ in 0..2 * frames.len() {
+        clients.push(Client::connect(node.address()).await);
+    }
+    for (client, frame) in clients.iter_mut().zip(frames.iter().cycle()) {
+        client.send_bytes(frame).await;
+    }
+    for client in &mut clients {
+        // A loaded machine may cause timeouts, but nothing here is late.
+        let answer = client.next().await.unwrap();
+        assert!(!answer.remark.as_deref().unwrap_or_default().contains("overtaken"), "{answer:?}");
+    }
+    node.stop().await;
 }
 
 /// A broker may split its topic table across registrations, with increasing or equal versions.

@@ -11,7 +11,7 @@ use storage::marker::Marker;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-/// Entries between two snapshots.
+/// Number of entries between snapshots.
 const ENTRIES: u64 = 20;
 
 fn frequent_snapshots(config: &mut NodeConfig) {
@@ -103,9 +103,10 @@ async fn damaged_newest_snapshot_can_be_moved_away() {
     node.ready().await;
     let table = node.running.node.table();
     assert!(table.revision() >= revision);
-    // Only the new leader's first entry has been appended since.
     assert_eq!(table.kv("n", "k0").map(|kv| kv.to_string()), Some("1000000".to_owned()));
-    assert_eq!(table.state_hash(), hash);
+    // Only the election has been recorded since, if anything.
+    let now = table.state_hash();
+    assert!(matches!(now.differing(&hash)[..], [] | ["history"]), "{:?}", now.differing(&hash));
     drop(table);
 
     let stopped = node.stop().await;
@@ -145,8 +146,8 @@ async fn node_refuses_to_start_without_its_received_snapshot() {
         put(&mut client, n).await;
         n += 1;
     }
-    // Get to a point where no snapshot is due, so that the returning node installs the leader's and takes
-    // none itself. Writes pause while a snapshot is due.
+    // Write until no snapshot is due, so that the returning node installs the leader's and does not take its
+    // own. Writes pause while a snapshot is due.
     while !nodes.iter().all(|node| ahead(node) < ENTRIES * 3 / 4) {
         put(&mut client, n).await;
         n += 1;

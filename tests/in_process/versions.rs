@@ -5,9 +5,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command as Program;
 use std::time::Duration;
+use storage::command::ClusterEvent;
 use storage::command::{DataVersion, Origin, PutKv, QueueConfig, RetireNode};
+use storage::controller::GroupPhase;
 use storage::files::{Files, SystemFiles};
+use storage::outcome::Event;
 use storage::route_info::BrokerKey;
+use storage::route_info::Section;
 use storage::user::Role;
 use storage::{Change, ClusterVersion, Command, RouteInfo};
 use tempfile::TempDir;
@@ -15,8 +19,8 @@ use tokio::time::Instant;
 
 const FIRST: ClusterVersion = ClusterVersion::FIRST;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
-/// The cluster version of the last release.
-const RELEASED: u8 = 4;
+/// The highest cluster version that has fixtures.
+const NEWEST_FIXTURE: u8 = 6;
 
 fn command(change: Change) -> Command {
     Command { origin: Origin::default(), change }
@@ -126,8 +130,9 @@ async fn rolling_upgrade_succeeds_and_downgrade_is_refused() {
     nodes.push(again);
     put_next_version(&nodes[2], "after").await.unwrap();
     same_revision(&nodes).await;
-    let hashes: Vec<_> = nodes.iter().map(|node| node.running.node.table().state_hash()).collect();
-    assert!(hashes.iter().all(|hash| *hash == hashes[0]));
+    let hash = |node: &Node| node.running.node.table().state_hash();
+    until("all nodes have the same state", async || nodes.iter().all(|node| hash(node) == hash(&nodes[0])))
+        .await;
     for node in nodes {
         node.stop().await;
     }
@@ -146,10 +151,10 @@ async fn older_build_refuses_the_directory_of_a_killed_node() {
     node.stop().await;
 }
 
-/// Each fixture has two snapshots and a log, written by the last release or an earlier build.
+/// Each fixture has two snapshots and a log, written by a build of its version.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn directory_of_each_earlier_version_opens_with_all_its_data() {
-    for version in 1..=RELEASED.max(NEXT.0 - 1) {
+    for version in 1..=NEWEST_FIXTURE.max(NEXT.0 - 1) {
         check_fixture(version).await;
     }
 }
@@ -173,13 +178,16 @@ async fn check_fixture(version: u8) {
     refused_by_an_older_build(stopped).await;
 }
 
-/// The backup was taken on the node that produced `version-4.tar.gz`, after its last write.
+/// Each backup was taken on the node that produced the directory of its version, after its last write.
 #[test]
-fn a_backup_of_version_4_has_all_its_state() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/processes/data/version-4.backup");
-    let (head, table) = storage::backup::read(&std::fs::read(path).unwrap()[..]).unwrap();
-    assert_eq!((head.node_id, head.stale, table.cluster_version().0), (1, false, 4));
-    assert_fixture_state(&table, 4);
+fn backup_of_each_version_has_all_its_state() {
+    for version in 4..=NEWEST_FIXTURE {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join(format!("tests/processes/data/version-{version}.backup"));
+        let (head, table) = storage::backup::read(&std::fs::read(path).unwrap()[..]).unwrap();
+        assert_eq!((head.node_id, head.stale, table.cluster_version().0), (1, false, version));
+        assert_fixture_state(&table, version);
+    }
 }
 
 fn assert_fixture_state(table: &RouteInfo, version: u8) {
@@ -188,12 +196,89 @@ fn assert_fixture_state(table: &RouteInfo, version: u8) {
         assert_eq!(value.map(|value| &**value), Some(&*format!("value-{number}")));
     }
     assert_eq!(table.kv("fixture", "last").map(|value| &**value), Some("one"));
-    assert_eq!((table.topics().len(), table.live_brokers().len()), (3, 2));
+    assert_eq!((table.topics_len(), table.live_brokers().len()), (3, 2));
     // From version 4 on, a fixture contains every kind of state.
     if version >= 4 {
         assert_brokers(table);
         assert_topics(table);
         assert_admin_state(table);
+    }
+    if version >= 5 {
+        assert_controlled_groups(table);
+        assert_controller_history(table);
+    }
+    if version >= 6 {
+        assert_overrides(table);
+        assert_history_sections(table);
+    }
+}
+
+fn assert_overrides(table: &RouteInfo) {
+    assert!(table.drains().map(|(broker, _)| broker).eq(["broker-a", "broker-z"]));
+    assert_eq!(table.drain("broker-a").unwrap().unix_ms, 1_798_349_962_759);
+    assert!(table.address_views().map(|(name, _)| name).eq(["inside", "outside"]));
+    let seen_by = |client: &str| {
+        let (_, view) = table.address_view_for(client.parse().unwrap()).unwrap();
+        ["a0.test:10911", "a1.test:10911"].map(|address| view.map(&address.into()))
+    };
+    assert_eq!(seen_by("203.0.113.7"), ["a0.test:10911", "a1.test:10911"]);
+    for client in ["203.0.113.8", "2001:db8::1"] {
+        assert_eq!(seen_by(client), ["gateway.test:30911", "b.gateway.test:10911"]);
+    }
+}
+
+fn assert_history_sections(table: &RouteInfo) {
+    let events = |section| table.history_section(section).map(|record| &record.event);
+    assert_eq!((events(Section::Admin).count(), events(Section::Removals).count()), (14, 6));
+    let drained = Event::Cluster(Box::new(ClusterEvent::NodeDrained { node: 1, drained: true }));
+    assert_eq!(events(Section::Cluster).nth(2), Some(&drained));
+    let is_summary =
+        |event: &&Event| matches!(event, Event::Registration(summary) if summary.topics_new == 12);
+    assert_eq!(events(Section::Brokers).filter(is_summary).count(), 2);
+}
+
+fn assert_controlled_groups(table: &RouteInfo) {
+    assert!(table.is_controller() && !table.settings().notifies_role_changes());
+    let phases: Vec<_> = table.controlled_groups().map(|(name, group)| (&**name, group.phase)).collect();
+    assert_eq!(
+        phases,
+        [
+            ("broker-b", GroupPhase::Active),
+            ("broker-d", GroupPhase::Imported),
+            ("broker-e", GroupPhase::Active)
+        ]
+    );
+    let group = table.controlled_group("broker-b");
+    assert_eq!(
+        (&*group.cluster, group.last_id, group.master, group.former_master),
+        ("C", 3, Some(2), Some(1))
+    );
+    assert_eq!((group.master_epoch, &group.sync_state_set, group.set_epoch), (2, &[1, 2].into(), 4));
+    let moved = &group.replicas[&1];
+    assert_eq!((&*moved.address, &*moved.check_code), ("moved.test:10911", "b1.test:10911;1700000000000"));
+    let cleaned = table.controlled_group("broker-c");
+    assert_eq!((cleaned.is_absent(), cleaned.master_epoch, cleaned.set_epoch), (true, 3, 2));
+}
+
+fn assert_controller_history(table: &RouteInfo) {
+    let changes = table.audit().filter_map(|record| match &record.event {
+        Event::GroupChanged { change, .. } => Some(change.to_string()),
+        _ => None,
+    });
+    let changes: Vec<_> = changes.collect();
+    for expected in [
+        "b3.test:10911 became replica 3",
+        "the SyncStateSet is 1, 2 (set epoch 2)",
+        "epoch 2: the master closed its connections; candidates: 2 (epoch 1, offset 8589934592), 3 (epoch 1, offset \
+         12884901888, not in sync)",
+        "replica 1 moved to moved.test:10911",
+        "no master in epoch 2",
+        "epoch 3: an operator forced the election; unclean",
+        "replicas removed: 1, 2",
+        "imported with replica 4 as master in epoch 7",
+        "replica 4 confirmed as master in epoch 7",
+    ] {
+        assert!(changes.iter().any(|change| change.contains(expected)), "no '{expected}' in {changes:#?}");
     }
 }
 
@@ -221,7 +306,7 @@ fn assert_topics(table: &RouteInfo) {
     for (topic, read, write) in [("orders", 8, 6), ("payments", 1, 1), ("static", 2, 2)] {
         // The broker's write permission was wiped.
         assert_eq!(table.queue(topic, "broker-a"), Some(QueueConfig { read, write, perm: 4, sys_flag: 0 }));
-        assert_eq!(table.topic(topic).unwrap().queues.len(), 1, "{topic}");
+        assert_eq!(table.topic_row(topic).unwrap().ids.len(), 1, "{topic}");
     }
     let mapping = &table.static_topic("static").unwrap()["broker-a"];
     assert_eq!((mapping.epoch, mapping.total_queues), (7, 2));

@@ -24,11 +24,24 @@
       <artifactId>rocketmq-tools</artifactId>
       <version>${rocketmq.version}</version>
     </dependency>
-    <!-- The reference: the same checks against Java's own nameserver. -->
-    <dependency>
-      <groupId>org.apache.rocketmq</groupId>
-      <artifactId>rocketmq-namesrv</artifactId>
-      <version>${rocketmq.version}</version>
-    </dependency>
   </dependencies>
+  <profiles>
+    <!-- The reference: Java's own nameserver and controller. Of 5.1.3, only the broker is needed. -->
+    <profile>
+      <id>nameserver</id>
+      <activation>
+        <property>
+          <name>rocketmq.version</name>
+          <value>!5.1.3</value>
+        </property>
+      </activation>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.rocketmq</groupId>
+          <artifactId>rocketmq-namesrv</artifactId>
+          <version>${rocketmq.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 </project>

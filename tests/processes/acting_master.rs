@@ -31,7 +31,7 @@ fn permission_changes_are_explained_in_the_log_and_history() {
     let reason = why();
     assert!(
         reason.contains(
-            "write permission of g wiped (2 topics): its master is gone, a slave acts as the master"
+            "write permission of g wiped (2 topics): its master is gone, so a slave is acting as the master"
         ),
         "{reason}"
     );

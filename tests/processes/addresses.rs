@@ -4,7 +4,7 @@ use crate::process::{Node, cluster, failure_of, free_address, program, run, stdo
 
 const ADVICE: &str = "is it running? Set the address with --addr or NAMESRV_ADDR";
 
-/// During an outage, the operator still needs the responses of the remaining nodes.
+/// During an outage, the operator still needs responses from the remaining nodes.
 #[test]
 fn unreachable_address_is_reported_and_skipped() {
     let dir = tempfile::tempdir().unwrap();

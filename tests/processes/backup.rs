@@ -8,7 +8,7 @@ use crate::runbook_commands::Hosts;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 
-/// A backup in the first format, taken from a cluster after [`fill`].
+/// A format 1 backup, taken from a cluster after [`fill`].
 pub(crate) const FORMAT_1: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/data/format-1.backup");
 
@@ -40,7 +40,8 @@ pub(crate) fn assert_filled(node: &Node) {
     }
 }
 
-/// Grows a new cluster to three nodes by the runbook, then checks that it works without the first.
+/// Grows a new cluster to three nodes following the runbook, then checks that it works without the first
+/// node.
 pub(crate) fn add_the_others(hosts: &Hosts, first: Node) {
     let mut section = hosts.section("backup.md", "Add the other nodes");
     let others = [1, 2].map(|host| {

@@ -24,6 +24,8 @@ fn each_workload_counts_its_requests_and_cleans_up() {
     assert!((1..=100).contains(&succeeded(&paced, 0)), "{paced}");
     assert!(paced["usage"]["residentBytes"].as_u64().unwrap() > 1 << 20, "{paced}");
 
+    assert!(succeeded(&bench(&node, &["lookups", "--spread", "6"]), 0) > 0);
+
     let mixed = bench(&node, &["mixed"]);
     assert!(succeeded(&mixed, 0) > 0 && succeeded(&mixed, 1) > 0, "{mixed}");
     assert!(brokers(&node.at()).is_empty());
@@ -41,4 +43,17 @@ fn failed_requests_fail_the_benchmark() {
     assert!(code == 1 && message.contains("look-ups failed; first error:"), "{message}");
     let (code, message) = failure_of(&["bench", "lookups", "-n", &free_address()]);
     assert!(code == 1 && message.contains("cannot connect"), "{message}");
+}
+
+#[test]
+fn impossible_fleets_are_refused() {
+    for (flags, problem) in [
+        ("--spread 9", "exceeds --brokers 8"),
+        ("--topics 80001", "would have 80001 topics"),
+        ("--topics 1000000 --spread 1", "would have 125000 topics"),
+    ] {
+        let arguments: Vec<&str> = ["bench", "lookups"].into_iter().chain(flags.split(' ')).collect();
+        let (code, message) = failure_of(&arguments);
+        assert!(code == 2 && message.contains(problem), "{flags}: {code}, {message}");
+    }
 }

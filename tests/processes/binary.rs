@@ -35,7 +35,7 @@ pub(crate) fn member(dir: &Path, id: usize, peer: &str, members: &str, flags: &[
     Node::spawn(serve)
 }
 
-/// Starts a new cluster with the node ids 1 to `size`, and waits until it has finished bootstrapping.
+/// Starts a new cluster with node ids 1 to `size`, and waits until it has finished bootstrapping.
 pub(crate) fn cluster(dir: &Path, size: usize, flags: &[&str]) -> Vec<Node> {
     let peers: Vec<_> = (1..=size).map(|id| (id, free_address())).collect();
     let members = peers.iter().map(|(id, peer)| format!("{id}={peer}")).collect::<Vec<_>>().join(",");

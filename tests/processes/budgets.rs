@@ -1,5 +1,5 @@
-//! Memory limits against unread responses, compression bombs and incomplete frames. Lookups must keep
-//! working, and the memory must be released afterward.
+//! Memory limits that protect against unread responses, compression bombs and incomplete frames. Lookups must
+//! keep working, and the memory must be released afterward.
 
 use crate::client::{Client, compressed_registration, registration, request};
 use crate::process::{Node, PATIENCE, metric, until};
@@ -19,7 +19,7 @@ fn node_with(dir: &Path, properties: &str) -> Node {
     node
 }
 
-/// Connects and registers a broker with the topics `t0` and `t1`.
+/// Connects and registers a broker with topics `t0` and `t1`.
 fn client_with_a_route(node: &Node) -> Client {
     let mut client = Client::connect(node.address).unwrap();
     client.call_ok(&registration("small", "0", "10.0.0.1:10911", &["t0", "t1"]));
@@ -89,7 +89,7 @@ fn unread_large_routes_are_built_one_at_a_time() {
     for _ in 0..5 {
         client.send(&wide).unwrap();
     }
-    // The requests wait off the connection's thread, which keeps serving other clients.
+    // The requests wait without blocking the connection's thread, so it keeps serving other clients.
     until("the other requests queue behind the first", || {
         lookup(&mut other);
         metric::<usize>(&node, "rocketmq_namesrv_requests_in_flight") >= 3
@@ -116,8 +116,8 @@ fn burst_of_http_requests_is_fully_served() {
     assert_eq!(streams.iter().filter(is_answered).count(), 100);
 }
 
-/// Reads that may block run outside the connection's task, which must not buffer responses that its peer does
-/// not read.
+/// Reads that may block run outside the connection's task. That task must not buffer responses that its peer
+/// does not read.
 #[test]
 fn unread_small_replies_share_one_budget() {
     const CLIENTS: usize = 4;

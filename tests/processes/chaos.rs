@@ -81,7 +81,7 @@ impl Run {
 }
 
 impl Drop for Run {
-    /// SIGKILL would leave the nodes behind.
+    /// SIGKILL would orphan the nodes.
     fn drop(&mut self) {
         if matches!(self.child.try_wait(), Ok(None)) {
             self.interrupt();
@@ -106,7 +106,7 @@ fn interrupt_heals_checks_and_cleans_up() {
     assert!(code == 1 && stderr.contains("Choose another --out"), "{stderr}");
 }
 
-/// The proxies read the peer handshake, so this also fails if they no longer understand it.
+/// The proxies read the peer handshake, so this also fails if they can no longer parse it.
 #[test]
 fn partitioned_leader_is_deposed() {
     let dir = tempfile::tempdir().unwrap();

@@ -13,7 +13,7 @@ fn refuses(at: SocketAddr) -> bool {
     TcpStream::connect(at).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
-/// Connects to the first node that accepts, as the Java client does.
+/// Connects to the first node that accepts the connection, as the Java client does.
 fn connect_to_first(nodes: [SocketAddr; 2]) -> Client {
     nodes.into_iter().find_map(|at| Client::connect(at).ok()).expect("no node accepts a connection")
 }
@@ -61,7 +61,7 @@ fn node_that_refuses_clients_keeps_its_port_reserved() {
     assert!(code == 3 && text.contains(&node.at()), "{code}: {text}");
 }
 
-/// After `stalenessMaxMillis`, its responses would be too stale.
+/// After `stalenessMaxMillis`, the node's responses would be too stale.
 #[test]
 fn partitioned_node_drops_its_clients_and_removes_no_broker() {
     let dir = tempfile::tempdir().unwrap();

@@ -85,7 +85,7 @@ fn clients_get_the_advertised_address_and_never_a_wildcard() {
 
 #[test]
 fn failures_have_stable_codes() {
-    // Commands are repeated, because an election or a timeout on a busy machine has a code of its own.
+    // Retry each command, because an election or a timeout on a busy machine produces a different error code.
     let fails_with = |exit_code, command: String, code: &str| {
         until_prints(exit_code, &format!("{command} --json"), &format!(r#""code":"{code}""#));
     };

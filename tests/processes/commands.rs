@@ -252,12 +252,12 @@ fn hung_node_does_not_delay_member_commands() {
             failure_of(&[&["members"], action, &["-n", &hung.at(), "--timeout-ms", "100"]].concat());
         assert!(code == 1 && text.contains("timed out after 100 ms"), "{action:?}: {code}: {text}");
     }
-    // A change goes to the node that responds.
+    // A change is sent to the node that responds.
     let (_, text) = failure_of(&["members", "remove", "7", "-n", &both, "--timeout-ms", ONE_HOUR_MS]);
     assert!(text.contains(&responsive.http()) && text.contains('7'), "{text}");
 }
 
-/// Like Java, a node accepts both without an error, but it makes them visible to the operator.
+/// Like Java, a node accepts both without an error, but it also reports them to the operator.
 #[test]
 fn implausible_addresses_and_unknown_heartbeats_are_counted() {
     let dir = tempfile::tempdir().unwrap();

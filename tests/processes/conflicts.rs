@@ -52,7 +52,7 @@ fn address_conflicts_are_logged_counted_and_replicated() {
             let holder = addresses[round % 2];
             let other = addresses[(round + 1) % 2];
             for client in clients.iter_mut().skip(round % 2) {
-                // The first attempt may count as late, because the other address has registered in the
+                // The first attempt may be treated as late, because the other address has registered in the
                 // meantime.
                 let register = registration(name, "0", holder, &["t0", "t1"]);
                 client.call(&register).unwrap();

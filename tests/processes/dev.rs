@@ -14,7 +14,7 @@ struct Dev {
     child: Child,
     port: u16,
     data: PathBuf,
-    /// Its startup output.
+    /// The command's startup output.
     printed: Vec<String>,
 }
 
@@ -55,14 +55,15 @@ impl Dev {
 
 impl Drop for Dev {
     fn drop(&mut self) {
-        // The test may already have stopped it.
+        // The test may already have stopped the process.
         if matches!(self.child.try_wait(), Ok(None)) {
             self.terminate();
         }
     }
 }
 
-/// Picks a different port for each attempt, above those of other tests and below the ephemeral range.
+/// Picks a different port for each attempt, above the ports that other tests use and below the ephemeral
+/// range.
 fn port(attempt: u32) -> u16 {
     u16::try_from(31_100 + (std::process::id() * 3 + attempt * 307) % 1_400).unwrap()
 }
@@ -186,7 +187,7 @@ fn restart_command_works_in_any_directory() {
     };
     let (dev, pid, lines) = (40..45).find_map(start).expect("no free port");
     kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL).unwrap();
-    // `dev` exits with its only node, and the command is its last line.
+    // `dev` exits when its only node does, and prints the command on its last line.
     let stderr = String::from_utf8(dev.wait_with_output().unwrap().stderr).unwrap();
     assert!(!stderr.contains("open-file limit"), "{stderr}");
     let command = lines.iter().last().unwrap();

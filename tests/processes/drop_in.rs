@@ -1,4 +1,4 @@
-//! Drop-in replacement for Java: launch environment, health checks, IPv6 and shared variables.
+//! Drop-in replacement for the Java nameserver: launch environment, health checks, IPv6 and shared variables.
 
 use crate::client::{Client, request};
 use crate::process::{Node, command_for, free_address, program, stdout_of, until};

@@ -1,4 +1,4 @@
-//! SIGTERM to a node under load from brokers and clients.
+//! Sends SIGTERM to a node under load from brokers and clients.
 
 use crate::client::{Client, registration, request};
 use crate::process::{Node, Play, leader, stable_cluster, status, until, until_broker_count};
@@ -112,7 +112,7 @@ fn stopping_leader_finishes_in_flight_requests_under_load() {
     }
 }
 
-/// Clients must not wait for an election, which here takes longer than a shutdown.
+/// Clients must not wait for an election, which takes longer than a shutdown in this test.
 #[test]
 fn stopping_leader_transfers_before_closing_connections() {
     let dir = tempfile::tempdir().unwrap();

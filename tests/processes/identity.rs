@@ -69,7 +69,7 @@ fn rolled_back_follower_is_fenced_and_all_nodes_alert() {
     let stopped = node.kill();
     roll_back(&old, &stopped);
 
-    // Repeated restarts must not push its boot count past the one that the others have seen.
+    // Repeated restarts must not push the node's boot count past the one that the others have seen.
     for _ in 0..3 {
         let node = stopped.start_unready();
         until_alerted([&node], &["older copy", &format!("members replace {id}")]);
@@ -204,7 +204,7 @@ fn nodes_killed_during_startup_are_not_mistaken_for_copies() {
     let mut nodes = cluster(dir.path());
     for round in 0..10 {
         let node = nodes.remove(0).kill().start_unready();
-        // Vary the kill to land before, while or after the others accept the node.
+        // Vary the timing so that the kill lands before, while or after the others accept the node.
         std::thread::sleep(Duration::from_millis(round * round * 4));
         nodes.push(node);
         if round % 5 == 4 {

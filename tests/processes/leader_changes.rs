@@ -1,4 +1,4 @@
-//! Leader crashes while brokers keep running, hang or crash too.
+//! The leader crashes while brokers keep running, hang or crash too.
 
 use crate::leases::{
     TIMEOUT, assert_live_broker_stayed, live_broker_on_all_nodes, silent_broker, until_registered,

@@ -1,13 +1,13 @@
-//! Helpers for tests of which brokers survive a fault. The rules themselves are tested on simulated time, in
+//! Helpers for testing which brokers survive a fault. The rules themselves are tested in simulated time, in
 //! `src/liveness/tests` and `tests/sim`.
 
 use crate::client::{Client, registration};
 use crate::process::{Node, Play, get, metric, removed, until, until_broker_count, why_removed};
 use std::time::Duration;
 
-/// Timeout of a broker that sends a heartbeat every second.
+/// Timeout for a broker that sends a heartbeat every second.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(4);
-/// The shortest timeout that a node applies.
+/// The shortest timeout that a node enforces.
 pub(crate) const TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// Address of the broker that [`live_broker`] starts.
 const LIVE: &str = "127.0.0.1:30000";
@@ -50,7 +50,7 @@ pub(crate) fn silent_broker(node: &Node, address: &str, timeout: Duration) -> Cl
 }
 
 /// Waits until `timeout` has passed on the leader's clock, which stands still without a quorum: registers a
-/// silent broker and waits for its expiry. Every removal that was due earlier has then been applied at
+/// silent broker and waits for its expiry. Every removal that was due earlier has then been applied on
 /// `node`.
 pub(crate) fn outlast(node: &Node, timeout: Duration) {
     let (expired, _) = removed(node);

@@ -1,4 +1,4 @@
-//! The lines that docs/logs.md promises, and `why` for settings and KV entries.
+//! The log lines documented in docs/logs.md, and `why` for settings and KV entries.
 
 use crate::backup::write;
 use crate::process::{
@@ -34,7 +34,7 @@ fn follower_logs_an_outage_readably_with_its_node_id() {
     let settings = lines.find(&node, "starting");
     assert!(settings.contains(" snapshotEntries=1") && settings.contains(" listenPort="), "{settings}");
     lines.find(&node, &format!("node {} leads", leader_index + 1));
-    assert!(lines.find(&node, "made a snapshot").contains("bytes="));
+    assert!(lines.find(&node, "created a snapshot").contains("bytes="));
 
     for other in others.iter() {
         other.pause(true);

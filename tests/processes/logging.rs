@@ -142,7 +142,7 @@ fn dead_member_causes_only_a_few_log_lines() {
             node.logged();
         }
         let stopped = victim.kill();
-        // The line comes after two seconds of failed attempts, none of which may be logged.
+        // The line is logged after two seconds of failed attempts, none of which may be logged.
         let lost = format!("{peer} cannot be reached");
         let mut lines = Vec::new();
         until(&lost, || {
@@ -155,7 +155,7 @@ fn dead_member_causes_only_a_few_log_lines() {
         assert!(lines.len() <= terms * LINES_MAX, "{lines:#?}");
 
         nodes.push(stopped.start());
-        let back = format!("{peer} is reached again");
+        let back = format!("{peer} is reachable again");
         // Only the leader that lost the member logs its return.
         until(&back, || nodes.iter().any(|node| node.has_logged(&back)) || term(&nodes) > last_term);
     }

@@ -1,7 +1,9 @@
 //! `drain`, rolling restarts and upgrades, following `docs/runbooks/upgrade.md`.
 
 use crate::client::{Client, request};
+use crate::controller::assert_fails_over;
 use crate::operator::{address_list, alerted, commands_of, healthy, until_exits, until_listed, until_prints};
+use crate::partitions::until_states_are_equal;
 use crate::process::{
     Node, Play, all_ready, cluster_with, command_for, failure_of, json_of, leader, metric, stable_cluster,
     status, until, until_broker_count,
@@ -9,6 +11,7 @@ use crate::process::{
 use crate::security::Files;
 use raft_namesrv::wire::codes::request as code;
 use serde_json::Value;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Sender, TryRecvError, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -23,6 +26,8 @@ struct Writer(Sender<()>, JoinHandle<Vec<String>>);
 
 impl Writer {
     fn start(nodes: &[Node]) -> Self {
+        static WRITERS: AtomicU32 = AtomicU32::new(0);
+        let writer = WRITERS.fetch_add(1, Ordering::Relaxed);
         let addresses: Vec<_> = nodes.iter().map(|node| node.address).collect();
         let (keep_running, stopped) = channel();
         let writing = std::thread::spawn(move || {
@@ -33,7 +38,7 @@ impl Writer {
                 .take_while(|_| stopped.try_recv() == Err(TryRecvError::Empty));
             let acknowledged = turns.filter_map(|(number, at)| {
                 std::thread::park_timeout(Duration::from_millis(5));
-                let key = number.to_string();
+                let key = format!("{writer}-{number}");
                 let put = request(code::PUT_KV_CONFIG, &[("namespace", "n"), ("key", &key), ("value", "v")]);
                 (Client::connect(*at).ok()?.call(&put).ok()?.code == 0).then_some(key)
             });
@@ -101,10 +106,10 @@ fn the_runbook_upgrades_a_cluster_that_takes_writes() {
     follow_the_runbook(Some(&former));
 }
 
-/// Upgrades each node from the `former` binary to this build. Without one, this build replaces itself.
+/// Upgrades each node from the `former` binary to this build. If there is none, this build replaces itself.
 fn follow_the_runbook(former: Option<&str>) {
     let dir = tempfile::tempdir().unwrap();
-    // The former build may support neither encryption nor `-D`.
+    // The former build might not support encryption or `-D`.
     let files = Files(dir.path());
     let secret = format!("peerSecretFile={}", files.write("secret", "sesame-of-all-peers"));
     let mut nodes = cluster_with(dir.path(), &["-c", &files.write("settings", &secret)]);
@@ -115,7 +120,7 @@ fn follow_the_runbook(former: Option<&str>) {
         all_ready(&nodes);
     }
     let raises_version = status(&nodes[0])["knownVersion"].as_u64() < known;
-    let writer = Writer::start(&nodes);
+    let mut writer = Writer::start(&nodes);
     for at in 0..3 {
         let [check, drain, wait, _] = commands(&nodes, at);
         println!("{}", until_exits(0, &check));
@@ -126,12 +131,23 @@ fn follow_the_runbook(former: Option<&str>) {
         let node = nodes.remove(at).stop().start_unready();
         nodes.insert(at, node);
         assert_eq!(until_exits(0, &wait).matches("  yes").count(), 3);
+        if former.is_some() && at < 2 {
+            // Both builds must compute the same hash, which can only be compared between writes.
+            writer.assert_nothing_is_lost(&nodes);
+            until_states_are_equal(&nodes);
+            writer = Writer::start(&nodes);
+        }
     }
     until_listed(&nodes);
     until("the cluster version is raised", || {
         nodes.iter().all(|node| status(node)["clusterVersion"].as_u64() == known)
     });
     writer.assert_nothing_is_lost(&nodes);
+    if former.is_some() {
+        until_exits(0, &format!("settings set enableControllerInNamesrv true -n {}", nodes[0].at()));
+        until_states_are_equal(&nodes);
+        tokio::runtime::Runtime::new().unwrap().block_on(assert_fails_over(&nodes));
+    }
     if let Some(former) = former.filter(|_| raises_version) {
         let stopped = nodes.remove(0).stop();
         let refused = command_for(former)

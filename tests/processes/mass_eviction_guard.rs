@@ -68,7 +68,8 @@ fn guard_holds_brokers_across_restarts_until_they_return() {
         });
     }
 
-    // Each node is killed in turn and then leads, so it must hold brokers that it has never seen.
+    // Each node is killed in turn and then becomes the leader, so it must hold brokers that it has never
+    // seen.
     for _ in 0..3 {
         restart_to_lead(&mut nodes);
         register_and_remove_one(&nodes, KEPT);
@@ -101,7 +102,6 @@ fn disabled_guard_holds_no_broker() {
     }
 }
 
-/// This is the procedure in the runbook.
 #[test]
 fn restarting_the_leader_without_the_guard_removes_held_brokers() {
     let dir = tempfile::tempdir().unwrap();

@@ -106,11 +106,11 @@ fn paused_voter_is_not_counted_and_can_be_replaced() {
         &[&["--node-id", "4", "--members", &contact], SLOW_ELECTIONS].concat(),
     );
     let new = (format!("4={}", new.peers()), new);
-    // The leader asks the others to dial it, over connections that stay open.
+    // The leader asks the others to dial the new node, over connections that stay open.
     stdout_of(&["members", "add", &new.0, "-n", &address]);
     nodes[paused].pause(true);
     until("the leader reports the paused node", || {
-        status(&nodes[at])["alert"].as_str().unwrap_or_default().contains("not reached")
+        status(&nodes[at])["alert"].as_str().unwrap_or_default().contains("unreachable")
     });
     let (code, text) = failure_of(&["members", "remove", &(healthy + 1).to_string(), "-n", &address]);
     assert!(code == 1 && text.contains("no majority"), "{text}");

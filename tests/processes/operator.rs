@@ -1,4 +1,4 @@
-//! Helpers that act as an operator: they read `status` and run the commands of a runbook or alert.
+//! Helpers that act as an operator: they read `status` and run the commands from a runbook or alert.
 
 use crate::docs::examples::runbook_arguments;
 use crate::process::{Node, PATIENCE, get, json_of, run, until};
@@ -13,7 +13,7 @@ pub(crate) fn commands_of<const N: usize>(page: &str, replacements: &[(&str, &st
     commands.try_into().expect("the runbook has a different number of commands than the test")
 }
 
-/// Repeats a command until it exits with `code`, and returns its stdout. A busy machine can cause an election
+/// Retries a command until it exits with `code`, and returns its stdout. A busy machine can cause an election
 /// at any time.
 pub(crate) fn until_exits(code: i32, command: &str) -> String {
     until_prints(code, command, "")

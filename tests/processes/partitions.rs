@@ -21,7 +21,7 @@ pub(crate) fn partition(at: usize, partitioned: bool, nodes: &[Node], proxies: &
 }
 
 /// Waits until all nodes have applied the same revision, and asserts that their states are equal.
-fn until_states_are_equal(nodes: &[Node]) {
+pub(crate) fn until_states_are_equal(nodes: &[Node]) {
     let addresses: Vec<_> = nodes.iter().map(Node::at).collect();
     until("all nodes are at the same revision", || {
         let shown = json_of(&["status", "--wait", "60s", "--json", "--hash", "-n", &addresses.join(",")]);

@@ -1,4 +1,4 @@
-//! Which brokers are removed, and when, if nodes are paused, down or killed.
+//! Tests which brokers are removed, and when, if nodes are paused, down or killed.
 
 use crate::client::{Client, registration};
 use crate::leases::{
@@ -10,7 +10,7 @@ use crate::process::{
 };
 use std::time::Duration;
 
-/// A paused process sees no heartbeats, which says nothing about the broker.
+/// A paused process sees no heartbeats, but that does not mean the broker is dead.
 #[test]
 fn leader_paused_beyond_the_timeout_removes_no_broker() {
     let dir = tempfile::tempdir().unwrap();

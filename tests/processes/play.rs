@@ -1,7 +1,7 @@
 //! `play`, the broker simulator.
 
 use crate::leases::until_registered;
-use crate::process::{Node, Play, brokers, json_of, removed, until};
+use crate::process::{Node, Play, brokers, failure_of, json_of, removed, run, stdout_of, until};
 
 #[test]
 fn dying_broker_leaves_and_returns_without_failed_requests() {
@@ -33,4 +33,30 @@ fn timed_run_prints_a_json_summary() {
     assert_eq!(summary["missing"].as_array().unwrap().len(), 0, "{summary}");
     assert!(brokers(&node.at()).is_empty());
     assert_eq!(removed(&node), (0, 0), "the brokers unregistered on exit");
+}
+
+#[test]
+fn replicas_fail_over_and_leave_nothing_behind() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &[]);
+    let at = node.at();
+    let flags = ["--brokers", "1", "--topics", "3", "--replicas", "2", "--die-every", "2"];
+    let (code, stderr) = failure_of(&[&["play", "-n", &at], &flags[..]].concat());
+    assert!(code == 1 && stderr.contains("settings set enableControllerInNamesrv true"), "{stderr}");
+
+    stdout_of(&["settings", "set", "enableControllerInNamesrv", "true", "-n", &at]);
+    let groups = || json_of(&["controller", "status", "--json", "-n", &at])["groups"].take();
+    until("the controller answers", || run(&["controller", "status", "-n", &at]).status.success());
+    let play = Play::start(&at, &flags);
+    until("a second replica has become master", || {
+        let history = String::from_utf8(run(&["why", "play-broker-0", "-n", &at]).stdout).unwrap();
+        history.contains("the master closed its connections; candidates")
+    });
+    let printed = play.terminate();
+    assert!(
+        printed.contains("is the master in epoch 1") && printed.contains("killing the master"),
+        "{printed}"
+    );
+    assert_eq!(groups(), serde_json::json!([]));
+    until("the brokers are gone", || brokers(&at).is_empty());
 }

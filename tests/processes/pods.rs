@@ -84,7 +84,8 @@ fn pod_gets_a_new_id_per_lost_volume_and_keeps_it() {
 #[test]
 fn pod_is_ready_only_as_a_voter() {
     let pods = Pods::new();
-    // The first node is not a pod of the set, so the second cannot find its HTTP port to promote itself.
+    // The first node is not a pod in the StatefulSet, so the second cannot find its HTTP port to promote
+    // itself.
     let first = Node::start(&pods.volumes.path().join("a"), &[]);
     let address = format!("{}.2:14100", pods.network);
     let mut pod = serve(&pods.volumes.path().join("b"));

@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Flags for tests that need no failover. A busy machine causes no election with these timeouts, so the
-/// leader stays and writes succeed at the first attempt. Bootstrap and leadership transfers do not wait for a
-/// timeout.
+/// leader is stable and writes succeed on the first attempt. Bootstrap and leadership transfers do not wait
+/// for a timeout.
 pub(crate) const STABLE: &[&str] = &["-DelectionTimeoutMinMillis=10000", "-DelectionTimeoutMaxMillis=15000"];
 
-/// Flags for tests that wait for the loss of a node to be detected, and need the leader to stay until then.
+/// Flags for tests that wait for the loss of a node to be detected, and need a stable leader until then.
 pub(crate) const SLOW_ELECTIONS: &[&str] =
     &["-DelectionTimeoutMinMillis=800", "-DelectionTimeoutMaxMillis=1200"];
 
@@ -28,7 +28,7 @@ pub(crate) fn program() -> Command {
 
 pub(crate) fn command_for(path: &str) -> Command {
     let mut command = Command::new(path);
-    // The developer's own settings must not reach the tests.
+    // The developer's own settings must not leak into the tests.
     let read = |name: &str| {
         name.starts_with("RAFT_NAMESRV")
             || ["NAMESRV_ADDR", "ROCKETMQ_SERIALIZE_TYPE", "JAVA_OPT", "JAVA_OPT_EXT"].contains(&name)
@@ -63,7 +63,7 @@ pub(crate) fn run(arguments: &[&str]) -> Output {
     let pid = rustix::process::Pid::from_child(&child);
     let (sender, exited) = channel();
     std::thread::spawn(move || sender.send(child.wait_with_output().unwrap()));
-    // Some commands are themselves told to wait as long as `PATIENCE`.
+    // Some commands have their own timeout of `PATIENCE`.
     exited.recv_timeout(2 * PATIENCE).unwrap_or_else(|_| {
         let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
         panic!("{arguments:?} hangs")
@@ -105,7 +105,7 @@ pub(crate) struct Node {
     stdout: Receiver<String>,
     data: PathBuf,
     arguments: Vec<String>,
-    /// The lines logged before it reported its addresses.
+    /// The lines logged before the node reported its addresses.
     pub(crate) startup_log: Vec<String>,
     log: Receiver<String>,
 }
@@ -166,7 +166,7 @@ impl StoppedNode {
 
 impl Node {
     /// Starts a node on free ports and waits until it serves. It forms a single-node cluster unless `flags`
-    /// say otherwise.
+    /// specify otherwise.
     pub(crate) fn start(data: &Path, flags: &[&str]) -> Self {
         let node = Self::start_unready(data, flags);
         node.boot_line();
@@ -203,7 +203,7 @@ impl Node {
         node
     }
 
-    /// Starts a node from a custom command, without waiting for its boot line. It cannot be restarted.
+    /// Starts a node from a custom command, without waiting for its boot line. The node cannot be restarted.
     pub(crate) fn spawn(program: Command) -> Self {
         Self::try_spawn(program, Path::new(""), &[]).unwrap_or_else(|log| panic!("no address in {log:#?}"))
     }
@@ -371,7 +371,7 @@ pub(crate) fn cluster_behind(
     flags: &[&str],
     mut proxy: impl FnMut(usize, SocketAddr) -> SocketAddr,
 ) -> Vec<Node> {
-    // Another process may take a port that was free a moment ago. If so, start over with new ports.
+    // Another process may grab a port that was free a moment ago. If so, start over with new ports.
     let mut attempts = (1..=5).map(|attempt| try_cluster(&dir.join(attempt.to_string()), flags, &mut proxy));
     let nodes = attempts.find_map(Result::ok).expect("no free ports for a cluster");
     all_ready(&nodes);
@@ -405,8 +405,8 @@ fn try_cluster(
     peers.iter().enumerate().map(start).collect()
 }
 
-/// Returns an address that no other test gets, in this process or another. Its port is below the kernel's
-/// ephemeral range, so it stays free while its node is down.
+/// Returns an address that is not handed to any other test, in this process or another. Its port is below the
+/// kernel's ephemeral range, so it stays free while the node is down.
 pub(crate) fn free_address() -> String {
     static PORTS: Mutex<Range<u16>> = Mutex::new(0..0);
     let mut ports = PORTS.lock().unwrap();
@@ -416,8 +416,8 @@ pub(crate) fn free_address() -> String {
             continue;
         };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        // A child that another thread is spawning holds this socket until its exec. With SO_REUSEADDR and
-        // without listening, it neither blocks the port nor accepts connections.
+        // A child that another thread is spawning holds this socket until it calls exec. The socket has
+        // SO_REUSEADDR set and is not listening, so it neither blocks the port nor accepts connections.
         let probe = tokio::net::TcpSocket::new_v4().unwrap();
         probe.set_reuseaddr(true).unwrap();
         if probe.bind(address).is_ok() {
@@ -426,11 +426,14 @@ pub(crate) fn free_address() -> String {
     }
 }
 
-/// Reserves a block of TCP ports until this process exits. The UDP port at its start is the lock.
+/// Reserves a block of TCP ports until this process exits. The first port in the block, bound over UDP,
+/// serves as the lock.
 fn reserve_ports() -> Range<u16> {
     const BLOCK: u16 = 100;
     let lock = |first: u16| Some((first, UdpSocket::bind((Ipv4Addr::LOCALHOST, first)).ok()?));
-    let (first, socket) = (15_000..30_000).step_by(BLOCK.into()).find_map(lock).expect("no free ports");
+    // The simulated brokers in `tests/recordings` have fixed ports in these two blocks.
+    let mut blocks = (15_000..30_000).step_by(BLOCK.into()).filter(|first| ![21_400, 24_700].contains(first));
+    let (first, socket) = blocks.find_map(lock).expect("no free ports");
     std::mem::forget(socket);
     first..first + BLOCK
 }

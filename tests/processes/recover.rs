@@ -54,7 +54,7 @@ fn recovered_survivor_keeps_its_data_and_rejects_old_peers() {
     first.boot_line();
     assert_filled(&first);
 
-    // These two are a majority of the old cluster, and their leader dials the survivor.
+    // These two nodes form a majority of the old cluster, and their leader dials the survivor.
     let returned = [1, 2].map(|host| hosts.member(host));
     all_ready(&returned);
     write(&returned[0], &["kv", "put", "NS", "key", "of the old cluster"]);
@@ -68,7 +68,7 @@ fn recovered_survivor_keeps_its_data_and_rejects_old_peers() {
     add_the_others(&hosts, first);
 }
 
-/// Rewinds the commit index by one, as on a follower that has not learned of the last commit.
+/// Rewinds the commit index by one, as on a follower that has not learned about the last commit.
 fn forget_last_commit(data: &Path) {
     let opened =
         Directory::open(data, 1, Arc::new(SystemFiles), Arc::new(SystemRuntime), LogOptions::default());

@@ -14,7 +14,7 @@ fn background_ticks(node: &Node) -> u64 {
         Some(fields.split_whitespace().skip(11).take(2).map(|time| time.parse::<u64>().unwrap()).sum::<u64>())
     };
     let threads = fs::read_dir(format!("/proc/{}/task", node.pid())).unwrap();
-    // A thread may exit meanwhile.
+    // A thread may exit in the meantime.
     threads.filter_map(|thread| ticks(fs::read_to_string(thread.ok()?.path().join("stat")).ok()?)).sum()
 }
 

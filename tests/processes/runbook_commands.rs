@@ -28,6 +28,7 @@ impl Hosts {
     /// Splits a command into arguments, substituting the host's addresses and paths.
     fn words(&self, host: usize, command: &str) -> Vec<String> {
         let mut command = command.replace("/var/lib/raft-namesrv", &self.data(host));
+        command = command.replace("/var/backups/raft-namesrv", &self.file("backups"));
         for (name, [clients, peers]) in ["a", "b", "c"].iter().zip(&self.addresses) {
             command = command.replace(&format!("{name}.example:9876"), clients);
             command = command.replace(&format!("{name}.example:9976"), peers);
@@ -36,7 +37,7 @@ impl Hosts {
         command.split(' ').map(|word| if is_file(word) { self.file(word) } else { word.to_owned() }).collect()
     }
 
-    /// Runs a `serve` command on the ports of a host.
+    /// Runs a `serve` command on a host's ports.
     pub(crate) fn serve(&self, host: usize, command: &str) -> Node {
         let ([clients, peers], mut serve) = (&self.addresses[host], program());
         serve.args(self.words(host, command));
@@ -59,7 +60,7 @@ impl Hosts {
     }
 }
 
-/// Commands that a test must run, all of them and in order.
+/// A sequence of commands that a test must run in full and in order.
 pub(crate) struct Section<'a> {
     hosts: &'a Hosts,
     commands: VecDeque<String>,
@@ -78,7 +79,7 @@ impl Section<'_> {
         stdout_of(&words.iter().map(String::as_str).collect::<Vec<_>>())
     }
 
-    /// Repeats the next command until it succeeds.
+    /// Retries the next command until it succeeds.
     pub(crate) fn repeat(&mut self, prefix: &str) {
         let words = self.hosts.words(0, &self.next(prefix));
         until(prefix, || run(&words.iter().map(String::as_str).collect::<Vec<_>>()).status.success());

@@ -72,7 +72,7 @@ fn json_log_honors_the_configured_level() {
     assert_eq!(log_at("warn").len(), 0);
 }
 
-/// A script that waits for Java's boot line must neither see it nor hang.
+/// A script that waits for Java's boot line must not see that line, and must not hang.
 #[test]
 fn port_in_use_is_exit_code_3_and_names_the_address() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();

@@ -11,7 +11,7 @@ fn value_at(node: &Node) -> Option<String> {
     Some(Client::connect(node.address).ok()?.call(&read).ok()?.field("value")?.to_owned())
 }
 
-/// Kills a cluster of three once all nodes serve its last write.
+/// Kills a three-node cluster once all nodes serve its last write.
 fn write_and_kill(nodes: Vec<Node>) -> Vec<StoppedNode> {
     write(&nodes[0], &["kv", "put", "n", "k", "last"]);
     until("all nodes serve the write", || nodes.iter().all(|node| value_at(node).is_some()));

@@ -15,7 +15,7 @@ fn modes(path: &Path) -> Vec<(PathBuf, u32)> {
     all
 }
 
-/// The log holds the addresses, topics and KV values of all users of the cluster.
+/// The log holds the addresses, topics and KV values of everyone who uses the cluster.
 #[test]
 fn new_and_existing_data_directories_are_made_private() {
     let dir = tempfile::tempdir().unwrap();

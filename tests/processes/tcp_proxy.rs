@@ -73,7 +73,7 @@ impl TcpProxy {
         self.forwarder.changed.notify_all();
     }
 
-    /// Blocks or unblocks the connections of one process.
+    /// Blocks or unblocks the connections from one process.
     pub(crate) fn set_blocked(&self, process: u32, blocked: bool) {
         let mut shared = self.forwarder.shared.lock().unwrap();
         if blocked {

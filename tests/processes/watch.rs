@@ -46,10 +46,10 @@ impl Stream {
 }
 
 /// `raft-namesrv watch`, killed on drop.
-struct Watcher(Child, Receiver<String>);
+pub(crate) struct Watcher(Child, Receiver<String>);
 
 impl Watcher {
-    fn start(arguments: &[&str]) -> Self {
+    pub(crate) fn start(arguments: &[&str]) -> Self {
         let mut command = program();
         command.args(["watch", "--timeout-ms", "20000"]).args(arguments);
         let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
@@ -58,7 +58,7 @@ impl Watcher {
     }
 
     /// Returns the next line that contains `text`.
-    fn line(&self, text: &str) -> String {
+    pub(crate) fn line(&self, text: &str) -> String {
         let mut lines = std::iter::from_fn(|| self.1.recv_timeout(PATIENCE).ok());
         lines.find(|line| line.contains(text)).unwrap_or_else(|| panic!("no line with '{text}'"))
     }

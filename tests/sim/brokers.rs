@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1_000);
 /// How long a broker waits for a connection or a heartbeat response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// The host of the first broker. The other brokers follow, then the hosts that they may restart on.
+/// The first broker's host. The other brokers follow, then the hosts that they may restart on.
 const FIRST_HOST_ID: HostId = 10;
 const BROKERS_MAX: u64 = 10;
 const HOSTS_PER_BROKER: u64 = 9;
@@ -46,7 +46,7 @@ pub(crate) struct Broker {
     pub(crate) host_id: HostId,
     /// The brokers in this process. A second one shares the connections of the first.
     brokers: Vec<Identity>,
-    /// The nodes that it connects to.
+    /// The nodes that the broker connects to.
     nodes: Vec<NodeId>,
     /// If set, the next process connects only to this node.
     only_node: Option<NodeId>,
@@ -57,7 +57,7 @@ pub(crate) struct Broker {
     processes: u64,
     /// Survives restarts, like a controller's epoch.
     state_version: u64,
-    /// Until this time, sessions of an earlier process whose host vanished may keep the broker registered.
+    /// Until this time, sessions from an earlier process whose host vanished may keep the broker registered.
     vanished_until: Moment,
     /// The tasks of a process that is shutting down or hung.
     leaving: Vec<JoinHandle<()>>,
@@ -167,7 +167,7 @@ impl Broker {
         self.process = Some(Process { state, tasks });
     }
 
-    /// Chooses the host of the next process and the nodes that it connects to.
+    /// Chooses the host for the next process and the nodes that it connects to.
     fn choose_host_and_nodes(&mut self) {
         let mut dice = Dice::of(self.seed, "place", self.number << 32 | self.processes);
         self.nodes = NODES.to_vec();
@@ -245,7 +245,7 @@ impl Broker {
         state.leaving.store(true, Ordering::Relaxed);
         self.leaving = tasks;
         let mut record = state.record.lock();
-        // It may keep sending until then.
+        // The broker may keep sending until this time.
         let at = now + HEARTBEAT_INTERVAL + REQUEST_TIMEOUT;
         for broker in &self.brokers {
             record.log(now, || format!("broker {} shuts down", broker.key.address));

@@ -17,13 +17,13 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// The host of the first client. The others follow.
+/// The first client's host. The others follow.
 const FIRST_HOST_ID: HostId = 100;
 
 pub(crate) struct Client {
     pub(crate) host_id: HostId,
     key: String,
-    /// The number of the current switch key. A write with an unknown outcome may be applied at any time, so
+    /// The index of the current switch key. A write with an unknown outcome may be applied at any time, so
     /// the client then moves on to the next key.
     switch: u64,
     dice: Dice,

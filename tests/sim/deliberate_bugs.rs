@@ -1,13 +1,22 @@
 //! Each deliberate bug must violate an invariant within a bounded number of seeds
 //! (`docs/design/deliberate-bugs.md`).
 
+use crate::controlled::has_controller;
 use crate::run;
 use storage::deliberate_bug::Bug;
 
 const SEEDS_MAX: u64 = 160;
 
 fn assert_caught(bug: Bug) {
-    let caught = (0..SEEDS_MAX).find_map(|seed| Some((seed, run(seed, false, Some(bug)).err()?)));
+    assert_caught_by(bug, 0..SEEDS_MAX);
+}
+
+fn assert_caught_with_controller(bug: Bug) {
+    assert_caught_by(bug, (0..SEEDS_MAX).filter(|seed| has_controller(*seed)));
+}
+
+fn assert_caught_by(bug: Bug, mut seeds: impl Iterator<Item = u64>) {
+    let caught = seeds.find_map(|seed| Some((seed, run(seed, false, Some(bug)).err()?)));
     let (seed, violation) = caught.unwrap_or_else(|| panic!("{SEEDS_MAX} seeds pass with {bug:?}"));
     println!("seed {seed} catches {bug:?}: {violation}");
     assert!(run(seed, false, None).is_ok(), "seed {seed} fails without the bug too");
@@ -53,4 +62,28 @@ fn lost_disconnect() {
 #[ignore = "runs many seeds; CI runs it"]
 fn skipped_vote_sync() {
     assert_caught(Bug::SkippedVoteSync);
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn election_outside_set() {
+    assert_caught_with_controller(Bug::ElectionOutsideSet);
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn own_heartbeats_only() {
+    assert_caught_with_controller(Bug::OwnHeartbeatsOnly);
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn registration_undoes_election() {
+    assert_caught_with_controller(Bug::RegistrationUndoesElection);
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn registration_ends_drain() {
+    assert_caught(Bug::RegistrationEndsDrain);
 }

@@ -18,7 +18,7 @@ const STOPS_WITHIN: Duration = Duration::from_secs(3);
 const SLOW_BEFORE: Duration = Duration::from_millis(1_200);
 const SLOW_FOR: Duration = Duration::from_millis(2_000);
 
-/// Time after a long fault in which its consequences must show.
+/// Time after a long fault in which its effects must become visible.
 const OBSERVE_FOR: Duration = Duration::from_millis(2_500);
 
 /// A scheduled step that continues or ends a fault.
@@ -164,7 +164,7 @@ impl Faults {
                     world.node(other).paused_until = world.now + duration + self.dice.ms(2_000, 8_000);
                 }
             }
-            // At most once per run, because it takes long.
+            // At most once per run, because it takes a long time.
             16..=17 if self.extends_until.is_zero() => self.unplug(world, node),
             18 if self.extends_until.is_zero() => self.pause_while_brokers_close(world, node),
             _ => {}
@@ -193,7 +193,7 @@ impl Faults {
         }
     }
 
-    /// Disconnects one node or all of them from everything, usually for longer than the TCP user timeout.
+    /// Disconnects one node, or all nodes, from everything, usually for longer than the TCP user timeout.
     fn unplug(&mut self, world: &mut World, node: NodeId) {
         let duration =
             if self.dice.chance(70) { self.dice.ms(11_000, 15_000) } else { self.dice.ms(5_000, 9_000) };
@@ -233,8 +233,8 @@ impl Faults {
         self.dice.ms(3_000, 4_500)
     }
 
-    /// Delays a broker's requests to one node, while newer ones, possibly from its successor, reach the
-    /// others.
+    /// Delays a broker's requests to one node, while newer requests, possibly from its successor, reach the
+    /// other nodes.
     fn delay_and_overtake(&mut self, world: &mut World, broker: usize, node: NodeId) {
         let duration = self.dice.ms(4_000, 9_000);
         if self.nodes && self.dice.chance(50) {
@@ -306,7 +306,7 @@ impl Faults {
                 if self.dice.chance(50) {
                     world.brokers[broker].change_topic();
                 }
-                // Slow disks delay the commit of its removal.
+                // Slow disks delay the commit of the broker's removal.
                 if self.dice.chance(50) {
                     let begins = world.brokers[broker].timeout.saturating_sub(SLOW_BEFORE);
                     self.schedule(world, begins, Action::SlowDisks(SLOW_FOR));

@@ -73,7 +73,9 @@ impl Identity {
     }
 
     pub(crate) fn heartbeat(&self, client: &mut RemotingClient) -> RemotingCommand {
-        client.request(code::BROKER_HEARTBEAT, &self.fields(Version::default()))
+        // With an id, it would be a heartbeat for the controller.
+        let [name, address, cluster, _id] = self.fields(Version::default());
+        client.request(code::BROKER_HEARTBEAT, &[name, address, cluster])
     }
 
     pub(crate) fn unregister(&self, client: &mut RemotingClient) -> RemotingCommand {

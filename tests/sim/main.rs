@@ -13,9 +13,11 @@
 
 mod brokers;
 mod clients;
+mod controlled;
 mod deliberate_bugs;
 mod dice;
 mod disk;
+mod elections;
 mod faults;
 mod host;
 mod identity;
@@ -23,18 +25,20 @@ mod invariants;
 mod lease_model;
 mod network;
 mod node;
+mod operator;
 mod reachability;
 mod record;
 mod remoting_client;
 mod world;
 
+use controlled::has_controller;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use storage::deliberate_bug::Bug;
 use world::{Outcome, World};
 
-/// Number of seeds in a plain test run. CI continues from here (`.ci/run`).
+/// Number of seeds in a plain test run. CI continues with the next seed (`.ci/run`).
 const SEEDS: u64 = 20;
 /// Number of seeds that run in parallel.
 const THREADS: usize = 2;
@@ -59,6 +63,7 @@ fn run(seed: u64, verbose: bool, bug: Option<Bug>) -> Result<Outcome, String> {
 fn invariants_hold_and_cluster_makes_progress() {
     let single_seed = env_number("SIM_SEED");
     let first = single_seed.or(env_number("SIM_FIRST")).unwrap_or(0);
+    let only_controller = env_number("SIM_CONTROLLER") == Some(1);
     let count = if single_seed.is_some() { 1 } else { env_number("SIM_COUNT").unwrap_or(SEEDS) };
     let next = AtomicU64::new(first);
     let failed = Mutex::new(Vec::new());
@@ -70,6 +75,9 @@ fn invariants_hold_and_cluster_makes_progress() {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     if seed >= first + count {
                         return;
+                    }
+                    if only_controller && !has_controller(seed) {
+                        continue;
                     }
                     match run(seed, single_seed.is_some(), None) {
                         Ok(outcome) => done.lock().unwrap().push(outcome),
@@ -89,6 +97,14 @@ fn invariants_hold_and_cluster_makes_progress() {
         "seeds {failed:?} failed; replay the first with `make sim SEED={}`",
         failed[0]
     );
+    report(&done);
+    report_controller(&done);
+    report_overrides(&done);
+}
+
+/// Prints what happened, and fails if it was too little.
+fn report(done: &[Outcome]) {
+    let count = done.len() as u64;
     let sum = |what: fn(&Outcome) -> u64| done.iter().map(what).sum::<u64>();
     println!(
         "{} seeds, {} s simulated, {} entries applied, {} brokers removed, {} writes acknowledged, {} notices, {} \
@@ -115,6 +131,32 @@ fn invariants_hold_and_cluster_makes_progress() {
         count < 20 || sum(|outcome| outcome.due_notices) > count / 5,
         "too few changes that required a notice"
     );
+}
+
+/// Like [`report`], for the seeds with the controller.
+fn report_controller(done: &[Outcome]) {
+    let sum = |what: fn(&Outcome) -> u64| done.iter().map(what).sum::<u64>();
+    let count = sum(|outcome| outcome.has_controller.into());
+    let by_close = sum(|outcome| outcome.elections.by_close);
+    let by_timeout = sum(|outcome| outcome.elections.by_timeout);
+    let by_operator = sum(|outcome| outcome.elections.by_operator);
+    let after_vacancy = sum(|outcome| outcome.elections.after_vacancy);
+    println!(
+        "{count} seeds with the controller, {by_close} failovers by close, {by_timeout} by timeout, \
+         {by_operator} switchovers, {after_vacancy} elections in groups without a master, {} messages acknowledged",
+        sum(|outcome| outcome.messages),
+    );
+    assert!(done.iter().all(|outcome| !outcome.has_controller || outcome.messages > 0), "{done:?}");
+    assert!(count < 20 || by_close.min(by_timeout) >= count / 5, "too few failovers");
+    assert!(count < 40 || by_operator.min(after_vacancy) > 0, "too few elections on request");
+}
+
+/// Like [`report`], for drains and address views.
+fn report_overrides(done: &[Outcome]) {
+    let drained: u64 = done.iter().map(|outcome| outcome.drained_lookups).sum();
+    let mapped: u64 = done.iter().map(|outcome| outcome.mapped_lookups).sum();
+    println!("{drained} lookups of drained brokers, {mapped} with a mapped address");
+    assert!(done.len() < 20 || drained.min(mapped) >= done.len() as u64, "too few lookups under overrides");
 }
 
 /// Requires `tokio_unstable`, without which tokio cannot be seeded.

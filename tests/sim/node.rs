@@ -1,5 +1,6 @@
 //! A simulated node: the real consensus, tables, liveness, service and server on a simulated host.
 
+use crate::controlled::{RoleNotice, has_controller};
 use crate::dice::{Dice, SeededRuntime};
 use crate::disk::{Disk, OpenDisk};
 use crate::host::{Clock, Host, Moment};
@@ -38,7 +39,7 @@ pub(crate) const GUARD_HOLD: Duration = Duration::from_secs(4);
 pub(crate) struct Setup {
     pub(crate) seed: u64,
     pub(crate) guard: bool,
-    /// Entries between snapshots.
+    /// Number of entries between snapshots.
     pub(crate) snapshot_entries: u64,
     /// One in this many disk writes stalls.
     pub(crate) disk_stall_one_in: u64,
@@ -110,7 +111,9 @@ impl SimNode {
     }
 
     pub(crate) fn alerts(&self) -> Vec<raft::Alert> {
-        self.running().map(|running| running.node.alerts()).unwrap_or_default()
+        // Alerts expire by this host's clock.
+        let (Some(process), Some(running)) = (&self.process, self.running()) else { return Vec::new() };
+        process.host.on(|| running.node.alerts())
     }
 
     /// Returns the Raft status, measured with this host's clock.
@@ -336,7 +339,7 @@ impl Starting {
             listen_address: None,
             timing: Timing::default(),
             credentials: raft::PeerCredentials::unencrypted(b"secret"),
-            initial_commands: vec![enable_min_broker_id_notices()],
+            initial_commands: vec![initial_settings(self.setup.seed)],
             snapshots: SnapshotPolicy { entries, log_bytes_max: 32 << 10, ..SnapshotPolicy::default() },
             batch_commands_max: Options::BATCH_COMMANDS_MAX,
             state_bytes_max: Options::STATE_BYTES_MAX,
@@ -372,6 +375,9 @@ impl Starting {
         let service = Arc::new(Service::new(node.clone(), liveness.clone(), self.runtime, settings, options));
         let following = Arc::clone(&service);
         tokio::spawn(async move { following.follow().await });
+        if has_controller(self.setup.seed) {
+            tokio::spawn(collect_role_notices(self.id, Arc::clone(&service), Arc::clone(&self.record)));
+        }
         let server = Server::new(Arc::clone(&service), ServerOptions::default());
         *slot.lock().unwrap() =
             Some(Running { node: node.clone(), liveness, service, server: server.clone() });
@@ -397,9 +403,19 @@ impl Starting {
     }
 }
 
+async fn collect_role_notices(node: NodeId, service: Arc<Service>, record: Arc<Record>) {
+    let mut notices = service.take_role_notices().unwrap();
+    while let Some((address, command)) = notices.recv().await {
+        record.lock().role_notices.push(RoleNotice { node, address, command });
+    }
+}
+
 /// The cluster's initial command.
-fn enable_min_broker_id_notices() -> Command {
-    let properties = vec![("notifyMinBrokerIdChanged".into(), "true".into())];
+fn initial_settings(seed: u64) -> Command {
+    let mut properties = vec![("notifyMinBrokerIdChanged".into(), "true".into())];
+    if has_controller(seed) {
+        properties.push(("enableControllerInNamesrv".into(), "true".into()));
+    }
     Command { origin: Origin::default(), change: Change::UpdateSettings(UpdateSettings { properties }) }
 }
 

@@ -206,7 +206,7 @@ impl Reachability {
         (now >= elected + warmup).then_some((leader, elected))
     }
 
-    /// If the node is running and isolated, returns since when.
+    /// Returns when the node became isolated, if it is running and isolated.
     pub(crate) fn isolated_since(&self, now: Moment, node: NodeId) -> Option<Moment> {
         let (begin, end) = self.processes.get(&node)?.last()?.isolated.last()?;
         (*end + SAMPLE_TOLERANCE >= now).then_some(*begin)
@@ -218,8 +218,9 @@ impl Reachability {
         isolated.is_some_and(|(begin, end)| *begin <= at && *end >= at)
     }
 
-    /// Returns the leader that can decide removals, the nodes that follow it, and since when it has had all
-    /// available reports. Returns `None` if no node can decide or the leader was elected too recently.
+    /// Returns the leader that can decide removals, the nodes that follow it, and the time since which it has
+    /// had all available reports. Returns `None` if no node can decide or the leader was elected too
+    /// recently.
     pub(crate) fn decider(&self, now: Moment, warmup: Duration, nodes: usize) -> Option<Decider> {
         let (_, leader, elected) = self.leader?;
         let (since, connectivity) = self.connectivities.get(&leader)?;

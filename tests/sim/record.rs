@@ -1,14 +1,20 @@
-//! A global record of a run, which no single process has: what the nodes applied, the true state of each
-//! broker, and the responses that clients got. Invariants are checked on every event, and the first violation
+//! A global view of a run that no single process has: what the nodes applied, the true state of each broker,
+//! and the responses that clients received. Invariants are checked on every event, and the first violation
 //! ends the run.
 
+use crate::controlled::RoleNotice;
 use crate::dice::Dice;
+use crate::elections::Elections;
 use crate::host::{Clock, Moment};
 use crate::identity::Identity;
 use crate::invariants::acknowledged::Acknowledged;
 use crate::invariants::dead_leave::DeadLeave;
+use crate::invariants::epochs::Epochs;
 use crate::invariants::former_leader::FormerLeader;
+use crate::invariants::healthy_master::HealthyMaster;
+use crate::invariants::in_sync::InSync;
 use crate::invariants::living_stay::LivingStay;
+use crate::invariants::master_route;
 use crate::invariants::newest_wins::NewestWins;
 use crate::invariants::notices::Notices;
 use crate::invariants::one_history::OneHistory;
@@ -58,12 +64,21 @@ pub(crate) struct Observations {
     pub(crate) acknowledged: Acknowledged,
     pub(crate) notices: Notices,
     pub(crate) routes: Routes,
+    pub(crate) elections: Elections,
+    pub(crate) epochs: Epochs,
+    pub(crate) in_sync: InSync,
+    pub(crate) healthy: HealthyMaster,
+    /// The controller's notices that have not been sent yet.
+    pub(crate) role_notices: Vec<RoleNotice>,
     /// The brokers in the table of each running node.
     pub(crate) present: BTreeMap<NodeId, BTreeSet<BrokerKey>>,
     /// The highest log index whose removals have been checked.
     checked: u64,
     pub(crate) removals: u64,
     pub(crate) applied: u64,
+    /// The operator's lookups of a drained broker name, and those that returned a mapped address.
+    pub(crate) drained_lookups: u64,
+    pub(crate) mapped_lookups: u64,
     /// A hash of everything that was applied, with node and time.
     pub(crate) trace: u64,
     /// Answered lookups that are violations if the node turns out to have been isolated: time, node and
@@ -180,6 +195,7 @@ impl Observations {
         }
         self.checked = entry.id.index;
         self.notices.applied(now, entry);
+        self.check_group_changes(now, entry);
         for removed in removed {
             self.removals += u64::from(removed.is_decided());
             if removed.cause != RemovedBy::Moved {
@@ -207,6 +223,11 @@ impl Observations {
             let verdict = self.newest.table(table);
             self.record_verdict(verdict);
         }
+        if table.revision().is_some_and(|id| id.index == self.checked) {
+            self.elections.catch_up(table);
+        }
+        let verdict = self.epochs.table(table).and(master_route::check(table));
+        self.record_verdict(verdict);
         let brokers: BTreeSet<_> = table.live_brokers().map(|(key, _)| key.clone()).collect();
         let left = self.known.table(now, table.revision().map_or(0, |id| id.index), &brokers);
         for key in &left {

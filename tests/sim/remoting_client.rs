@@ -18,9 +18,13 @@ impl RemotingClient {
         Self { stream, decoder: Decoder::for_client(), received: BytesMut::new(), last_opaque: 0 }
     }
 
-    pub(crate) fn request(&mut self, code: i32, fields: &[(&str, &str)]) -> RemotingCommand {
+    pub(crate) fn next_opaque(&mut self) -> i32 {
         self.last_opaque += 1;
-        let command = RemotingCommand::request(code, self.last_opaque);
+        self.last_opaque
+    }
+
+    pub(crate) fn request(&mut self, code: i32, fields: &[(&str, &str)]) -> RemotingCommand {
+        let command = RemotingCommand::request(code, self.next_opaque());
         fields.iter().fold(command, |command, (key, value)| command.with(key, value))
     }
 

@@ -1,10 +1,13 @@
 //! One simulation run: three nodes with brokers and clients, first under faults and then without.
 
+mod failovers;
 mod phases;
 
 use crate::brokers::Broker;
+use crate::controlled::{Groups, has_controller};
 use crate::dice::Dice;
 use crate::disk::SLOW_WRITE_MAX;
+use crate::elections::ElectionCounts;
 use crate::host::{Host, Moment, STEP};
 use crate::invariants::one_process;
 use crate::invariants::routes::Readiness;
@@ -29,7 +32,7 @@ const TIMEOUT_MS: (u64, u64) = (3_000, 6_000);
 const LONG_TIMEOUT_MS: (u64, u64) = (20_000, 40_000);
 /// The broker whose host vanishes after the fault phase.
 const VANISHING_BROKER: u64 = 1;
-/// Timeout range of [`HANGING_BROKER`].
+/// Timeout range for [`HANGING_BROKER`].
 const HANGING_BROKER_TIMEOUT_MS: (u64, u64) = (16_000, 20_000);
 /// The broker that hangs while one leader after another is killed.
 const HANGING_BROKER: u64 = 3;
@@ -39,7 +42,7 @@ const TRANSFER_EVERY_MS: (u64, u64) = (1_200, 2_800);
 const LOST_PACKETS_MARGIN: Duration = Duration::from_secs(1);
 /// Extra time in runs where disks stall often.
 const SLOW_DISK_MARGIN: Duration = Duration::from_secs(3);
-/// Entries between snapshots in runs with frequent snapshots.
+/// Number of entries between snapshots in runs with frequent snapshots.
 const FEW_ENTRIES: u64 = 10;
 /// In some runs, a node that finds no leader serves its old table after this time.
 const RECOVERY_WAIT: Duration = Duration::from_secs(3);
@@ -53,6 +56,7 @@ pub(crate) struct World {
     pub(crate) dice: Dice,
     pub(crate) nodes: Vec<SimNode>,
     pub(crate) brokers: Vec<Broker>,
+    pub(crate) groups: Groups,
     pub(crate) network: Arc<Network>,
     pub(crate) record: Arc<Record>,
     /// The host that runs all brokers and clients.
@@ -75,7 +79,7 @@ pub(crate) struct World {
     /// From this time on, an alert about a refused peer is a violation.
     refusals_count_from: Moment,
     last_refusal_check: Moment,
-    /// Since when each node has been able to report to the leader.
+    /// The time since which each node has been able to report to the leader.
     reporting_since: BTreeMap<NodeId, Moment>,
 }
 
@@ -93,6 +97,12 @@ pub(crate) struct Outcome {
     pub(crate) routes: u64,
     /// Acknowledged incremental registrations that were checked.
     pub(crate) increments: u64,
+    pub(crate) drained_lookups: u64,
+    pub(crate) mapped_lookups: u64,
+    pub(crate) has_controller: bool,
+    pub(crate) elections: ElectionCounts,
+    /// Messages that the masters of controlled groups acknowledged.
+    pub(crate) messages: u64,
 }
 
 impl World {
@@ -110,7 +120,9 @@ impl World {
         let pair = dice.chance(40).then(|| dice.within(0, count));
         // Allow one session per broker and up to two more. Overlapping connections are then refused, as are
         // new ones while the node has not noticed that the old one is gone.
-        let sessions_max = few_sessions.map(|more| count + u64::from(pair.is_some()) + more);
+        let sessions_max = few_sessions
+            .filter(|_| !has_controller(seed))
+            .map(|more| count + u64::from(pair.is_some()) + more);
         let setup = Setup {
             seed,
             guard: dice.chance(50),
@@ -134,13 +146,15 @@ impl World {
         };
         let brokers: Vec<Broker> = (0..count).map(&mut broker).collect();
         // The guard never holds back four or fewer removals.
-        let guarded = setup.guard && brokers.iter().map(Broker::count).sum::<usize>() > 4;
+        let guarded =
+            setup.guard && (has_controller(seed) || brokers.iter().map(Broker::count).sum::<usize>() > 4);
         let lossy = conditions.lost_permille > 0;
         record.lock().routes.readiness = setup.readiness;
         let extra_time = if lossy { LOST_PACKETS_MARGIN } else { Duration::ZERO }
             + if slow_disks { SLOW_DISK_MARGIN } else { Duration::ZERO };
         record.lock().dead.extra_time =
             extra_time + if guarded { GUARD_WINDOW + GUARD_HOLD } else { Duration::ZERO };
+        record.lock().healthy.extra_time = extra_time;
         let outside = Host::new(Moment::ZERO, dice.next());
         let changing_leaders = dice.chance(50);
         let now = Moment::ZERO;
@@ -149,6 +163,7 @@ impl World {
             dice,
             nodes,
             brokers,
+            groups: Groups::new(seed, outside.clock, &network, &record),
             network,
             record,
             outside,
@@ -194,6 +209,7 @@ impl World {
         if self.now >= self.last_check + CHECK_INTERVAL {
             self.last_check = self.now;
             self.check();
+            self.check_groups();
         }
         if self.now >= self.last_refusal_check + one_process::CHECK_INTERVAL {
             self.last_refusal_check = self.now;
@@ -217,7 +233,7 @@ impl World {
     fn check(&mut self) {
         let connectivities = NODES.map(|node| (node, self.connectivity(node)));
         for node in NODES {
-            // The other nodes refuse a node that runs on an older copy, so no leader gets its reports.
+            // Peers reject a node with a stale data directory, so no leader receives its reports.
             if self.can_report(node) && self.older_copy != Some(node) {
                 self.reporting_since.entry(node).or_insert(self.now);
             } else {

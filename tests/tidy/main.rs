@@ -186,7 +186,7 @@ fn scripts_use_strict_mode_and_have_help() {
         {
             offenders.push(format!("{}: missing '#!/usr/bin/env bash' or 'set -euo pipefail'", source.path));
         }
-        // A script that does not know the flag might ignore it and run for real.
+        // A script that does not recognize the flag might ignore it and run for real.
         if !source.text.contains("--help") {
             offenders.push(format!("{}: no --help", source.path));
             continue;

@@ -33,7 +33,7 @@ impl Target {
 
 /// Sibling modules that depend on each other.
 struct Cycle {
-    /// The path of their parent; `crate` for the root.
+    /// The path of the parent module; `crate` for the root.
     level: String,
     modules: Vec<String>,
     /// One line per edge: which module uses which, and where.
@@ -135,7 +135,7 @@ impl ModuleGraph {
             rest = tail;
             target = match name.as_str() {
                 "super" => Target::Module(self.modules[module].parent?),
-                // An item of another crate is attributed to the module that re-exports it.
+                // An item from another crate is attributed to the module that re-exports it.
                 name => self.lookup(module, name, depth).unwrap_or(Target::ItemOf(module)),
             };
         }
@@ -195,7 +195,7 @@ fn find_cycles(level: &str, edges: &Level) -> Vec<Cycle> {
     cycles
 }
 
-/// Returns the modules that are reachable from `start` over at least one edge.
+/// Returns the modules that are reachable from `start` via at least one edge.
 fn reached_from<'a>(start: &str, edges: &'a Level) -> BTreeSet<&'a str> {
     let mut reached = BTreeSet::new();
     let mut open = vec![start];

@@ -103,7 +103,7 @@ impl Collector {
         self.outline.imports.push(Import { path, name, is_hidden_reexport });
     }
 
-    /// Finds paths in the arguments of a macro, which `syn` leaves unparsed.
+    /// Finds paths in macro arguments, which `syn` leaves unparsed.
     fn scan_tokens(&mut self, mut cursor: Cursor<'_>) {
         while let Some((_, next)) = cursor.token_tree() {
             if let Some((inside, ..)) = cursor.any_group() {

@@ -48,3 +48,21 @@ networkPolicy:
   enabled: true
   # Who may reach the HTTP port beside the pods themselves, as NetworkPolicy peers: Prometheus, for example.
   httpFrom: []
+
+# A CronJob that stores backups on a volume of its own. See "Scheduled backups" in ../README.md.
+backup:
+  enabled: false
+  schedule: "17 * * * *"
+  keep: 48
+  # Prometheus alerts when the last backup is older than this. Empty: the job does not enable the alert.
+  alertAfter: 3h
+  # A PersistentVolumeClaim of your own. Empty: the chart creates one, and keeps it when it is uninstalled.
+  existingClaim: ""
+  storage:
+    size: 8Gi
+    className: ""
+  # The job loads the tables to verify them, so it needs about as much memory as they take on a node.
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi

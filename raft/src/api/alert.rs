@@ -47,7 +47,7 @@ impl Alert {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum AlertKey {
-    /// This node knows of no leader that is backed by a majority.
+    /// This node has no leader that is backed by a majority.
     NoLeader,
     /// This node is the leader, and some members are not responding.
     Unreached,
@@ -85,6 +85,16 @@ pub enum AlertKey {
     Adoption,
     /// `aclMode=enforce` has no effect, because there are no users.
     NoUsers,
+    /// Controlled broker groups have no living master.
+    NoMaster,
+    /// Controlled broker groups have a single replica in their SyncStateSet.
+    SingleCopy,
+    /// A master was recently elected from outside the SyncStateSet.
+    UncleanElection,
+    /// Controlled broker groups get no automatic failover at present.
+    FailoverSuspended,
+    /// The controller refuses brokers that it does not know.
+    RefusedBrokers,
     /// The credentials with this name failed to reload, or expire soon.
     Credentials(String),
     /// Handshakes with this peer are failing.
@@ -134,6 +144,11 @@ impl AlertKey {
             Self::EvictionGuard => "eviction guard",
             Self::Adoption => "adoption",
             Self::NoUsers => "no users",
+            Self::NoMaster => "no master",
+            Self::SingleCopy => "single copy",
+            Self::UncleanElection => "unclean election",
+            Self::FailoverSuspended => "failover suspended",
+            Self::RefusedBrokers => "refused brokers",
             Self::Credentials(_) => CREDENTIALS,
             Self::Peer(_) => "node",
             Self::VersionOf(_) => "version of node",
@@ -168,7 +183,7 @@ impl AlertKey {
         candidates.find(|key| key.to_string() == encoded).unwrap_or_else(|| Self::Unknown(encoded.to_owned()))
     }
 
-    fn all(id: NodeId, credentials: &str) -> [Self; 26] {
+    fn all(id: NodeId, credentials: &str) -> [Self; 31] {
         [
             Self::NoLeader,
             Self::Unreached,
@@ -189,6 +204,11 @@ impl AlertKey {
             Self::EvictionGuard,
             Self::Adoption,
             Self::NoUsers,
+            Self::NoMaster,
+            Self::SingleCopy,
+            Self::UncleanElection,
+            Self::FailoverSuspended,
+            Self::RefusedBrokers,
             Self::Credentials(credentials.to_owned()),
             Self::Peer(id),
             Self::VersionOf(id),
@@ -222,7 +242,8 @@ mod tests {
             encoded.join(","),
             "no leader,unreached,slow disks,state limit,joint configuration,bootstrap,cluster id,cluster \
              version,initial commands,own address,disk,disk space,snapshot,truncated \
-             tail,directory,outdated directory,eviction guard,adoption,no users,credentials peer \
+             tail,directory,outdated directory,eviction guard,adoption,no users,no master,single \
+             copy,unclean election,failover suspended,refused brokers,credentials peer \
              secret,node 7,version of node 7,refused by node 7,directory of node 7,start of node 7,state of \
              7"
         );

@@ -7,6 +7,7 @@ mod messages;
 mod metrics;
 mod options;
 mod proposal;
+mod refusal;
 mod status;
 
 pub use alert::{Alert, AlertKey};
@@ -16,4 +17,6 @@ pub use messages::{CONCURRENT_CHANNEL, MessageError, PeerMessages};
 pub use metrics::Metrics;
 pub use options::{OpenError, Options, PeerCredentials, PeerTls, SnapshotPolicy, Timing};
 pub use proposal::{AppliedEntry, ProposeError, Proposed, ReadError};
+#[doc(hidden)]
+pub use refusal::{Refusal, RequestError};
 pub use status::{Lag, LeaderState, MemberStatus, Phase, Status};

@@ -68,7 +68,7 @@ pub struct SnapshotPolicy {
     pub log_bytes: u64,
     /// Entries since the last snapshot.
     pub entries: u64,
-    /// The age of the last snapshot, if there are newer entries.
+    /// Time since the last snapshot. Applies only if there are newer entries.
     pub age: Duration,
     /// The maximum log size to retain for a lagging voter.
     pub log_bytes_max: u64,

@@ -7,7 +7,7 @@ use storage::{LogId, Outcome, Position};
 /// A command that is committed and applied on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proposed {
-    /// The command's position in the log. If the leader skipped it as a no-op, the leader's applied revision.
+    /// The command's position in the log, or the leader's applied revision if it was skipped as a no-op.
     pub position: Position,
     /// The result of applying the command.
     pub outcome: Outcome,
@@ -19,7 +19,7 @@ pub enum ProposeError {
     /// The command was not applied and never will be.
     #[error("refused: {0}")]
     Refused(String),
-    /// The command was sent or appended, but timed out. It may have been applied, or may still be.
+    /// The command was sent or appended, but timed out. It may have been applied, or may be applied later.
     #[error("outcome unknown: {0}")]
     Unknown(String),
 }
@@ -31,7 +31,7 @@ pub enum ReadError {
     #[error("no leader confirmed the read in time")]
     NoLeader,
     /// This node did not reach the revision in time.
-    #[error("revision {wanted} not reached in time, this node is at {applied}")]
+    #[error("timed out waiting for revision {wanted}; this node is at {applied}")]
     Behind {
         /// The requested revision.
         wanted: u64,

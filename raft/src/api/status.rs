@@ -50,7 +50,7 @@ pub struct Status {
     pub since_leader_contact: Option<Duration>,
     /// Members, voters first.
     pub members: Vec<MemberStatus>,
-    /// Last entry of the log.
+    /// Last entry in the log.
     pub last: Option<LogId>,
     /// Last entry known to be committed.
     pub committed: Option<LogId>,
@@ -64,7 +64,7 @@ pub struct Status {
     pub lag: Lag,
     /// Last purged entry.
     pub purged: Option<LogId>,
-    /// Last entry of the newest snapshot.
+    /// Last entry in the newest snapshot.
     pub snapshot: Option<LogId>,
     /// The size of the log in bytes.
     pub log_bytes: u64,

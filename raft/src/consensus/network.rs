@@ -256,7 +256,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RpcError> {
-        // Each campaign starts with a pre-vote, so this is the place to delay a campaign. With slow disks the
+        // Each campaign starts with a pre-vote, so campaigns are delayed here. With slow disks the
         // election timer expires during every sync, and a new term would discard the votes that are being
         // written.
         if self.local.vote_sync.is_election_running() || self.peer.voting.try_write().is_err() {

@@ -20,8 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a majority must be ahead before it counts as faster. A shared disk stalls all its nodes at once.
 const BEHIND_MIN: Duration = Duration::from_millis(500);
-/// Replaces [`BEHIND_MIN`] if the majority is slow too. Slow disks take turns being ahead, and the gap can
-/// reach several syncs when one starts a new segment.
+/// Replaces [`BEHIND_MIN`] if the majority is slow too. The lead alternates between slow disks, and can grow
+/// to several syncs when one starts a new segment.
 const BEHIND_SLOW_MIN: Duration = Duration::from_secs(15);
 /// A leader that fails to transfer leadership for this many maximum election timeouts stops sending
 /// heartbeats, to force an election.

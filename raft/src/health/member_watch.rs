@@ -43,8 +43,8 @@ impl MemberWatch {
                 () = sleep(POLL_INTERVAL) => {}
             }
             let mut unreached = self.unreached.lock();
-            // A leader with a hung disk eventually stops its heartbeats, so the silence is not the members'
-            // fault.
+            // A leader with a hung disk eventually stops its heartbeats, so the members have nothing to reply
+            // to.
             if !self.monitor.leadership().leading || self.local.disk.is_hung() {
                 *unreached = Unreached::default();
                 continue;
@@ -63,7 +63,10 @@ impl MemberWatch {
                         tracing::warn!("node {id} at {address} cannot be reached");
                     }
                     Change::Back(Member { id, address }, time) => {
-                        tracing::info!("node {id} at {address} is reached again, after {} s", time.as_secs());
+                        tracing::info!(
+                            "node {id} at {address} is reachable again after {} s",
+                            time.as_secs()
+                        );
                     }
                 }
             }
@@ -94,7 +97,7 @@ fn alert(members: &[MemberStatus], lost_for: impl Fn(NodeId) -> Option<Duration>
     let texts: Vec<String> = lost
         .map(|(status, time)| {
             let role = if status.voter { "voter" } else { "learner" };
-            format!("{role} {} not reached for {} s", status.member.id, time.as_secs())
+            format!("{role} {} unreachable for {} s", status.member.id, time.as_secs())
         })
         .collect();
     let voters = members.iter().filter(|status| status.voter);
@@ -180,12 +183,12 @@ mod tests {
             alert(&members, seconds).unwrap_or_default()
         };
         assert_eq!(of(3, &[]), "");
-        assert_eq!(of(3, &[2]), "voter 2 not reached for 8 s; no further failure is tolerated");
-        assert_eq!(of(5, &[2]), "voter 2 not reached for 8 s; one further failure is tolerated");
-        let two = "voter 2 not reached for 8 s, voter 3 not reached for 9 s; ";
+        assert_eq!(of(3, &[2]), "voter 2 unreachable for 8 s; no further failure is tolerated");
+        assert_eq!(of(5, &[2]), "voter 2 unreachable for 8 s; one further failure is tolerated");
+        let two = "voter 2 unreachable for 8 s, voter 3 unreachable for 9 s; ";
         assert_eq!(of(5, &[2, 3]), format!("{two}no further failure is tolerated"));
         assert_eq!(of(3, &[2, 3]), format!("{two}writes wait for a majority"));
-        assert_eq!(of(3, &[6]), "learner 6 not reached for 12 s; one further failure is tolerated");
+        assert_eq!(of(3, &[6]), "learner 6 unreachable for 12 s; one further failure is tolerated");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //! - [`status`]: this node's status and alerts.
 //! - [`disk_watch`]: reacts to a hung or full disk.
 //! - [`member_watch`]: tracks members that the leader cannot reach.
-//! - [`state_check`]: verifies that equal logs produce equal tables.
+//! - [`state_check`]: verifies that identical logs produce identical tables.
 //! - [`truncated_tail`]: reports a torn write at the end of the log.
 
 pub(crate) mod disk_watch;

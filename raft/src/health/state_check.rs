@@ -1,5 +1,6 @@
-//! Equal logs must produce equal tables. The leader compares state hashes after its election, whenever a
-//! member has restarted, and periodically. A node that disagrees with a majority of the voters is fenced.
+//! Checks that identical logs produce identical tables. The leader compares state hashes after its election,
+//! whenever a member has restarted, and periodically. A node that disagrees with a majority of the voters is
+//! fenced.
 
 use crate::api::{AlertKey, NodeId};
 use crate::consensus::applied_state::AppliedStatePublisher;
@@ -21,7 +22,7 @@ use tokio::time::{Instant, sleep};
 
 /// How often to check whether a comparison is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How often to compare a member when nothing else triggers a comparison.
+/// How often to compare a member's state when nothing else triggers a comparison.
 const CHECK_INTERVAL: Duration = Duration::from_secs(600);
 /// The reply timeout, which includes the time to hash the tables.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(20);

@@ -107,7 +107,7 @@ impl StatusReporter {
         let slow = slow.collect::<Vec<_>>().join(", ");
         (!slow.is_empty()).then(|| {
             format!(
-                "slow disks delay elections and writes: syncing a vote was slow at {slow}; check these disks"
+                "slow disks delay elections and writes: syncing a vote was slow on {slow}; check these disks"
             )
         })
     }
@@ -149,7 +149,7 @@ fn no_leader_alert(silent_for: Duration, members: &[MemberStatus]) -> String {
         .map(|status| format!("node {} ({})", status.member.id, status.member.address))
         .collect();
     format!(
-        "no leader with a majority was heard for {} s, so writes are refused; voters not reached: {}",
+        "no leader with a quorum for {} s, so writes are refused; unreachable voters: {}",
         silent_for.as_secs(),
         if unreached.is_empty() { "none".to_owned() } else { unreached.join(", ") }
     )
@@ -158,15 +158,15 @@ fn no_leader_alert(silent_for: Duration, members: &[MemberStatus]) -> String {
 /// Returns an alert if the tables are near or over their size limit.
 fn size_alert(bytes: usize, bytes_max: usize) -> Option<String> {
     let consequence = if bytes >= bytes_max {
-        "nothing is added to them"
+        "so new data is rejected"
     } else if bytes / ALERT_STATE_PERCENT >= bytes_max / 100 {
-        "beyond that nothing is added to them"
+        "and new data will be rejected at the limit"
     } else {
         return None;
     };
     Some(format!(
-        "the tables use {bytes} of {bytes_max} bytes (stateBytesMax), {consequence}: delete topics or KV \
-         entries that nobody needs, or raise the limit at all nodes"
+        "the tables use {bytes} of {bytes_max} bytes (stateBytesMax), {consequence}: delete unused topics \
+         or KV entries, or raise the limit on all nodes"
     ))
 }
 
@@ -180,8 +180,8 @@ mod tests {
         assert!(
             size_alert(80_000, 100_000)
                 .unwrap()
-                .contains("80000 of 100000 bytes (stateBytesMax), beyond that")
+                .contains("80000 of 100000 bytes (stateBytesMax), and new data")
         );
-        assert!(size_alert(100_000, 100_000).unwrap().contains("(stateBytesMax), nothing is added"));
+        assert!(size_alert(100_000, 100_000).unwrap().contains("(stateBytesMax), so new data is rejected"));
     }
 }

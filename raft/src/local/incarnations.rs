@@ -49,7 +49,7 @@ pub(crate) enum IncarnationRefusal {
     #[error("its log ends before entry {acknowledged}, which it had acknowledged")]
     OlderLog { acknowledged: LogId },
     /// The previously accepted process still responds at the node's address.
-    #[error("another process with this node ID still answers at its address")]
+    #[error("another process with this node ID is still responding at its address")]
     RunsTwice,
     /// A later incarnation of the node has been accepted since.
     #[error("a later incarnation of this node was seen, so this process is its predecessor or a copy")]
@@ -58,7 +58,7 @@ pub(crate) enum IncarnationRefusal {
     #[error("its data directory is fenced")]
     Outdated(Outdated),
     /// Another process responds at the node's address, and neither of the two is known.
-    #[error("another process answers at the address of this node")]
+    #[error("another process is responding at this node's address")]
     AnotherAnswers,
 }
 

@@ -45,7 +45,7 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    /// Looks up a member in either membership.
+    /// Finds a member in the effective or the committed membership.
     pub(crate) fn contact(&self, id: NodeId) -> Option<&Contact> {
         self.effective.nodes.get(&id).or_else(|| self.committed.nodes.get(&id))
     }

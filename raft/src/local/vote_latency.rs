@@ -21,7 +21,7 @@ impl VoteLatency {
     }
 
     /// Whether the election that the last vote belongs to may still be running. Two more syncs follow a vote:
-    /// the winner persists its victory, and the voter persists its new leader.
+    /// the winner persists its leadership, and the voter persists its new leader.
     pub(crate) fn is_election_running(&self) -> bool {
         self.lock().is_some_and(|(at, latency)| at.elapsed() < (2 * latency).min(VOTE_TIMEOUT))
     }

@@ -103,14 +103,15 @@ impl AddressAnnouncement {
         }
         let changed =
             self.changes.change(MemberChange::UpdateAddress(me), Instant::now() + REPLY_TIMEOUT).await;
-        changed.map_err(|e| match e {
+        changed.map_err(|e| match ProposeError::from(e) {
             ProposeError::Refused(reason) | ProposeError::Unknown(reason) => {
                 self.monitor.leader().map(|_| reason)
             }
         })
     }
 
-    /// Tries every known node: a learner whose recorded address is unreachable never hears who the leader is.
+    /// Tries every known node: a learner whose recorded address is unreachable never learns which node is the
+    /// leader.
     async fn ask_all(&self, me: Member) -> Result<(), Option<String>> {
         let request = Request::ChangeMembers {
             change: WireMemberChange::UpdateAddress { id: me.id, address: me.address },

@@ -100,7 +100,7 @@ impl Bootstrap {
             if !is_listed {
                 self.local.alerts.raise(
                     AlertKey::Bootstrap,
-                    format!("node {me} waits for a cluster: {}", how_to_join(&self.local)),
+                    format!("node {me} is waiting for a cluster: {}", how_to_join(&self.local)),
                 );
             }
             match self.round().await {
@@ -114,7 +114,7 @@ impl Bootstrap {
                     obstacle_since = None;
                     self.initialize(members).await;
                 }
-                // The cluster already exists, and the other alert says what to do.
+                // The cluster already exists, and the other alert has the instructions.
                 Err(_) if self.local.alerts.is_raised(&AlertKey::OwnDirectory) => {
                     self.local.alerts.clear(&AlertKey::Bootstrap)
                 }
@@ -221,7 +221,7 @@ impl Bootstrap {
         };
         match self.raft.initialize(members).await {
             Ok(()) => {
-                tracing::info!("cluster {cluster_id:032x} is bootstrapped, members {}", listed(&self.info()))
+                tracing::info!("cluster {cluster_id:032x} bootstrapped with members {}", listed(&self.info()))
             }
             Err(e) => {
                 self.local

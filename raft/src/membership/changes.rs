@@ -5,7 +5,7 @@ mod removal;
 
 use super::addresses::AddressProof;
 use super::run_to_completion;
-use crate::api::{MemberChange, NodeId, ProposeError, check_peer_address};
+use crate::api::{MemberChange, NodeId, RequestError, check_peer_address};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::{Raft, newest_membership};
 use crate::consensus::types::Types;
@@ -99,7 +99,7 @@ impl MemberChanges {
         self: &Arc<Self>,
         change: MemberChange,
         deadline: Instant,
-    ) -> Result<(), ProposeError> {
+    ) -> Result<(), RequestError> {
         let this = Arc::clone(self);
         let change = WireMemberChange::from(change);
         let changed = async move {
@@ -115,7 +115,7 @@ impl MemberChanges {
                 (outcome, _) => outcome,
             }
         };
-        run_to_completion(&self.local, changed).await.into_result()
+        run_to_completion(&self.local, changed).await.into_typed_result()
     }
 
     /// Retries on the next leader if the current one is lost. The new leader finishes what the old one
@@ -131,7 +131,7 @@ impl MemberChanges {
             let outcome = match outcome {
                 // A slow election does not mean that the change started by the previous leader was refused.
                 ProposalOutcome::Refused(why) if asked == Asked::Again && self.monitor.leader().is_none() => {
-                    ProposalOutcome::Unknown(why)
+                    ProposalOutcome::Unknown(why.to_string())
                 }
                 outcome => outcome,
             };
@@ -216,7 +216,7 @@ impl MemberChanges {
             return not_leader();
         }
         let Ok(_turn) = timeout_at(deadline, self.turn.lock()).await else {
-            return ProposalOutcome::Refused("another membership change is still in progress".into());
+            return ProposalOutcome::refused("another membership change is still in progress");
         };
         if !self.monitor.leadership().leading {
             return not_leader();
@@ -257,7 +257,7 @@ impl MemberChanges {
         }
         let contact = match timeout_at(deadline, self.check_new(id, &address)).await {
             Ok(Ok(contact)) => contact,
-            Ok(Err(reason)) => return ProposalOutcome::Refused(reason),
+            Ok(Err(reason)) => return ProposalOutcome::refused(reason),
             Err(_) => return verification_timed_out(id, &address),
         };
         outcome(timeout_at(deadline, self.raft.add_learner(id, contact, false)).await)
@@ -269,15 +269,15 @@ impl MemberChanges {
             return ProposalOutcome::Done(());
         }
         let Some(known) = members.contact(id) else {
-            return ProposalOutcome::Refused(format!("node {id} is not a member: add it first"));
+            return ProposalOutcome::refused(format!("node {id} is not a member: add it first"));
         };
         if let Err(reason) = check_peer_address(&address) {
-            return ProposalOutcome::Refused(reason);
+            return ProposalOutcome::refused(reason);
         }
         let dial = Dial { id, address: address.clone(), directory_id: known.directory_id };
         match timeout_at(deadline, self.addresses.reached_by_voters(&dial, &self.answering())).await {
             Ok(Ok(())) => {}
-            Ok(Err(reason)) => return ProposalOutcome::Refused(reason),
+            Ok(Err(reason)) => return ProposalOutcome::refused(reason),
             Err(_) => return verification_timed_out(id, &address),
         }
         // Only the address changes; the data directory stays the same.
@@ -290,14 +290,14 @@ impl MemberChanges {
         if self.local.members.load().committed.voters.contains(&id) {
             return ProposalOutcome::Done(());
         }
-        if let Err(reason) = self.check_promotion(id).await {
-            return ProposalOutcome::Refused(reason);
+        if let Err(refusal) = self.check_promotion(id).await {
+            return ProposalOutcome::Refused(refusal);
         }
         match timeout_at(deadline, self.check_addresses(id)).await {
             Ok(Ok(())) => {}
-            Ok(Err(reason)) => return ProposalOutcome::Refused(reason),
+            Ok(Err(reason)) => return ProposalOutcome::refused(reason),
             Err(_) => {
-                return ProposalOutcome::Refused(format!(
+                return ProposalOutcome::refused(format!(
                     "timed out checking connectivity between node {id} and the voters"
                 ));
             }
@@ -308,7 +308,7 @@ impl MemberChanges {
 }
 
 fn verification_timed_out(id: NodeId, address: &str) -> ProposalOutcome<()> {
-    ProposalOutcome::Refused(format!("timed out connecting to node {id} at {address}"))
+    ProposalOutcome::refused(format!("timed out connecting to node {id} at {address}"))
 }
 
 fn outcome(result: Result<ChangeResult, tokio::time::error::Elapsed>) -> ProposalOutcome<()> {
@@ -320,7 +320,7 @@ fn outcome(result: Result<ChangeResult, tokio::time::error::Elapsed>) -> Proposa
         Ok(Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)))) => {
             ProposalOutcome::Unknown("leadership changed while the request was in flight".into())
         }
-        Ok(Err(RaftError::APIError(e))) => ProposalOutcome::Refused(e.to_string()),
+        Ok(Err(RaftError::APIError(e))) => ProposalOutcome::refused(e.to_string()),
         Ok(Err(RaftError::Fatal(e))) => ProposalOutcome::Unknown(e.to_string()),
         Err(_) => ProposalOutcome::Unknown("not committed in time".into()),
     }

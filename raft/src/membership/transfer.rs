@@ -73,7 +73,7 @@ impl LeadershipTransfer {
             return ProposalOutcome::Done(me);
         }
         let Some(successor) = self.successor(to) else {
-            return ProposalOutcome::Refused(match to {
+            return ProposalOutcome::refused(match to {
                 Some(id) => format!("node {id} is not a reachable voter"),
                 None => "no other voter is reachable".into(),
             });
@@ -82,17 +82,17 @@ impl LeadershipTransfer {
         let by = deadline.min(Instant::now() + CATCH_UP_TIMEOUT);
         if !self.wait_until_caught_up(successor, by).await {
             self.monitor.cancel_transfer();
-            return ProposalOutcome::Refused(format!("node {successor} did not catch up in time"));
+            return ProposalOutcome::refused(format!("node {successor} did not catch up in time"));
         }
         if let Err(e) = self.raft.trigger().transfer_leader(successor).await {
-            return ProposalOutcome::Refused(e.to_string());
+            return ProposalOutcome::refused(e.to_string());
         }
         let mut changes = self.monitor.subscribe_leadership();
         let elected = changes.wait_for(|now| now.term > before.term && now.leader.is_some());
         match timeout_at(deadline, elected).await {
             Ok(Ok(now)) => match now.leader {
                 Some(leader) if leader == successor => ProposalOutcome::Done(leader),
-                Some(other) => ProposalOutcome::Refused(format!("node {other} was elected instead")),
+                Some(other) => ProposalOutcome::refused(format!("node {other} was elected instead")),
                 None => ProposalOutcome::Unknown("no leader is known".into()),
             },
             _ => ProposalOutcome::Unknown(format!("node {successor} was not elected in time")),

@@ -1,7 +1,8 @@
-//! What this node knows about itself and the leader.
+//! This node's view of its own state and of the leader.
 //!
-//! [`state`] has the rules, as a pure step function. One task (`node::observer`) runs it, and publishes the
-//! result here. [`Monitor`] is the handle through which other components report facts and read the result.
+//! [`state`] implements the rules as a pure step function. One task (`node::observer`) runs it, and publishes
+//! the result here. [`Monitor`] is the handle through which other components report facts and read the
+//! result.
 
 mod backlog;
 pub(crate) mod state;

@@ -1,4 +1,4 @@
-//! What a node knows about itself, as a pure state machine: [`Tracker::step`] turns [`Inputs`] into a
+//! A node's view of its own state, as a pure state machine: [`Tracker::step`] turns [`Inputs`] into a
 //! [`NodeState`].
 //!
 //! A node is *current* when its tables hold everything that was acknowledged up to a moment ago. That
@@ -23,10 +23,10 @@ pub const CONTACT_TIMEOUT: Duration = Duration::from_secs(1);
 const QUORUM_LOST_TIMEOUTS: u32 = 8;
 /// A node is behind once a committed entry has waited this long to be applied.
 const BEHIND_AFTER: Duration = Duration::from_secs(3);
-/// A node that is behind has caught up once no entry has waited this long.
+/// A lagging node counts as caught up once no entry has been waiting this long.
 const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(1);
 
-/// What a node knows about itself. Readiness, status, alerts and metrics all derive from it.
+/// A node's view of its own state. Readiness, status, alerts and metrics all derive from it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeState {

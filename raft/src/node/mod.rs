@@ -5,7 +5,7 @@ mod observer;
 
 use crate::api::{
     AppliedEntry, Directory, LeaderState, MemberChange, MessageError, Metrics, NodeId, OpenError, Options,
-    PeerMessages, ProposeError, Proposed, ReadError, Status,
+    PeerMessages, ProposeError, Proposed, ReadError, RequestError, Status,
 };
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::Raft;
@@ -261,6 +261,16 @@ impl Node {
     /// Refused if the node is unreachable, lagging or the leader itself, or if the quorum would be lost. The
     /// outcome is unknown if the deadline passes first.
     pub async fn change_members(&self, change: MemberChange, deadline: Instant) -> Result<(), ProposeError> {
+        Ok(self.try_change_members(change, deadline).await?)
+    }
+
+    /// Like [`Node::change_members`], but returns the cause of a refusal.
+    #[doc(hidden)]
+    pub async fn try_change_members(
+        &self,
+        change: MemberChange,
+        deadline: Instant,
+    ) -> Result<(), RequestError> {
         self.inner.changes.change(change, deadline).await
     }
 

@@ -1,7 +1,7 @@
 //! The incarnation exchange, which detects a process that runs on a copy of a node's data directory.
 //!
-//! It follows the handshake if both nodes count incarnations. Each message ends with a proof under the
-//! handshake's session key.
+//! The exchange follows the handshake if both nodes count incarnations. Each message ends with a proof under
+//! the handshake's session key.
 //!
 //! ```text
 //! server → client   IncarnationState   sent first, so that a client that only probes need not reply

@@ -91,6 +91,9 @@ pub(crate) enum Reply {
     Dialed { failure: Option<String> },
     /// To [`Request::Term`].
     Term(u64),
+    /// To [`Request::ChangeMembers`]: this learner cannot be promoted yet. Sent only to nodes that advertise
+    /// [`super::node_info::TYPED_REFUSALS`].
+    NotCaughtUp(u64),
 }
 
 /// Log entries to append.

@@ -9,6 +9,8 @@ use storage::{ClusterVersion, LogId, Vote};
 pub(crate) const COUNTS_INCARNATIONS: u64 = 1;
 /// Capability: the node switches to TLS after the handshake with peers that do too.
 pub(crate) const ENCRYPTS: u64 = 2;
+/// Capability: the node decodes [`super::message::Reply::NotCaughtUp`].
+pub(crate) const TYPED_REFUSALS: u64 = 4;
 /// Bits 8 to 15 of [`NodeInfo::capabilities`] hold the highest supported cluster version. Zero means the
 /// first version, which covers builds that advertise none. The other bits are capability flags.
 const KNOWN_VERSION_SHIFT: u32 = 8;
@@ -41,7 +43,8 @@ impl NodeInfo {
             directory_id: local.directory_id,
             capabilities: capabilities(local.options.known_version)
                 | counts_incarnations(local)
-                | encrypts(local),
+                | encrypts(local)
+                | TYPED_REFUSALS,
             vote: log.vote,
             last: log.last,
             members_at: local.members.load().committed.at,

@@ -30,7 +30,7 @@ const INITIAL_COMMANDS_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// A batch is delayed only while fewer commands than this are queued.
 const DELAY_BELOW_COMMANDS: usize = 64;
 const DELAY_STEP: Duration = Duration::from_millis(1);
-/// The longest delay, in steps, if a majority has low latency. Otherwise it is one step.
+/// The longest delay, in steps, if a majority has low latency. Otherwise the limit is one step.
 const DELAY_STEPS_MAX: usize = 5;
 
 /// Batches queued commands into log entries.
@@ -126,7 +126,7 @@ impl Batcher {
         let written = tokio::select! {
             biased;
             written = done => written,
-            // The next leader decides the entry's fate.
+            // The next leader either commits the entry or discards it.
             _ = leadership.wait_for(|state| !state.leading || state.term != term) => return Ok(()),
         };
         let result: ClientWriteResult<Types> = written.map_err(|_| "the node is stopping".to_owned())?;
@@ -148,7 +148,7 @@ impl Batcher {
             return;
         };
         if let Some(reason) = self.local.disk.refuses_appends() {
-            let refused = ProposalOutcome::Refused(reason);
+            let refused = ProposalOutcome::refused(reason);
             for queued in batch {
                 notify(queued.waiter, refused.clone());
             }
@@ -157,13 +157,13 @@ impl Batcher {
         let Some(Draft { commands, changes, hashes }) = self.draft(batch, term).await else { return };
         let bytes = match entry::join(commands, changes).await {
             Ok(bytes) => bytes,
-            Err(e) => return self.finish(&hashes, &ProposalOutcome::Refused(e.to_string())),
+            Err(e) => return self.finish(&hashes, &ProposalOutcome::refused(e.to_string())),
         };
         let (responder, done) = OneshotResponder::new_pair();
         let write = self.raft.write(Batch(bytes)).responder(responder);
         // Propose only in the draft's term: in another, the table it was checked against may have changed.
         if let Err(e) = write.with_leader(CommittedLeaderId::new(term)).await {
-            return self.finish(&hashes, &ProposalOutcome::Refused(e.to_string()));
+            return self.finish(&hashes, &ProposalOutcome::refused(e.to_string()));
         }
         let entry = ProposedEntry { done, hashes, permit, begun: Instant::now() };
         if let Err(mpsc::error::SendError(entry)) = proposed.send(entry) {
@@ -192,7 +192,7 @@ impl Batcher {
 
 /// Briefly delays a small batch while another entry is in flight, so that more commands can join it.
 ///
-/// An entry costs the cluster many times more than a command in it. Overlapping entries saves only network
+/// The per-entry overhead is many times the cost of a single command. Overlapping entries saves only network
 /// time, because a follower syncs appends one at a time. The caller holds one of the `permits`, so the delay
 /// ends as soon as a second one is free.
 async fn batch_delay(permits: &Semaphore, queued: impl Fn() -> usize, is_majority_near: impl Fn() -> bool) {

@@ -61,16 +61,16 @@ impl Drafter {
         for QueuedCommand { encoded, hash, term: only_in, deadline, read_index, waiter } in batch {
             let EncodedCommand { command, change } = encoded;
             if deadline <= now {
-                notify(waiter, ProposalOutcome::Refused("deadline exceeded before proposing".into()));
+                notify(waiter, ProposalOutcome::refused("deadline exceeded before proposing"));
                 continue;
             }
             if only_in.is_some_and(|only| only != term) {
                 let reason = format!("the command was issued for a term other than {term}");
-                notify(waiter, ProposalOutcome::Refused(reason));
+                notify(waiter, ProposalOutcome::refused(reason));
                 continue;
             }
             if let Err(reason) = table.check_version(&command.change) {
-                notify(waiter, ProposalOutcome::Refused(reason));
+                notify(waiter, ProposalOutcome::refused(reason));
                 continue;
             }
             let (prepared, waiter) = if in_flight.conflicts_with_removal(&command.change) {
@@ -104,7 +104,7 @@ impl Drafter {
                     draft.commands.push(command);
                     draft.changes.push(change);
                 }
-                Err(reason) => notify(waiter, ProposalOutcome::Refused(reason)),
+                Err(reason) => notify(waiter, ProposalOutcome::refused(reason)),
             }
         }
         (!draft.commands.is_empty()).then_some(draft)

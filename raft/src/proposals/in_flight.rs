@@ -136,7 +136,7 @@ pub(crate) struct ProposedEntry {
     pub(crate) done: OneshotReceiverOf<Types, ClientWriteResult<Types>>,
     /// The keys of the entry's commands, in order.
     pub(crate) hashes: Vec<u128>,
-    /// Limits the entries in flight.
+    /// Limits the number of entries in flight.
     pub(crate) permit: OwnedSemaphorePermit,
     /// When the entry was submitted.
     pub(crate) begun: Instant,
@@ -183,7 +183,7 @@ fn outcomes(result: Option<ClientWriteResult<Types>>, commands: usize) -> Vec<Pr
         Some(Err(ClientWriteError::LogEntryDiscarded(_))) => {
             ProposalOutcome::Unknown("leadership changed while the request was in flight".into())
         }
-        Some(Err(other)) => ProposalOutcome::Refused(other.to_string()),
+        Some(Err(other)) => ProposalOutcome::refused(other.to_string()),
         None => ProposalOutcome::Unknown("the node stopped while the request was in flight".into()),
     };
     vec![same; commands]

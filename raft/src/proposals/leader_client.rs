@@ -2,7 +2,7 @@
 
 use super::outcome::ProposalOutcome;
 use super::wire;
-use crate::api::NodeId;
+use crate::api::{NodeId, Refusal};
 use crate::local::LocalNode;
 use crate::monitor::Monitor;
 use crate::peer::connection::Limit;
@@ -50,15 +50,15 @@ impl LeaderClient {
         done: impl Fn(Reply) -> Result<T, Reply>,
     ) -> ProposalOutcome<T> {
         if Instant::now() >= deadline {
-            return ProposalOutcome::Refused("deadline exceeded before forwarding".into());
+            return ProposalOutcome::refused("deadline exceeded before forwarding");
         }
         let mut why = "no leader is known".to_owned();
         loop {
             if self.local.lifecycle.is_stopping() {
-                return ProposalOutcome::Refused("the node is stopping".into());
+                return ProposalOutcome::Refused(Refusal::Stopping);
             }
             if Instant::now() >= deadline {
-                return ProposalOutcome::Refused(why);
+                return ProposalOutcome::refused(why);
             }
             if let Some(leader) = self.monitor.leader() {
                 let asked = pin!(async {
@@ -89,7 +89,7 @@ impl LeaderClient {
             tokio::select! {
                 biased;
                 () = self.pause(deadline) => {}
-                () = self.monitor.leaderless() => return ProposalOutcome::Refused(why),
+                () = self.monitor.leaderless() => return ProposalOutcome::refused(why),
             }
         }
     }

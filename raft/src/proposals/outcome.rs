@@ -1,6 +1,6 @@
 //! The result of a request that only the leader can execute.
 
-use crate::api::ProposeError;
+use crate::api::{ProposeError, Refusal, RequestError};
 
 /// The result of a command, membership change, leadership transfer or read barrier. Failures carry a reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -8,7 +8,7 @@ pub(crate) enum ProposalOutcome<T> {
     /// The request was executed.
     Done(T),
     /// The request was not executed and never will be.
-    Refused(String),
+    Refused(Refusal),
     /// The request was not executed because the node is not the leader or is unreachable. Safe to retry.
     NotLeader(String),
     /// The request may have been executed, or may be executed later.
@@ -16,6 +16,11 @@ pub(crate) enum ProposalOutcome<T> {
 }
 
 impl<T> ProposalOutcome<T> {
+    /// Creates a refusal whose cause no caller needs to tell apart.
+    pub(crate) fn refused(reason: impl Into<String>) -> Self {
+        Self::Refused(Refusal::Other(reason.into()))
+    }
+
     /// Maps the value of `Done`.
     pub(crate) fn map<U>(self, convert: impl FnOnce(T) -> U) -> ProposalOutcome<U> {
         match self {
@@ -26,12 +31,18 @@ impl<T> ProposalOutcome<T> {
         }
     }
 
-    /// Converts to the public result type, which reports a missing leader as a refusal.
-    pub(crate) fn into_result(self) -> Result<T, ProposeError> {
+    /// Converts to a result. A missing leader is reported as a refusal.
+    pub(crate) fn into_typed_result(self) -> Result<T, RequestError> {
         match self {
             Self::Done(value) => Ok(value),
-            Self::Refused(reason) | Self::NotLeader(reason) => Err(ProposeError::Refused(reason)),
-            Self::Unknown(reason) => Err(ProposeError::Unknown(reason)),
+            Self::Refused(refusal) => Err(RequestError::Refused(refusal)),
+            Self::NotLeader(reason) => Err(RequestError::Refused(Refusal::Other(reason))),
+            Self::Unknown(reason) => Err(RequestError::Unknown(reason)),
         }
+    }
+
+    /// Converts to the public result type.
+    pub(crate) fn into_result(self) -> Result<T, ProposeError> {
+        Ok(self.into_typed_result()?)
     }
 }

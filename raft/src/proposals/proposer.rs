@@ -6,7 +6,7 @@ use super::leader_client::LeaderClient;
 use super::outcome::ProposalOutcome;
 use super::queue::{Drafted, QueuedCommand};
 use super::read_barrier::{ReadBarrier, not_confirmed};
-use crate::api::{ProposeError, Proposed};
+use crate::api::{ProposeError, Proposed, Refusal};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::limits::QUEUED_COMMANDS_MAX;
 use crate::local::LocalNode;
@@ -98,7 +98,7 @@ impl Proposer {
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
         if self.local.lifecycle.is_stopping() {
-            return Err(ProposeError::Refused("the node is stopping".into()));
+            return ProposalOutcome::Refused(Refusal::Stopping).into_result();
         }
         let outcome = self.submit(command, Some(term), deadline).await;
         self.wait_applied(outcome, deadline).await.into_result()
@@ -114,7 +114,7 @@ impl Proposer {
     ) -> ProposalOutcome<Proposed> {
         match EncodedCommand::encode(command).await {
             Ok(encoded) => self.submit_encoded(encoded, term, deadline).await,
-            Err(reason) => ProposalOutcome::Refused(reason),
+            Err(reason) => ProposalOutcome::refused(reason),
         }
     }
 
@@ -132,7 +132,7 @@ impl Proposer {
         let commit = ("commit", Instant::now());
         let outcome = match admitted {
             Ok(_permit) => self.enqueue(encoded, term, deadline).await,
-            Err(reason) => ProposalOutcome::Refused(reason),
+            Err(reason) => ProposalOutcome::refused(reason),
         };
         span.in_scope(|| AT_LEADER.note(format_args!("{bytes} bytes"), &[admission, commit]));
         outcome
@@ -154,7 +154,7 @@ impl Proposer {
     ) -> ProposalOutcome<Proposed> {
         let hash = match encoded.hash(self.hash_seed).await {
             Ok(hash) => hash,
-            Err(reason) => return ProposalOutcome::Refused(reason),
+            Err(reason) => return ProposalOutcome::refused(reason),
         };
         let acknowledges_early =
             Bug::AcknowledgeBeforeQuorum.is_on() && matches!(encoded.command.change, Change::PutKv(_));
@@ -165,8 +165,8 @@ impl Proposer {
             let change = encoded.change.clone();
             let (waiter, drafted) = oneshot::channel();
             let queued = QueuedCommand { encoded, hash, term, deadline, read_index, waiter };
-            if let Err(reason) = self.send(queued).await {
-                return ProposalOutcome::Refused(reason.into());
+            if let Err(refusal) = self.send(queued).await {
+                return ProposalOutcome::Refused(refusal);
             }
             if acknowledges_early {
                 let position = Position { index: 0, number: 0 };
@@ -190,7 +190,7 @@ impl Proposer {
             }
             encoded = match EncodedCommand::decode(origin, change).await {
                 Ok(encoded) => encoded,
-                Err(reason) => return ProposalOutcome::Refused(reason),
+                Err(reason) => return ProposalOutcome::refused(reason),
             };
         }
     }
@@ -199,17 +199,17 @@ impl Proposer {
     async fn apply_read_index(&self, deadline: Instant) -> Result<u64, ProposalOutcome<Proposed>> {
         let index = self.read_barrier.confirm_leadership(deadline).await.ok_or_else(not_confirmed)?;
         let applied = self.monitor.wait_applied(index, deadline).await;
-        applied.map(|()| index).map_err(|e| ProposalOutcome::Refused(e.to_string()))
+        applied.map(|()| index).map_err(|e| ProposalOutcome::refused(e.to_string()))
     }
 
-    /// Waits for a slot in the queue. The error is the reason for refusing the command.
-    async fn send(&self, queued: QueuedCommand) -> Result<(), &'static str> {
+    /// Waits for a slot in the queue.
+    async fn send(&self, queued: QueuedCommand) -> Result<(), Refusal> {
         let slot = match self.queue.try_reserve() {
             Ok(slot) => slot,
             Err(_) => Box::pin(timeout_at(queued.deadline, self.queue.reserve()))
                 .await
-                .map_err(|_| "the proposal queue is full")?
-                .map_err(|_| "the node is stopping")?,
+                .map_err(|_| Refusal::Other("the proposal queue is full".into()))?
+                .map_err(|_| Refusal::Stopping)?,
         };
         slot.send(queued);
         Ok(())

@@ -119,7 +119,7 @@ impl SnapshotDriver {
         match blocking(move || snapshot::build(&state, &snapshots, unix_ms)).await {
             Ok((meta, bytes)) => {
                 let took_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-                tracing::info!(revision = meta.last.index, bytes, took_ms, "made a snapshot");
+                tracing::info!(revision = meta.last.index, bytes, took_ms, "created a snapshot");
                 self.local.alerts.clear(&AlertKey::Snapshot);
                 self.last.log_bytes = log_bytes;
                 self.last.bytes = bytes;
@@ -132,7 +132,7 @@ impl SnapshotDriver {
             Err(e) => {
                 self.local.alerts.raise(
                     AlertKey::Snapshot,
-                    format!("this node cannot write a snapshot, and its log grows: {e}"),
+                    format!("this node cannot write a snapshot, so its log keeps growing: {e}"),
                 );
                 self.last.retry_at = Instant::now() + RETRY_DELAY;
             }

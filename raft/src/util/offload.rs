@@ -118,7 +118,7 @@ fn pool() -> Option<&'static Runtime> {
         let pool = Builder::new_multi_thread()
             .worker_threads(threads)
             .thread_name("background")
-            // Never raise the priority of a process that is already nicer.
+            // Never raise the priority of a process that already has a higher niceness.
             .on_thread_start(|| set_niceness(POOL_NICENESS.max(niceness())))
             .build();
         pool.inspect_err(|e| tracing::warn!("failed to start the low-priority threads: {e}")).ok()

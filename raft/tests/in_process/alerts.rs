@@ -8,7 +8,7 @@ async fn dead_voter_raises_one_leader_alert_until_it_returns() {
     let leader = cluster.leader().await;
     let dead = cluster.follower_of(leader);
     cluster.kill(dead);
-    let begins = format!("voter {dead} not reached for ");
+    let begins = format!("voter {dead} unreachable for ");
     eventually("the leader raises the alert", || cluster.node(leader).status().alerts.starts_with(&begins))
         .await;
     let alerts = cluster.node(leader).status().alerts;
@@ -20,7 +20,7 @@ async fn dead_voter_raises_one_leader_alert_until_it_returns() {
     cluster.stop().await;
 }
 
-/// Another cluster has a wrong address and mistakes a healthy node for one of its members.
+/// Another cluster is configured with the wrong address and mistakes a healthy node for one of its members.
 #[tokio::test(start_paused = true)]
 async fn foreign_handshake_raises_no_alert_about_the_healthy_node() {
     let cluster = Cluster::started(3, |_| ()).await;

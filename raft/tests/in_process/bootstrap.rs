@@ -48,11 +48,12 @@ async fn only_the_bootstrap_needs_all_listed_nodes() {
     cluster.stop().await;
 }
 
-/// A new follower learns of its leader from heartbeats, and may forward a write before it has the membership.
+/// A new follower learns about its leader from heartbeats, and may forward a write before it has the
+/// membership.
 #[tokio::test(start_paused = true)]
 async fn forwarded_write_survives_arrival_of_membership() {
     let mut cluster = Cluster::new(3, |_| ());
-    // With a full disk, the node accepts heartbeats, but no entries.
+    // With a full disk, the node accepts heartbeats but not entries.
     cluster.disks[2].directory.set_space(SpaceLevel::Min);
     for id in 1..=3 {
         cluster.start(id).await;

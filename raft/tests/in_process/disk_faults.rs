@@ -34,12 +34,12 @@ async fn leader_with_hung_disk_is_replaced_and_rejoins() {
         "{}",
         cluster.node(leader).status().alerts
     );
-    // The old leader cannot persist the new term, and gets no replies because it sends no heartbeats. It must
-    // not blame the other nodes.
+    // The old leader cannot persist the new term, and receives no replies because it sends no heartbeats. It
+    // must not blame the other nodes.
     let hung = Instant::now();
     while hung.elapsed() < Duration::from_secs(4) {
         let alerts = cluster.node(leader).status().alerts;
-        assert!(!alerts.contains("not reached"), "{alerts}");
+        assert!(!alerts.contains("unreachable"), "{alerts}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     log.hang(false);
@@ -92,7 +92,7 @@ async fn follower_with_full_disk_gets_only_heartbeats() {
     cluster.stop().await;
 }
 
-/// Registrations hold a lock that their senders need, so a write that this node cannot apply must fail
+/// A registering broker holds a lock that its senders need, so a write that this node cannot apply must fail
 /// without waiting for its deadline.
 #[tokio::test(start_paused = true)]
 async fn write_through_follower_with_full_disk_fails_fast() {
@@ -171,7 +171,8 @@ async fn unreadable_log_is_fatal() {
 }
 
 /// With tiny snapshots and a follower that keeps falling behind, snapshots arrive while the log is still
-/// being appended and applied. openraft's core must survive this, although its purge can overtake its apply.
+/// being appended to and applied. openraft's core must survive this, even though its purge can overtake its
+/// apply.
 #[tokio::test(start_paused = true)]
 async fn snapshots_under_load_do_not_kill_the_core() {
     let policy = SnapshotPolicy { entries: 30, log_bytes_max: 1, ..SnapshotPolicy::default() };

@@ -42,7 +42,7 @@ async fn partitioned_node_fails_fast_until_it_rejoins() {
     cluster.stop().await;
 }
 
-/// The node may be missing acknowledged writes, even after the leader's first message.
+/// A rejoining node may be missing acknowledged writes, even after the leader's first message.
 #[tokio::test(start_paused = true)]
 async fn rejoining_node_is_not_current_until_caught_up() {
     let cluster = Cluster::started(3, |_| ()).await;

@@ -74,7 +74,7 @@ async fn a_kv_namespace_never_grows_over_its_limit() {
         node.propose(command, in_secs(60))
     });
     let outcomes = futures_util::future::join_all(puts).await;
-    let reason = format!("at most {KV_NAMESPACE_BYTES_MAX} are allowed");
+    let reason = format!("the limit is {KV_NAMESPACE_BYTES_MAX}");
     let (done, refused): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(Result::is_ok);
     assert!(
         refused

@@ -1,5 +1,5 @@
 //! Tests consensus through its public API with in-process nodes. All tests except `real_disk` run on paused
-//! time. They share one binary because openraft's generics dominate the build time.
+//! time. The tests share one binary because openraft's generics dominate the build time.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

@@ -95,7 +95,7 @@ async fn name_shared_by_all_nodes_reaches_the_right_one() {
     let down = cluster.follower_of(leader);
     cluster.kill(down);
     eventually("the leader notices the node is gone", || {
-        cluster.node(leader).status().alerts.contains("not reached")
+        cluster.node(leader).status().alerts.contains("unreachable")
     })
     .await;
     let alerts = cluster.node(leader).status().alerts;
@@ -136,7 +136,7 @@ async fn all_voters_move_and_the_membership_and_the_learners_follow() {
     cluster.stop().await;
 }
 
-/// The leader cannot reach the old address, and the learner has not heard from a leader since it started.
+/// The leader cannot reach the old address, and the learner has not heard from a leader since startup.
 #[tokio::test(start_paused = true)]
 async fn a_learner_that_moves_is_found_again() {
     let mut cluster = Cluster::started(1, |_| ()).await;

@@ -142,7 +142,7 @@ async fn the_next_leader_finishes_a_replacement() {
     cluster.stop().await;
 }
 
-/// The change completes even if the client times out, and the request can be repeated.
+/// The change completes even if the client times out, and the request can be retried.
 #[tokio::test(start_paused = true)]
 async fn change_survives_cancellation_and_is_idempotent() {
     let mut cluster = Cluster::started(3, |_| ()).await;

@@ -45,7 +45,7 @@ async fn equal_commands_in_flight_share_an_entry() {
     cluster.stop().await;
 }
 
-/// The number of attempts to get concurrent commands into the same entry.
+/// The number of attempts at getting concurrent commands into the same entry.
 const TRIES: usize = 50;
 
 /// A broker's row in the table must be ignored while its removal is in flight.

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 /// Sync latency. It exceeds the three election timeouts after which a disk counts as hung.
 const SYNC: Duration = Duration::from_secs(2);
-/// A write waits for the sync in progress and then its own. An earlier batch may double that.
+/// A write waits for the sync in progress and then for its own. An earlier batch may double that.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of sequential writes.
 const WRITES: usize = 4;

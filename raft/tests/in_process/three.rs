@@ -122,7 +122,7 @@ async fn names_no_leader_without_a_quorum(leads: bool) {
         let status = cluster.node(left).status();
         status.leadership.leader.is_none()
             && !status.leadership.leading
-            && status.alerts.contains("no leader with a majority was heard")
+            && status.alerts.contains("no leader with a quorum for")
             && dead.iter().all(|id| status.alerts.contains(&format!("node {id} (")))
     })
     .await;
@@ -171,7 +171,7 @@ async fn an_isolated_leader_has_no_lease_and_is_replaced() {
     let new = cluster.leader_among(&rest).await;
     assert_eq!(cluster.node(old).is_leader_with_lease(), None);
     cluster.node(new).propose(put("k", "new"), in_secs(5)).await.unwrap();
-    // A write that is a no-op against its stale table must not succeed either.
+    // A write that is a no-op against the old leader's stale table must not succeed either.
     let stale = cluster.node(old).propose(put("k", "old"), Instant::now() + Duration::from_millis(500)).await;
     assert!(stale.is_err(), "{stale:?}");
     let bound = cluster

@@ -94,7 +94,7 @@ async fn new_command_needs_support_from_all_voters_and_learners() {
     let hash = cluster.node(leader).table().state_hash();
     assert!((1..=4).all(|id| cluster.node(id).table().state_hash() == hash));
 
-    // The version survives a leader change.
+    // The cluster version survives a leader change.
     let other = cluster.follower_of(leader);
     cluster.kill(leader);
     eventually("another node leads", || {
@@ -218,8 +218,8 @@ async fn put_until_purged(cluster: &Cluster) {
     }
 }
 
-/// Raises the version while a member's disk is full, so that it misses the entry and can restart as an older
-/// build.
+/// Raises the version while a member's disk is full, so that the member misses the entry and can restart as
+/// an older build.
 async fn raise_version_without(cluster: &mut Cluster, id: NodeId) {
     cluster.kill(id);
     cluster.options[id as usize - 1].known_version = NEXT;

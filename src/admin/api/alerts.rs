@@ -51,6 +51,11 @@ impl ClusterKey {
             | AlertKey::Unreached
             | AlertKey::EvictionGuard
             | AlertKey::Adoption
+            | AlertKey::NoMaster
+            | AlertKey::SingleCopy
+            | AlertKey::UncleanElection
+            | AlertKey::FailoverSuspended
+            | AlertKey::RefusedBrokers
             | AlertKey::NoUsers => (key.name().to_owned(), None),
             AlertKey::StateOf(_) => (STATE_MISMATCH.to_owned(), None),
             AlertKey::OwnDirectory

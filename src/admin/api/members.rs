@@ -37,7 +37,7 @@ pub enum MemberChangeRequest {
         /// `host:port` of the new node's peer port.
         address: String,
     },
-    /// Promote a learner that has caught up to a voter.
+    /// Promote a caught-up learner to voter.
     Promote {
         /// The learner's id.
         id: u64,

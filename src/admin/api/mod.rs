@@ -3,6 +3,7 @@
 mod alerts;
 mod brokers;
 mod cluster;
+mod controller;
 mod deprecated_fields;
 mod members;
 mod status;
@@ -11,6 +12,7 @@ mod users;
 pub use alerts::{AcknowledgeRequest, AlertView};
 pub use brokers::{BrokerView, brokers};
 pub use cluster::{ClusterView, NodeView};
+pub(crate) use controller::{ControllerView, ElectRequest, GroupResult, ImportRequest};
 pub use members::{MemberChangeRequest, MemberView};
 pub use status::{CountsView, NodeAlert, Readiness, StatusView};
 pub use users::{UserChangeRequest, UserView};

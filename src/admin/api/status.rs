@@ -17,7 +17,7 @@ use storage::{ClusterVersion, RouteInfo};
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StatusView {
-    /// Version of the program.
+    /// The program version.
     pub version: String,
     /// The cluster version that this node has applied, which determines what it may write. See
     /// `knownVersion`.
@@ -27,7 +27,7 @@ pub struct StatusView {
     /// support a newer version.
     #[serde(default = "first_version")]
     pub known_version: u8,
-    /// Id of this node.
+    /// This node's id.
     pub node_id: u64,
     /// The cluster id, in hex.
     pub cluster_id: Option<String>,
@@ -57,7 +57,7 @@ pub struct StatusView {
     /// Ids of removed members, which cannot be reused.
     #[serde(default)]
     pub spent_node_ids: Vec<u64>,
-    /// Index of the last entry of the log.
+    /// Index of the last entry in the log.
     pub last_index: Option<u64>,
     /// Index of the last entry known to be committed.
     pub committed_index: Option<u64>,
@@ -278,7 +278,7 @@ impl CountsView {
     #[must_use]
     pub fn new(table: &RouteInfo) -> Self {
         Self {
-            topics: table.topics().len(),
+            topics: table.topics_len(),
             brokers: table.live_brokers().len(),
             broker_names: table.groups().len(),
             clusters: table.clusters().len(),

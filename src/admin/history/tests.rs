@@ -1,5 +1,7 @@
 use super::*;
-use storage::command::{DataVersion, Origin, Registration, Removal, RemoveBrokers, TopicConfig};
+use storage::command::{
+    Cause, DataVersion, Origin, QueueConfig, Registration, Removal, RemoveBrokers, TopicConfig,
+};
 use storage::{Change, Command, LogId};
 
 const PEER: &str = "10.1.1.1:50000";

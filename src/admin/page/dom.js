@@ -1,73 +1,98 @@
-// Builds and updates elements. Text becomes text nodes only, so no name is ever read as markup.
+// Builds and updates elements. Text becomes text nodes only, so no name is ever parsed as markup.
 
-const WHOLE_MAX = 34;
+/** @import { Content, Level } from './types.js' */
 
-const present = (children) => children.flat(Infinity).filter((child) => child != null && child !== false && child !== '');
+const NOWRAP_LENGTH_MAX = 34;
 
-export function element(tag, attributes, ...children) {
-  const made = document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
-  made.append(...present(children));
-  return made;
+/** @type {(content: Content) => (Node | string)[]} */
+function nodesOf(content) {
+  if (Array.isArray(content)) return content.flatMap(nodesOf);
+  if (content == null || content === false || content === '') return [];
+  return [typeof content === 'number' ? String(content) : content];
 }
 
-// Changes only what differs, so that focus, selection and a screen reader's place survive a refresh.
+/** @typedef {Record<string, string | number | false | undefined>} Attributes False and undefined ones are omitted. */
+
+/** @type {(target: Element, attributes: Attributes, children: Content) => Element} */
+function fill(target, attributes, children) {
+  for (const [name, value] of Object.entries(attributes)) {
+    if (value !== false && value !== undefined) target.setAttribute(name, String(value));
+  }
+  target.append(...nodesOf(children));
+  return target;
+}
+
+/** @type {(tag: string, attributes: Attributes, ...children: Content[]) => Element} */
+export const element = (tag, attributes, ...children) => fill(document.createElement(tag), attributes, children);
+
+/** @type {(tag: string, attributes: Attributes, ...children: Content[]) => Element} */
+export const svg = (tag, attributes, ...children) =>
+  fill(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children);
+
+/**
+ * Changes only what differs, so that focus, selection and a screen reader's position survive a refresh.
+ * @type {(parent: Element, ...children: Content[]) => void}
+ */
 export function update(parent, ...children) {
   const wanted = [...element('div', {}, children).childNodes];
-  wanted.forEach((next, at) => {
-    const old = parent.childNodes[at];
+  wanted.forEach((next, index) => {
+    const old = parent.childNodes[index];
     if (!old) parent.append(next);
     else if (old.isEqualNode(next)) return;
-    else if (old.nodeName !== next.nodeName || next instanceof Text) old.replaceWith(next);
-    else {
-      for (const name of old.getAttributeNames()) {
-        if (name !== 'open' && !next.hasAttribute(name)) old.removeAttribute(name);
-      }
-      for (const { name, value } of next.attributes) old.setAttribute(name, value);
-      update(old, ...next.childNodes);
-    }
+    else if (old instanceof Element && next instanceof Element && old.nodeName === next.nodeName) patch(old, next);
+    else old.replaceWith(next);
   });
-  while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
+  while (parent.childNodes.length > wanted.length) parent.lastChild?.remove();
 }
 
-export const heading = (text) => element('h2', {}, text);
+/** @type {(old: Element, next: Element) => void} */
+function patch(old, next) {
+  for (const name of old.getAttributeNames()) {
+    if (name !== 'open' && !next.hasAttribute(name)) old.removeAttribute(name);
+  }
+  for (const { name, value } of next.attributes) old.setAttribute(name, value);
+  // After a click, the property no longer follows the attribute.
+  if (old instanceof HTMLInputElement) old.checked = next.hasAttribute('checked');
+  update(old, ...next.childNodes);
+}
+
+/**
+ * Wraps content whose number of elements varies, so that `update` leaves its siblings in place.
+ * @type {(...content: Content[]) => Element}
+ */
+export const block = (...content) => element('div', {}, content);
+
+/** @type {(...text: Content[]) => Element} */
+export const heading = (...text) => element('h2', {}, text);
+
+/** @type {(...text: Content[]) => Element} */
+export const paragraph = (...text) => element('p', {}, text);
+
+/** @type {(...text: Content[]) => Element} */
 export const quiet = (...text) => element('div', { class: 'quiet' }, text);
-// Keeps a short text on one line. A long one, such as the name of a pod, must break to fit.
-export const whole = (text) => element('span', { class: String(text).length > WHOLE_MAX ? '' : 'whole' }, text);
+
+/** @type {(text: string) => Element} */
+export const code = (text) => element('code', {}, text);
+
+/**
+ * Keeps a short text on one line. A long one, such as the name of a pod, must wrap to fit.
+ * @type {(text: string | number | null | undefined) => Element}
+ */
+export const whole = (text) => element('span', { class: String(text).length <= NOWRAP_LENGTH_MAX && 'whole' }, text);
+
+/** @type {(level: Level | 'plain', text: Content) => Element} */
 export const badge = (level, text) => element('span', { class: `badge ${level}` }, text);
+
+/** @type {(level: Level, ...text: Content[]) => Element} */
 export const notice = (level, ...text) => element('p', { class: `notice ${level}` }, text);
-export const link = (view, query, text) => element('a', { href: `#${view}?${new URLSearchParams(query)}` }, text);
 
-// `columns` maps each head to the function that makes its cell of a row.
-export function table(label, rows, columns) {
-  if (rows.length === 0) return null;
-  const heads = Object.keys(columns);
-  const cell = (row, head) => element('td', { 'data-label': head }, element('div', {}, columns[head](row)));
-  return element('table', { 'aria-label': label },
-    element('thead', {}, element('tr', {}, heads.map((head) => element('th', { scope: 'col' }, head)))),
-    element('tbody', {}, rows.map((row) => element('tr', {}, heads.map((head) => cell(row, head))))));
-}
+/** @type {(items: Content[], separator: string) => Content} */
+export const joined = (items, separator) =>
+  items.filter((item) => nodesOf(item).length > 0).map((item, index) => [index > 0 && separator, item]);
 
+/** @type {(values: Record<string, Content>) => Element} */
 export function figures(values) {
-  const figure = ([name, value]) => element('div', {}, element('dt', {}, name), element('dd', {}, value ?? 'unknown'));
-  return element('dl', { class: 'figures' }, Object.entries(values).map(figure));
-}
-
-export const number = (value) => value?.toLocaleString('en');
-
-// In the largest of the units that the value reaches.
-function scaled(value, units) {
-  if (value == null) return null;
-  const [unit, size] = Object.entries(units).findLast(([, size], at) => at === 0 || value >= size);
-  return whole(`${Number((value / size).toFixed(1))} ${unit}`);
-}
-
-export const duration = (ms) => scaled(ms, { s: 1e3, min: 6e4, h: 36e5, d: 864e5 });
-export const bytes = (count) => scaled(count, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 });
-
-// In UTC, as the logs have it. The clock of another machine may give any number.
-export function time(unixMs) {
-  if (unixMs === 0) return 'bootstrap';
-  const text = new Date(unixMs).toJSON();
-  return text ? element('time', { datetime: text }, text.slice(0, 19).replace('T', ' ')) : `${unixMs} ms`;
+  const items = Object.entries(values)
+    .map(([name, value]) => block(element('dt', {}, name), element('dd', {}, value ?? 'unknown')));
+  return element('dl', { class: 'figures' }, items);
 }

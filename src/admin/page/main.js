@@ -1,29 +1,30 @@
-// Shows the view that the address names, and keeps it current.
+// Shows the view that the URL names, and keeps it current.
 
-import { badge, notice, time, update } from './dom.js';
-import { health, views } from './views.js';
+/** @import { Place, Status } from './types.js' */
+import { jsonApi } from './api.js';
+import { badge, notice, update } from './dom.js';
+import { time } from './format.js';
+import { FIRST_PAGE, currentPlace, href, toggled } from './place.js';
+import { sample } from './traffic.js';
+import { verdict } from './verdict.js';
+import { views } from './views.js';
 
 const REFRESH_MS = 2000;
-const ANSWER_WITHIN_MS = 10000;
 const TYPING_PAUSE_MS = 200;
 
-const part = (id) => document.getElementById(id);
+const part = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
+const live = /** @type {HTMLInputElement} */ (part('live'));
+const search = /** @type {HTMLInputElement} */ (part('search'));
+const theme = /** @type {HTMLSelectElement} */ (part('theme'));
+
+/** @type {ReturnType<typeof setTimeout> | undefined} */
 let timer;
 let loading = new AbortController();
 
-// The address holds all state of a view, so a link or the back button restores it.
+/** @type {() => Place} */
 function place() {
-  const [, name, query] = location.hash.match(/^#?([^?]*)(.*)/);
-  return { name: Object.hasOwn(views, name) ? name : 'nodes', query: Object.fromEntries(new URLSearchParams(query)) };
-}
-
-// The path is relative, so the page works behind a proxy under any prefix.
-async function get(path, query, cancelled) {
-  const signal = AbortSignal.any([cancelled, AbortSignal.timeout(ANSWER_WITHIN_MS)]);
-  const response = await fetch(`api/v1/${path}?${new URLSearchParams(query)}`, { signal, cache: 'no-store' })
-    .catch(() => Promise.reject(new Error('this node is not responding')));
-  if (!response.ok) throw new Error((await response.text()).trim() || `status ${response.status}`);
-  return response.json();
+  const { view, query } = currentPlace();
+  return { view: Object.hasOwn(views, view) ? view : 'nodes', query };
 }
 
 function cancel() {
@@ -31,45 +32,76 @@ function cancel() {
   loading.abort();
 }
 
+/** @type {(status: Status) => void} */
+function showSource({ nodeId, ready, leader }) {
+  const mayBeStale = !ready || leader == null;
+  update(part('problem'), mayBeStale && notice('warn',
+    `Node ${nodeId} serves this page, and its data may be stale. `, ready ? 'It has no leader.' : 'It is not ready.'));
+  update(part('updated'), `Read only. From node ${nodeId} at `, time(Date.now()), '.');
+}
+
 async function refresh({ announce = false } = {}) {
   cancel();
   const { signal } = (loading = new AbortController());
-  const { name, query } = place();
-  const api = (path, parameters = {}) => get(path, parameters, signal);
-  const [cluster, own] = [api('cluster'), api('status')];
+  const api = jsonApi(signal);
+  const context = {
+    ...place(),
+    api,
+    cluster: api('cluster'),
+    marked: api('fleet', { marked: true, stale: true }).catch(() => null),
+    // Every view samples, so that the charts have no gaps when the user returns to them.
+    sampled: sample(signal),
+  };
   try {
-    const [all, status, content] = await Promise.all([cluster, own, views[name].show({ api, query, cluster })]);
+    const [cluster, fleet, status, content] =
+      await Promise.all([context.cluster, context.marked, api('status'), views[context.view].show(context)]);
     if (signal.aborted) return;
-    update(part('health'), health(all));
+    update(part('health'), verdict(cluster, fleet));
     update(part('view'), content);
-    const doubt = !status.ready || status.leader == null;
-    update(part('problem'), doubt && notice('warn', `Node ${status.nodeId} serves this page, and its data may be stale. `,
-      status.ready ? 'It has no leader.' : 'It is not ready.'));
-    update(part('updated'), `Read only. From node ${status.nodeId} at `, time(Date.now()), ' UTC.');
-    if (announce) update(part('found'), part('count')?.textContent);
+    showSource(status);
+    if (announce) update(part('found'), part('view').querySelector('.count')?.textContent);
     part('view').classList.remove('outdated');
   } catch (error) {
     if (signal.aborted) return;
     update(part('health'), badge('bad', 'Unknown'));
-    update(part('problem'), notice('bad', `This data is out of date. Try another node: ${error.message}.`));
+    const reason = error instanceof Error ? error.message : String(error);
+    update(part('problem'), notice('bad', `This data is out of date. Try another node: ${reason}.`));
     part('view').classList.add('outdated');
   }
-  if (part('live').checked && !document.hidden) timer = setTimeout(refresh, REFRESH_MS);
+  if (live.checked && !document.hidden) timer = setTimeout(refresh, REFRESH_MS);
 }
 
 function open() {
-  const { name, query } = place();
-  const { title, search, under = name } = views[name];
+  const { view, query } = place();
+  const { title, search: placeholder, under = view } = views[view];
   update(part('title'), title(query));
   document.title = `${title(query)} · raft-namesrv`;
-  for (const tab of document.querySelectorAll('nav a')) tab.ariaCurrent = tab.hash === `#${under}` ? 'page' : null;
-  part('finder').hidden = !search;
-  Object.assign(part('search'), { placeholder: search ?? '', value: query.search ?? '' });
+  for (const tab of document.querySelectorAll('nav a')) {
+    tab.ariaCurrent = tab.getAttribute('href') === `#${under}` ? 'page' : null;
+  }
+  part('finder').hidden = !placeholder;
+  Object.assign(search, { placeholder: placeholder ?? '', value: query.search ?? '' });
   update(part('view'), 'Loading…');
   update(part('found'));
   refresh();
 }
 
+/** Sorting, filtering and paging stay within a view, so they keep its content and the focus. */
+function navigate() {
+  const { view, query } = place();
+  if (views[view].title(query) !== part('title').textContent) {
+    open();
+    part('title').focus();
+    return;
+  }
+  search.value = query.search ?? '';
+  // The next page is read from its top.
+  const position = document.activeElement?.closest('.pager.bottom')?.parentElement?.querySelector('.count');
+  if (position instanceof HTMLElement) position.focus();
+  refresh({ announce: true });
+}
+
+/** @type {(chosen?: string) => void} */
 function setTheme(chosen) {
   try {
     chosen ??= localStorage.theme;
@@ -77,19 +109,21 @@ function setTheme(chosen) {
   } catch {
     // A browser that refuses storage keeps the theme until the next load.
   }
-  document.documentElement.dataset.theme = part('theme').value = chosen ?? '';
+  document.documentElement.dataset.theme = theme.value = chosen ?? '';
 }
 
-addEventListener('hashchange', () => {
-  open();
-  part('title').focus();
-});
-document.addEventListener('visibilitychange', () => !document.hidden && part('live').checked && refresh());
+addEventListener('hashchange', navigate);
+document.addEventListener('visibilitychange', () => !document.hidden && live.checked && refresh());
 part('skip').addEventListener('click', () => part('title').focus());
-part('live').addEventListener('change', ({ target }) => (target.checked ? refresh() : clearTimeout(timer)));
-part('theme').addEventListener('change', ({ target }) => setTheme(target.value));
-part('search').addEventListener('input', ({ target }) => {
-  history.replaceState(null, '', `#${place().name}?${new URLSearchParams({ search: target.value })}`);
+part('view').addEventListener('change', ({ target }) => {
+  if (!(target instanceof HTMLInputElement)) return;
+  cancel();
+  location.hash = toggled(place(), target);
+});
+live.addEventListener('change', () => (live.checked ? refresh() : clearTimeout(timer)));
+theme.addEventListener('change', () => setTheme(theme.value));
+search.addEventListener('input', () => {
+  history.replaceState(null, '', href(place(), { ...FIRST_PAGE, search: search.value || undefined }));
   cancel();
   timer = setTimeout(refresh, TYPING_PAUSE_MS, { announce: true });
 });

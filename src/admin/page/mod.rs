@@ -10,12 +10,32 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, type and content.
-const FILES: [(&str, &str, &str); 5] = [
+const FILES: [(&str, &str, &str); 25] = [
     ("/", "text/html; charset=utf-8", include_str!("index.html")),
     ("/page/style.css", "text/css; charset=utf-8", include_str!("style.css")),
     ("/page/main.js", SCRIPT, include_str!("main.js")),
     ("/page/views.js", SCRIPT, include_str!("views.js")),
+    ("/page/address-views.js", SCRIPT, include_str!("address-views.js")),
+    ("/page/api.js", SCRIPT, include_str!("api.js")),
+    ("/page/broker.js", SCRIPT, include_str!("broker.js")),
+    ("/page/brokers.js", SCRIPT, include_str!("brokers.js")),
+    ("/page/charts.js", SCRIPT, include_str!("charts.js")),
+    ("/page/compare.js", SCRIPT, include_str!("compare.js")),
+    ("/page/configuration.js", SCRIPT, include_str!("configuration.js")),
+    ("/page/controller.js", SCRIPT, include_str!("controller.js")),
     ("/page/dom.js", SCRIPT, include_str!("dom.js")),
+    ("/page/format.js", SCRIPT, include_str!("format.js")),
+    ("/page/marks.js", SCRIPT, include_str!("marks.js")),
+    ("/page/nodes.js", SCRIPT, include_str!("nodes.js")),
+    ("/page/order.js", SCRIPT, include_str!("order.js")),
+    ("/page/paging.js", SCRIPT, include_str!("paging.js")),
+    ("/page/place.js", SCRIPT, include_str!("place.js")),
+    ("/page/route.js", SCRIPT, include_str!("route.js")),
+    ("/page/table.js", SCRIPT, include_str!("table.js")),
+    ("/page/timeline.js", SCRIPT, include_str!("timeline.js")),
+    ("/page/topics.js", SCRIPT, include_str!("topics.js")),
+    ("/page/traffic.js", SCRIPT, include_str!("traffic.js")),
+    ("/page/verdict.js", SCRIPT, include_str!("verdict.js")),
 ];
 
 pub(super) fn router() -> Router {

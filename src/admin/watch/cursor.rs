@@ -37,7 +37,7 @@ impl Cursor {
         }
         Err(format!(
             "compacted: {START_OVER}; the history has the changes after revision \
-             {oldest}, not all after {}",
+             {oldest}, but not all those after {}",
             self.revision
         ))
     }
@@ -74,7 +74,7 @@ impl Cursor {
     /// Compares the route itself, because it can change without a history record.
     fn changed_route(&mut self, table: &RouteInfo) -> Option<WatchEvent> {
         let topic = self.topic.as_deref()?;
-        let versions = (table.topic(topic).map(|topic| topic.version), table.brokers_version());
+        let versions = (table.topic_row(topic).map(|topic| topic.version), table.brokers_version());
         if self.route_versions.replace(versions) == Some(versions) {
             return None;
         }

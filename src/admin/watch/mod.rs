@@ -25,7 +25,8 @@ use storage::RouteInfo;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// Interval between progress events. A client that receives nothing for much longer has lost its node.
+/// Interval between progress events. A client that receives nothing for much longer can assume that the node
+/// is gone.
 pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 /// Timeout for the read barrier.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,7 +34,7 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// A watch is closed if the client reads nothing for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// No cluster has this many entries in a row that leave no record in the history.
+/// An upper bound on the number of consecutive entries that leave no record in the history.
 const RESTORE_GAP_MIN: u64 = 10_000_000;
 
 #[derive(Clone)]

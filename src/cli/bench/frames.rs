@@ -1,5 +1,6 @@
 //! Benchmark requests. They are encoded up front so that the load generator uses less CPU than the server.
 
+use super::fleet::Topic;
 use crate::cli::identity;
 use crate::remoting::wire::codes::request;
 use crate::remoting::wire::{RemotingCommand, Serialization, encode_head};
@@ -64,15 +65,15 @@ pub(super) struct TopicTable {
 
 impl TopicTable {
     /// Each `version` has its own DataVersion and a different queue count for one topic.
-    pub(super) fn new(topics: u32, version: u32) -> Self {
-        let config = |number| {
-            let name = topic(number);
-            let queues = if number == topics / 2 { 8 + version } else { 8 };
+    pub(super) fn new(topics: &[Topic], version: u32) -> Self {
+        let config = |(index, Topic { number, queues }): (usize, &Topic)| {
+            let name = topic(*number);
+            let queues = if index == topics.len() / 2 { queues + version } else { *queues };
             format!(
                 r#""{name}":{{"attributes":{{}},"order":false,"perm":6,"readQueueNums":{queues},"topicFilterType":"SINGLE_TAG","topicName":"{name}","topicSysFlag":0,"writeQueueNums":{queues}}}"#
             )
         };
-        let table = (0..topics).map(config).collect::<Vec<_>>().join(",");
+        let table = topics.iter().enumerate().map(config).collect::<Vec<_>>().join(",");
         let body = format!(
             r#"{{"filterServerList":[],"topicConfigSerializeWrapper":{{"dataVersion":{{"counter":{version},"stateVersion":0,"timestamp":1}},"topicConfigTable":{{{table}}}}}}}"#
         );

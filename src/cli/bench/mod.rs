@@ -1,5 +1,6 @@
 //! `bench`: a single-threaded load generator for raft-namesrv and the Java nameserver.
 
+mod fleet;
 mod frames;
 mod load;
 mod report;
@@ -10,6 +11,7 @@ use indicatif::ProgressBar;
 use load::{Schedule, Sender, Tally};
 use report::{LoadReport, Report, Usage};
 use std::cell::RefCell;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::task::{JoinSet, LocalSet};
@@ -18,6 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Topic tables that a broker cycles through with `--change`. This is more than a node caches.
 const VERSIONS: u32 = 16;
+/// The range of topics per broker. A first registration with one topic is rejected, and a frame is at most 16 MiB.
+const BROKER_TOPICS: RangeInclusive<u64> = 2..=80_000;
 /// A Java broker's default registration interval.
 const REGISTER_PERIOD: Duration = Duration::from_secs(30);
 /// A Java broker's registration timeout.
@@ -47,9 +51,13 @@ pub(crate) struct Args {
     /// Brokers to register before measuring, up to 10000; use 0 to look up the topics of another run
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u16).range(..=10_000))]
     brokers: u16,
-    /// Topics per broker, 2 to 80000
-    #[arg(long, value_name = "N", default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(2..=80_000))]
+    /// Topics per broker, 2 to 80000; with --spread, topics in total, up to 1000000
+    #[arg(long, value_name = "N", default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(2..=1_000_000))]
     topics: u32,
+    /// Use an irregular fleet: put each topic on N random brokers, with its own queue count, and look topics up
+    /// in random order. Needs 170 bytes of memory per topic and broker [default: all brokers have all topics]
+    #[arg(long, value_name = "N", conflicts_with = "change", value_parser = clap::value_parser!(u16).range(1..))]
+    spread: Option<u16>,
     /// Change one topic in each registration
     #[arg(long)]
     change: bool,
@@ -82,9 +90,33 @@ impl Args {
         Sender::new(self.target.addresses(), self.target.timeout_or(REGISTER_TIMEOUT))
     }
 
+    fn check(&self) -> Result<(), String> {
+        if self.workload == Workload::Registrations && self.brokers == 0 {
+            return Err("bench registrations needs --brokers to be at least 1".into());
+        }
+        let Self { brokers, topics, .. } = *self;
+        let per_broker = match self.spread {
+            None => topics.into(),
+            Some(_) if self.broker_count() == 0 => return Ok(()),
+            Some(spread) if spread > brokers => {
+                return Err(format!("--spread {spread} exceeds --brokers {brokers}; lower --spread"));
+            }
+            Some(spread) => u64::from(topics) * u64::from(spread) / u64::from(brokers),
+        };
+        check_broker_topics(per_broker)
+    }
+
     fn broker_count(&self) -> u16 {
         if self.workload == Workload::Writes { 0 } else { self.brokers }
     }
+}
+
+fn check_broker_topics(topics: u64) -> Result<(), String> {
+    if BROKER_TOPICS.contains(&topics) {
+        return Ok(());
+    }
+    let (min, max) = BROKER_TOPICS.into_inner();
+    Err(format!("a broker would have {topics} topics, but needs {min} to {max}; change --topics or --spread"))
 }
 
 /// The senders for one kind of request, each with its frames.
@@ -101,9 +133,7 @@ struct Load {
 /// # Errors
 /// Fails if any request failed.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
-    if args.workload == Workload::Registrations && args.brokers == 0 {
-        return Err(Failure::arguments("bench registrations needs --brokers to be at least 1".into()));
-    }
+    args.check().map_err(Failure::arguments)?;
     Usage::of(&args.pid)?;
     // Use a single thread: cross-thread wakeups would take CPU away from a local nameserver.
     let bench = tokio::task::spawn_blocking(move || {
@@ -139,10 +169,20 @@ async fn bench(args: &Args) -> Result<(), Failure> {
 
 async fn register(args: &Args, brokers: &mut Vec<(Sender, Rc<[Frame]>)>) -> Result<(), Failure> {
     let versions = if args.change { VERSIONS } else { 1 };
-    let tables: Vec<_> = (0..versions).map(|version| TopicTable::new(args.topics, version)).collect();
+    let irregular = args.spread.map(|spread| fleet::irregular(args.broker_count(), args.topics, spread));
+    for topics in irregular.iter().flatten() {
+        check_broker_topics(topics.len() as u64).map_err(Failure::arguments)?;
+    }
+    let uniform: Vec<_> = match irregular {
+        Some(_) => Vec::new(),
+        None => (0..versions).map(|version| TopicTable::new(&fleet::uniform(args.topics), version)).collect(),
+    };
     let progress = ProgressBar::new(args.broker_count().into());
     for broker in progress.wrap_iter(0..args.broker_count()) {
-        let frames: Rc<[Frame]> = tables.iter().map(|table| table.register(broker)).collect();
+        let frames: Rc<[Frame]> = match &irregular {
+            Some(topics_of) => [TopicTable::new(&topics_of[usize::from(broker)], 0).register(broker)].into(),
+            None => uniform.iter().map(|table| table.register(broker)).collect(),
+        };
         let mut sender = args.sender_to_all();
         sender.call(&frames[0]).await?;
         brokers.push((sender, frames));
@@ -165,7 +205,9 @@ fn client_load(args: &Args) -> Option<Load> {
         Workload::Registrations => return None,
         Workload::Writes => ("writes", None),
         Workload::Lookups | Workload::Mixed => {
-            ("look-ups", Some((0..args.topics).map(frames::lookup).collect()))
+            let order =
+                if args.spread.is_some() { fleet::shuffled(args.topics) } else { (0..args.topics).collect() };
+            ("look-ups", Some(order.into_iter().map(frames::lookup).collect()))
         }
     };
     let addresses = args.target.addresses().chunks(1).cycle();

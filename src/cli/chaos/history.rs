@@ -1,6 +1,7 @@
 //! The history of a run: one JSON object per line. It is the only input to the checker and the report.
 
 use crate::cli::Failure;
+use crate::cli::replicas::GroupState;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,11 +28,13 @@ pub(super) enum Record {
         groups: Route,
     },
     Broker(BrokerEvent),
+    Controller(ControllerReply),
+    Replica(ReplicaEvent),
     Status(Status),
     Fault(Fault),
     /// A node exited although no fault had stopped it.
     Crash(Note),
-    /// The harness could not do its job, for example restart a node.
+    /// The harness itself failed, for example to restart a node.
     Problem(Note),
     /// All faults are healed, and the brokers have stopped changing.
     Healed(Micros),
@@ -103,7 +106,8 @@ pub(super) enum Outcome {
     Unknown,
     /// The client gave up and closed the connection. The effect is unknown too.
     TimedOut,
-    /// The client was stopped while it waited. The effect is unknown, and the node is not to blame.
+    /// The client was stopped while it waited. The effect is unknown, and this does not count against the
+    /// node.
     Abandoned,
 }
 
@@ -128,6 +132,24 @@ pub(super) struct BrokerEvent {
     pub(super) at: Micros,
     pub(super) broker: Broker,
     pub(super) alive: bool,
+}
+
+/// The state of a controlled group, as a request between `start` and `end` returned it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct ControllerReply {
+    pub(super) start: Micros,
+    pub(super) end: Micros,
+    pub(super) group: String,
+    pub(super) state: GroupState,
+}
+
+/// A replica in a controlled group stops sending heartbeats, or resumes.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct ReplicaEvent {
+    pub(super) at: Micros,
+    pub(super) group: String,
+    pub(super) id: i64,
+    pub(super) running: bool,
 }
 
 /// The route of the workload's topic, by broker name.
@@ -205,6 +227,8 @@ pub(super) struct History {
     pub(super) ops: Vec<Op>,
     pub(super) routes: BTreeMap<String, Route>,
     pub(super) brokers: Vec<BrokerEvent>,
+    pub(super) controller_replies: Vec<ControllerReply>,
+    pub(super) replicas: Vec<ReplicaEvent>,
     pub(super) statuses: Vec<Status>,
     pub(super) faults: Vec<Fault>,
     pub(super) crashes: Vec<Note>,
@@ -245,6 +269,8 @@ impl History {
                 Record::Op(op) => history.ops.push(op),
                 Record::Route { digest, groups } => drop(history.routes.insert(digest, groups)),
                 Record::Broker(event) => history.brokers.push(event),
+                Record::Controller(reply) => history.controller_replies.push(reply),
+                Record::Replica(event) => history.replicas.push(event),
                 Record::Status(status) => history.statuses.push(status),
                 Record::Fault(fault) => history.faults.push(fault),
                 Record::Crash(note) => history.crashes.push(note),
@@ -255,6 +281,8 @@ impl History {
         }
         history.ops.sort_by_key(|op| op.start);
         history.brokers.sort_by_key(|event| event.at);
+        history.controller_replies.sort_by_key(|reply| reply.start);
+        history.replicas.sort_by_key(|event| event.at);
         history.statuses.sort_by_key(|status| status.start);
         history.faults.sort_by_key(|fault| fault.start);
         history
@@ -359,6 +387,16 @@ impl fmt::Display for Request {
 impl fmt::Display for Broker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}={} with {} queues", self.group, self.id, self.address, self.queues)
+    }
+}
+
+impl fmt::Display for ControllerReply {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let GroupState { master, master_epoch, set, set_epoch } = &self.state;
+        let (start, end) = (seconds(self.start), seconds(self.end));
+        let master = master.map_or_else(|| "no master".to_owned(), |id| format!("master {id}"));
+        write!(f, "{start:.4}-{end:.4} s, {}: {master} in epoch {master_epoch}, ", self.group)?;
+        write!(f, "SyncStateSet {set:?} in epoch {set_epoch}")
     }
 }
 

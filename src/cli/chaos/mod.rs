@@ -46,7 +46,7 @@ fn check(file: &Path, page: Option<&Path>) -> Result<(), Failure> {
     if let Some(page) = page {
         std::fs::write(page, report.html()).map_err(|e| {
             Failure::refused(format!(
-                "cannot write {}: {e}. Choose another place for the report.",
+                "cannot write {}: {e}. Choose another path for the report.",
                 page.display()
             ))
         })?;

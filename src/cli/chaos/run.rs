@@ -153,7 +153,7 @@ impl Experiment<'_> {
         }));
         let display = Display::new(recorder.clone());
         let mut workload =
-            Workload::start(self.name.clone(), target.addresses(), self.seed, recorder.clone());
+            Workload::start(self.name.clone(), target.addresses(), self.seed, recorder.clone()).await?;
         let nemesis = Nemesis { target, monitor: &monitor, recorder, display: &display, stop };
         let faults = async {
             nemesis.run(&self.kinds, self.seed).await;

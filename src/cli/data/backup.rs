@@ -1,14 +1,19 @@
 //! `backup`: saves the tables of a running cluster to a file, and inspects such files.
 
+use super::backup_directory::BackupDirectory;
 use super::report::Report;
-use crate::cli::output::Format;
+use crate::admin::backup_schedule::ScheduleReport;
+use crate::cli::output::{self, Format};
 use crate::cli::{Failure, http, stop_signal, target::Target, why};
 use clap::Subcommand;
+use hyper::{Method, StatusCode};
 use indicatif::{HumanBytes, ProgressBar};
 use std::fs::{self, File};
 use std::io::{self, BufReader, Write};
+use std::num::NonZeroUsize;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::backup::{self, BACKUP_FORMAT, BackupError, BackupHead};
@@ -17,6 +22,8 @@ use storage::runtime::{Runtime, SystemRuntime};
 
 /// Timeout for each chunk of the response. A busy node hashes large tables before it sends them.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for a report to the cluster. It is a write, which may have to wait for an election.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Flags of `backup`.
 #[derive(Debug, clap::Args)]
@@ -25,8 +32,18 @@ pub(crate) struct Args {
     #[command(subcommand)]
     action: Option<Action>,
     /// Output file; an existing file is replaced only once the new backup is complete
-    #[arg(required = true)]
+    #[arg(required_unless_present_any = ["dir", "keep"], conflicts_with_all = ["dir", "keep"])]
     file: Option<PathBuf>,
+    /// Write a new, timestamped file into this directory instead
+    #[arg(long, value_name = "DIR")]
+    dir: Option<PathBuf>,
+    /// With --dir: once the backup is stored, delete all but the newest N of this cluster [default: keep all]
+    #[arg(long, value_name = "N", requires = "dir", conflicts_with = "stale", value_parser = parse_keep)]
+    keep: Option<NonZeroUsize>,
+    /// For scheduled backups: record each success in the cluster, and have Prometheus alert when the last one
+    /// is older than this, such as 3h
+    #[arg(long, value_name = "TIME", conflicts_with = "stale", value_parser = parse_max_age)]
+    alert_after: Option<Duration>,
     /// Back up a node's local state without contacting the leader, for a cluster that has lost its majority
     #[arg(long)]
     stale: bool,
@@ -46,19 +63,65 @@ enum Action {
     },
 }
 
+fn parse_keep(text: &str) -> Result<NonZeroUsize, String> {
+    text.parse().map_err(|_| "expected a number of backups, at least 1".to_owned())
+}
+
+fn parse_max_age(text: &str) -> Result<Duration, String> {
+    let age = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    if age.as_secs() == 0 { Err("expected at least 1s".to_owned()) } else { Ok(age) }
+}
+
 /// Creates or inspects a backup.
 ///
 /// # Errors
 /// Fails if no node returns a complete backup, the file cannot be written, or the backup is invalid.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
-    match (&args.action, &args.file) {
-        (Some(Action::Show { file, json }), _) => open(file)?.0.print(*json),
-        (None, Some(file)) => tokio::select! {
-            biased;
-            () = stop_signal() => Err(Failure::refused("no backup was written: interrupted".to_owned())),
-            report = save(file, args) => report?.print(args.target.format() == Format::Json),
-        },
-        (None, None) => Err(Failure::arguments("missing output file".to_owned())),
+    if let Some(Action::Show { file, json }) = &args.action {
+        return open(file)?.0.print(*json);
+    }
+    let stored = async {
+        // Reported first, so that a job that never succeeds raises the alert too.
+        report_to_cluster(args, false).await;
+        match (&args.file, &args.dir) {
+            (Some(file), _) => save_as(file, args).await,
+            (None, Some(dir)) => save_into(dir, args).await,
+            (None, None) => Err(Failure::arguments("missing output file".to_owned())),
+        }
+    };
+    let mut stop = pin!(stop_signal());
+    let report = tokio::select! {
+        biased;
+        () = &mut stop => return Err(Failure::refused("no backup was written: interrupted".to_owned())),
+        report = stored => report?,
+    };
+    tokio::select! {
+        () = stop => {}
+        () = report_to_cluster(args, true) => {}
+    }
+    report.print(args.target.format() == Format::Json)
+}
+
+/// Implements `--alert-after`. A failure is only a warning: the backup matters more, and a missing report
+/// raises the alert.
+async fn report_to_cluster(args: &Args, stored: bool) {
+    let Some(max_age) = args.alert_after else { return };
+    let body = serde_json::json!(ScheduleReport { max_age_seconds: max_age.as_secs(), stored }).to_string();
+    let timeout = args.target.timeout_or(REPORT_TIMEOUT);
+    let send = async |address: &str| {
+        let path = "/api/v1/backup/schedule";
+        let sent = http::api::<ScheduleReport>(address, Method::POST, path, body.clone(), timeout).await;
+        sent.map_err(|failure| match failure.http_status {
+            Some(StatusCode::NOT_FOUND) => {
+                Failure::refused(format!("{address} is too old for --alert-after"))
+            }
+            _ => failure,
+        })
+    };
+    if let Err(failure) = args.target.first(send).await {
+        let what =
+            if stored { "the backup is stored, but cannot be recorded" } else { "cannot enable the alert" };
+        output::warning(&format!("warning: {what}: {}", failure.message));
     }
 }
 
@@ -99,7 +162,7 @@ impl Drop for Download {
     }
 }
 
-async fn save(file: &Path, args: &Args) -> Result<Report, Failure> {
+async fn save_as(file: &Path, args: &Args) -> Result<Report, Failure> {
     // A rename would replace a device or a link, such as /dev/stdout, instead of writing to it.
     if file.as_os_str() == "-" || fs::symlink_metadata(file).is_ok_and(|found| !found.is_file()) {
         return Err(Failure::arguments(format!(
@@ -107,9 +170,28 @@ async fn save(file: &Path, args: &Args) -> Result<Report, Failure> {
             file.display()
         )));
     }
-    let unwritable = |error: io::Error| Failure::refused(format!("cannot write {}: {error}", file.display()));
-    let download = Download(file.with_added_extension(format!("{:x}.part", SystemRuntime.random_u64())));
-    // KV entries may be confidential.
+    let (head, table) = save(file, |_| file.to_owned(), args).await?;
+    Ok(describe(file, &head, &table))
+}
+
+async fn save_into(dir: &Path, args: &Args) -> Result<Report, Failure> {
+    let directory = BackupDirectory::open(dir)?;
+    let (head, table) = save(&directory.download_stem(), |head| directory.file_for(head), args).await?;
+    let mut report = describe(&directory.file_for(&head), &head, &table);
+    report.add("deleted", args.keep.map(|keep| directory.prune(&head, keep)).unwrap_or_default());
+    Ok(report)
+}
+
+/// Downloads a backup to a temporary file named after `stem`, verifies and syncs it, and renames it to
+/// `destination`, which must be in the same directory.
+async fn save(
+    stem: &Path,
+    destination: impl FnOnce(&BackupHead) -> PathBuf,
+    args: &Args,
+) -> Result<(BackupHead, RouteInfo), Failure> {
+    let unwritable = |error: io::Error| Failure::refused(format!("cannot write {}: {error}", stem.display()));
+    let download = Download(stem.with_added_extension(format!("{:x}.part", SystemRuntime.random_u64())));
+    // A backup contains the users' secrets.
     let out =
         File::options().append(true).create_new(true).mode(0o600).open(&download.0).map_err(unwritable)?;
     let path = format!("/api/v1/backup?stale={}", args.stale);
@@ -126,7 +208,7 @@ async fn save(file: &Path, args: &Args) -> Result<Report, Failure> {
         read(&download.0).map_err(|error| Failure::refused(format!("invalid backup from {address}: {error}")))
     };
     let (head, table) = args.target.first(fetch).await?;
-    out.sync_all().and_then(|()| fs::rename(&download.0, file)).map_err(unwritable)?;
-    file.parent().map_or(Ok(()), |dir| SystemFiles.sync_dir(dir)).map_err(unwritable)?;
-    Ok(describe(file, &head, &table))
+    out.sync_all().and_then(|()| fs::rename(&download.0, destination(&head))).map_err(unwritable)?;
+    stem.parent().map_or(Ok(()), |dir| SystemFiles.sync_dir(dir)).map_err(unwritable)?;
+    Ok((head, table))
 }

@@ -31,11 +31,14 @@ impl Report {
         self.add("term", table.revision().map(|id| id.term));
         self.add("revision", table.revision().map(|id| id.index));
         self.add("stateHash", format!("{:032x}", table.state_hash().total));
-        self.add("topics", table.topics().len());
+        self.add("topics", table.topics_len());
         self.add("brokers", table.live_brokers().len());
         self.add("kvEntries", kv_entries.sum::<usize>());
+        self.add("drains", table.drains().len());
+        self.add("addressViews", table.address_views().len());
+        self.add("controlledGroups", table.controlled_groups().count());
         self.add("changedSettings", Value::from_iter(settings));
-        self.add("historyRecords", table.audit().len());
+        self.add("historyRecords", table.history().len());
     }
 
     pub(super) fn print(mut self, json: bool) -> Result<(), Failure> {

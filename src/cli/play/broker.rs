@@ -101,11 +101,16 @@ impl Broker {
     }
 
     fn identified(&self, command: RemotingCommand) -> RemotingCommand {
-        command
-            .with("brokerName", &self.name)
-            .with("brokerAddr", &self.address)
-            .with("clusterName", CLUSTER)
-            .with("brokerId", "0")
+        self.named(command).with("brokerId", "0")
+    }
+
+    /// Has no broker id, which would make it a heartbeat for the controller.
+    fn heartbeat(&self, command: RemotingCommand) -> RemotingCommand {
+        self.named(command).oneway()
+    }
+
+    fn named(&self, command: RemotingCommand) -> RemotingCommand {
+        command.with("brokerName", &self.name).with("brokerAddr", &self.address).with("clusterName", CLUSTER)
     }
 }
 
@@ -152,7 +157,7 @@ async fn run_session(broker: &Broker, client: &mut Client, simulation: &Simulati
             () = sleep_until(beat_at) => {
                 beat_at = Instant::now() + HEARTBEAT;
                 let command = client.request(request::BROKER_HEARTBEAT);
-                client.send(&broker.identified(command).oneway()).await?;
+                client.send(&broker.heartbeat(command)).await?;
                 continue;
             }
         }
@@ -189,4 +194,15 @@ async fn register(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heartbeat_is_for_the_nameserver() {
+        let heartbeat = Broker::new(0).heartbeat(RemotingCommand::request(request::BROKER_HEARTBEAT, 1));
+        assert!(!crate::controller::is_for_controller(&heartbeat), "{heartbeat:?}");
+    }
 }

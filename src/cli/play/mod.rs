@@ -5,6 +5,7 @@
 //! counter, so the final check can verify that each nameserver has every acknowledged change.
 
 mod broker;
+mod failover;
 mod lookups;
 
 use super::client::Client;
@@ -49,6 +50,10 @@ pub(crate) struct Args {
     /// Make one broker disconnect for 3 s at this interval, in seconds [default: never]
     #[arg(long, value_name = "S", value_parser = clap::value_parser!(u64).range(1..))]
     die_every: Option<u64>,
+    /// Run each broker as a group of this many replicas in controller mode; --die-every then kills a master
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(2..=9))]
+    #[arg(conflicts_with_all = ["change_every_ms", "check", "period"])]
+    replicas: Option<u8>,
     /// Number of lookup clients per nameserver
     #[arg(long, value_name = "N", default_value_t = 0)]
     lookups: u16,
@@ -112,8 +117,8 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         timeout: args.target.timeout(),
         brokers_die: args.die_every.is_some(),
     });
-    let brokers: Vec<Arc<Broker>> =
-        (args.first..args.first + args.brokers).map(|number| Arc::new(Broker::new(number))).collect();
+    let numbers = (args.first..args.first + args.brokers).filter(|_| args.replicas.is_none());
+    let brokers: Vec<Arc<Broker>> = numbers.map(|number| Arc::new(Broker::new(number))).collect();
     let mut tasks = JoinSet::new();
     for address in args.target.addresses() {
         Client::check(address)?;
@@ -124,9 +129,18 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             tasks.spawn(lookups::run_client(address.clone(), simulation.clone()));
         }
     }
-    run_schedule(&args, &simulation, &brokers).await;
+    let mut groups = Vec::new();
+    if let Some(replicas) = args.replicas {
+        groups = failover::start(&args, replicas, &simulation).await?;
+        failover::run_schedule(&args, &mut groups).await;
+    } else {
+        run_schedule(&args, &simulation, &brokers).await;
+    }
     let missing = if args.check { missing_changes(&args.target, &brokers).await } else { Vec::new() };
     stop_sender.send_replace(true);
+    for group in &mut groups {
+        group.remove().await;
+    }
     while tasks.join_next().await.is_some() {}
     print_summary(&args.target, &simulation.counters, missing)
 }

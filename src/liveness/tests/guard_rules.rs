@@ -1,4 +1,4 @@
-//! Tests of the mass eviction guard.
+//! Tests for the mass eviction guard.
 
 use super::super::{GuardStatus, LivenessOptions, Strength};
 use super::world::{NODES, STEP, World};

@@ -1,4 +1,4 @@
-//! Tests of the leader's replies, leader changes and report handling, one rule per test.
+//! Tests for the leader's replies, leader changes and report handling, one rule per test.
 
 use super::super::messages::{
     FullReport, LeaderAnswer, Message, Reply, Report, ReportAnswer, SessionReport, TableStatus,

@@ -1,9 +1,10 @@
-//! Shared test helpers, and tests of the liveness rules as a whole, which drive the trackers of three nodes
+//! Shared test helpers, and end-to-end tests for the liveness rules. The tests drive three nodes' trackers
 //! step by step.
 
 mod brokers;
 mod guard_rules;
 mod leader_rules;
+mod replicas;
 mod rules;
 mod world;
 

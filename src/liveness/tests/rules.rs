@@ -1,4 +1,4 @@
-//! Tests of which brokers are removed and when, one rule per test.
+//! Tests for which brokers are removed and when, one rule per test.
 
 use super::super::removals::RemovalOutcome;
 use super::super::{ClosedBy, Strength};

@@ -27,6 +27,6 @@ pub(crate) fn describe_conflict(kind: ConflictKind) -> &'static str {
     match kind {
         ConflictKind::Address => "two addresses claim one broker name and id",
         ConflictKind::Cluster => "one broker name in two clusters",
-        ConflictKind::StateVersion => "a registration lost against a higher stateVersion",
+        ConflictKind::StateVersion => "a registration lost to a higher stateVersion",
     }
 }

@@ -1,9 +1,10 @@
-//! One log line per event of an applied entry.
+//! Logs one line for each event in an applied entry.
 
 use super::conflicts::{ConflictCounters, describe_conflict};
 use raft::AppliedEntry;
 use raft::WarnLimits;
 use storage::command::{Cause, Origin};
+use storage::controller::GroupChange;
 use storage::outcome::{Event, PermissionCause, RemovedBy};
 
 /// Logs at info level on the leader and at debug level on other nodes.
@@ -134,8 +135,27 @@ fn log_other(revision: u64, event: &Event, leading: bool) {
         Event::UserChanged { access_key, role: None } => {
             log_at!(leading, revision, %access_key, "user deleted")
         }
+        Event::DrainChanged { broker, drained } => {
+            log_at!(leading, revision, %broker, drained, "broker drain changed")
+        }
+        Event::ViewChanged { name, size } => {
+            log_at!(leading, revision, %name, deleted = size.is_none(), "address view changed")
+        }
+        Event::GroupChanged { broker, change } => log_group_change(revision, broker, change, leading),
         Event::EvictionGuardChanged { active } => log_eviction_guard(revision, *active, leading),
         _ => {}
+    }
+}
+
+fn log_group_change(revision: u64, broker: &str, change: &GroupChange, leading: bool) {
+    let is_alarming = match change {
+        GroupChange::MasterElected(election) => election.is_unclean,
+        other => matches!(other, GroupChange::MasterLost { .. }),
+    };
+    if is_alarming && leading {
+        tracing::warn!(revision, %broker, %change, "controlled group changed");
+    } else {
+        log_at!(leading, revision, %broker, %change, "controlled group changed");
     }
 }
 
@@ -144,7 +164,7 @@ fn log_eviction_guard(revision: u64, active: bool, leading: bool) {
         (true, true) => tracing::warn!(
             revision,
             "mass eviction guard activated: most brokers disappeared at once, so those beyond the allowed share are kept \
-             until their timeout and the hold time have passed; set massEvictionGuard=false to remove them"
+             until their timeout and the hold time have passed; `raft-namesrv brokers release` removes them"
         ),
         (true, false) => tracing::debug!(revision, "mass eviction guard activated"),
         (false, _) => {
@@ -169,6 +189,8 @@ fn removal_cause(cause: RemovedBy) -> &'static str {
         RemovedBy::Removal(Cause::Asked) => "asked",
         RemovedBy::Removal(Cause::Disconnected) => "disconnected",
         RemovedBy::Removal(Cause::Expired { .. }) => "expired",
+        RemovedBy::Removal(Cause::Evicted) => "evicted",
+        RemovedBy::Removal(Cause::Released) => "released",
         RemovedBy::Moved => "moved",
         RemovedBy::Replaced => "replaced",
     }

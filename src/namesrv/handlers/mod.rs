@@ -19,14 +19,15 @@ pub use settings::{JAVA_PATHS, NodeSettings};
 
 use crate::namesrv::route_cache::RouteCache;
 use crate::remoting::protocol::registration::RegistrationHeader;
-use crate::remoting::protocol::{Reply, Request, remarks};
+use crate::remoting::protocol::{Reply, Request, body, remarks};
 use crate::remoting::wire::codes::{request as code, result};
 use route::SYNC_MEMBERS_PREFIX;
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Change;
+use storage::overrides::AddressView;
 
-/// All request codes that the nameserver implements.
+/// All request codes that a node implements. Those from 1001 to 1013 need the controller to be switched on.
 pub const CODES: &[i32] = &[
     code::PUT_KV_CONFIG,
     code::GET_KV_CONFIG,
@@ -51,6 +52,18 @@ pub const CODES: &[i32] = &[
     code::ADD_WRITE_PERM_OF_BROKER,
     code::GET_BROKER_MEMBER_GROUP,
     code::BROKER_HEARTBEAT,
+    code::CONTROLLER_ALTER_SYNC_STATE_SET,
+    code::CONTROLLER_ELECT_MASTER,
+    code::CONTROLLER_REGISTER_BROKER,
+    code::CONTROLLER_GET_REPLICA_INFO,
+    code::CONTROLLER_GET_METADATA_INFO,
+    code::CONTROLLER_GET_SYNC_STATE_DATA,
+    code::UPDATE_CONTROLLER_CONFIG,
+    code::GET_CONTROLLER_CONFIG,
+    code::CLEAN_BROKER_DATA,
+    code::CONTROLLER_GET_NEXT_BROKER_ID,
+    code::CONTROLLER_APPLY_BROKER_ID,
+    code::OPERATE,
 ];
 
 /// Returns whether only brokers send this request. After the first such request, the server monitors the
@@ -121,16 +134,21 @@ pub fn plan<'a>(request: Request<'a>, node: &NodeSettings) -> Plan<'a> {
 /// Executes a read. Any other request gets "not supported", although [`plan()`] never returns one as a read.
 #[must_use]
 pub fn read(request: &Request<'_>, context: ReadContext<'_>) -> Reply {
+    read_in(request, context, None)
+}
+
+/// Like [`read`], for a client that has an address view.
+pub(crate) fn read_in(request: &Request<'_>, context: ReadContext<'_>, view: Option<&AddressView>) -> Reply {
     match request {
-        Request::GetRoute(ask) => route::get(ask, context),
+        Request::GetRoute(ask) => route::get_in(ask, context, view),
         Request::GetKv(ask) => kv::get(ask, context.table),
         Request::ListKv(namespace) => kv::list(*namespace, context.table),
         Request::QueryDataVersion(ask) => broker::query_data_version(ask, context),
         Request::GetMemberGroup(ask) => broker::member_group(ask, context.table),
-        Request::GetClusterInfo => broker::cluster_info(context.table),
+        Request::GetClusterInfo => Reply::with_body(body::cluster_info_in(context.table, view)),
         Request::ListTopics(filter) => topic::list(*filter, context.table),
         Request::ListClusterTopics(cluster) => topic::list_of_cluster(*cluster, context.table),
-        Request::ListSystemTopics => topic::list_system(context.table),
+        Request::ListSystemTopics => topic::list_system_in(context.table, view),
         Request::GetConfig => settings::get(context.table, context.node),
         _ => Reply::refused(result::REQUEST_CODE_NOT_SUPPORTED, remarks::not_supported(-1)),
     }

@@ -67,7 +67,7 @@ pub fn not_in_this_table() -> Reply {
     Reply::error(remarks::NOT_IN_THIS_TABLE)
 }
 
-/// Builds the reply of a node that is not ready.
+/// Builds the reply for a node that is not ready.
 #[must_use]
 pub fn not_ready() -> Reply {
     Reply::error(remarks::NOT_READY)

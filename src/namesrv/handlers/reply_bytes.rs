@@ -30,7 +30,7 @@ pub fn reads_whole_table(request: &Request<'_>) -> bool {
 pub fn reply_bytes_max(request: &Request<'_>, table: &RouteInfo) -> usize {
     match request {
         Request::ListTopics(_) | Request::ListClusterTopics(_) => {
-            FIELDS_BYTES + table.topics().map(|(topic, _)| json_bytes_max(topic)).sum::<usize>()
+            FIELDS_BYTES + table.topic_rows().map(|topic| json_bytes_max(topic.name)).sum::<usize>()
         }
         Request::ListSystemTopics | Request::GetClusterInfo => brokers_bytes_max(table),
         Request::ListKv(Some(namespace)) => FIELDS_BYTES + table.kv_namespace_bytes(namespace),
@@ -41,9 +41,11 @@ pub fn reply_bytes_max(request: &Request<'_>, table: &RouteInfo) -> usize {
 
 /// Estimates the size of a route in bytes, using `text_bytes` to measure each string.
 pub(crate) fn route_bytes(ask: &GetRoute<'_>, table: &RouteInfo, text_bytes: fn(&str) -> usize) -> usize {
-    let Some((name, topic)) = ask.topic.and_then(|name| Some((name, table.topic(name)?))) else { return 0 };
+    let Some((name, topic)) = ask.topic.and_then(|name| Some((name, table.topic_row(name)?))) else {
+        return 0;
+    };
     let mut bytes = FIELDS_BYTES + table.kv(ORDER_TOPIC_NAMESPACE, name).map_or(0, |conf| text_bytes(conf));
-    for (broker, _) in topic.queues.iter() {
+    for (broker, _) in topic.queues() {
         bytes += 2 * (FIELDS_BYTES + text_bytes(broker));
         let Some(group) = table.group(broker) else { continue };
         bytes += text_bytes(&group.cluster) + group.zone.as_deref().map_or(0, text_bytes);
@@ -116,7 +118,7 @@ mod tests {
             let max = reply_bytes_max(&request, &table);
             assert!(reply.body.len() <= max, "{request:?}: {} of {max}", reply.body.len());
         }
-        for (topic, _) in table.topics() {
+        for topic in table.topic_rows().map(|topic| topic.name) {
             let ask = GetRoute { topic: Some(topic), style: JsonStyle::Standard, zone: None };
             let bytes = route::route(&table, &ask).unwrap().len();
             assert!(bytes <= reply_bytes_max(&Request::GetRoute(ask), &table), "{topic}");

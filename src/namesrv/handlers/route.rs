@@ -1,10 +1,10 @@
-//! Route lookups (105), and the rules for what a route contains: the zone filter, acting masters and the
-//! order configuration.
+//! Route lookups (105), and the rules for what a route contains: the zone filter, acting masters,
+//! overrides and the order configuration.
 
 use super::ReadContext;
 use super::replies::not_ready;
-use crate::namesrv::route_cache::RouteCache;
-use crate::remoting::protocol::body::{ORDER_TOPIC_NAMESPACE, RouteEntry, RouteView};
+use crate::namesrv::route_cache::{Lookup, RouteCache};
+use crate::remoting::protocol::body::{ORDER_TOPIC_NAMESPACE, RouteEntry, RouteExtras, encode_route};
 use crate::remoting::protocol::{GetRoute, JsonStyle, Reply, remarks};
 use crate::remoting::wire::codes::result::TOPIC_NOT_EXIST;
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::{Name, PERM_WRITE, QueueConfig};
+use storage::overrides::AddressView;
 use storage::route_info::BrokerData;
 
 /// The prefix of the topics that brokers look up to discover their group. These routes report the registered
@@ -22,6 +23,11 @@ const MASTER_ID: i64 = 0;
 /// Handles GET_ROUTEINFO_BY_TOPIC.
 #[must_use]
 pub fn get(ask: &GetRoute<'_>, context: ReadContext<'_>) -> Reply {
+    get_in(ask, context, None)
+}
+
+/// Like [`get`], with the addresses of a view.
+pub(super) fn get_in(ask: &GetRoute<'_>, context: ReadContext<'_>, view: Option<&AddressView>) -> Reply {
     let settings = context.table.settings();
     if settings.need_wait_for_service {
         let wait = Duration::from_secs(settings.wait_seconds_for_service.try_into().unwrap_or(0));
@@ -29,19 +35,19 @@ pub fn get(ask: &GetRoute<'_>, context: ReadContext<'_>) -> Reply {
             return not_ready();
         }
     }
-    let body = match (ask.topic, ask.zone) {
-        (Some(topic), None) => {
+    let body = match (ask.topic, ask.zone, view) {
+        (Some(topic), None, None) => {
             context.routes.body(context.table, topic, ask.style, || route(context.table, ask))
         }
-        _ => route(context.table, ask),
+        _ => route_in(context.table, ask, view),
     };
     body.map_or_else(|| Reply::refused(TOPIC_NOT_EXIST, remarks::no_route(ask.topic)), Reply::with_body)
 }
 
-// Defined here because the route rules decide which topics may share a body.
+// Defined here because the route rules decide what a fragment contains.
 impl RouteCache {
-    /// Returns the body of a topic's route as of `table`, calling `encode` on a miss. Returns `None` if the
-    /// topic is unknown or `encode` returns `None`.
+    /// Returns the body of a topic's route as of `table`, or `None` if the topic is unknown. Calls `encode`
+    /// for a route that the cache cannot serve.
     pub fn body(
         &self,
         table: &RouteInfo,
@@ -49,60 +55,81 @@ impl RouteCache {
         style: JsonStyle,
         encode: impl FnOnce() -> Option<Bytes>,
     ) -> Option<Bytes> {
-        self.get_or_encode(table, topic, style, || route_follows_from_queues(table, topic), encode)
+        let Some(row) = table.topic_row(topic) else {
+            self.misses.add_one();
+            return None;
+        };
+        let encode_fragment = |id| {
+            let entry = table.queue_data(id).and_then(|queue_data| entry(table, queue_data, true));
+            entry.map(|entry| entry.encode(style)).unwrap_or_default()
+        };
+        let lookup = Lookup { table, ids: row.ids, style, extras: extras(table, topic), encode_fragment };
+        may_show_acting_master(topic).then(|| self.get(&lookup)).flatten().or_else(|| {
+            self.misses.add_one();
+            encode()
+        })
     }
 }
 
-/// Encodes a topic's route. Returns `None` if the topic is unknown or none of its groups is registered.
+/// Encodes a topic's route. Returns `None` if the topic is unknown.
 #[must_use]
 pub fn route(table: &RouteInfo, ask: &GetRoute<'_>) -> Option<Bytes> {
+    route_in(table, ask, None)
+}
+
+fn route_in(table: &RouteInfo, ask: &GetRoute<'_>, view: Option<&AddressView>) -> Option<Bytes> {
+    let topic = ask.topic?;
+    let entries: Vec<RouteEntry<'_>> = table
+        .topic_row(topic)?
+        .queues()
+        .filter_map(|queue_data| entry(table, queue_data, may_show_acting_master(topic)))
+        .filter(|entry| ask.zone.is_none_or(|zone| is_visible_in_zone(entry, zone)))
+        .map(|entry| RouteEntry { view, ..entry })
+        .collect();
     // Java re-encodes a filtered route with its default writer, so every client gets the old style.
     let style = if ask.zone.is_some() { JsonStyle::Old } else { ask.style };
-    Some(view(table, ask.topic?, ask.zone)?.encode(style))
+    Some(encode_route(&entries, extras(table, topic), style))
 }
 
 /// Returns whether a topic's route depends on no property of the topic other than its queues. Such topics
 /// have identical routes if their queues are equal.
 #[must_use]
 pub fn route_follows_from_queues(table: &RouteInfo, topic: &str) -> bool {
+    may_show_acting_master(topic) && extras(table, topic).is_empty()
+}
+
+fn may_show_acting_master(topic: &str) -> bool {
     !topic.starts_with(SYNC_MEMBERS_PREFIX)
-        && order_conf(table, topic).is_none()
-        && table.static_topic(topic).is_none()
 }
 
-fn view<'a>(table: &'a RouteInfo, topic: &'a str, zone: Option<&str>) -> Option<RouteView<'a>> {
-    let queues = &table.topic(topic)?.queues;
-    let acting_master = table.settings().support_acting_master && !topic.starts_with(SYNC_MEMBERS_PREFIX);
-    let mut entries: Vec<RouteEntry<'_>> =
-        queues.iter().map(|(broker, queues)| entry(table, broker, *queues, acting_master)).collect();
-    if entries.iter().all(|entry| entry.group.is_none()) {
-        return None;
+fn extras<'a>(table: &'a RouteInfo, topic: &str) -> RouteExtras<'a> {
+    let is_ordered = table.settings().order_message_enable;
+    RouteExtras {
+        order_conf: is_ordered.then(|| table.kv(ORDER_TOPIC_NAMESPACE, topic)).flatten(),
+        static_mappings: table.static_topic(topic),
     }
-    if let Some(zone) = zone {
-        entries.retain(|entry| is_visible_in_zone(entry, zone));
-    }
-    Some(RouteView { table, topic, entries, order_conf: order_conf(table, topic) })
-}
-
-fn order_conf<'a>(table: &'a RouteInfo, topic: &str) -> Option<&'a Name> {
-    table.settings().order_message_enable.then(|| table.kv(ORDER_TOPIC_NAMESPACE, topic)).flatten()
 }
 
 fn entry<'a>(
     table: &'a RouteInfo,
-    broker: &'a Name,
-    queues: QueueConfig,
-    acting_master: bool,
-) -> RouteEntry<'a> {
-    let group = table.group(broker);
-    let brokers = match group {
-        Some(group) if acting_master && group.acting_master && queues.perm & PERM_WRITE == 0 => {
-            with_acting_master(group)
-        }
-        Some(group) => Cow::Borrowed(&*group.brokers),
-        None => Cow::Borrowed(&[][..]),
-    };
-    RouteEntry { broker, queues, group, brokers }
+    (broker, queues): &'a (Name, QueueConfig),
+    may_show_acting_master: bool,
+) -> Option<RouteEntry<'a>> {
+    let group = table.group(broker)?;
+    let shows_acting_master = may_show_acting_master
+        && table.settings().support_acting_master
+        && group.acting_master
+        && queues.perm & PERM_WRITE == 0;
+    let brokers =
+        if shows_acting_master { with_acting_master(group) } else { Cow::Borrowed(&*group.brokers) };
+    Some(RouteEntry {
+        table,
+        broker,
+        queues: table.served_queues(broker, *queues),
+        group,
+        brokers,
+        view: None,
+    })
 }
 
 /// Reports the lowest id of a masterless group as its master, so that clients keep consuming.
@@ -119,10 +146,9 @@ fn with_acting_master(group: &BrokerData) -> Cow<'_, [(i64, Name)]> {
     Cow::Owned(brokers)
 }
 
-/// Returns whether a zone's route includes a group. It does if the group is in that zone, is not registered,
-/// or has no master, since clients must then use the slaves wherever they are.
+/// Returns whether a zone's route includes a group. It does if the group is in that zone or has no master,
+/// since clients must then use the slaves wherever they are.
 fn is_visible_in_zone(entry: &RouteEntry<'_>, zone: &str) -> bool {
-    let Some(group) = entry.group else { return true };
-    let same_zone = group.zone.as_deref().is_some_and(|own| own.to_lowercase() == zone.to_lowercase());
+    let same_zone = entry.group.zone.as_deref().is_some_and(|own| own.to_lowercase() == zone.to_lowercase());
     same_zone || !entry.brokers.iter().any(|(id, _)| *id == MASTER_ID)
 }

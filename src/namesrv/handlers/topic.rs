@@ -5,6 +5,7 @@ use crate::remoting::protocol::{DeleteTopic, RegisterTopic, Reply, TopicFilter, 
 use std::collections::BTreeSet;
 use storage::RouteInfo;
 use storage::command::Change;
+use storage::overrides::AddressView;
 
 /// `topicSysFlag` bit: the topic belongs to a unit.
 const UNIT: i32 = 1;
@@ -29,11 +30,11 @@ pub fn list(filter: TopicFilter, table: &RouteInfo) -> Reply {
         TopicFilter::UnitSubscriptionOnly => flag & UNIT_SUBSCRIPTION != 0 && flag & UNIT == 0,
     };
     // As in Java, one broker's flag represents the topic. We use the first broker in name order.
-    let wanted = table.topics().filter(|(_, topic)| {
+    let wanted = table.topic_rows().filter(|topic| {
         filter == TopicFilter::All
-            || topic.queues.first().is_some_and(|(_, queues)| is_wanted(queues.sys_flag))
+            || topic.queues().next().is_some_and(|(_, queues)| is_wanted(queues.sys_flag))
     });
-    Reply::with_body(body::topic_list(wanted.map(|(name, _)| &**name), None))
+    Reply::with_body(body::topic_list(wanted.map(|topic| &**topic.name), None))
 }
 
 /// Handles GET_TOPICS_BY_CLUSTER.
@@ -51,10 +52,16 @@ pub fn list_of_cluster(cluster: Option<&str>, table: &RouteInfo) -> Reply {
 /// the address of a broker that hosts them.
 #[must_use]
 pub fn list_system(table: &RouteInfo) -> Reply {
+    list_system_in(table, None)
+}
+
+/// Like [`list_system`], with the address of a view.
+pub(super) fn list_system_in(table: &RouteInfo, view: Option<&AddressView>) -> Reply {
     let clusters = table.clusters().map(|(name, _)| &**name);
     let names: BTreeSet<&str> = clusters.chain(table.groups().map(|(name, _)| &**name)).collect();
-    let address = table.groups().find_map(|(_, group)| group.brokers.first()).map(|(_, address)| &**address);
-    Reply::with_body(body::topic_list(names, address))
+    let address = table.groups().find_map(|(_, group)| group.brokers.first());
+    let address = address.map(|(_, address)| body::address_in(view, address));
+    Reply::with_body(body::topic_list(names, address.as_deref()))
 }
 
 /// Handles REGISTER_TOPIC_IN_NAMESRV.

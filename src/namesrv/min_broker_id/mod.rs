@@ -6,10 +6,10 @@
 mod due;
 mod sender;
 
+pub use super::notices::NoticeCounters;
 pub use sender::send_all;
 
 use crate::limits::QUEUED_NOTICES_MAX;
-use crate::util::counter::Counter;
 use due::DueNotices;
 use raft::Node;
 use raft::WarnLimit;
@@ -38,17 +38,6 @@ pub struct MinBrokerIdNotice {
     pub offline_address: Option<Name>,
     /// Addresses of the brokers to notify.
     pub targets: Vec<Name>,
-}
-
-/// Notice counts by outcome, for metrics.
-#[derive(Debug, Default)]
-pub struct NoticeCounters {
-    /// Passed to the sender.
-    pub due: Counter,
-    /// Written to the broker's socket.
-    pub sent: Counter,
-    /// Not sent, because the connection failed or the send timed out.
-    pub failed: Counter,
 }
 
 /// Subscribes to the entries that `node` applies. Returns a receiver of the notices to send, and a future

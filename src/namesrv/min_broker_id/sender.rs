@@ -1,64 +1,15 @@
-//! Sends notices to brokers, opening a separate connection for each.
+//! Turns each notice into requests to its targets.
 
 use super::{MinBrokerIdNotice, NoticeCounters};
+use crate::namesrv::notices::send_each;
 use crate::remoting::protocol::notice::min_broker_id_changed;
-use crate::remoting::wire::{Serialization, encode};
-use crate::security::credentials::{Current, tls};
-use bytes::{Bytes, BytesMut};
-use parking_lot::{Mutex, MutexGuard};
-use raft::WarnLimit;
+use crate::remoting::wire::{RemotingCommand, Serialization};
+use crate::security::credentials::Current;
+use futures_util::{StreamExt, stream};
 use rustls::ClientConfig;
-use std::collections::HashMap;
-use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 use storage::command::Name;
-use tokio::io::AsyncWriteExt;
-use tokio::sync::{Semaphore, mpsc};
-
-/// Timeout for connecting, and again for sending.
-const STEP_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The addresses with a send in progress, each with the newest notice queued behind it. This limits an
-/// unreachable broker to one permit, no matter how often its group changes.
-#[derive(Debug, Default)]
-struct PendingSends(Mutex<HashMap<Name, Option<Bytes>>>);
-
-impl PendingSends {
-    fn begin(&self, target: &Name, frame: &Bytes) -> SendDecision {
-        let mut by_target = self.lock();
-        match by_target.get_mut(target) {
-            Some(next) => SendDecision::Queued { replaced: next.replace(frame.clone()).is_some() },
-            None => {
-                by_target.insert(Name::clone(target), None);
-                SendDecision::Send
-            }
-        }
-    }
-
-    /// Called when a send has finished. Returns the notice queued behind it, if any.
-    fn next(&self, target: &Name) -> Option<Bytes> {
-        let mut by_target = self.lock();
-        let next = by_target.get_mut(target).and_then(Option::take);
-        if next.is_none() {
-            by_target.remove(target);
-        }
-        next
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<Name, Option<Bytes>>> {
-        self.0.lock()
-    }
-}
-
-/// Whether a notice can be sent immediately.
-enum SendDecision {
-    Send,
-    /// Queued behind the send in progress, possibly replacing an older notice.
-    Queued {
-        replaced: bool,
-    },
-}
+use tokio::sync::mpsc;
 
 /// Sends each notice to its targets, at most `concurrent_max` at a time, until the channel closes. An
 /// unreachable broker does not delay the others. Failed sends are not retried, because the broker learns of
@@ -70,95 +21,29 @@ pub async fn send_all(
     concurrent_max: usize,
     counters: Arc<NoticeCounters>,
 ) {
-    let permits = Arc::new(Semaphore::new(concurrent_max));
-    let sender =
-        Arc::new(Sender { tls, counters, pending: PendingSends::default(), warnings: WarnLimit::default() });
-    let mut opaque = 0;
-    while let Some(notice) = notices.recv().await {
-        opaque += 1;
-        let frame = frame(&notice, opaque, serialization);
-        let broker = &notice.broker;
-        let targets = notice.targets.len();
-        tracing::debug!(%broker, min_id = notice.min_id, targets, "min-broker-id notice");
-        for target in &notice.targets {
-            if let SendDecision::Queued { replaced } = sender.pending.begin(target, &frame) {
-                sender.counters.failed.add(u64::from(replaced));
-                continue;
-            }
-            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-            let sender = Arc::clone(&sender);
-            let target = Name::clone(target);
-            let frame = frame.clone();
-            tokio::spawn(async move {
-                let _permit = permit;
-                sender.send(&target, frame).await;
-            });
-        }
-    }
+    let numbered = stream::poll_fn(move |cx| notices.poll_recv(cx)).zip(stream::iter(1..=i32::MAX));
+    let requests = numbered.flat_map(|(notice, opaque)| stream::iter(requests(notice, opaque)));
+    send_each("min-broker-id", requests, serialization, tls, concurrent_max, counters).await;
 }
 
-/// State shared by all send tasks.
-struct Sender {
-    tls: Option<Current<ClientConfig>>,
-    counters: Arc<NoticeCounters>,
-    pending: PendingSends,
-    warnings: WarnLimit,
-}
-
-impl Sender {
-    /// Sends a notice to one broker, followed by any that were queued behind it.
-    async fn send(&self, target: &Name, first: Bytes) {
-        let mut next = Some(first);
-        while let Some(frame) = next {
-            match send(target, &frame, self.tls.as_ref().map(|tls| tls.load_full())).await {
-                Ok(()) => self.counters.sent.add_one(),
-                Err(error) => {
-                    self.counters.failed.add_one();
-                    if let Some(held_back) = self.warnings.allow() {
-                        tracing::warn!(%target, %error, held_back, "failed to send a min-broker-id notice");
-                    }
-                }
-            }
-            next = self.pending.next(target);
-        }
-    }
-}
-
-fn frame(notice: &MinBrokerIdNotice, opaque: i32, serialization: Serialization) -> Bytes {
+fn requests(notice: MinBrokerIdNotice, opaque: i32) -> Vec<(Name, RemotingCommand)> {
+    let MinBrokerIdNotice { broker, min_id, min_address, ha_address, offline_address, targets, .. } = notice;
+    tracing::debug!(%broker, min_id, targets = targets.len(), "min-broker-id notice");
     let command = min_broker_id_changed(
         opaque,
-        notice.min_id,
-        &notice.min_address,
-        notice.ha_address.as_deref(),
-        notice.offline_address.as_deref(),
+        min_id,
+        &min_address,
+        ha_address.as_deref(),
+        offline_address.as_deref(),
     );
-    let mut out = BytesMut::new();
-    encode(&command.head(), &command.body, serialization, &mut out);
-    out.freeze()
-}
-
-async fn send(target: &str, frame: &[u8], tls: Option<Arc<ClientConfig>>) -> io::Result<()> {
-    let is_encrypted = tls.is_some();
-    let mut stream = tokio::time::timeout(STEP_TIMEOUT, tls::connect(target, tls)).await??;
-    tokio::time::timeout(STEP_TIMEOUT, async {
-        stream.write_all(frame).await?;
-        stream.shutdown().await
-    })
-    .await??;
-    if !is_encrypted {
-        return Ok(());
-    }
-    // With TLS 1.3, a rejected client certificate is only reported at this point. Also, closing with unread
-    // data would reset the connection.
-    match tokio::time::timeout(STEP_TIMEOUT, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await {
-        Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => Err(error),
-        _ => Ok(()),
-    }
+    targets.into_iter().map(|target| (target, command.clone())).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::namesrv::notices::STEP_TIMEOUT;
+    use std::time::Duration;
     use storage::Position;
     use tokio::io::AsyncReadExt;
     use tokio::net::{TcpListener, TcpSocket, TcpStream};

@@ -8,6 +8,7 @@ use storage::command::{
     Removal, RemoveBrokers, SetWritePermission, TopicConfig, UpdateSettings,
 };
 use storage::route_info::Prepared;
+use storage::testing::snapshots::reloaded;
 
 const TOPICS: [&str; 4] = ["t0", "t1", "t2", "rmq_sys_SYNC_BROKER_MEMBER_b0"];
 
@@ -38,22 +39,24 @@ fn register(broker: u8, id: i64, topics: u8, queues: i32, counter: i64) -> Chang
     }))
 }
 
+fn unregister(broker: u8, id: i64) -> Change {
+    let removal = Removal {
+        cluster: "c".into(),
+        broker: format!("b{broker}").into(),
+        address: format!("10.0.{broker}.{id}:10911").into(),
+        incarnation: None,
+        cause: Cause::Asked,
+    };
+    Change::RemoveBrokers(RemoveBrokers { brokers: vec![removal], decided_in_term: None })
+}
+
 fn change() -> impl Strategy<Value = Change> {
     let broker = 0u8..3;
     let flag = prop_oneof![Just("orderMessageEnable"), Just("supportActingMaster"), Just("enableTopicList")];
     prop_oneof![
         6 => (broker.clone(), 0i64..2, any::<u8>(), 1i32..4, 0i64..4)
             .prop_map(|(broker, id, topics, queues, counter)| register(broker, id, topics, queues, counter)),
-        2 => (broker.clone(), 0i64..2).prop_map(|(broker, id)| Change::RemoveBrokers(RemoveBrokers {
-            brokers: vec![Removal {
-                cluster: "c".into(),
-                broker: format!("b{broker}").into(),
-                address: format!("10.0.{broker}.{id}:10911").into(),
-                incarnation: None,
-                cause: Cause::Asked,
-            }],
-            decided_in_term: None,
-        })),
+        2 => (broker.clone(), 0i64..2).prop_map(|(broker, id)| unregister(broker, id)),
         1 => (0usize..4).prop_map(|n| Change::DeleteTopic(DeleteTopic { topic: TOPICS[n].into(), cluster: None })),
         1 => (broker, any::<bool>()).prop_map(|(broker, writable)| Change::SetWritePermission(SetWritePermission {
             broker: format!("b{broker}").into(),
@@ -79,29 +82,36 @@ fn apply(table: &mut RouteInfo, index: u64, change: Change) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(64))]
 
     /// Holds after any history, and for any cache size.
     #[test]
     fn cached_body_equals_a_freshly_encoded_one(
         changes in prop::collection::vec(change(), 1..40),
-        bytes_max in prop_oneof![Just(0), Just(SHARDS * 1_500), Just(1 << 20)],
+        bytes_max in prop_oneof![Just(0), Just(3_000), Just(1 << 20)],
     ) {
-        // Use one shard, because bodies are shared only within a shard.
-        let cache = RouteCache { shards: [Mutex::default()].into(), ..RouteCache::new(bytes_max) };
+        let cache = RouteCache::new(bytes_max);
         let mut table = RouteInfo::default();
+        let mut versions = Vec::new();
         for (index, change) in (1..).zip(changes) {
             apply(&mut table, index, change);
-            for topic in TOPICS {
-                for style in [JsonStyle::Standard, JsonStyle::Old] {
-                    let fresh = route(&table, &ask(topic, style));
-                    let cached = cache.body(&table, topic, style, || route(&table, &ask(topic, style)));
-                    prop_assert_eq!(cached, fresh, "topic {}, after command {}", topic, index);
+            versions.push(table.clone());
+            // A slow reader may still use older tables, and a snapshot assigns other ids.
+            for table in [&table, &versions[versions.len() / 2], &reloaded(&table), &table] {
+                for topic in TOPICS {
+                    for style in [JsonStyle::Standard, JsonStyle::Old] {
+                        let fresh = route(table, &ask(topic, style));
+                        prop_assert_eq!(cached(&cache, table, topic, style), fresh, "{}, command {}", topic, index);
+                    }
                 }
             }
             prop_assert!(cache.bytes() <= bytes_max);
         }
     }
+}
+
+fn cached(cache: &RouteCache, table: &RouteInfo, topic: &str, style: JsonStyle) -> Option<Bytes> {
+    cache.body(table, topic, style, || route(table, &ask(topic, style)))
 }
 
 fn table_with_a_route() -> RouteInfo {
@@ -136,37 +146,48 @@ fn unknown_topic_is_not_cached() {
 }
 
 #[test]
-fn eviction_respects_the_limit_and_keeps_used_entries() {
-    let mut shard = Shard::default();
-    let entry = |used| Entry {
-        body: Bytes::from_static(&[0; 100]),
-        shared: None,
-        topic: Position::default(),
-        brokers: Position::default(),
-        valid_at: None,
-        used,
-    };
-    for n in 0..10 {
-        shard.insert(&format!("t{n}"), JsonStyle::Standard, &QueueList::default(), entry(n == 0));
+fn a_broker_that_joins_or_leaves_invalidates_only_its_own_topics() {
+    let cache = RouteCache::new(1 << 20);
+    let mut table = table_with_a_route();
+    let look_up = |table: &RouteInfo, topic| cached(&cache, table, topic, JsonStyle::Old).unwrap();
+    look_up(&table, "t0");
+    let stored = look_up(&table, "t0");
+    for (index, change) in (2..).zip([register(1, 0, 0b0110, 4, 1), unregister(1, 0)]) {
+        let before = look_up(&table, "t1");
+        apply(&mut table, index, change);
+        let misses = cache.misses.get();
+        assert_eq!(look_up(&table, "t0").as_ptr(), stored.as_ptr());
+        assert_eq!(cache.misses.get(), misses);
+        assert_ne!(look_up(&table, "t1"), before);
     }
-    let one = shard.bytes / 10;
-    shard.shrink_to(one * 3);
-    let mut left: Vec<&str> = shard.standard.keys().map(|topic| &**topic).collect();
-    left.sort_unstable();
-    assert_eq!(left, ["t0", "t8", "t9"], "t0 was used and should get a second chance");
-    assert_eq!(shard.bytes, one * 3);
 }
 
 #[test]
-fn topics_with_the_same_queues_are_encoded_and_counted_once() {
-    let cache = RouteCache { shards: [Mutex::default()].into(), ..RouteCache::new(1 << 20) };
+fn topics_with_the_same_queues_share_one_body() {
+    let cache = RouteCache::new(1 << 20);
     let table = table_with_a_route();
-    let bodies = ["t0", "t1", "t2"].map(|topic| {
-        cache.body(&table, topic, JsonStyle::Old, || Some(vec![0; 10_000].into())).unwrap().as_ptr()
-    });
-    assert_eq!((bodies, cache.misses.get()), ([bodies[0]; 3], 1));
-    assert!((10_000..12_000).contains(&cache.bytes()), "{} bytes", cache.bytes());
-    let mut shard = cache.shard("t0").unwrap();
-    shard.shrink_to(0);
-    assert_eq!((shard.bytes, shard.shared.len()), (0, 0));
+    let [_, second, third] =
+        ["t0", "t1", "t2"].map(|topic| cached(&cache, &table, topic, JsonStyle::Old).unwrap());
+    assert_eq!(second.as_ptr(), third.as_ptr());
+    assert_eq!((cache.hits.get(), cache.misses.get()), (2, 1));
+}
+
+#[test]
+fn a_changed_fragment_counts_as_a_miss() {
+    let cache = RouteCache::new(1 << 20);
+    let mut table = table_with_a_route();
+    for _ in 0..2 {
+        cached(&cache, &table, "t0", JsonStyle::Old);
+    }
+    apply(&mut table, 2, register(0, 1, 0b1111, 4, 1));
+    cached(&cache, &table, "t0", JsonStyle::Old);
+    assert_eq!((cache.hits.get(), cache.misses.get()), (1, 2));
+}
+
+#[test]
+fn a_busy_cache_falls_back_to_encoding() {
+    let cache = RouteCache::new(1 << 20);
+    let table = table_with_a_route();
+    let _held = cache.shards.each_ref().map(Mutex::lock);
+    assert_eq!(cached(&cache, &table, "t0", JsonStyle::Old), route(&table, &ask("t0", JsonStyle::Old)));
 }

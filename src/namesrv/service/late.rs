@@ -20,10 +20,10 @@ pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Re
         return false;
     }
     let key = BrokerKey { cluster: sent.cluster.clone(), address: sent.address.clone() };
-    let own = table.live(&key).or_else(|| registered_at(table, &sent.broker, &sent.address));
+    let own = table.live(&key).or_else(|| table.registered_at(&sent.broker, &sent.address));
     let holder = table.group(&sent.broker).and_then(|group| group.address(sent.id));
     let holder = holder.filter(|address| **address != sent.address);
-    let holder = holder.and_then(|address| registered_at(table, &sent.broker, address));
+    let holder = holder.and_then(|address| table.registered_at(&sent.broker, address));
     sender.session.is_closed_by_peer()
         || own
             .map_or_else(|| was_removed(sender.age, table, &key), |own| is_overtaken(sender, &key, sent, own))
@@ -68,10 +68,6 @@ pub(super) fn is_late_topic(sender: &Sender, table: &RouteInfo, sent: &RegisterT
             }
             _ => false,
         })
-}
-
-fn registered_at<'t>(table: &'t RouteInfo, broker: &str, address: &Name) -> Option<&'t BrokerLiveInfo> {
-    table.live(&table.broker_key(broker, address)?)
 }
 
 /// Returns whether the table's registration for the same address may be newer.

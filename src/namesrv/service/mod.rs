@@ -4,11 +4,16 @@
 //! - [`Service::begin`] starts a request, and completes it immediately if the local tables suffice.
 //! - `reader` executes reads, `proposer` proposes writes, and `registration` handles REGISTER_BROKER.
 //! - `sender` records where a write came from, and `late` decides whether it is too old to apply.
+//! - `controller` passes on the requests of brokers in controller mode.
+//! - `operations` executes an operator's commands, and `address_view` selects the addresses that a client sees.
 //! - `repairs` remembers topic changes that this node failed to apply.
 //! - `readiness` decides whether this node may serve lookups.
 
+mod address_view;
 mod adoption;
+mod controller;
 mod late;
+mod operations;
 mod proposer;
 mod reader;
 mod readiness;
@@ -24,15 +29,19 @@ pub use registration::RegistrationCounters;
 pub(crate) use sender::Source;
 pub(crate) use session::Session;
 
+use crate::controller::{Controller, Endpoint};
 use crate::liveness::{ClosedBy, Liveness, SessionId, SessionsFull, Strength};
 use crate::namesrv::handlers::{self, NodeSettings, Plan, ReplyShape, replies};
 use crate::namesrv::route_cache::RouteCache;
 use crate::remoting::protocol::registration::{RegistrationHeader, RegistrationLimits};
 use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
 use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::request::{OPERATE, REGISTER_BROKER};
 use crate::security::access::AuditLog;
 use crate::util::budget::{BudgetLimits, Budgets};
 use crate::util::counter::Counter;
+use address_view::{ViewSelector, Viewer};
+use futures_util::future::join;
 use proposer::Proposer;
 use raft::Node;
 use reader::{DelayedRead, Reader};
@@ -45,12 +54,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use storage::RouteInfo;
-use storage::command::Change;
+use storage::command::{Change, Name};
 use storage::deliberate_bug::Bug;
 use storage::limits::BROKER_KEY_BYTES_MAX;
 use storage::route_info::BrokerKey;
 use storage::runtime::Runtime;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 /// Protocol versions of RocketMQ 4, whose brokers close the connection if a registration takes more than 6 s.
@@ -126,6 +135,7 @@ pub struct Service {
     reader: Arc<Reader>,
     proposer: Arc<Proposer>,
     registrar: Arc<Registrar>,
+    pub(crate) controller: Arc<Controller>,
     budgets: Arc<Budgets>,
     /// The audit log of refused requests and of requests that changed state.
     pub audit: Arc<AuditLog>,
@@ -147,6 +157,8 @@ impl Service {
     ) -> Self {
         let gate = Arc::new(ReadGate::default());
         let audit = Arc::new(AuditLog::new(Arc::clone(&runtime)));
+        let controller =
+            Controller::new(node.clone(), options.node_id, liveness.clone(), Arc::clone(&runtime));
         let proposer = Arc::new(Proposer::new(node.clone(), options.node_id, runtime));
         let registrations = Arc::new(RegistrationCounters::default());
         let budgets = Arc::new(Budgets::new(&options.budgets));
@@ -167,9 +179,11 @@ impl Service {
             adoption: Adoption::new(options.adopting),
             routes: RouteCache::new(options.route_cache_bytes),
             budgets: Arc::clone(&budgets),
+            views: ViewSelector::default(),
             started: Instant::now(),
             repairs: Arc::clone(&registrar.repairs),
-            has_large_replies: AtomicBool::new(false),
+            has_large_routes: AtomicBool::new(false),
+            has_large_lists: AtomicBool::new(false),
         };
         Self {
             node,
@@ -180,6 +194,7 @@ impl Service {
             reader: Arc::new(reader),
             proposer,
             registrar: Arc::new(registrar),
+            controller: Arc::new(controller),
             budgets,
             audit,
             registrations,
@@ -187,9 +202,16 @@ impl Service {
         }
     }
 
-    /// Keeps [`Service::ready`] up to date. Must run for the lifetime of the service.
+    /// Keeps [`Service::ready`] up to date, and runs the controller. Must run for the lifetime of the service.
     pub async fn follow(&self) {
-        self.gate.follow(&self.node, &self.options.readiness).await;
+        join(self.gate.follow(&self.node, &self.options.readiness), self.controller.run()).await;
+    }
+
+    /// Returns the controller's notices to brokers, each with its target address. Only the first call gets them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take_role_notices(&self) -> Option<mpsc::Receiver<(Name, RemotingCommand)>> {
+        self.controller.take_notices()
     }
 
     /// Subscribes to changes in this node's readiness to serve lookups.
@@ -255,8 +277,25 @@ impl Service {
         }
     }
 
+    /// Returns whether `header` begins the registration of a broker that is not registered yet, and that waits
+    /// long for the answer.
+    pub(crate) fn is_from_starting_broker(&self, header: &RemotingCommand) -> bool {
+        if header.code != REGISTER_BROKER || ROCKETMQ_4.contains(&header.version) {
+            return false;
+        }
+        let (table, header) = (self.table(), RegistrationHeader::parse(header));
+        // A broker in controller mode can time out before it is registered.
+        table.live(&header.key).is_none() && table.controlled_group(&header.broker).is_absent()
+    }
+
     /// Starts a request, and completes it immediately if the local tables suffice.
     pub(crate) fn begin(&self, source: Source<'_>, command: RemotingCommand, table: &RouteInfo) -> Progress {
+        if let Some(progress) = self.begin_for_controller(source, &command, table) {
+            return progress;
+        }
+        if command.code == OPERATE {
+            return self.operate(source, &command, table);
+        }
         let request = match Request::parse(&command) {
             Ok(request) => request,
             Err(reply) => return Progress::Done(reply),
@@ -282,7 +321,8 @@ impl Service {
                 let large = self.reader.is_large(&request, table);
                 let mut timeout = self.options.request_deadline;
                 if mode == ReadMode::Local && !large {
-                    match self.reader.read_now(&request, options, table) {
+                    let viewer = Viewer { session: source.session, user: source.user, command: &command };
+                    match self.reader.read_now(&request, options, viewer, table) {
                         Ok(reply) => return Progress::Done(reply),
                         Err(committed) => {
                             mode = ReadMode::MinRevision(committed);
@@ -293,7 +333,8 @@ impl Service {
                 drop(request);
                 let session = Arc::clone(source.session);
                 let deadline = Instant::now() + timeout;
-                let read = DelayedRead { session, command, mode, options, deadline, large };
+                let user = source.user.cloned();
+                let read = DelayedRead { session, user, command, mode, options, deadline, large };
                 Progress::Concurrent(Box::pin(Arc::clone(&self.reader).read_later(read)))
             }
             Plan::Propose(..) | Plan::Register(_) if self.is_stopping.load(Ordering::Relaxed) => {
@@ -308,8 +349,15 @@ impl Service {
     pub(crate) async fn read_locally(&self, command: RemotingCommand, address: SocketAddr) -> Reply {
         // Liveness never sees this session id, because only broker requests reach it.
         let session = &Arc::new(Session::new(SessionId(u64::MAX), address, self.revision()));
-        let source =
-            Source { session, user: None, enforces_users: false, frame_revision: None, is_oneway: false };
+        session.exempt_from_views();
+        let source = Source {
+            session,
+            user: None,
+            enforces_users: false,
+            frame_revision: None,
+            is_oneway: false,
+            endpoint: Endpoint::default(),
+        };
         let mut progress = self.begin(source, command, &self.table());
         loop {
             progress = match progress {
@@ -365,6 +413,10 @@ impl Service {
         let (cluster, address) = match request {
             Request::UnregisterBroker(_) => {
                 session.count_unregister();
+                return Ok(());
+            }
+            Request::RegisterBroker(_) => {
+                session.exempt_from_views();
                 return Ok(());
             }
             Request::BrokerHeartbeat(ask) => (ask.cluster, ask.address),

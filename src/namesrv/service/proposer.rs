@@ -30,7 +30,7 @@ impl Proposer {
         mut change: Change,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
-        if sender.is_enforced() || matches!(change, Change::RemoveBrokers(_) | Change::RegisterTopic(_)) {
+        if sender.is_enforced() || may_be_late(&change) {
             let fresh = self.node.read_barrier(deadline).await;
             fresh.map_err(|error| ProposeError::Refused(error.to_string()))?;
             if let Some(done) = check(sender, &mut change, &self.node.table())? {
@@ -49,6 +49,18 @@ impl Proposer {
     }
 }
 
+fn may_be_late(change: &Change) -> bool {
+    match change {
+        Change::RemoveBrokers(removals) => is_unregister(removals),
+        other => matches!(other, Change::RegisterTopic(_)),
+    }
+}
+
+/// An operator's removals already name their incarnations.
+fn is_unregister(removals: &RemoveBrokers) -> bool {
+    !removals.brokers.iter().any(|removal| removal.cause.is_by_operator())
+}
+
 /// Checks a change against a table that includes all acknowledged writes. Returns the outcome if nothing is
 /// left to propose.
 fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Option<Proposed>, ProposeError> {
@@ -59,7 +71,7 @@ fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Opti
     }
     match change {
         Change::RegisterTopic(topic) if late::is_late_topic(sender, table, topic) => Err(refuse_late(sender)),
-        Change::RemoveBrokers(removals) => {
+        Change::RemoveBrokers(removals) if is_unregister(removals) => {
             bind_incarnations(sender, removals, table)?;
             let position = Position { index: revision_of(table), number: 0 };
             Ok(removals

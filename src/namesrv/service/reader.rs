@@ -1,5 +1,6 @@
 //! Serves reads from this node's tables, either immediately or after a read barrier.
 
+use super::address_view::{ViewSelector, Viewer};
 use super::adoption::Adoption;
 use super::readiness::ReadGate;
 use super::repairs::Repairs;
@@ -8,7 +9,7 @@ use super::{Progress, revision_of, with_revision};
 use crate::liveness::Liveness;
 use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};
 use crate::namesrv::route_cache::RouteCache;
-use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request};
+use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, VIEW};
 use crate::remoting::wire::RemotingCommand;
 use crate::util::budget::{self, Budgets, has_own_charge};
 use raft::Node;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use storage::RouteInfo;
+use storage::command::Name;
 use storage::route_info::BrokerKey;
 use tokio::time::{Instant, timeout_at};
 
@@ -27,11 +29,14 @@ pub(super) struct Reader {
     pub(super) gate: Arc<ReadGate>,
     pub(super) adoption: Adoption,
     pub(super) routes: RouteCache,
+    pub(super) views: ViewSelector,
     pub(super) budgets: Arc<Budgets>,
     pub(super) started: Instant,
     pub(super) repairs: Arc<Repairs>,
-    /// Set by the first large reply. Until then, lookups skip the size estimate.
-    pub(super) has_large_replies: AtomicBool,
+    /// Set by the first large route. Until then, lookups skip the size estimate.
+    pub(super) has_large_routes: AtomicBool,
+    /// Set by the first large reply of any other kind.
+    pub(super) has_large_lists: AtomicBool,
 }
 
 /// The typical size of a topic in a list.
@@ -43,6 +48,8 @@ pub(super) struct DelayedRead {
     pub(super) command: RemotingCommand,
     pub(super) mode: ReadMode,
     pub(super) options: ReadOptions,
+    /// The user who signed the request.
+    pub(super) user: Option<Name>,
     pub(super) deadline: Instant,
     /// The read scans a large table or may have a large reply.
     pub(super) large: bool,
@@ -51,14 +58,15 @@ pub(super) struct DelayedRead {
 impl Reader {
     /// Returns whether the request scans a large table or may have a large reply.
     pub(super) fn is_large(&self, request: &Request<'_>, table: &RouteInfo) -> bool {
-        let has_large_replies = self.has_large_replies.load(Ordering::Relaxed);
         match request {
             Request::GetRoute(ask) => {
-                has_large_replies && Cost::copy(handlers::route_bytes(ask, table, str::len)).is_high()
+                self.has_large_routes.load(Ordering::Relaxed)
+                    && Cost::copy(handlers::route_bytes(ask, table, str::len)).is_high()
             }
             _ => {
                 handlers::reads_whole_table(request)
-                    && (has_large_replies || Cost::copy(table.topics().len() * LISTED_TOPIC_BYTES).is_high())
+                    && (self.has_large_lists.load(Ordering::Relaxed)
+                        || Cost::copy(table.topics_len() * LISTED_TOPIC_BYTES).is_high())
             }
         }
     }
@@ -72,9 +80,10 @@ impl Reader {
         &self,
         request: &Request<'_>,
         options: ReadOptions,
+        viewer: Viewer<'_>,
         table: &RouteInfo,
     ) -> Result<Reply, u64> {
-        let reply = self.answer(request, options, table, false);
+        let reply = self.answer(request, options, viewer, table, false);
         if handlers::denies(request, &reply, table) && self.node.is_current() {
             let committed = self.node.known_commit();
             if committed > revision_of(table) {
@@ -90,6 +99,7 @@ impl Reader {
         &self,
         request: &Request<'_>,
         options: ReadOptions,
+        viewer: Viewer<'_>,
         table: &RouteInfo,
         is_newest: bool,
     ) -> Reply {
@@ -104,9 +114,18 @@ impl Reader {
             uptime: if waits_for_service { self.started.elapsed() } else { Duration::MAX },
             broker_not_registered: self.needs_registration(request, table),
         };
-        let reply = handlers::read(request, context);
+        let view = match self.views.select(viewer, request, table) {
+            Ok(view) => view,
+            Err(refusal) => return refusal,
+        };
+        let mut reply = handlers::read_in(request, context, view.map(|(_, view)| view));
+        if let Some((name, _)) = view.filter(|_| options.wants_revision) {
+            reply = reply.with(VIEW, name);
+        }
         if Cost::copy(reply.body.len()).is_high() {
-            self.has_large_replies.store(true, Ordering::Relaxed);
+            let is_route = matches!(request, Request::GetRoute(_));
+            if is_route { &self.has_large_routes } else { &self.has_large_lists }
+                .store(true, Ordering::Relaxed);
         }
         // Clients discard the route of a topic that is reported as nonexistent, so a stale node must not
         // report a miss.
@@ -142,7 +161,7 @@ impl Reader {
             |refused| refused,
             |request| {
                 charged(
-                    self.answer(&request, read.options, &self.node.table(), read.is_newest()),
+                    self.answer(&request, read.options, read.viewer(), &self.node.table(), read.is_newest()),
                     &self.budgets,
                 )
             },
@@ -173,7 +192,9 @@ impl Reader {
             return Reply::busy();
         };
         let answer = off_thread(move || {
-            let answer = |request| self.answer(&request, read.options, &self.node.table(), read.is_newest());
+            let answer = |request| {
+                self.answer(&request, read.options, read.viewer(), &self.node.table(), read.is_newest())
+            };
             Request::parse(&read.command).map_or_else(|refused| refused, answer)
         });
         let mut reply = answer.await.unwrap_or_else(|aborted| aborted);
@@ -186,6 +207,10 @@ impl Reader {
 }
 
 impl DelayedRead {
+    fn viewer(&self) -> Viewer<'_> {
+        Viewer { session: &self.session, user: self.user.as_ref(), command: &self.command }
+    }
+
     /// Returns whether the read sees every write acknowledged before it arrived.
     fn is_newest(&self) -> bool {
         self.mode == ReadMode::Linearizable
@@ -201,6 +226,8 @@ pub(super) fn charged(mut reply: Reply, budgets: &Budgets) -> Reply {
     reply
 }
 
-async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Reply> {
+pub(super) async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Reply> {
     offload(Cost::HIGH, Priority::Normal, work).await.map_err(|_| Reply::error("the read was aborted"))
 }

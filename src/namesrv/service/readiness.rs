@@ -58,7 +58,7 @@ pub(crate) enum NotReady {
     // Hits may be served, but another node is more up to date.
     Lagging(Lag),
     DiskFull(Lag),
-    // The tables are fine, but clients should not be sent here.
+    // The tables are usable, but clients should not be sent here.
     Drained,
     ListenFailed(String),
     Adopting,

@@ -3,6 +3,7 @@
 
 use super::revision_of;
 use super::session::{Claim, Session};
+use crate::controller::Endpoint;
 use std::sync::Arc;
 use storage::RouteInfo;
 use storage::command::Name;
@@ -20,6 +21,8 @@ pub(crate) struct Source<'a> {
     /// The revision when the frame's first bytes arrived, if the frame spanned several reads.
     pub(crate) frame_revision: Option<u64>,
     pub(crate) is_oneway: bool,
+    /// Filled in only for the request that needs it.
+    pub(crate) endpoint: Endpoint,
 }
 
 /// The sender of a write.

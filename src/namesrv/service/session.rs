@@ -4,9 +4,10 @@ use crate::limits::BROKERS_PER_CONNECTION_MAX;
 use crate::liveness::SessionId;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use storage::Position;
 use storage::command::Name;
 use storage::route_info::BrokerKey;
 use tokio::sync::Semaphore;
@@ -17,6 +18,7 @@ pub(crate) struct Session {
     pub(crate) id: SessionId,
     /// The peer's address.
     pub(crate) peer: Name,
+    pub(super) ip: IpAddr,
     unregister_count: AtomicU64,
     write_count: AtomicU64,
     /// A single permit, so that a large reply is built only after the previous one has been sent.
@@ -25,6 +27,9 @@ pub(crate) struct Session {
     answered_at: AtomicU64,
     closed_by_peer: AtomicBool,
     has_heartbeats: AtomicBool,
+    is_exempt: AtomicBool,
+    /// The result of [`Session::is_mapped`] in the lowest bit, and above it the revision that it holds for.
+    mapped: AtomicU64,
     claims: Mutex<BTreeMap<BrokerKey, Claim>>,
 }
 
@@ -45,12 +50,15 @@ impl Session {
         Self {
             id,
             peer: peer.to_string().into(),
+            ip: peer.ip(),
             unregister_count: AtomicU64::new(0),
             write_count: AtomicU64::new(0),
             large_reply: Arc::new(Semaphore::new(1)),
             answered_at: AtomicU64::new(opened_at),
             closed_by_peer: AtomicBool::new(false),
             has_heartbeats: AtomicBool::new(false),
+            is_exempt: AtomicBool::new(false),
+            mapped: AtomicU64::new(0),
             claims: Mutex::default(),
         }
     }
@@ -85,6 +93,26 @@ impl Session {
 
     pub(super) fn record_heartbeat(&self) {
         self.has_heartbeats.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn exempt_from_views(&self) {
+        self.is_exempt.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the peer always gets the registered addresses, as a broker does.
+    pub(super) fn is_exempt_from_views(&self) -> bool {
+        self.has_heartbeats() || self.is_exempt.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether an address view covers the peer. Calls `find` only once per version of the brokers and
+    /// views, so that the number of views does not affect other clients' lookups.
+    pub(super) fn is_mapped(&self, version: Position, find: impl FnOnce() -> bool) -> bool {
+        let mut mapped = self.mapped.load(Ordering::Relaxed);
+        if mapped >> 1 != version.index {
+            mapped = version.index << 1 | u64::from(find());
+            self.mapped.store(mapped, Ordering::Relaxed);
+        }
+        mapped & 1 == 1
     }
 
     pub(super) fn is_closed_by_peer(&self) -> bool {

@@ -22,7 +22,9 @@ pub(crate) struct HttpResponse {
 impl HttpResponse {
     /// Describes a non-200 response.
     pub(crate) fn describe(&self, address: &str) -> String {
-        let why = Some(self.body.trim()).filter(|body| !body.is_empty());
+        // Errors are plain text, except for an unknown path or method.
+        let json: serde_json::Value = serde_json::from_str(&self.body).unwrap_or_default();
+        let why = json["error"].as_str().or(Some(self.body.trim())).filter(|why| !why.is_empty());
         let why = why.or(self.status.canonical_reason()).unwrap_or_default();
         format!("{address} returned {}: {why}", self.status.as_u16())
     }
@@ -69,4 +71,23 @@ pub(crate) async fn collect(response: Response<Incoming>) -> Result<HttpResponse
         response.headers().get(HTTP_HEADER).and_then(|code| ErrorCode::decode(code.to_str().ok()?));
     let bytes = Limited::new(response.into_body(), HTTP_RESPONSE_BYTES_MAX).collect().await?.to_bytes();
     Ok(HttpResponse { status, error_code, body: String::from_utf8_lossy(&bytes).into_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_is_described_as_text_whatever_its_body() {
+        for (body, expected) in [
+            (r#"{"code":"not-found","error":"unknown path /x"}"#, "a:1 returned 404: unknown path /x"),
+            ("plain text\n", "a:1 returned 404: plain text"),
+            ("[1]", "a:1 returned 404: [1]"),
+            ("", "a:1 returned 404: Not Found"),
+        ] {
+            let response =
+                HttpResponse { status: StatusCode::NOT_FOUND, error_code: None, body: body.into() };
+            assert_eq!(response.describe("a:1"), expected);
+        }
+    }
 }

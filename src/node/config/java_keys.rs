@@ -1,16 +1,10 @@
 //! Keys that Java's nameserver reads but that have no effect here: its paths, its client-side networking and
-//! its controller. They are accepted in the file, and code 319 reports them verbatim.
+//! its controller's own Raft group. They are accepted in the file, and code 319 reports them verbatim.
 
 use crate::namesrv::handlers::JAVA_PATHS;
 
-/// Enables the embedded controller in Java's nameserver.
-pub(super) const CONTROLLER: &str = "enableControllerInNamesrv";
-/// Logged when [`CONTROLLER`] is `true`.
-pub(super) const NO_CONTROLLER: &str = "enableControllerInNamesrv=true has no effect, so brokers in controller mode \
-    get no failover from this node; run standalone controllers (`raft-namesrv docs move-from-java`)";
-
 /// Java's client-side and controller keys, sorted.
-pub(super) const UNUSED_KEYS: [&str; 52] = [
+pub(super) const UNUSED_KEYS: [&str; 50] = [
     "channelNotActiveInterval",
     "circuitBreakerDegradeRuleCount",
     "circuitBreakerDegradeRuleSecond",
@@ -36,7 +30,6 @@ pub(super) const UNUSED_KEYS: [&str; 52] = [
     "disableCallbackExecutor",
     "disableNettyWorkerGroup",
     "electMasterMaxRetryCount",
-    "enableElectUncleanMaster",
     "enableReconnectForGoAway",
     "enableTransparentRetry",
     "jRaftControllerRPCAddr",
@@ -57,7 +50,6 @@ pub(super) const UNUSED_KEYS: [&str; 52] = [
     "metricsLabel",
     "metricsPromExporterHost",
     "metricsPromExporterPort",
-    "notifyBrokerRoleChanged",
     "processReadEvent",
     "scanAvailableNameSrv",
     "scanInactiveMasterInterval",

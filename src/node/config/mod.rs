@@ -43,9 +43,9 @@ use raft::{Member, NodeId};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
-use storage::Command;
 use storage::command::{Change, Name, Origin, UpdateSettings};
 use storage::settings::{SettingKind, Settings};
+use storage::{ClusterVersion, Command};
 use tokio::net::TcpListener;
 
 /// The key under which code 319 reports the HTTP port.
@@ -235,14 +235,10 @@ impl Config {
         let mut unknown = Vec::new();
         for (key, Property { text, source }) in file.rest() {
             match Settings::kind(&key) {
-                SettingKind::Replicated => drop(self.add_replicated(&key, &text, &source)),
+                SettingKind::Replicated => self.add_replicated(&key, &text, &source),
                 SettingKind::WithoutEffect => {
-                    let value = self.add_replicated(&key, &text, &source);
-                    if key == java_keys::CONTROLLER && value == "true" {
-                        self.warnings.push(format!("{source}: {}", java_keys::NO_CONTROLLER));
-                    } else {
-                        without_effect.push(key);
-                    }
+                    self.add_replicated(&key, &text, &source);
+                    without_effect.push(key);
                 }
                 SettingKind::Unknown if java_keys::is_known(&key) => {
                     self.unused_java_keys.push((key.clone(), text));
@@ -264,9 +260,9 @@ impl Config {
         Ok(())
     }
 
-    /// Adds a replicated setting and returns its value. Java starts despite an invalid value, so such a value
+    /// Adds a replicated setting. Java starts despite an invalid value, so such a value
     /// is interpreted as Java would, with a warning.
-    fn add_replicated(&mut self, key: &str, text: &str, source: &str) -> String {
+    fn add_replicated(&mut self, key: &str, text: &str, source: &str) {
         let (value, warning) = parse_replicated(key, text).unwrap_or_else(|why| {
             let (settings, _) = Settings::default().updated(&[(key.into(), text.into())]);
             let value = settings.properties().remove(key).unwrap_or_default();
@@ -274,8 +270,7 @@ impl Config {
             (value, Some(warning))
         });
         self.warnings.extend(warning.map(|warning| format!("{source}: {warning}")));
-        self.replicated.push((key.into(), value.as_str().into()));
-        value
+        self.replicated.push((key.into(), value.into()));
     }
 
     /// Builds the node's startup options once its ports are bound.
@@ -308,11 +303,7 @@ impl Config {
         }
         self.node.settings = settings;
         self.node.shown_settings = self.shown().into_iter().collect();
-        if !self.replicated.is_empty() {
-            let change = Change::UpdateSettings(UpdateSettings { properties: self.replicated });
-            // No node or time in the origin, so that the command is identical on all nodes.
-            self.node.bootstrap = vec![Command { origin: Origin::default(), change }];
-        }
+        self.node.bootstrap = initial_commands(self.replicated);
         Ok(self.node)
     }
 
@@ -321,6 +312,19 @@ impl Config {
     pub fn shown(&self) -> Vec<(&'static str, String)> {
         settings().map(|setting| (setting.key, setting.get(self))).collect()
     }
+}
+
+/// Returns the commands that give a new cluster the replicated settings from the file.
+fn initial_commands(properties: Vec<(Name, Name)>) -> Vec<Command> {
+    if properties.is_empty() {
+        return Vec::new();
+    }
+    // The founding members must agree on these commands, so all of them support the version.
+    let version = Settings::default().updated(&properties).0.needs_version();
+    let raise = (version > ClusterVersion::FIRST).then_some(Change::RaiseClusterVersion(version));
+    let changes = raise.into_iter().chain([Change::UpdateSettings(UpdateSettings { properties })]);
+    // No node or time in the origin, so that the commands are identical on all nodes.
+    changes.map(|change| Command { origin: Origin::default(), change }).collect()
 }
 
 fn local_node_id(id: Option<NodeId>, members: &[Member]) -> Result<NodeId, String> {

@@ -36,7 +36,7 @@ impl Config {
     /// Validates the security settings and records any warnings.
     ///
     /// # Errors
-    /// The settings are unsafe or inconsistent. The message says which one to change.
+    /// The settings are unsafe or inconsistent. The message names the one to change.
     pub(crate) fn check_security(&mut self) -> Result<(), String> {
         if !self.peer_listen.ip().is_loopback() && !self.authenticates_peers() {
             let open =

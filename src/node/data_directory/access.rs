@@ -1,4 +1,4 @@
-//! Ownership and permissions of the data directory, which only the node's user may access.
+//! Data directory ownership and permissions. Only the node's user may access the directory.
 
 use crate::node::RunError;
 use std::fs::{self, Permissions};

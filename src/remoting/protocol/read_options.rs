@@ -41,6 +41,11 @@ impl ReadOptions {
     }
 }
 
+/// The header field that asks for the addresses which a client at this IP address would receive.
+pub(crate) const AS_CLIENT: &str = "__AS_CLIENT";
+/// The field that names the address view applied to a response. Sent only with `__REVISION`.
+pub(crate) const VIEW: &str = "__VIEW";
+
 /// The header field that limits code 319 to the node's addresses. The CLI uses it to discover the HTTP port.
 pub(crate) const ADDRESSES_ONLY: &str = "__ADDRESSES_ONLY";
 

@@ -23,7 +23,7 @@ pub const BAD_PROPERTIES: &str = "string2Properties error";
 pub const BLACK_LISTED: &str = "Can not update config in black list.";
 /// The node is overloaded.
 pub const BUSY: &str = "[OVERLOAD]system busy, start flow control for a while";
-/// GET_BROKER_MEMBER_GROUP: Java forgets to clear this text, so it accompanies code 0.
+/// GET_BROKER_MEMBER_GROUP: Java does not clear this text, so it accompanies code 0.
 pub const NO_RESPONSE_CODE: &str = "not set any response code";
 
 /// The request code is not supported.
@@ -69,7 +69,7 @@ pub fn bad_body(what: &str, why: impl Display) -> String {
 #[must_use]
 pub fn too_long(what: &str, text: &str, bytes_max: usize) -> String {
     let prefix = text.get(..text.floor_char_boundary(PREFIX_BYTES)).unwrap_or_default();
-    format!("{what} {prefix:?}… has {} bytes, at most {bytes_max} are allowed", text.len())
+    format!("{what} {prefix:?}… has {} bytes; the limit is {bytes_max}", text.len())
 }
 
 /// How much of an overlong string is quoted.
@@ -78,7 +78,7 @@ const PREFIX_BYTES: usize = 40;
 /// A group of fields or a body exceeds its size limit.
 #[must_use]
 pub fn too_many_bytes(what: &str, bytes: usize, bytes_max: usize) -> String {
-    format!("{what} have {bytes} bytes, at most {bytes_max} are allowed")
+    format!("{what} have {bytes} bytes; the limit is {bytes_max}")
 }
 
 /// A registration exceeds its size limit after decompression.

@@ -132,6 +132,6 @@ mod tests {
         let (_, answer) = sent(&value(largest + 1));
         let remark = answer.remark.unwrap();
         assert_eq!((answer.code, answer.opaque), (result::SYSTEM_ERROR, 7));
-        assert_eq!(remark, "the fields of the reply have 16777216 bytes, at most 16777215 are allowed");
+        assert_eq!(remark, "the fields of the reply have 16777216 bytes; the limit is 16777215");
     }
 }

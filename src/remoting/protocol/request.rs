@@ -232,6 +232,12 @@ impl<'a> Request<'a> {
     }
 }
 
+/// Returns whether an election request names the winner, which only operators may do.
+pub(crate) fn is_designated_election(command: &RemotingCommand) -> bool {
+    command.code == code::CONTROLLER_ELECT_MASTER
+        && command.field("designateElect").is_some_and(|text| text.eq_ignore_ascii_case("true"))
+}
+
 fn required<'a>(command: &'a RemotingCommand, key: &str) -> Result<&'a str, Reply> {
     command.field(key).ok_or_else(|| Reply::error(remarks::missing_field(key)))
 }

@@ -50,6 +50,32 @@ pub mod request {
     pub const BROKER_HEARTBEAT: i32 = 904;
     /// Notifies brokers that the lowest id in their group has changed.
     pub const NOTIFY_MIN_BROKER_ID_CHANGE: i32 = 905;
+    /// Changes a group's SyncStateSet.
+    pub(crate) const CONTROLLER_ALTER_SYNC_STATE_SET: i32 = 1001;
+    /// Asks for an election.
+    pub(crate) const CONTROLLER_ELECT_MASTER: i32 = 1002;
+    /// Tells the controller a replica's address.
+    pub(crate) const CONTROLLER_REGISTER_BROKER: i32 = 1003;
+    /// Gets a group's master and SyncStateSet.
+    pub(crate) const CONTROLLER_GET_REPLICA_INFO: i32 = 1004;
+    /// Asks where to send controller requests.
+    pub(crate) const CONTROLLER_GET_METADATA_INFO: i32 = 1005;
+    /// Gets the replicas of several groups.
+    pub(crate) const CONTROLLER_GET_SYNC_STATE_DATA: i32 = 1006;
+    /// Runs an operator's command, such as a drain. Our own extension, far from RocketMQ's codes.
+    pub(crate) const OPERATE: i32 = 30_001;
+    /// Notifies a broker of an election.
+    pub(crate) const NOTIFY_BROKER_ROLE_CHANGED: i32 = 1008;
+    /// Changes the controller's settings.
+    pub(crate) const UPDATE_CONTROLLER_CONFIG: i32 = 1009;
+    /// Lists the controller's settings.
+    pub(crate) const GET_CONTROLLER_CONFIG: i32 = 1010;
+    /// Removes replicas or a whole group from the controller.
+    pub(crate) const CLEAN_BROKER_DATA: i32 = 1011;
+    /// Gets an unused replica id.
+    pub(crate) const CONTROLLER_GET_NEXT_BROKER_ID: i32 = 1012;
+    /// Claims a replica id.
+    pub(crate) const CONTROLLER_APPLY_BROKER_ID: i32 = 1013;
 }
 
 /// Result codes.
@@ -68,4 +94,30 @@ pub mod result {
     pub const TOPIC_NOT_EXIST: i32 = 17;
     /// No such entry.
     pub const QUERY_NOT_FOUND: i32 = 22;
+    /// The master epoch is not the current one.
+    pub(crate) const CONTROLLER_FENCED_MASTER_EPOCH: i32 = 2000;
+    /// The set epoch is not the current one.
+    pub(crate) const CONTROLLER_FENCED_SET_EPOCH: i32 = 2001;
+    /// The sender is not the master.
+    pub(crate) const CONTROLLER_INVALID_MASTER: i32 = 2002;
+    /// The SyncStateSet names an unknown replica.
+    pub(crate) const CONTROLLER_INVALID_REPLICAS: i32 = 2003;
+    /// The request is not valid for this controller.
+    pub(crate) const CONTROLLER_INVALID_REQUEST: i32 = 2005;
+    /// The SyncStateSet names a dead replica.
+    pub(crate) const CONTROLLER_BROKER_NOT_ALIVE: i32 = 2006;
+    /// No such group.
+    pub(crate) const CONTROLLER_METADATA_NOT_EXIST: i32 = 2008;
+    /// The group or replica may not be removed.
+    pub(crate) const CONTROLLER_INVALID_CLEAN: i32 = 2009;
+    /// The controller does not know the group or the id.
+    pub(crate) const CONTROLLER_NEED_TO_BE_REGISTERED: i32 = 2010;
+    /// The master stays. Brokers treat this as success.
+    pub(crate) const CONTROLLER_MASTER_STILL_EXIST: i32 = 2011;
+    /// No replica can become master.
+    pub(crate) const CONTROLLER_ELECT_MASTER_FAILED: i32 = 2012;
+    /// The SyncStateSet was not changed.
+    pub(crate) const CONTROLLER_ALTER_FAILED: i32 = 2013;
+    /// The replica id cannot be claimed.
+    pub(crate) const CONTROLLER_BROKER_ID_INVALID: i32 = 2014;
 }

@@ -111,6 +111,13 @@ impl Decoder {
         Some(self.frame_length(buf).ok()?? + LENGTH_BYTES)
     }
 
+    /// Decodes the header of the first frame, whose body may be incomplete. Returns `None` until the header has
+    /// arrived.
+    pub(crate) fn peek_header(&self, buf: &BytesMut) -> Option<Result<RemotingCommand, WireError>> {
+        let (serialization, length) = mark(buf, self.front_bytes(buf)? - LENGTH_BYTES).ok()??;
+        Some(decode_header(serialization, buf.get(LENGTH_BYTES + MARK_BYTES..)?.get(..length)?))
+    }
+
     /// Removes the next command from the front of `buf`. Returns `None` if more bytes are needed.
     ///
     /// # Errors
@@ -133,11 +140,7 @@ impl Decoder {
         let rest = frame.get(LENGTH_BYTES + MARK_BYTES..).unwrap_or_default();
         let (header, body) = rest.split_at_checked(header_length).unwrap_or((rest, &[]));
         let body_length = body.len();
-        let decoded = match serialization {
-            Serialization::Json => header_json::decode(header),
-            Serialization::RocketMq => header_binary::decode(header),
-        };
-        let mut command = decoded.map_err(|reason| WireError::Header { serialization, reason })?;
+        let mut command = decode_header(serialization, header)?;
         self.cache.insert(frame, &command);
         buf.advance(LENGTH_BYTES + MARK_BYTES + header_length);
         if body_length > 0 {
@@ -188,6 +191,14 @@ impl Decoder {
             _ => Err(WireError::FrameLength { claimed, max }),
         }
     }
+}
+
+fn decode_header(serialization: Serialization, header: &[u8]) -> Result<RemotingCommand, WireError> {
+    let decoded = match serialization {
+        Serialization::Json => header_json::decode(header),
+        Serialization::RocketMq => header_binary::decode(header),
+    };
+    decoded.map_err(|reason| WireError::Header { serialization, reason })
 }
 
 /// Returns the first frame's serialization and header length as soon as they have arrived, so that they are

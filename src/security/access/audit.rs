@@ -23,7 +23,7 @@ const TEXT_BYTES_MAX: usize = 200;
 const LINES_MAX: u32 = 100;
 const LINES_INTERVAL: Duration = Duration::from_secs(10);
 /// The header fields that identify a request's subject. KV and setting values are deliberately excluded.
-const SUBJECT_FIELDS: [&str; 4] = ["topic", "brokerName", "namespace", "key"];
+const SUBJECT_FIELDS: [&str; 7] = ["operation", "mode", "subject", "topic", "brokerName", "namespace", "key"];
 
 /// The outcome of the access check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +91,7 @@ impl AuditedRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestRecord {
-    /// Wall clock of the node, in milliseconds since the Unix epoch.
+    /// Wall-clock time on the node, in milliseconds since the Unix epoch.
     pub unix_ms: u64,
     /// The access key (with a `?` suffix if unverified), the token name, or empty.
     pub user: String,

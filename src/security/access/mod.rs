@@ -14,6 +14,7 @@ pub use audit::{AuditLog, AuditQuery, RequestRecord, Verdict};
 pub use networks::Networks;
 pub(crate) use writers::KnownWriters;
 
+use crate::remoting::protocol::is_designated_election;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::request as code;
 use hyper::Method;
@@ -68,11 +69,11 @@ pub(crate) fn explained(remark: &str) -> String {
 pub enum AclMode {
     /// Nothing is checked.
     Off,
-    /// It is audited but still executed. The default, so that adding the first user does not lock brokers
-    /// out.
+    /// The request is audited but still executed. The default, so that adding the first user does not lock
+    /// brokers out.
     #[default]
     Warn,
-    /// It is refused.
+    /// The request is refused.
     Enforce,
 }
 
@@ -120,7 +121,8 @@ impl AccessRules {
         peer: IpAddr,
         table: &'t RouteInfo,
     ) -> Checked<'t> {
-        let (code, needed) = (command.code, role_for(command.code));
+        let code = command.code;
+        let needed = if is_designated_election(command) { Role::Admin } else { role_for(code) };
         if writes(code) && !self.write_networks.is_empty() && !self.write_networks.contains(peer) {
             let denial = Denial::NotInWriteNetworks { peer, code };
             return Checked { user: None, objection: Some((Verdict::Refused, denial)) };
@@ -161,12 +163,20 @@ fn role_for(request_code: i32) -> Role {
         | code::GET_SYSTEM_TOPIC_LIST_FROM_NS
         | code::GET_UNIT_TOPIC_LIST
         | code::GET_HAS_UNIT_SUB_TOPIC_LIST
-        | code::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST => Role::Client,
+        | code::GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST
+        | code::CONTROLLER_GET_METADATA_INFO
+        | code::CONTROLLER_GET_SYNC_STATE_DATA => Role::Client,
         code::REGISTER_BROKER
         | code::UNREGISTER_BROKER
         | code::QUERY_DATA_VERSION
         | code::BROKER_HEARTBEAT
-        | code::REGISTER_TOPIC_IN_NAMESRV => Role::Broker,
+        | code::REGISTER_TOPIC_IN_NAMESRV
+        | code::CONTROLLER_ALTER_SYNC_STATE_SET
+        | code::CONTROLLER_ELECT_MASTER
+        | code::CONTROLLER_REGISTER_BROKER
+        | code::CONTROLLER_GET_REPLICA_INFO
+        | code::CONTROLLER_GET_NEXT_BROKER_ID
+        | code::CONTROLLER_APPLY_BROKER_ID => Role::Broker,
         _ => Role::Admin,
     }
 }
@@ -189,6 +199,13 @@ pub(crate) fn is_change(request_code: i32) -> bool {
             | code::DELETE_TOPIC_IN_NAMESRV
             | code::REGISTER_TOPIC_IN_NAMESRV
             | code::UPDATE_NAMESRV_CONFIG
+            | code::CONTROLLER_ALTER_SYNC_STATE_SET
+            | code::CONTROLLER_ELECT_MASTER
+            | code::CONTROLLER_REGISTER_BROKER
+            | code::CONTROLLER_APPLY_BROKER_ID
+            | code::UPDATE_CONTROLLER_CONFIG
+            | code::CLEAN_BROKER_DATA
+            | code::OPERATE
     )
 }
 

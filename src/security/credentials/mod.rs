@@ -5,7 +5,7 @@
 //! - [`tls`] builds rustls configurations, and [`verifier`] implements the checks that Java's settings
 //!   select.
 //! - [`watched`] reloads a value when its files change.
-//! - [`tokens`] holds the tokens of the HTTP port.
+//! - [`tokens`] holds the tokens for the HTTP port.
 
 mod certificates;
 pub(crate) mod files;

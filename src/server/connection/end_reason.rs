@@ -51,20 +51,20 @@ impl EndReason {
             Self::BrokenFrame(error) => {
                 counters.closed_broken_frame.add_one();
                 if let Some(held_back) = warnings.broken_frame.allow() {
-                    tracing::warn!(%peer, %error, held_back, "connection closed: broken frame");
+                    tracing::warn!(%peer, %error, held_back, "connection closed: malformed frame");
                 }
             }
             Self::SlowReader => {
                 counters.closed_slow_reader.add_one();
                 if let Some(held_back) = warnings.slow_reader.allow() {
-                    tracing::warn!(%peer, held_back, "connection closed: the peer does not read its responses");
+                    tracing::warn!(%peer, held_back, "connection closed: the peer is not reading its responses");
                 }
             }
             Self::SlowFrame => {
                 counters.closed_slow_frame.add_one();
                 if let Some(held_back) = warnings.slow_frame.allow() {
                     let limit = context.options.limits.frame_time;
-                    tracing::warn!(%peer, ?limit, held_back, "connection closed: a frame was not complete in time");
+                    tracing::warn!(%peer, ?limit, held_back, "connection closed: timed out reading a frame");
                 }
             }
             Self::Closed(CloseReason::BrokerExpired) => {

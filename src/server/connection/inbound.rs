@@ -1,4 +1,4 @@
-//! The read buffer of a connection.
+//! A connection's read buffer.
 
 use super::pacing::Pacing;
 use crate::util::budget::{Budget, Budgets, Charge, FREE_BYTES, SMALL_BYTES};
@@ -72,7 +72,7 @@ impl Inbound {
             (true, false) => &self.budgets.frames,
         };
         std::task::ready!(poll_charge(&mut self.charge, &mut self.waiting, budget, capacity, cx));
-        // Grows in place: the kernel remaps the pages, and gets them back when the buffer is freed.
+        // Grows in place: the kernel remaps the pages, and reclaims them when the buffer is freed.
         self.buffer.reserve(capacity - received);
         Poll::Ready(())
     }

@@ -271,8 +271,8 @@ impl<S: ClientStream> Connection<S> {
         drop(messages);
         if let Some((tasks, running)) = worker {
             drop(tasks);
-            // A broker closes its connection when a request times out. That is our fault, and does not mean
-            // that the broker is dead.
+            // A broker closes its connection when a request times out. The server caused that, so it does not
+            // mean that the broker is dead.
             if running.await.is_ok_and(|wait| wait == PeerWait::Long) {
                 by = ClosedBy::ThisNode;
             }

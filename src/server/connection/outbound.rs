@@ -1,4 +1,4 @@
-//! The write buffer of a connection.
+//! A connection's write buffer.
 
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::Serialization;

@@ -1,6 +1,7 @@
 //! Decodes a connection's requests, answers lookups inline, and hands the rest to the worker.
 
 use super::Connection;
+use crate::controller::Endpoint;
 use crate::namesrv::handlers::is_from_broker;
 use crate::namesrv::service::{Progress, Session, Source};
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
@@ -49,7 +50,17 @@ impl<S: ClientStream> Connection<S> {
             self.stream.inbound.frame_taken();
         }
         self.note_frame(decoded);
+        self.classify_incomplete_frame();
         Ok(())
+    }
+
+    fn classify_incomplete_frame(&mut self) {
+        let inbound = &mut self.stream.inbound;
+        let Some(frame_bytes) = self.decoder.front_bytes(&inbound.buffer) else { return };
+        inbound.pacing.classify(frame_bytes, || {
+            let header = self.decoder.peek_header(&inbound.buffer)?;
+            Some(header.is_ok_and(|header| self.context.service.is_from_starting_broker(&header)))
+        });
     }
 
     /// Decodes and dispatches the first frame. Returns `false` if it is incomplete.
@@ -111,8 +122,10 @@ impl<S: ClientStream> Connection<S> {
             }
             return Ok(user);
         };
-        // Otherwise `why --refused` would add a record each time it lists the refused requests.
-        if !asks_only_for_addresses(command) || denial != Denial::Unsigned {
+        // Commands probe for the HTTP port with any role. Otherwise `route` and `why --refused` would add a record
+        // each time they run.
+        let has_bad_credentials = matches!(denial, Denial::WrongSignature | Denial::UnknownUser(_));
+        if !asks_only_for_addresses(command) || has_bad_credentials {
             let request = AuditedRequest::of(command, &self.session().peer, user);
             self.context.service.audit.record(request, verdict, result::NO_PERMISSION, &denial.to_string());
         }
@@ -155,7 +168,8 @@ impl<S: ClientStream> Connection<S> {
         let enforces_users = self.context.options.access.mode == AclMode::Enforce;
         let frame_revision = self.frame_revision;
         let is_oneway = command.is_oneway();
-        let source = Source { session: &session, user, enforces_users, frame_revision, is_oneway };
+        let endpoint = self.endpoint_for(code);
+        let source = Source { session: &session, user, enforces_users, frame_revision, is_oneway, endpoint };
         let reply = match self.context.service.begin(source, command, table) {
             Progress::Done(reply) => reply,
             progress => match self.context.admission.request(&self.permit, bytes) {
@@ -178,7 +192,7 @@ impl<S: ClientStream> Connection<S> {
             },
         };
         if span.is_some() {
-            tracing::debug!(result = reply.code, "request answered at once");
+            tracing::debug!(result = reply.code, "request answered inline");
         }
         if let Some(change) = audited {
             change.end(&reply);
@@ -188,6 +202,13 @@ impl<S: ClientStream> Connection<S> {
             return;
         }
         self.answer(code, opaque, &reply, run);
+    }
+
+    fn endpoint_for(&self, code: i32) -> Endpoint {
+        if code != request::CONTROLLER_GET_METADATA_INFO {
+            return Endpoint::default();
+        }
+        Endpoint { local: self.stream.socket.local_address(), is_leaving: *self.context.drained.borrow() }
     }
 
     /// Responds inline, and records the response time.

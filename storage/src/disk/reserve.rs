@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 /// Space set aside for a full disk: enough to keep voting, to purge, and to open the log and the snapshots.
 ///
-/// It only makes sense on a real disk, so it does not go through the `Files` trait.
+/// The reserve only makes sense on a real disk, so it does not go through the `Files` trait.
 #[derive(Debug)]
 pub struct ReserveFile {
     path: PathBuf,
@@ -21,8 +21,8 @@ impl ReserveFile {
     /// Default size in bytes.
     pub const BYTES: u64 = 64 << 20;
 
-    /// Checks how much of the file is allocated, without creating it. A partial file left by a crash counts
-    /// for its actual size.
+    /// Checks how much of the file is allocated, without creating it. A partial file left by a crash is
+    /// counted at its actual size.
     ///
     /// # Errors
     /// Fails if the file's metadata cannot be read.
@@ -31,7 +31,7 @@ impl ReserveFile {
         Ok(Self { path, bytes, held_bytes: held_bytes.min(bytes) })
     }
 
-    /// Returns how many bytes the reserve is short of its full size.
+    /// Returns the number of bytes needed to bring the reserve to its full size.
     #[must_use]
     pub fn missing_bytes(&self) -> u64 {
         self.bytes - self.held_bytes

@@ -66,7 +66,7 @@ fn save_copy(files: &dyn Files, dir: &Path, (segment, end): (u64, u64), torn: &[
 }
 
 /// Makes everything that recovery read durable. Data past the synced watermark is rewritten first, because
-/// after a failed sync the kernel may consider pages clean that it never wrote.
+/// after a failed sync the kernel may mark pages as clean even though it never wrote them.
 pub(crate) fn sync_read(files: &dyn Files, dir: &Path, scan: &Scan) -> Result<(), OpenError> {
     for path in &scan.unfinished {
         files.remove(path).map_err(OpenError::io("remove the unfinished segment", path))?;

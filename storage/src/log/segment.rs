@@ -44,7 +44,7 @@ pub(crate) struct Segment {
 pub(crate) enum SegmentError {
     #[error("its header is damaged")]
     Header,
-    #[error("it has format {0}, and this version reads {LOG_FORMAT}")]
+    #[error("it has format {0}, but this version reads {LOG_FORMAT}")]
     Format(u32),
     #[error("it belongs to another data directory")]
     Foreign,

@@ -6,10 +6,13 @@
 //! ```
 //! Records have a fixed order: `Head`, the cluster version, the tables, `End`. A record may span chunks.
 
-use super::queue_lists::RecentLists;
+use super::queue_data::Encoder;
+use super::topic_table::Row;
 use super::{AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, StateHash, Topic};
-use crate::command::{MemberAddresses, Name, StaticTopicInfo};
-use crate::format::{self, FORMAT, FormatError};
+use crate::command::{MemberAddresses, Name, Origin, StaticTopicInfo};
+use crate::controller::ControlledGroup;
+use crate::format::{self, FormatError};
+use crate::overrides::AddressView;
 use crate::snapshots::CHUNK_BYTES_MAX;
 use crate::user::User;
 use crate::{ClusterVersion, LogId, Position, Settings};
@@ -48,7 +51,7 @@ pub(super) enum Record {
     Kv(Name, Name, Option<Name>),
     /// A deleted topic.
     Deleted(Name, Position),
-    /// A history record.
+    /// A record of the change feed.
     Audit(AuditRecord),
     /// The last record.
     End {
@@ -72,6 +75,14 @@ pub(super) enum Record {
     User(Name, User),
     /// A live broker and the digest of its last registration. Since version 4.
     BodyDigest(BrokerKey, BodyDigest),
+    /// A broker name and the controller's state for it. Since version 5.
+    Controlled(Name, Arc<ControlledGroup>),
+    /// A drained broker name and the origin of its drain. Since version 6.
+    Drain(Name, Origin),
+    /// An address view and its name. Since version 6.
+    AddressView(Name, Arc<AddressView>),
+    /// A record of the history. Since version 6.
+    History(AuditRecord),
 }
 
 /// The variant index of [`Record::Topic`].
@@ -79,20 +90,19 @@ const TOPIC_VARIANT: u8 = 4;
 /// The name of a record in error messages.
 pub(super) const RECORD: &str = "snapshot record";
 
-/// Splits an encoded topic record into its name, version and encoded queues. Returns `None` for other
-/// records.
-pub(super) fn split_topic(record: &[u8]) -> Option<(Name, Position, &[u8])> {
-    record.strip_prefix(&[FORMAT, TOPIC_VARIANT])?;
-    let ((_, name, version), queues) = format::decode_front::<(u8, _, _)>(FORMAT, RECORD, record).ok()?;
-    Some((name, version, queues))
+type Encoded = Result<Vec<u8>, FormatError>;
+
+fn encode_record(record: Record) -> Encoded {
+    format::encode_as(record.needs_version().0, RECORD, &record)
 }
 
-/// Encodes a topic record exactly as [`format::encode`] would, but reuses recently encoded queue lists.
-fn encode_topic(name: &Name, topic: &Topic, lists: &mut RecentLists) -> Result<Vec<u8>, FormatError> {
-    let mut record = format::encode(RECORD, &(TOPIC_VARIANT, name, topic.version))?;
-    let queues = lists.bytes_of(&topic.queues, || format::encode(RECORD, &topic.queues))?;
-    // Skip the list's own format number.
-    record.extend_from_slice(queues.get(1..).unwrap_or_default());
+/// Encodes a topic exactly like a [`Record::Topic`], without expanding it first.
+fn encode_topic(topic: Row<'_>, queue_data: &Encoder<'_>) -> Encoded {
+    let mut record = format::encode(RECORD, &(TOPIC_VARIANT, topic.name, topic.version, topic.ids.len()))?;
+    for id in topic.ids {
+        // Skip the value's own format number.
+        record.extend_from_slice(queue_data.encode(*id).get(1..).unwrap_or_default());
+    }
     format::check_size(RECORD, record.len() - 1).map(|()| record)
 }
 
@@ -135,17 +145,20 @@ impl Record {
             Self::Retired(..) => 14,
             Self::User(..) => 15,
             Self::BodyDigest(..) => 16,
-            Self::End { .. } => 17,
+            Self::Controlled(..) => 17,
+            Self::Drain(..) => 18,
+            Self::AddressView(..) => 19,
+            Self::History(_) => 20,
+            Self::End { .. } => 21,
         }
     }
 }
 
 /// An iterator that encodes a snapshot one chunk at a time.
 pub struct Chunks<'a> {
-    records: Box<dyn Iterator<Item = Record> + Send + 'a>,
+    records: Box<dyn Iterator<Item = Encoded> + Send + 'a>,
     /// Encoded records not yet emitted in a chunk.
     plain: Vec<u8>,
-    lists: RecentLists,
     failed: bool,
 }
 
@@ -160,15 +173,10 @@ impl RouteInfo {
     /// Like [`RouteInfo::chunks`], for a caller that has already computed the expensive state hash.
     #[must_use]
     pub fn chunks_with(&self, hash: StateHash) -> Chunks<'_> {
-        Chunks {
-            records: Box::new(self.records(hash)),
-            plain: Vec::new(),
-            lists: RecentLists::default(),
-            failed: false,
-        }
+        Chunks { records: Box::new(self.records(hash)), plain: Vec::new(), failed: false }
     }
 
-    fn records(&self, hash: StateHash) -> impl Iterator<Item = Record> + Send + '_ {
+    fn records(&self, hash: StateHash) -> impl Iterator<Item = Encoded> + Send {
         let head = Record::Head(Head {
             revision: self.revision,
             brokers_version: self.brokers_version,
@@ -177,25 +185,24 @@ impl RouteInfo {
         });
         let version = Some(self.cluster_version).filter(|version| *version > ClusterVersion::FIRST);
         let first = std::iter::once(head).chain(version.map(Record::ClusterVersion));
-        let tables = first.chain(self.table_records());
+        let tables = first.map(encode_record).chain(self.table_records());
         let mut count = 0;
         tables.map(Some).chain(std::iter::once(None)).map(move |record| match record {
             Some(record) => {
                 count += 1;
                 record
             }
-            None => Record::End { records: count, hash: hash.clone() },
+            None => encode_record(Record::End { records: count, hash: hash.clone() }),
         })
     }
 
-    fn table_records(&self) -> impl Iterator<Item = Record> + Send + '_ {
+    fn table_records(&self) -> impl Iterator<Item = Encoded> + Send {
         let groups = self.groups.iter().map(|(name, group)| Record::BrokerData(name.clone(), group.clone()));
         let clusters = self
             .clusters
             .iter()
             .map(|(c, names)| Record::Cluster(c.clone(), names.iter().cloned().collect()));
         let live = self.live.iter().map(|(key, live)| Record::BrokerLiveInfo(key.clone(), live.clone()));
-        let topics = self.topics.iter().map(|(name, topic)| Record::Topic(name.clone(), topic.clone()));
         let filters =
             self.filter_servers.iter().map(|(k, list)| Record::FilterServers(k.clone(), list.clone()));
         let statics = self.static_topics.iter().flat_map(|(topic, infos)| {
@@ -213,8 +220,8 @@ impl RouteInfo {
             self.member_addresses.iter().map(|(node, at)| Record::MemberAddresses(*node, at.clone()));
         let acknowledged =
             self.acknowledged.iter().map(|(key, until)| Record::Acknowledged(key.clone(), *until));
-        let tables = groups.chain(clusters).chain(live).chain(topics).chain(filters);
-        tables
+        let before_topics = groups.chain(clusters).chain(live).map(encode_record);
+        let after_topics = filters
             .chain(statics)
             .chain(kv)
             .chain(deleted)
@@ -227,6 +234,16 @@ impl RouteInfo {
             .chain(
                 self.live.iter().filter_map(|(key, live)| Some(Record::BodyDigest(key.clone(), live.body?))),
             )
+            .chain(
+                self.controlled.iter().map(|(name, group)| Record::Controlled(name.clone(), group.clone())),
+            )
+            .chain(self.drains.iter().map(|(broker, origin)| Record::Drain(broker.clone(), origin.clone())))
+            .chain(self.views.iter().map(|(name, view)| Record::AddressView(name.clone(), view.clone())))
+            .chain(self.history.iter().cloned().map(Record::History));
+        // A name that fits in a command always encodes.
+        let queue_data = self.queue_data.encoder(|value| format::encode(RECORD, value).unwrap_or_default());
+        let topics = self.topics.rows().map(move |topic| encode_topic(topic, &queue_data));
+        before_topics.chain(topics).chain(after_topics.map(encode_record))
     }
 }
 
@@ -236,7 +253,7 @@ impl Iterator for Chunks<'_> {
     fn next(&mut self) -> Option<Self::Item> {
         while self.plain.len() < CHUNK_PLAIN_BYTES_MAX && !self.failed {
             let Some(record) = self.records.next() else { break };
-            if let Err(error) = append(&mut self.plain, &record, &mut self.lists) {
+            if let Err(error) = record.and_then(|bytes| append(&mut self.plain, &bytes)) {
                 self.failed = true;
                 return Some(Err(error));
             }
@@ -251,15 +268,11 @@ impl Iterator for Chunks<'_> {
     }
 }
 
-fn append(plain: &mut Vec<u8>, record: &Record, lists: &mut RecentLists) -> Result<(), FormatError> {
-    let bytes = match record {
-        Record::Topic(name, topic) => encode_topic(name, topic, lists)?,
-        _ => format::encode_as(record.needs_version().0, RECORD, record)?,
-    };
+fn append(plain: &mut Vec<u8>, bytes: &[u8]) -> Result<(), FormatError> {
     let length = u32::try_from(bytes.len())
         .map_err(|e| FormatError::Broken { what: RECORD, reason: e.to_string() })?;
     plain.extend_from_slice(&length.to_le_bytes());
-    plain.extend_from_slice(&bytes);
+    plain.extend_from_slice(bytes);
     Ok(())
 }
 

@@ -17,7 +17,11 @@ impl RouteInfo {
     /// # Errors
     /// Returns a message for the operator if the change requires a newer version.
     pub fn check_version(&self, change: &Change) -> Result<(), String> {
-        let needed = change.needs_version();
+        let needed = match change {
+            // An older cluster would ignore the newer settings.
+            Change::UpdateSettings(update) => self.settings.updated(&update.properties).0.needs_version(),
+            _ => change.needs_version(),
+        };
         let current = self.cluster_version;
         if needed <= current {
             return Ok(());
@@ -32,6 +36,9 @@ impl RouteInfo {
     /// Applies `RaiseClusterVersion`. The version never decreases.
     pub(super) fn raise_cluster_version(&mut self, to: ClusterVersion) -> Outcome {
         let changed = to > self.cluster_version;
+        if self.cluster_version < ClusterVersion::SIXTH && to >= ClusterVersion::SIXTH {
+            self.begin_history();
+        }
         self.cluster_version = self.cluster_version.max(to);
         Outcome::Done { changed }
     }

@@ -2,10 +2,14 @@
 //! and it must not block other tasks on its thread.
 
 use super::{BrokerKey, RouteInfo};
-use crate::command::{Change, Name, QueueConfig, Registration};
+use crate::command::{Change, Registration};
 
-/// Copying this many reverse index entries costs about as much as visiting one row.
-const NUMBERS_PER_ROW: usize = 256;
+/// Scanning this many (topic, broker group) pairs costs about as much as changing one row.
+const PAIRS_PER_ROW: usize = 256;
+/// The same, for the fixed cost per scanned topic.
+const TOPICS_PER_ROW: usize = 32;
+/// The same, for copying leaves of the topic table.
+const COPIED_BYTES_PER_ROW: usize = 1 << 10;
 
 impl RouteInfo {
     /// Estimates how many rows are visited to check or apply a change.
@@ -13,28 +17,35 @@ impl RouteInfo {
     pub fn rows_touched(&self, change: &Change) -> usize {
         match change {
             Change::RegisterBroker(registration) | Change::RegisterBrokerWithDigest(registration, _) => {
-                change.parts()
-                    + self.rows_moved(registration)
-                    + self.topic_count(&registration.broker) / NUMBERS_PER_ROW
+                let copied = self.topics.bytes_copied_by(change.parts());
+                change.parts() + copied / COPIED_BYTES_PER_ROW + self.rows_moved(registration)
             }
             Change::RemoveBrokers(removals) => {
-                let topics = removals.brokers.iter().map(|removal| self.topic_count(&removal.broker));
+                let topics = removals.brokers.iter().map(|removal| self.rows_on(&removal.broker));
                 self.static_topics.len() + topics.sum::<usize>()
             }
-            Change::SetWritePermission(permission) => self.topic_count(&permission.broker),
+            Change::UpdateGroup(update) => self.static_topics.len() + self.rows_on(&update.broker),
+            Change::SetWritePermission(permission) => self.rows_on(&permission.broker),
             // Evicting the oldest deleted topic scans all of them.
             Change::DeleteTopic(delete) => {
-                1 + self.deleted.len()
-                    + self.topic(&delete.topic).map_or(0, |topic| self.index_rows(&topic.queues))
+                1 + self.deleted.len() + self.topic_row(&delete.topic).map_or(0, |topic| topic.ids.len())
             }
-            Change::RegisterTopic(topic) => change.parts() + self.index_rows(&topic.queues),
+            Change::RegisterTopic(register) => {
+                change.parts() + self.topic_row(&register.topic).map_or(0, |topic| topic.ids.len())
+            }
             _ => change.parts(),
         }
     }
 
-    /// Adding or removing a topic copies the index of each of its broker groups.
-    fn index_rows(&self, queues: &[(Name, QueueConfig)]) -> usize {
-        queues.iter().map(|(broker, _)| self.topic_count(broker)).sum::<usize>() / NUMBERS_PER_ROW
+    /// Counts the rows of a broker group, including the scan that finds them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn rows_on(&self, broker: &str) -> usize {
+        let totals = self.topics.totals();
+        match self.topic_count(broker) {
+            0 => 0,
+            topics => topics + totals.topics / TOPICS_PER_ROW + totals.pairs / PAIRS_PER_ROW,
+        }
     }
 
     /// Counts the rows of brokers that a registration may move, replace or leave without a master.
@@ -46,7 +57,7 @@ impl RouteInfo {
             return 0;
         }
         let moved = before.filter(|live| live.broker != r.broker);
-        self.topic_count(&r.broker)
-            + moved.map_or(0, |live| self.static_topics.len() + self.topic_count(&live.broker))
+        self.rows_on(&r.broker)
+            + moved.map_or(0, |live| self.static_topics.len() + self.rows_on(&live.broker))
     }
 }

@@ -113,14 +113,14 @@ fn delete_everything(table: &mut RouteInfo) {
     });
     let removals = RemoveBrokers { brokers: brokers.collect(), decided_in_term: None };
     let topics = table
-        .topics()
-        .map(|(name, _)| Change::DeleteTopic(DeleteTopic { topic: name.clone(), cluster: None }));
+        .topic_rows()
+        .map(|row| Change::DeleteTopic(DeleteTopic { topic: row.name.clone(), cluster: None }));
     let changes = permissions.chain(topics).chain([Change::RemoveBrokers(removals)]);
     let commands: Vec<Command> =
         changes.map(|change| Command { origin: Origin::default(), change }).collect();
     table.apply_entry(LogId { term: 1, index }, &commands);
     check_table(table);
-    assert_eq!((table.topics().len(), table.live_brokers().len()), (0, 0), "{table:?}");
+    assert_eq!((table.topics_len(), table.live_brokers().len()), (0, 0), "{table:?}");
 }
 
 fn check_invariants(table: &RouteInfo) {
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn seed_snapshot_loads_as_a_nonempty_state() {
         let stream = golden::plain(&golden::stored("snapshot.chunk"));
-        assert!(load(&stream).is_ok_and(|table| table.topics().len() > 0));
+        assert!(load(&stream).is_ok_and(|table| table.topics_len() > 0));
         assert_eq!(super::stream(&records(&stream)).len(), stream.len());
     }
 }

@@ -1,11 +1,14 @@
 //! Limits on the growth of the tables.
 //!
-//! The leader checks them before it proposes. Apply executes whatever is in the log, regardless of size.
+//! The leader checks these limits before proposing a change. Apply executes whatever is in the log,
+//! regardless of size.
 
 use super::size::{names_bytes, static_info_bytes};
 use super::{BrokerKey, RouteInfo, kv};
-use crate::command::{Change, Name, PutKv, Registration};
-use crate::limits::{BROKERS_MAX, KV_NAMESPACE_BYTES_MAX, KV_NAMESPACES_MAX, USERS_MAX};
+use crate::command::{Change, Name, PutKv, QueueConfig, Registration};
+use crate::controller::{GroupChange, UpdateGroup};
+use crate::limits::{BROKERS_MAX, KV_NAMESPACE_BYTES_MAX, KV_NAMESPACES_MAX, REPLICAS_MAX, USERS_MAX};
+use crate::overrides::VIEWS_MAX;
 
 impl Change {
     /// Returns the KV namespace that this change adds to and an upper bound on the bytes added.
@@ -34,10 +37,10 @@ impl RouteInfo {
         state_bytes_max: usize,
     ) -> Result<(), String> {
         let bytes = self.state_bytes();
-        if bytes >= state_bytes_max && self.grows_by(change) {
+        if bytes >= state_bytes_max && self.grows_by(change, state_bytes_max) {
             return Err(format!(
-                "the tables use {bytes} bytes, at most {state_bytes_max} are allowed (stateBytesMax): delete \
-                 topics or KV entries, or raise the limit"
+                "the tables use {bytes} bytes, but at most {state_bytes_max} are allowed (stateBytesMax); \
+                 delete topics or KV entries, or raise the limit"
             ));
         }
         match change {
@@ -46,20 +49,42 @@ impl RouteInfo {
                 self.check_broker_growth(registration)
             }
             Change::SetUser(set) if self.users.len() >= USERS_MAX && self.user(&set.access_key).is_none() => {
-                Err(format!("there are {} users, at most {USERS_MAX} are allowed", self.users.len()))
+                Err(format!("there are {} users; the limit is {USERS_MAX}", self.users.len()))
+            }
+            Change::UpdateGroup(update) => self.check_controlled_growth(update),
+            Change::SetDrain(set)
+                if set.drained && self.drains.len() >= BROKERS_MAX && self.drain_changes(set) =>
+            {
+                Err(format!(
+                    "{BROKERS_MAX} broker names are drained, which is the limit; undrain unused ones"
+                ))
+            }
+            Change::SetAddressView(set)
+                if set.view.is_some()
+                    && self.views.len() >= VIEWS_MAX
+                    && !self.views.contains_key(&set.name) =>
+            {
+                Err(format!("there are {VIEWS_MAX} address views, which is the limit; delete or merge some"))
             }
             _ => Ok(()),
         }
     }
 
     /// Returns whether the change adds anything to the tables.
-    fn grows_by(&self, change: &Change) -> bool {
+    fn grows_by(&self, change: &Change, state_bytes_max: usize) -> bool {
+        // Full tables still accept changed queues. New configurations are refused at twice the limit, because
+        // each needs memory.
+        let limits_configs = self.state_bytes() / 2 >= state_bytes_max;
+        let adds_queues = |topic: &Name, broker: &Name, queue: QueueConfig| {
+            self.queue(topic, broker).is_none()
+                || (limits_configs && !self.queue_data.contains(broker, queue))
+        };
         match change {
             Change::PutKv(put) => {
                 kv::entry_bytes(&put.key, put.value.as_ref()) > self.kv_entry_bytes(&put.namespace, &put.key)
             }
             Change::RegisterTopic(topic) => {
-                topic.queues.iter().any(|(broker, _)| self.queue(&topic.topic, broker).is_none())
+                topic.queues.iter().any(|(broker, queue)| adds_queues(&topic.topic, broker, *queue))
             }
             Change::RegisterBroker(r) | Change::RegisterBrokerWithDigest(r, _) => {
                 let key = BrokerKey { cluster: r.cluster.clone(), address: r.address.clone() };
@@ -68,10 +93,14 @@ impl RouteInfo {
                     |topic: &Name| Some(static_info_bytes(topic, self.static_topic(topic)?.get(&r.broker)?));
                 self.live(&key).is_none()
                     || r.filter_servers.as_ref().is_some_and(|list| names_bytes(list) > filters)
-                    || r.topics.iter().any(|config| self.queue(&config.topic, &r.broker).is_none())
+                    || r.topics.iter().any(|config| adds_queues(&config.topic, &r.broker, config.queues))
                     || r.static_infos
                         .iter()
                         .any(|(topic, info)| Some(static_info_bytes(topic, info)) > held(topic))
+            }
+            // Full tables must not prevent a failover.
+            Change::UpdateGroup(update) => {
+                matches!(update.change, GroupChange::IdAssigned { .. } | GroupChange::Imported { .. })
             }
             _ => false,
         }
@@ -80,7 +109,7 @@ impl RouteInfo {
     fn check_kv_growth(&self, put: &PutKv, in_flight: usize) -> Result<(), String> {
         if self.kv.len() >= KV_NAMESPACES_MAX && !self.kv.contains_key(&put.namespace) {
             return Err(format!(
-                "there are {} KV namespaces, at most {KV_NAMESPACES_MAX} are allowed",
+                "there are {} KV namespaces; the limit is {KV_NAMESPACES_MAX}",
                 self.kv.len()
             ));
         }
@@ -95,25 +124,39 @@ impl RouteInfo {
             return Ok(());
         }
         Err(format!(
-            "KV namespace {} would grow to {total} bytes in a reply, at most {KV_NAMESPACE_BYTES_MAX} \
-             are allowed",
+            "KV namespace {} would grow to {total} bytes in a reply; the limit is {KV_NAMESPACE_BYTES_MAX}",
             put.namespace
         ))
     }
 
+    fn check_controlled_growth(&self, update: &UpdateGroup) -> Result<(), String> {
+        let advice = "remove unused ones with `mqadmin cleanBrokerMetadata`";
+        if update.group.replicas.len() > REPLICAS_MAX {
+            return Err(format!(
+                "{} would have more than {REPLICAS_MAX} replica ids; {advice}",
+                update.broker
+            ));
+        }
+        if self.controlled_group(&update.broker).is_absent()
+            && self.controlled_groups().count() >= BROKERS_MAX
+        {
+            return Err(format!("the controller already has {BROKERS_MAX} groups; {advice}"));
+        }
+        Ok(())
+    }
+
     fn check_broker_growth(&self, registration: &Registration) -> Result<(), String> {
         match self.groups.get(&registration.broker) {
-            None if self.groups.len() >= BROKERS_MAX => Err(format!(
-                "there are {} broker names, at most {BROKERS_MAX} are allowed",
-                self.groups.len()
-            )),
+            None if self.groups.len() >= BROKERS_MAX => {
+                Err(format!("there are {} broker names; the limit is {BROKERS_MAX}", self.groups.len()))
+            }
             Some(group)
                 if group.brokers.len() >= BROKERS_MAX
                     && !group.brokers.iter().any(|(_, address)| *address == registration.address) =>
             {
                 let name = &registration.broker;
                 let count = group.brokers.len();
-                Err(format!("broker name {name} has {count} brokers, at most {BROKERS_MAX} are allowed"))
+                Err(format!("broker name {name} has {count} brokers; the limit is {BROKERS_MAX}"))
             }
             _ => Ok(()),
         }

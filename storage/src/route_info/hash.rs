@@ -1,11 +1,10 @@
 //! Per-table state hashes, which let nodes compare their states and find where they diverge.
 
-use super::queue_lists::RecentLists;
-use super::{BrokerKey, RouteInfo};
-use crate::command::{Name, Origin, QueueConfig, StaticTopicInfo};
+use super::queue_data::QueueData;
+use super::{AuditRecord, BrokerKey, RouteInfo};
+use crate::command::{Name, Origin, StaticTopicInfo};
 use crate::{ClusterVersion, Position};
 use serde::{Deserialize, Serialize};
-use std::convert::Infallible;
 use std::fmt;
 use twox_hash::XxHash3_128;
 
@@ -28,7 +27,8 @@ impl StateHash {
     #[must_use]
     pub fn differing<'a>(&'a self, other: &'a Self) -> Vec<&'a str> {
         let same = |pair: &&(Name, u128)| self.format == other.format && other.tables.contains(pair);
-        self.tables.iter().filter(|pair| !same(pair)).map(|(name, _)| &**name).collect()
+        let only_there = other.tables.iter().filter(|(name, _)| self.tables.iter().all(|own| own.0 != *name));
+        self.tables.iter().filter(|pair| !same(pair)).chain(only_there).map(|(name, _)| &**name).collect()
     }
 }
 
@@ -137,14 +137,24 @@ trait Sink {
     }
 }
 
-fn queue_bytes(queues: &[(Name, QueueConfig)]) -> Vec<u8> {
+fn queue_bytes((broker, queue): &QueueData) -> Vec<u8> {
     let mut out = Vec::new();
-    out.number(queues.len() as u64);
-    for (broker, queue) in queues {
-        out.text(broker);
-        out.bytes([queue.read, queue.write, queue.perm, queue.sys_flag].map(i32::to_le_bytes).as_flattened());
-    }
+    out.text(broker);
+    out.bytes([queue.read, queue.write, queue.perm, queue.sys_flag].map(i32::to_le_bytes).as_flattened());
     out
+}
+
+fn hash_records<'a>(records: impl Iterator<Item = &'a AuditRecord>) -> u128 {
+    let mut h = Hasher::new();
+    for record in records {
+        h.position(record.at);
+        h.origin(&record.origin);
+        // Events have many variants and are only ever extended, so hash their encoded form.
+        let event = crate::format::encode("event", &record.event).unwrap_or_default();
+        h.number(event.len() as u64);
+        h.bytes(&event);
+    }
+    h.finish()
 }
 
 impl RouteInfo {
@@ -152,7 +162,7 @@ impl RouteInfo {
     /// tables.
     #[must_use]
     pub fn state_hash(&self) -> StateHash {
-        let tables: Vec<(Name, u128)> = vec![
+        let mut tables: Vec<(Name, u128)> = vec![
             ("topics".into(), self.hash_topics()),
             ("groups".into(), self.hash_groups()),
             ("clusters".into(), self.hash_clusters()),
@@ -161,9 +171,17 @@ impl RouteInfo {
             ("static_topics".into(), self.hash_static_topics()),
             ("kv".into(), self.hash_kv()),
             ("settings".into(), self.hash_settings()),
-            ("audit".into(), self.hash_audit()),
+            ("audit".into(), hash_records(self.audit())),
             ("versions".into(), self.hash_versions()),
         ];
+        // Omitted while empty, so that older builds compute the same hash.
+        if !self.controlled.is_empty() {
+            tables.push(("controller".into(), self.hash_controller()));
+        }
+        if self.cluster_version >= ClusterVersion::SIXTH {
+            tables.push(("overrides".into(), self.hash_overrides()));
+            tables.push(("history".into(), hash_records(self.history.iter())));
+        }
         let mut total = Hasher::new();
         total.number(u64::from(HASH_FORMAT));
         for (name, hash) in &tables {
@@ -175,13 +193,14 @@ impl RouteInfo {
 
     fn hash_topics(&self) -> u128 {
         let mut h = Hasher::new();
-        let mut lists = RecentLists::default();
-        for (name, topic) in &self.topics {
-            h.text(name);
+        let encoder = self.queue_data.encoder(queue_bytes);
+        for topic in self.topics.rows() {
+            h.text(topic.name);
             h.position(topic.version);
-            let Ok(queues) =
-                lists.bytes_of(&topic.queues, || Ok::<_, Infallible>(queue_bytes(&topic.queues)));
-            h.bytes(queues);
+            h.number(topic.ids.len() as u64);
+            for id in topic.ids {
+                h.bytes(&encoder.encode(*id));
+            }
         }
         h.finish()
     }
@@ -276,22 +295,31 @@ impl RouteInfo {
 
     fn hash_settings(&self) -> u128 {
         let mut h = Hasher::new();
-        for (name, text) in self.settings.properties() {
+        for (name, text) in self.settings.hashed_properties() {
             h.text(name);
             h.text(&text);
         }
         h.finish()
     }
 
-    fn hash_audit(&self) -> u128 {
+    fn hash_overrides(&self) -> u128 {
         let mut h = Hasher::new();
-        for record in self.audit() {
-            h.position(record.at);
-            h.origin(&record.origin);
-            // Events have many variants and are only ever extended, so hash their encoded form.
-            let event = crate::format::encode("event", &record.event).unwrap_or_default();
-            h.number(event.len() as u64);
-            h.bytes(&event);
+        h.number(self.drains.len() as u64);
+        for (broker, origin) in &self.drains {
+            h.text(broker);
+            h.origin(origin);
+        }
+        for entry in &self.views {
+            h.bytes(&crate::format::encode("address view", &entry).unwrap_or_default());
+        }
+        h.finish()
+    }
+
+    fn hash_controller(&self) -> u128 {
+        let mut h = Hasher::new();
+        for entry in &self.controlled {
+            // The encoding is a stored format, so it is stable.
+            h.bytes(&crate::format::encode("controlled group", &entry).unwrap_or_default());
         }
         h.finish()
     }

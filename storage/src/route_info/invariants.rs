@@ -1,7 +1,7 @@
 //! Invariants of every reachable state, checked when loading a snapshot and in property tests.
 
 use super::audit::AUDIT_RECORDS_MAX;
-use super::queue_lists::address;
+use super::topic_table::Totals;
 use super::topics::DELETED_TOPICS_MAX;
 use super::{BrokerData, RouteInfo, kv};
 use crate::Position;
@@ -22,26 +22,24 @@ impl RouteInfo {
     }
 
     fn check_topics(&self) -> Result<(), String> {
-        let mut checked = BTreeSet::new();
-        for (name, topic) in self.topics.iter().filter(|(_, topic)| checked.insert(address(&topic.queues))) {
-            if topic.queues.is_empty() {
-                return Err(format!("topic {name:?} has no queues"));
+        let mut totals = Totals::default();
+        let mut topics_per_id = vec![0; self.queue_data.id_limit()];
+        for topic in self.topic_rows() {
+            if !topic.queues().is_sorted_by(|a, b| a.0 < b.0) {
+                return Err(format!("topic {:?} has unsorted or duplicate broker names", topic.name));
             }
-            if !topic.queues.is_sorted_by(|a, b| a.0 < b.0) {
-                return Err(format!("topic {name:?} has unsorted or duplicate broker names"));
-            }
-            for (broker, _) in topic.queues.iter() {
-                if !self.groups.contains_key(broker) {
-                    return Err(format!("topic {name:?} has queues on {broker:?}, which has no broker"));
-                }
+            totals.replace(topic.name, 0, topic.ids.len());
+            for id in topic.ids {
+                *topics_per_id.get_mut(id.index()).ok_or("a topic has an unassigned queue data id")? += 1;
             }
         }
-        let topics: Vec<_> =
-            self.topics.iter().map(|(name, topic)| (name, topic.number, &topic.queues)).collect();
-        if !self.topic_index.matches(&topics) {
-            return Err("the reverse index differs from the topics".into());
+        if totals != self.topics.totals() || !self.queue_data.matches(&topics_per_id) {
+            return Err("the cached topic counts differ from the topics".into());
         }
-        Ok(())
+        match self.queue_data.brokers().find(|broker| !self.groups.contains_key(*broker)) {
+            Some(broker) => Err(format!("topics have queues on {broker:?}, which has no broker")),
+            None => Ok(()),
+        }
     }
 
     fn check_groups(&self) -> Result<(), String> {
@@ -109,6 +107,9 @@ impl RouteInfo {
                 return Err(format!("static topic {topic:?} has an unknown or mismatched broker {name:?}"));
             }
         }
+        if let Some((name, _)) = self.controlled.iter().find(|(_, group)| !group.is_consistent()) {
+            return Err(format!("controlled group {name:?} has an invalid master, SyncStateSet or epoch"));
+        }
         if self.audit.len() > AUDIT_RECORDS_MAX || self.deleted.len() > DELETED_TOPICS_MAX {
             return Err("the history or the list of deleted topics exceeds its limit".into());
         }
@@ -126,12 +127,12 @@ impl RouteInfo {
             }
         }
         let held = self.count_state_bytes();
-        let counted = self.state_bytes();
+        let counted = self.state_bytes;
         if held != counted {
             return Err(format!("the tables have {held} bytes, but their cached size is {counted}"));
         }
-        if self.audit_bytes != self.count_history_bytes() {
-            return Err(format!("the cached history size of {} bytes is wrong", self.audit_bytes));
+        if self.audit.bytes() != self.audit.count_bytes() {
+            return Err(format!("the cached history size of {} bytes is wrong", self.audit.bytes()));
         }
         Ok(())
     }
@@ -146,10 +147,12 @@ impl RouteInfo {
     }
 
     fn highest_version(&self) -> Position {
-        let topics = self.topics.values().map(|topic| topic.version);
-        let groups = self.groups.values().map(|group| group.version);
+        let topics = self.topics.rows().map(|topic| topic.version);
+        let controlled = self.controlled.values().map(|group| group.version);
+        let groups = self.groups.values().map(|group| group.version).chain(controlled);
         let lives = self.live.values().map(|live| live.incarnation);
-        let records = self.audit().map(|record| record.at).chain(self.deleted.values().copied());
+        let records = self.audit().chain(self.history.iter()).map(|record| record.at);
+        let records = records.chain(self.deleted.values().copied());
         let own = [self.brokers_version, self.settings_version, self.eviction_guard.unwrap_or_default()];
         topics.chain(groups).chain(lives).chain(records).chain(own).max().unwrap_or_default()
     }

@@ -105,7 +105,7 @@ impl RouteInfo {
         command: &UpdateSettings,
         events: &mut Vec<Event>,
     ) -> Outcome {
-        let (after, changes) = self.settings.updated(&command.properties);
+        let (after, changes) = self.settings.updated_at(self.cluster_version, &command.properties);
         if changes.is_empty() {
             return Outcome::Done { changed: false };
         }

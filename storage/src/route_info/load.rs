@@ -1,24 +1,25 @@
 //! Rebuilds a state from snapshot chunks. Rejects invalid states and never panics on corrupt input.
 
-use super::chunks::{
-    CHUNK_FORMAT, CHUNK_HEAD_BYTES, CHUNK_PLAIN_BYTES_MAX, Head, RECORD, Record, split_topic,
-};
-use super::queue_lists::{ListInterner, RecentLists};
+use super::chunks::{CHUNK_FORMAT, CHUNK_HEAD_BYTES, CHUNK_PLAIN_BYTES_MAX, Head, RECORD, Record};
+use super::queue_data::{QueueData, QueueDataId};
+use super::ring::CountedRecord;
 use super::{BrokerKey, RouteInfo, StateHash, Topic, kv};
-use crate::ClusterVersion;
 use crate::command::{Name, StaticTopicInfo};
+use crate::{ClusterVersion, Position};
 
 use crate::format::{self, FormatError};
 use crate::limits::SNAPSHOT_RECORD_BYTES_MAX;
+use foldhash::HashMap;
 use imbl::{OrdMap, OrdSet};
 use std::collections::HashSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// An error loading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// The chunk has an unsupported format.
-    #[error("snapshot chunk {chunk} has format {found}, this version reads {CHUNK_FORMAT}")]
+    #[error("snapshot chunk {chunk} has format {found}, but this version reads {CHUNK_FORMAT}")]
     Format {
         /// Zero-based chunk index.
         chunk: u64,
@@ -90,8 +91,7 @@ pub struct Loader {
     hash: Option<StateHash>,
     /// Interned broker names, clusters and addresses.
     names: HashSet<Name>,
-    queue_lists: ListInterner,
-    recent_lists: RecentLists,
+    topics: TopicLoader,
 }
 
 impl Default for Loader {
@@ -119,8 +119,7 @@ impl Loader {
             rank: 0,
             hash: None,
             names: HashSet::new(),
-            queue_lists: ListInterner::default(),
-            recent_lists: RecentLists::default(),
+            topics: TopicLoader::default(),
         }
     }
 
@@ -141,6 +140,7 @@ impl Loader {
         }
         pending.drain(..pending.len() - rest.len());
         self.pending = pending;
+        self.topics.flush(&mut self.state);
         Ok(())
     }
 
@@ -152,9 +152,7 @@ impl Loader {
         let Some(expected) = self.hash.take().filter(|_| self.pending.is_empty()) else {
             return Err(LoadError::Truncated { records: self.records });
         };
-        self.state
-            .topic_index
-            .list_all(self.state.topics.values().map(|topic| (topic.number, &topic.queues)));
+        self.topics.finish(&mut self.state);
         self.state.state_bytes = self.state.count_state_bytes();
         self.state.check_invariants().map_err(LoadError::Impossible)?;
         let found = self.state.state_hash();
@@ -162,7 +160,7 @@ impl Loader {
             let tables = found.differing(&expected).join(", ");
             return Err(LoadError::Hash { expected, found, tables });
         }
-        self.state.bound_loaded_history();
+        self.state.bound_loaded_feed();
         Ok(self.state)
     }
 
@@ -178,28 +176,13 @@ impl Loader {
         Ok(Some(record))
     }
 
-    /// Decodes a record, interning a topic's queue list.
-    fn decode(&mut self, bytes: &[u8]) -> Result<Record, LoadError> {
-        let topic = split_topic(bytes);
-        if let Some((name, version, queues)) = &topic
-            && let Some(queues) = self.recent_lists.list_of(queues)
-        {
-            return Ok(Record::Topic(name.clone(), Topic { version: *version, queues, number: 0 }));
-        }
-        let mut record =
-            format::decode_up_to(self.known.0, RECORD, bytes).map_err(|source| match source {
-                FormatError::Version { found, .. } if found > self.known.0 => {
-                    LoadError::Version { found: ClusterVersion(found), known: self.known }
-                }
-                source => LoadError::Record { record: self.records, source },
-            })?;
-        if let Record::Topic(_, Topic { queues, .. }) = &mut record {
-            *queues = self.queue_lists.intern(queues, |broker| intern(&mut self.names, broker));
-            if let Some((.., bytes)) = topic {
-                self.recent_lists.add(queues.clone(), bytes.to_vec());
+    fn decode(&self, bytes: &[u8]) -> Result<Record, LoadError> {
+        format::decode_up_to(self.known.0, RECORD, bytes).map_err(|source| match source {
+            FormatError::Version { found, .. } if found > self.known.0 => {
+                LoadError::Version { found: ClusterVersion(found), known: self.known }
             }
-        }
-        Ok(record)
+            source => LoadError::Record { record: self.records, source },
+        })
     }
 
     fn load_record(&mut self, record: Record) -> Result<(), LoadError> {
@@ -220,7 +203,7 @@ impl Loader {
             Record::Topic(name, topic) => return self.load_topic(name, topic),
             Record::StaticInfo(topic, broker, info) => return self.load_static_info(topic, broker, info),
             Record::Kv(namespace, key, value) => return self.load_kv(&namespace, key, value),
-            Record::Audit(record) => self.state.load_record(record),
+            Record::Audit(record) => self.state.audit.push(CountedRecord::unmodified(record)),
             Record::EvictionGuard(at) => self.state.eviction_guard = Some(at),
             Record::ClusterVersion(found) if found > self.known => {
                 return Err(LoadError::Version { found, known: self.known });
@@ -266,14 +249,15 @@ impl Loader {
                 append(&mut state.filter_servers, intern_key(names, &key), list)
             }
             Record::Namespace(namespace) => append(&mut state.kv, namespace, OrdMap::new()),
-            Record::Deleted(topic, at) => {
-                let topic = state.topics.get_key_value(&topic).map_or(topic, |(key, _)| key.clone());
-                append(&mut state.deleted, topic, at)
-            }
+            Record::Deleted(topic, at) => append(&mut state.deleted, topic, at),
             Record::MemberAddresses(node, addresses) => append(&mut state.member_addresses, node, addresses),
             Record::BodyDigest(key, body) => {
                 state.live.get_mut(&key).is_some_and(|live| live.body.replace(body).is_none())
             }
+            Record::Controlled(name, group) => append(&mut state.controlled, name, group),
+            Record::Drain(broker, origin) => append(&mut state.drains, broker, origin),
+            Record::AddressView(name, view) => append(&mut state.views, name, view),
+            Record::History(record) => state.history.push(record),
             Record::User(key, user) => append(&mut state.users, key, user),
             Record::Retired(node, successor) => append(&mut state.retired, node, successor),
             Record::Acknowledged(key, until) => append(&mut state.acknowledged, key, until),
@@ -287,12 +271,14 @@ impl Loader {
     }
 
     fn load_topic(&mut self, name: Name, topic: Topic) -> Result<(), LoadError> {
-        let topic = Topic { number: self.state.topic_index.add_topic(name.clone()), ..topic };
-        if append(&mut self.state.topics, name, topic) {
-            Ok(())
-        } else {
-            Err(self.invalid_record("out of order"))
+        if self.topics.last.as_ref().is_some_and(|last| *last >= name) {
+            return Err(self.invalid_record("out of order"));
         }
+        if topic.queues.is_empty() {
+            return Err(LoadError::Impossible(format!("topic {name:?} has no queues")));
+        }
+        self.topics.push(&mut self.state, name, &topic);
+        Ok(())
     }
 
     fn load_static_info(
@@ -318,6 +304,52 @@ impl Loader {
 
     fn invalid_record(&self, reason: impl Into<String>) -> LoadError {
         LoadError::Order { record: self.records, reason: reason.into() }
+    }
+}
+
+/// Adds topics to the tables in batches, and counts the uses of their queue data.
+#[derive(Default)]
+struct TopicLoader {
+    last: Option<Name>,
+    /// Topics that are not in the tables yet, each with its range in `ids`.
+    batch: Vec<(Name, Position, Range<usize>)>,
+    ids: Vec<QueueDataId>,
+    /// The id of each value, and the number of topics that use it.
+    uses: HashMap<QueueData, (QueueDataId, usize)>,
+}
+
+impl TopicLoader {
+    fn push(&mut self, state: &mut RouteInfo, name: Name, topic: &Topic) {
+        let start = self.ids.len();
+        for value @ (broker, queue) in topic.queues.iter() {
+            if let Some((id, topics)) = self.uses.get_mut(value) {
+                *topics += 1;
+                self.ids.push(*id);
+                continue;
+            }
+            let id = state.queue_data.acquire(&state.shared_name(broker), *queue, 0);
+            self.uses.insert(value.clone(), (id, 1));
+            self.ids.push(id);
+        }
+        self.last = Some(name.clone());
+        self.batch.push((name, topic.version, start..self.ids.len()));
+    }
+
+    fn flush(&mut self, state: &mut RouteInfo) {
+        let names: Vec<&Name> = self.batch.iter().map(|(name, ..)| name).collect();
+        state.topics.update(&names, |index, _, new| {
+            let (_, version, ids) = &self.batch[index];
+            new.extend_from_slice(&self.ids[ids.clone()]);
+            *version
+        });
+        self.batch.clear();
+        self.ids.clear();
+    }
+
+    fn finish(self, state: &mut RouteInfo) {
+        for ((broker, queue), (_, topics)) in self.uses {
+            state.queue_data.acquire(&broker, queue, topics);
+        }
     }
 }
 
@@ -352,7 +384,7 @@ fn unpack(chunk: u64, bytes: &[u8]) -> Result<Vec<u8>, LoadError> {
     }
     let length = u32::from_le_bytes(length) as usize;
     if length > CHUNK_PLAIN_BYTES_MAX {
-        return Err(damaged(format!("claims {length} bytes, at most {CHUNK_PLAIN_BYTES_MAX} are allowed")));
+        return Err(damaged(format!("claims {length} bytes; the limit is {CHUNK_PLAIN_BYTES_MAX}")));
     }
     let mut plain = vec![0; length];
     let written = lz4_flex::block::decompress_into(packed, &mut plain).map_err(|e| damaged(e.to_string()))?;

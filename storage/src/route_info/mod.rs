@@ -12,13 +12,13 @@
 //! - `body_digests`: recognizes repeated no-op requests;
 //! - `topic_changes`: recently changed topics, so that only those are compared again;
 //! - `remove`: broker removals, one or hundreds at a time;
-//! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`: the other changes;
-//! - `queue_lists`: queue lists shared between topics;
-//! - `topic_index`: the topics on each broker group;
+//! - `controller`: the controller's decisions, and their effect on routes;
+//! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`, `overrides`: the other changes;
+//! - `topic_table`, `sorted_names`, `queue_data`: how topics are stored; `topic_row`, `topic`: how they are read;
 //! - `size`, `growth`: the size of the tables and the limits that the leader enforces;
 //! - `effort`: the estimated cost of a change;
 //! - `cluster_version`: which changes the cluster accepts;
-//! - `audit`: the history;
+//! - `audit`, `history`, `sections`, `ring`: the change feed and the history;
 //! - `invariants`: consistency checks;
 //! - `hash`, `chunks`, `load`: hashing, writing and loading snapshots.
 
@@ -27,6 +27,7 @@ mod body_digests;
 mod chunks;
 mod cluster_version;
 mod conflicts;
+mod controller;
 mod difference;
 mod effort;
 mod eviction_guard;
@@ -34,22 +35,29 @@ mod eviction_guard;
 pub(crate) mod fuzzing;
 mod growth;
 mod hash;
+mod history;
 mod invariants;
 mod kv;
 mod load;
 mod operations;
+mod overrides;
 mod permissions;
 mod plan;
 mod prepare;
-mod queue_lists;
+mod queue_data;
 mod register;
 mod remove;
+mod ring;
+mod sections;
 mod size;
+mod sorted_names;
 mod tables;
 #[cfg(test)]
 mod tests;
+mod topic;
 mod topic_changes;
-mod topic_index;
+mod topic_row;
+mod topic_table;
 mod topics;
 mod users;
 
@@ -58,10 +66,17 @@ pub use chunks::{CHUNK_FORMAT, Chunks};
 pub use hash::{HASH_FORMAT, StateHash};
 pub use kv::ORDER_TOPIC_CONFIG;
 pub use load::{LoadError, Loader};
-pub use queue_lists::QueueList;
-pub use tables::{AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, Topic};
+#[doc(hidden)]
+pub use queue_data::{QueueDataId, QueueDataVersion};
+pub use ring::AuditRecord;
+#[doc(hidden)]
+pub use sections::Section;
+pub use tables::{BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
+pub use topic::{QueueList, Topic};
+pub use topic_row::TopicRow;
 
 use crate::command::{Change, Command, Origin, Registration};
+use crate::deliberate_bug::Bug;
 use crate::outcome::{Event, Outcome};
 use crate::{At, LogId};
 
@@ -106,6 +121,9 @@ impl RouteInfo {
         let outcome = match &command.change {
             Change::RegisterBroker(registration) => self.register(position, registration, None, events),
             Change::RegisterBrokerWithDigest(registration, digest) => {
+                if Bug::RegistrationEndsDrain.is_on() {
+                    self.drains.remove(&registration.broker);
+                }
                 self.register(position, registration, Some(*digest), events)
             }
             Change::RemoveBrokers(removals) => self.remove_brokers(at, removals, events),
@@ -118,6 +136,10 @@ impl RouteInfo {
             Change::SetEvictionGuard(guard) => self.set_eviction_guard(position, guard, events),
             Change::RaiseClusterVersion(to) => self.raise_cluster_version(*to),
             Change::PublishAddresses(publish) => self.publish_addresses(publish),
+            Change::UpdateGroup(update) => self.update_group(at, update, events),
+            Change::SetDrain(set) => self.set_drain(position, set, &command.origin, events),
+            Change::SetAddressView(set) => self.set_address_view(position, set, events),
+            Change::RecordClusterEvent(event) => self.record_cluster_event(event, events),
             Change::SetUser(set) => self.set_user(set, events),
             Change::RetireNode(retire) => self.retire_node(*retire),
             Change::AcknowledgeAlert(alert) => self.acknowledge_alert(alert),
@@ -125,7 +147,9 @@ impl RouteInfo {
             Change::PutKvOfTheNextVersion(put) => self.put_kv(position, put, events),
         };
         if !outcome.is_refusal() {
-            self.record(position, &command.origin, events.get(before..).unwrap_or_default());
+            let events = events.get(before..).unwrap_or_default();
+            self.record_in_feed(position, &command.origin, events);
+            self.record_in_history(position, command, events);
         }
         outcome
     }

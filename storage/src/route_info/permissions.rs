@@ -1,10 +1,11 @@
 //! Wiping and adding write permission for all topics on a broker group.
 
 use super::RouteInfo;
-use super::queue_lists::SetQueue;
 use crate::Position;
 use crate::command::{Name, PERM_READ, PERM_WRITE, QueueConfig, SetWritePermission};
 use crate::outcome::{Event, Outcome, PermissionCause};
+use foldhash::HashMap;
+use std::collections::BTreeMap;
 
 impl SetWritePermission {
     /// Returns `perm` as modified by this command.
@@ -16,11 +17,10 @@ impl SetWritePermission {
 impl RouteInfo {
     /// Returns whether the command would change any topic, and its outcome.
     pub(super) fn plan_set_write_permission(&self, command: &SetWritePermission) -> (bool, Outcome) {
-        let topics = self.topics_of([&command.broker]);
-        let changes = topics.iter().any(|topic| {
-            self.queue(topic, &command.broker).is_some_and(|queue| command.rewrite(queue.perm) != queue.perm)
-        });
-        (changes, Outcome::Topics { count: u32::try_from(topics.len()).unwrap_or(u32::MAX) })
+        let mut uses = self.queue_data.uses_of(&command.broker);
+        let changes = uses.any(|used| command.rewrite(used.queue.perm) != used.queue.perm);
+        let count = u32::try_from(self.topic_count(&command.broker)).unwrap_or(u32::MAX);
+        (changes, Outcome::Topics { count })
     }
 
     /// Applies WIPE_WRITE_PERM_OF_BROKER or ADD_WRITE_PERM_OF_BROKER.
@@ -32,7 +32,8 @@ impl RouteInfo {
     ) -> Outcome {
         let (changes, outcome) = self.plan_set_write_permission(command);
         if changes {
-            let topics = self.rewrite_permissions(at, &command.broker, |perm| command.rewrite(perm));
+            let changed = self.rewrite_permissions(at, [&command.broker], |perm| command.rewrite(perm));
+            let topics = changed.into_values().sum();
             self.touch_group(at, &command.broker);
             events.push(Event::PermissionChanged {
                 broker: command.broker.clone(),
@@ -44,29 +45,52 @@ impl RouteInfo {
         outcome
     }
 
-    /// Rewrites the permission of all topics on a broker group and returns how many changed. The caller must
-    /// advance the group version.
-    pub(super) fn rewrite_permissions(
+    /// Rewrites the permission of all topics on these broker groups, in one pass over the topics. Returns how
+    /// many changed in each group that had any. The caller must advance the group versions.
+    pub(super) fn rewrite_permissions<'a>(
         &mut self,
         at: Position,
-        broker: &Name,
+        brokers: impl IntoIterator<Item = &'a Name>,
         rewrite: impl Fn(i32) -> i32,
-    ) -> u32 {
-        let topics: Vec<Name> = self.topics_of([broker]).into_iter().cloned().collect();
-        let mut queues = SetQueue::on(broker);
-        let mut changed = 0;
-        for name in &topics {
-            let Some(queue) = self.queue(name, broker) else { continue };
-            let perm = rewrite(queue.perm);
-            if perm == queue.perm {
-                continue;
-            }
-            let Some(topic) = self.topics.get_mut(name) else { continue };
-            let (list, _) = queues.set(&topic.queues, QueueConfig { perm, ..queue });
-            topic.version = at;
-            topic.queues = list;
-            changed += 1;
+    ) -> BTreeMap<&'a Name, u32> {
+        let uses = brokers
+            .into_iter()
+            .flat_map(|broker| self.queue_data.uses_of(broker).map(move |used| (broker, used)));
+        let changing: Vec<_> = uses.filter(|(_, used)| rewrite(used.queue.perm) != used.queue.perm).collect();
+        let mut new_ids = HashMap::default();
+        for (broker, used) in &changing {
+            let queue = QueueConfig { perm: rewrite(used.queue.perm), ..used.queue };
+            new_ids.insert(used.id, self.queue_data.acquire(broker, queue, used.topics));
+        }
+        let old_ids = self.id_set(changing.iter().map(|(_, used)| used.id));
+        let topics: Vec<Name> = self.rows_with(&old_ids).map(|row| row.name.clone()).collect();
+        self.topics.update(&Vec::from_iter(&topics), |_, old, new| {
+            new.extend(old.iter().map(|id| new_ids.get(id).unwrap_or(id)));
+            at
+        });
+        let mut changed = BTreeMap::new();
+        for (broker, used) in changing {
+            self.queue_data.release(broker, used.queue, used.topics);
+            *changed.entry(broker).or_default() += u32::try_from(used.topics).unwrap_or(u32::MAX);
         }
         changed
+    }
+
+    /// Makes the queues of acting-master groups read-only after they lose their masters. Returns the event for
+    /// each group that had writable queues.
+    pub(super) fn wipe_for_missing_masters<'a>(
+        &mut self,
+        at: Position,
+        brokers: impl IntoIterator<Item = &'a Name>,
+    ) -> BTreeMap<&'a Name, Event> {
+        let changed = self.rewrite_permissions(at, brokers, |perm| perm & !PERM_WRITE);
+        let why = PermissionCause::MasterGone;
+        let event = |broker: &Name, topics| Event::PermissionChanged {
+            broker: broker.clone(),
+            writable: false,
+            why,
+            topics,
+        };
+        changed.into_iter().map(|(broker, topics)| (broker, event(broker, topics))).collect()
     }
 }

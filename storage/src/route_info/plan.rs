@@ -100,6 +100,9 @@ impl RouteInfo {
                 return Err(Outcome::Conflict { group_version: current });
             }
         }
+        if self.contradicts_controller(r) {
+            return Err(Outcome::Outdated);
+        }
         let topics = sorted(&r.topics);
         let topic_count = match r.basis {
             Basis::Whole => u32::try_from(topics.len()).unwrap_or(u32::MAX),
@@ -176,7 +179,7 @@ impl RouteInfo {
         if !rule.sets_topics {
             return Vec::new();
         }
-        let mut queue_of = self.queues_on(&r.broker, topics.len());
+        let mut queue_of = self.queues_on(&r.broker);
         let put = topics.iter().filter_map(|config| {
             let queue = rule.queue(config.queues);
             let needed = match queue_of(&config.topic) {

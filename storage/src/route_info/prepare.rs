@@ -35,7 +35,7 @@ impl RouteInfo {
                 (!self.delete_kv_changes(delete)).then_some(Outcome::Done { changed: false })
             }
             Change::UpdateSettings(update) => {
-                let (_, changes) = self.settings.updated(&update.properties);
+                let (_, changes) = self.settings.updated_at(self.cluster_version, &update.properties);
                 changes.is_empty().then_some(Outcome::Done { changed: false })
             }
             Change::SetEvictionGuard(guard) => {
@@ -46,6 +46,14 @@ impl RouteInfo {
             }
             Change::PublishAddresses(publish) => {
                 (!self.publication_changes(publish)).then_some(Outcome::Done { changed: false })
+            }
+            Change::UpdateGroup(update) => self.check_group_update(update).err(),
+            Change::SetDrain(set) => (!self.drain_changes(set)).then_some(Outcome::Done { changed: false }),
+            Change::SetAddressView(set) => {
+                (!self.view_changes(set)).then_some(Outcome::Done { changed: false })
+            }
+            Change::RecordClusterEvent(event) => {
+                (!self.is_new_cluster_event(event)).then_some(Outcome::Done { changed: false })
             }
             Change::SetUser(set) => (!self.user_changes(set)).then_some(Outcome::Done { changed: false }),
             Change::RetireNode(retire) => {

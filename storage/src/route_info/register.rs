@@ -4,8 +4,8 @@ use super::plan::Plan;
 use super::size::{broker_bytes, names_bytes, static_info_bytes};
 use super::{BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
 use crate::Position;
-use crate::command::{Name, PERM_WRITE, Registration};
-use crate::outcome::{ConflictKind, Event, Outcome, PermissionCause, RemovedBy};
+use crate::command::{Name, Registration};
+use crate::outcome::{ConflictKind, Event, Outcome, RemovedBy};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -21,7 +21,10 @@ impl RouteInfo {
         let mut plan = match self.plan_registration(r) {
             Ok(plan) => plan,
             Err(outcome) => {
-                if outcome == Outcome::Outdated {
+                // A new master's last registration as a slave is outdated too, but conflicts with no one.
+                let has_holder =
+                    self.groups.get(&r.broker).is_some_and(|group| group.address(r.id).is_some());
+                if outcome == Outcome::Outdated && has_holder {
                     events.push(self.conflict(ConflictKind::StateVersion, r));
                 }
                 return outcome;
@@ -47,7 +50,7 @@ impl RouteInfo {
         self.apply_static_infos(at, &plan, r);
         self.apply_filter_servers(&plan, r);
         if plan.loses_master {
-            self.wipe_for_missing_master(at, &r.broker, events);
+            events.extend(self.wipe_for_missing_masters(at, [&r.broker]).into_values());
         }
         if lowest_before.is_some_and(|lowest| r.id < lowest) {
             self.push_lower_id(r, events);
@@ -96,8 +99,7 @@ impl RouteInfo {
 
     /// Writes the group, the cluster and the live entry.
     fn put_broker(&mut self, at: Position, plan: &Plan<'_>, r: &Registration, events: &mut Vec<Event>) {
-        let broker =
-            self.groups.get_key_value(&r.broker).map_or_else(|| r.broker.clone(), |(k, _)| k.clone());
+        let broker = self.shared_name(&r.broker);
         let cluster =
             self.clusters.get_key_value(&r.cluster).map_or_else(|| r.cluster.clone(), |(k, _)| k.clone());
         if plan.joins_cluster {
@@ -134,7 +136,7 @@ impl RouteInfo {
     }
 
     fn apply_topics(&mut self, at: Position, plan: &Plan<'_>, r: &Registration, events: &mut Vec<Event>) {
-        self.drop_queues(at, &plan.absent, &r.broker);
+        self.drop_queues(at, &plan.absent, |broker| *broker == r.broker);
         for topic in &plan.absent {
             events.push(Event::TopicGone { topic: topic.clone(), broker: Some(r.broker.clone()) });
         }
@@ -149,10 +151,8 @@ impl RouteInfo {
                 before.map_or(0, |info| static_info_bytes(topic, &info)),
                 static_info_bytes(topic, info),
             );
-            if let Some(topic) = self.topics.get_mut(topic) {
-                topic.version = at;
-            }
         }
+        self.touch_topics(at, plan.static_infos.iter().map(|(topic, _)| topic));
     }
 
     fn apply_filter_servers(&mut self, plan: &Plan<'_>, r: &Registration) {
@@ -164,15 +164,6 @@ impl RouteInfo {
             self.filter_servers.insert(key, list.iter().cloned().collect())
         };
         self.count_bytes(before.map_or(0, |list| names_bytes(&list)), names_bytes(list));
-    }
-
-    /// Makes the queues of an acting-master group read-only after it loses its master.
-    pub(super) fn wipe_for_missing_master(&mut self, at: Position, broker: &Name, events: &mut Vec<Event>) {
-        let topics = self.rewrite_permissions(at, broker, |perm| perm & !PERM_WRITE);
-        if topics > 0 {
-            let why = PermissionCause::MasterGone;
-            events.push(Event::PermissionChanged { broker: broker.clone(), writable: false, why, topics });
-        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Removes unregistered, disconnected and expired brokers. A whole batch needs only one pass over the topics.
+//! Removes unregistered, disconnected and expired brokers. Each pass over the topics serves a whole batch.
 
 use super::register::removed_event;
 use super::size::{broker_bytes, names_bytes, static_info_bytes};
@@ -87,6 +87,12 @@ impl RouteInfo {
             return;
         }
         self.brokers_version = at;
+        let lacks_master = |name: &&Name| {
+            let group = self.groups.get(*name).filter(|group| !group.brokers.is_empty());
+            group.is_some_and(|group| group.acting_master && group.master().is_none())
+        };
+        let masterless: Vec<&Name> = touched.keys().filter(lacks_master).collect();
+        let mut wiped = self.wipe_for_missing_masters(at, masterless);
         let mut gone = BTreeSet::new();
         for (name, lowest_before) in touched {
             let Some(group) = self.groups.get_mut(name) else { continue };
@@ -95,9 +101,7 @@ impl RouteInfo {
                 gone.insert(name.clone());
                 continue;
             }
-            if group.acting_master && group.master().is_none() {
-                self.wipe_for_missing_master(at, name, events);
-            }
+            events.extend(wiped.remove(name));
             self.push_lowest_id_removed(name, lowest_before.as_ref(), events);
         }
         self.forget_names(at, &gone, events);
@@ -136,18 +140,16 @@ impl RouteInfo {
             .filter(|(_, infos)| infos.keys().any(|name| gone.contains(name)))
             .map(|(topic, _)| topic.clone())
             .collect();
-        for topic in touched {
-            let Some(infos) = self.static_topics.get_mut(&topic) else { continue };
+        for topic in &touched {
+            let Some(infos) = self.static_topics.get_mut(topic) else { continue };
             let removed = gone.iter().filter_map(|name| infos.remove(name));
-            let bytes = removed.map(|info| static_info_bytes(&topic, &info)).sum();
+            let bytes = removed.map(|info| static_info_bytes(topic, &info)).sum();
             if infos.is_empty() {
-                self.static_topics.remove(&topic);
+                self.static_topics.remove(topic);
             }
             self.count_bytes(bytes, 0);
-            if let Some(topic) = self.topics.get_mut(&topic) {
-                topic.version = at;
-            }
         }
+        self.touch_topics(at, touched.iter());
     }
 
     /// Emits the event for a group that lost its lowest id. As in Java, only acting-master groups are

@@ -3,12 +3,15 @@
 
 use super::{BrokerKey, BrokerLiveInfo, RouteInfo};
 use crate::command::{Name, StaticTopicInfo};
+use crate::controller::ControlledGroup;
 use std::collections::BTreeMap;
 
 /// Overhead per topic, excluding its name.
-const TOPIC_BYTES: usize = 128;
-/// Overhead per topic and broker group: the queues and the reverse index entry.
-const QUEUES_BYTES: usize = 64;
+const TOPIC_BYTES: usize = 64;
+/// Size per topic and broker group: one id, and its copy in the tables that a snapshot or a reader still holds.
+const PAIR_BYTES: usize = 8;
+/// Size per distinct queue configuration on a broker group.
+const QUEUE_DATA_BYTES: usize = 128;
 /// Overhead per broker, excluding its names.
 const BROKER_BYTES: usize = 512;
 /// Overhead per name, excluding its text.
@@ -22,7 +25,12 @@ impl RouteInfo {
     /// and the deleted topics have their own limits.
     #[must_use]
     pub fn state_bytes(&self) -> usize {
+        let topics = self.topics.totals();
         self.state_bytes
+            + topics.topics * TOPIC_BYTES
+            + topics.name_bytes
+            + topics.pairs * PAIR_BYTES
+            + self.queue_data.len() * QUEUE_DATA_BYTES
     }
 
     /// Updates the estimate for an item that goes from `before` to `after` bytes.
@@ -30,9 +38,8 @@ impl RouteInfo {
         self.state_bytes = (self.state_bytes + after).saturating_sub(before);
     }
 
-    /// Recomputes [`RouteInfo::state_bytes`] from scratch.
+    /// Recomputes the size of everything but the topics from scratch.
     pub(super) fn count_state_bytes(&self) -> usize {
-        let topics = self.topics.iter().map(|(name, topic)| topic_bytes(name, topic.queues.len()));
         let brokers = self.live.iter().map(|(key, live)| broker_bytes(key, live));
         let filters = self.filter_servers.values().map(|list| names_bytes(list));
         let infos = self
@@ -40,13 +47,9 @@ impl RouteInfo {
             .iter()
             .flat_map(|(topic, infos)| infos.values().map(|info| static_info_bytes(topic, info)));
         let kv = self.kv_bytes.values().copied();
-        topics.chain(brokers).chain(filters).chain(infos).chain(kv).sum()
+        let controlled = self.controlled.iter().map(|(name, group)| controlled_bytes(name, group));
+        brokers.chain(filters).chain(infos).chain(kv).chain(controlled).sum()
     }
-}
-
-/// Returns the size of a topic that is on `brokers` broker groups.
-pub(super) fn topic_bytes(name: &str, brokers: usize) -> usize {
-    TOPIC_BYTES + name.len() + brokers * QUEUES_BYTES
 }
 
 pub(super) fn broker_bytes(key: &BrokerKey, live: &BrokerLiveInfo) -> usize {
@@ -54,6 +57,11 @@ pub(super) fn broker_bytes(key: &BrokerKey, live: &BrokerLiveInfo) -> usize {
         + key.name_bytes()
         + live.broker.len()
         + live.ha_address.as_ref().map_or(0, |name| name.len())
+}
+
+pub(super) fn controlled_bytes(broker: &str, group: &ControlledGroup) -> usize {
+    let replicas = group.replicas.values().map(|r| 2 * NAME_BYTES + r.address.len() + r.check_code.len());
+    BROKER_BYTES + broker.len() + group.cluster.len() + replicas.sum::<usize>()
 }
 
 pub(super) fn names_bytes(names: &[Name]) -> usize {

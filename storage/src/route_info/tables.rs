@@ -1,13 +1,16 @@
 //! The table types and their read accessors.
 
-use super::queue_lists::QueueList;
+use super::queue_data::QueueDataPool;
+use super::ring::{AuditRecord, Ring};
+use super::sections::History;
 use super::topic_changes::TopicChanges;
-use super::topic_index::{TopicIndex, TopicNumber};
-use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, QueueConfig, StaticTopicInfo};
-use crate::outcome::Event;
+use super::topic_table::TopicTable;
+use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, StaticTopicInfo};
+use crate::controller::ControlledGroup;
+use crate::overrides::AddressView;
 use crate::user::User;
 use crate::{ClusterVersion, LogId, Position, Settings};
-use imbl::{OrdMap, OrdSet, Vector};
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -25,33 +28,6 @@ impl BrokerKey {
     #[must_use]
     pub fn name_bytes(&self) -> usize {
         self.cluster.len() + self.address.len()
-    }
-}
-
-/// A topic's queues.
-#[derive(Debug, Clone, Eq, Serialize, Deserialize)]
-pub struct Topic {
-    /// Position of the last command that changed these queues or this topic's static mappings.
-    pub version: Position,
-    /// Queues per broker group. Topics with equal queues share one list.
-    pub queues: QueueList,
-    /// Derived: the topic's key in the reverse index.
-    #[serde(skip)]
-    pub(super) number: TopicNumber,
-}
-
-impl PartialEq for Topic {
-    fn eq(&self, other: &Self) -> bool {
-        self.version == other.version && self.queues == other.queues
-    }
-}
-
-impl Topic {
-    /// Returns the queues on one broker group.
-    #[must_use]
-    pub fn queue(&self, broker: &str) -> Option<QueueConfig> {
-        let found = self.queues.binary_search_by(|(name, _)| (**name).cmp(broker)).ok()?;
-        self.queues.get(found).map(|(_, queue)| *queue)
     }
 }
 
@@ -120,31 +96,13 @@ pub struct BodyDigest {
     pub group_version: Position,
 }
 
-/// One record in the history.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AuditRecord {
-    /// Log position of the command.
-    pub at: Position,
-    /// The command's origin.
-    pub origin: Origin,
-    /// What happened.
-    pub event: Event,
-}
-
-/// A history record and its size. The record is in an `Arc` because readers hold the previous state, so every
-/// entry copies the first and last 64 elements of the history.
-#[derive(Debug, Clone)]
-pub(super) struct CountedRecord {
-    pub(super) record: Arc<AuditRecord>,
-    /// The record's contribution to [`RouteInfo::history_bytes`].
-    pub(super) bytes: usize,
-}
-
 /// The replicated state. See the [module documentation](crate::route_info).
 #[derive(Debug, Clone, Default)]
 pub struct RouteInfo {
     pub(super) revision: Option<LogId>,
-    pub(super) topics: OrdMap<Name, Topic>,
+    pub(super) topics: TopicTable,
+    /// The values of the ids in `topics`.
+    pub(super) queue_data: QueueDataPool,
     pub(super) groups: OrdMap<Name, BrokerData>,
     pub(super) clusters: OrdMap<Name, OrdSet<Name>>,
     pub(super) live: OrdMap<BrokerKey, BrokerLiveInfo>,
@@ -153,14 +111,12 @@ pub struct RouteInfo {
     pub(super) kv: OrdMap<Name, OrdMap<Name, Option<Name>>>,
     /// Derived: KV namespace → see [`RouteInfo::kv_namespace_bytes`].
     pub(super) kv_bytes: OrdMap<Name, usize>,
-    /// Derived: see [`RouteInfo::state_bytes`].
+    /// Derived: [`RouteInfo::state_bytes`] without the topics.
     pub(super) state_bytes: usize,
     pub(super) settings: Arc<Settings>,
-    pub(super) audit: Vector<CountedRecord>,
-    /// Derived: see [`RouteInfo::history_bytes`].
-    pub(super) audit_bytes: usize,
-    /// Derived: broker group → its topics.
-    pub(super) topic_index: TopicIndex,
+    /// The change feed.
+    pub(super) audit: Ring,
+    pub(super) history: History,
     /// Derived: broker group → topics changed by its recent registrations.
     pub(super) topic_changes: OrdMap<Name, TopicChanges>,
     /// See [`RouteInfo::brokers_version`].
@@ -182,6 +138,12 @@ pub struct RouteInfo {
     pub(super) retired: OrdMap<u64, Option<u64>>,
     /// Access key → user.
     pub(super) users: OrdMap<Name, User>,
+    /// Broker name → the controller's state.
+    pub(super) controlled: OrdMap<Name, Arc<ControlledGroup>>,
+    /// Drained broker name → who drained it and when.
+    pub(super) drains: OrdMap<Name, Origin>,
+    /// Address views by name.
+    pub(super) views: OrdMap<Name, Arc<AddressView>>,
 }
 
 impl RouteInfo {
@@ -189,17 +151,6 @@ impl RouteInfo {
     #[must_use]
     pub fn revision(&self) -> Option<LogId> {
         self.revision
-    }
-
-    /// Looks up a topic.
-    #[must_use]
-    pub fn topic(&self, topic: &str) -> Option<&Topic> {
-        self.topics.get(topic)
-    }
-
-    /// Returns all topics, sorted by name.
-    pub fn topics(&self) -> impl ExactSizeIterator<Item = (&Name, &Topic)> {
-        self.topics.iter()
     }
 
     /// Looks up the group with this broker name.
@@ -216,6 +167,13 @@ impl RouteInfo {
     /// Returns all clusters with their broker group names, sorted by name.
     pub fn clusters(&self) -> impl ExactSizeIterator<Item = (&Name, &OrdSet<Name>)> {
         self.clusters.iter()
+    }
+
+    /// Returns whether a cluster has this name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_cluster(&self, cluster: &str) -> bool {
+        self.clusters.contains_key(cluster)
     }
 
     /// Looks up a registered broker process.
@@ -239,18 +197,6 @@ impl RouteInfo {
     #[must_use]
     pub fn static_topic(&self, topic: &str) -> Option<&OrdMap<Name, Arc<StaticTopicInfo>>> {
         self.static_topics.get(topic)
-    }
-
-    /// Returns the topics on any of these broker groups, sorted and deduplicated.
-    #[must_use]
-    pub fn topics_of<'a>(&self, brokers: impl IntoIterator<Item = &'a Name>) -> Vec<&Name> {
-        self.topic_index.names(brokers)
-    }
-
-    /// Returns the number of topics on a broker group.
-    #[must_use]
-    pub fn topic_count(&self, broker: &str) -> usize {
-        self.topic_index.numbers(broker).len()
     }
 
     /// Looks up a KV namespace. A namespace still exists after its last key is deleted.
@@ -283,16 +229,16 @@ impl RouteInfo {
         &self.settings
     }
 
-    /// Returns the history, oldest first. It is bounded in both records and bytes.
+    /// Returns the change feed, oldest first. It is bounded in both records and bytes.
     pub fn audit(&self) -> impl ExactSizeIterator<Item = &AuditRecord> + DoubleEndedIterator {
-        self.audit.iter().map(|counted| &*counted.record)
+        self.audit.iter()
     }
 
     /// Returns the position of the last command that changed route data other than a topic's own queues and
-    /// static mappings: broker addresses, zones, flags, filter servers, settings or the ORDER_TOPIC_CONFIG
-    /// namespace.
+    /// static mappings: broker addresses, zones, flags, filter servers, overrides, settings or the
+    /// ORDER_TOPIC_CONFIG namespace.
     ///
-    /// An encoded route stays valid as long as this and [`Topic::version`] are unchanged.
+    /// An encoded route stays valid as long as this and [`super::TopicRow::version`] are unchanged.
     #[must_use]
     pub fn brokers_version(&self) -> Position {
         self.brokers_version
@@ -309,12 +255,6 @@ impl RouteInfo {
             Some(group) => group.version.max(self.settings_version),
             None => Position { index: self.settings_version.index, number: u32::MAX },
         }
-    }
-
-    /// Returns a topic's queues on one broker group.
-    #[must_use]
-    pub fn queue(&self, topic: &str, broker: &str) -> Option<QueueConfig> {
-        self.topics.get(topic)?.queue(broker)
     }
 
     /// Returns the key of the broker with this address in this broker group.

@@ -1,47 +1,23 @@
-//! The topic table: queues per broker group, with its reverse index.
+//! Changes to topics: setting and removing their queues on broker groups.
 
-use super::queue_lists::{SetQueue, WithoutBrokers, address};
-use super::size::topic_bytes;
-use super::topic_index::TopicNumber;
-use super::{RouteInfo, Topic};
+use super::RouteInfo;
 use crate::Position;
 use crate::command::{DeleteTopic, Name, QueueConfig, RegisterTopic};
 use crate::outcome::{Event, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 
 /// Maximum number of deleted topics remembered in order to tell a resurrected topic from a new one.
 pub(super) const DELETED_TOPICS_MAX: usize = 10_000;
-/// A command that sets at most `FEW_TOPICS` topics searches `NEIGHBORS` topics on each side for a queue list
-/// to share.
-const FEW_TOPICS: usize = 64;
-const NEIGHBORS: usize = 8;
-/// One lookup costs about as much as iterating over this many topics.
-const WALK_PER_SEARCH: usize = 8;
 
 impl RouteInfo {
-    /// Returns a function that looks up a topic's queues on `broker`. Call that function in topic name order,
-    /// for about `count` topics.
-    pub(super) fn queues_on(&self, broker: &str, count: usize) -> impl FnMut(&Name) -> Option<QueueConfig> {
-        let mut walk = (count * WALK_PER_SEARCH > self.topics.len()).then(|| self.topics.iter().peekable());
-        let mut last = (0, None);
-        move |name| {
-            let topic = match &mut walk {
-                Some(walk) => {
-                    while walk.next_if(|(other, _)| *other < name).is_some() {}
-                    walk.next_if(|(other, _)| *other == name)?.1
-                }
-                None => self.topics.get(name)?,
-            };
-            if last.0 != address(&topic.queues) {
-                last = (address(&topic.queues), topic.queue(broker));
-            }
-            last.1
-        }
+    /// Returns a function that looks up a topic's queues on `broker`. Call that function in topic name order.
+    pub(super) fn queues_on(&self, broker: &str) -> impl FnMut(&Name) -> Option<QueueConfig> {
+        let mut lookup = (self.topic_count(broker) > 0).then(|| self.topics.ascending_lookup());
+        move |name| self.resolve(lookup.as_mut()?(name)?).queue(broker)
     }
 
-    /// Sets the queues of topics on one broker group and emits an event for each. The caller must advance the
-    /// group version.
+    /// Sets the queues of topics on one broker group and emits an event for each. `put` must be sorted by
+    /// topic. The caller must advance the group version.
     pub(super) fn put_queues(
         &mut self,
         at: Position,
@@ -49,125 +25,84 @@ impl RouteInfo {
         put: &[(&Name, QueueConfig)],
         events: &mut Vec<Event>,
     ) {
-        if put.is_empty() {
-            return;
-        }
-        let broker = self.groups.get_key_value(broker).map_or_else(|| broker.clone(), |(key, _)| key.clone());
-        let mut queues = SetQueue::on(&broker);
-        let mut added = Vec::new();
+        let broker = &self.shared_name(broker);
+        let ids = self.queue_data.acquire_each(broker, put.iter().map(|(_, queue)| *queue));
+        let names: Vec<&Name> = put.iter().map(|(name, _)| *name).collect();
+        let pool = &self.queue_data;
+        let mut previous = Vec::with_capacity(put.len());
+        self.topics.update(&names, |index, old, new| {
+            let found = pool.search(old, broker);
+            let (before, rest) = old.split_at(found.unwrap_or_else(|index| index));
+            let (replaced, after) = rest.split_at(usize::from(found.is_ok()));
+            previous.push(replaced.first().and_then(|id| pool.get(*id)).map(|(_, queue)| *queue));
+            new.extend_from_slice(before);
+            new.extend(ids.get(index));
+            new.extend_from_slice(after);
+            at
+        });
         events.reserve(put.len());
-        for &(name, queue) in put {
-            let (topic, number, old) = self.put_queue(at, name, queue, &mut queues);
-            if put.len() <= FEW_TOPICS {
-                self.share_queues(name);
-            }
-            match old {
-                Some(old) => {
-                    events.push(Event::TopicChanged { topic, broker: broker.clone(), old, new: queue });
-                }
-                None => {
-                    added.push(number);
-                    let resurrected = self.deleted.contains_key(&topic);
-                    events.push(Event::TopicNew {
-                        topic,
-                        broker: broker.clone(),
-                        queues: queue,
-                        resurrected,
-                    });
-                }
-            }
-        }
-        self.topic_index.list(&broker, &added);
-    }
-
-    /// Lets topics that are created one at a time share lists too. Topics with similar names usually have
-    /// equal queues.
-    fn share_queues(&mut self, name: &Name) {
-        let Some(topic) = self.topics.get(name) else { return };
-        let before = self.topics.range::<_, Name>(..name).rev().take(NEIGHBORS);
-        let after = self.topics.range::<_, Name>((Bound::Excluded(name), Bound::Unbounded)).take(NEIGHBORS);
-        let equal =
-            before.chain(after).map(|(_, other)| &other.queues).find(|list| **list == topic.queues).cloned();
-        if let Some(list) = equal
-            && let Some(topic) = self.topics.get_mut(name)
-        {
-            topic.queues = list;
+        for (&(topic, new), old) in put.iter().zip(previous) {
+            events.push(self.replaced(topic, broker, old, new));
         }
     }
 
-    /// Sets one topic's queues on one broker group. Returns the table's copy of the topic name, the topic
-    /// number and the previous queues.
-    fn put_queue(
-        &mut self,
-        at: Position,
-        name: &Name,
-        queue: QueueConfig,
-        queues: &mut SetQueue<'_>,
-    ) -> (Name, TopicNumber, Option<QueueConfig>) {
-        let Some((key, topic)) = self.topics.get_key_value_mut(name) else {
-            let number = self.topic_index.add_topic(name.clone());
-            self.topics.insert(name.clone(), Topic { version: at, queues: queues.alone(queue), number });
-            self.count_bytes(0, topic_bytes(name, 1));
-            return (name.clone(), number, None);
+    /// Returns the group's copy of a broker name, so that a long name is stored once.
+    pub(super) fn shared_name(&self, broker: &Name) -> Name {
+        self.groups.get_key_value(broker).map_or(broker, |(key, _)| key).clone()
+    }
+
+    /// Releases the queues that `new` has replaced, and returns the event for the change.
+    fn replaced(&mut self, topic: &Name, broker: &Name, old: Option<QueueConfig>, new: QueueConfig) -> Event {
+        let (topic, broker) = (topic.clone(), broker.clone());
+        let Some(old) = old else {
+            let resurrected = self.deleted.contains_key(&topic);
+            return Event::TopicNew { topic, broker, queues: new, resurrected };
         };
-        let (list, old) = queues.set(&topic.queues, queue);
-        let (before, after) = (topic.queues.len(), list.len());
-        topic.version = at;
-        topic.queues = list;
-        let key = key.clone();
-        let number = topic.number;
-        self.count_bytes(topic_bytes(name, before), topic_bytes(name, after));
-        (key, number, old)
+        self.queue_data.release(&broker, old, 1);
+        Event::TopicChanged { topic, broker, old, new }
     }
 
-    /// Removes topics from one broker group. The caller must advance the group version.
-    pub(super) fn drop_queues(&mut self, at: Position, topics: &[Name], broker: &Name) {
-        let mut without = WithoutBrokers::new([broker].into_iter());
-        self.unlist(topics, broker);
-        for name in topics {
-            self.subtract_queues(at, name, &mut without);
-        }
-    }
-
-    /// Removes topics from a broker group's index. They must still be in the table.
-    fn unlist(&mut self, topics: &[Name], broker: &Name) {
-        let numbers = topics.iter().filter_map(|name| Some(self.topics.get(name)?.number));
-        self.topic_index.unlist(broker, numbers.collect());
-    }
-
-    /// Removes all queues of the broker groups in `gone`. Each list is rebuilt once, regardless of the number
-    /// of groups.
-    pub(super) fn drop_queues_of(&mut self, at: Position, gone: &BTreeSet<Name>, events: &mut Vec<Event>) {
-        let touched: Vec<Name> = self.topics_of(gone).into_iter().cloned().collect();
-        for broker in gone {
-            self.topic_index.unlist_all(broker);
-        }
-        let mut without = WithoutBrokers::new(gone.iter());
-        for name in touched {
-            if self.subtract_queues(at, &name, &mut without) {
-                events.push(Event::TopicGone { topic: name, broker: None });
+    /// Removes topics from broker groups, and deletes those that are left without queues. `topics` must be
+    /// sorted, and each must be on at least one of the groups. The caller must advance the group versions.
+    pub(super) fn drop_queues(&mut self, at: Position, topics: &[Name], is_dropped: impl Fn(&Name) -> bool) {
+        let mut released = Vec::new();
+        self.topics.update(&Vec::from_iter(topics), |_, old, new| {
+            for &id in old {
+                match self.queue_data.get(id).filter(|(broker, _)| is_dropped(broker)) {
+                    Some(queue_data) => released.push(queue_data.clone()),
+                    None => new.push(id),
+                }
             }
+            at
+        });
+        for (broker, queue) in released {
+            self.queue_data.release(&broker, queue, 1);
         }
     }
 
-    /// Removes broker groups from a topic and deletes the topic if none remain. Returns whether it was
-    /// deleted.
-    fn subtract_queues(&mut self, at: Position, name: &Name, without: &mut WithoutBrokers<'_>) -> bool {
-        let Some(topic) = self.topics.get(name) else { return false };
-        let kept = without.of(&topic.queues);
-        let before = topic.queues.len();
-        let number = topic.number;
-        if kept.is_empty() {
-            self.topics.remove(name);
-            self.topic_index.remove_topic(number);
-            self.count_bytes(topic_bytes(name, before), 0);
-            return true;
+    /// Removes all queues of the broker groups in `gone`, in one pass over the topics.
+    pub(super) fn drop_queues_of(&mut self, at: Position, gone: &BTreeSet<Name>, events: &mut Vec<Event>) {
+        let dropped_ids = self.ids_on(gone);
+        let topics: Vec<Name> = self.rows_with(&dropped_ids).map(|row| row.name.clone()).collect();
+        self.topics.update(&Vec::from_iter(&topics), |index, old, new| {
+            let start = new.len();
+            new.extend(old.iter().filter(|id| !dropped_ids.contains(**id)));
+            if let Some(topic) = topics.get(index).filter(|_| new.len() == start) {
+                events.push(Event::TopicGone { topic: topic.clone(), broker: None });
+            }
+            at
+        });
+        for broker in gone {
+            self.queue_data.release_all(broker);
         }
-        if kept.len() < before {
-            self.count_bytes(topic_bytes(name, before), topic_bytes(name, kept.len()));
-            self.topics.insert(name.clone(), Topic { version: at, queues: kept, number });
-        }
-        false
+    }
+
+    /// Advances the versions of those of `topics` that exist. They must be sorted and distinct.
+    pub(super) fn touch_topics<'a>(&mut self, at: Position, topics: impl Iterator<Item = &'a Name>) {
+        self.topics.update(&Vec::from_iter(topics), |_, old, new| {
+            new.extend_from_slice(old);
+            at
+        });
     }
 
     /// Returns the queues that REGISTER_TOPIC would set. If a broker name is repeated, the last one wins.
@@ -202,17 +137,29 @@ impl RouteInfo {
         }
         // The topic is being recreated on purpose, so later registrations do not count as resurrecting it.
         self.deleted.remove(&command.topic);
+        let before = self.topic_row(&command.topic);
+        let ids = before.iter().flat_map(|row| row.queues().zip(row.ids));
+        let mut ids: BTreeMap<Name, _> = ids.map(|((broker, _), id)| (broker.clone(), *id)).collect();
         for (broker, queue) in put {
-            self.put_queues(at, broker, &[(&command.topic, queue)], events);
-            self.touch_group(at, broker);
+            let broker = self.shared_name(broker);
+            let old = ids.insert(broker.clone(), self.queue_data.acquire(&broker, queue, 1));
+            let old = old.and_then(|id| self.queue_data.get(id)).map(|(_, queue)| *queue);
+            events.push(self.replaced(&command.topic, &broker, old, queue));
+            self.touch_group(at, &broker);
         }
+        self.topics.update(&[&command.topic], |_, _, new| {
+            new.extend(ids.values());
+            at
+        });
         Outcome::Done { changed: true }
     }
 
     /// Returns the broker groups that DELETE_TOPIC would remove the topic from.
-    pub(super) fn plan_delete_topic(&self, command: &DeleteTopic) -> BTreeSet<Name> {
-        let Some(topic) = self.topics.get(&command.topic) else { return BTreeSet::new() };
-        let names = topic.queues.iter().map(|(name, _)| name);
+    #[doc(hidden)]
+    #[must_use]
+    pub fn plan_delete_topic(&self, command: &DeleteTopic) -> BTreeSet<Name> {
+        let Some(topic) = self.topic_row(&command.topic) else { return BTreeSet::new() };
+        let names = topic.queues().map(|(name, _)| name);
         match &command.cluster {
             None => names.cloned().collect(),
             Some(cluster) => {
@@ -233,10 +180,8 @@ impl RouteInfo {
         if names.is_empty() {
             return Outcome::Done { changed: false };
         }
-        for broker in &names {
-            self.unlist(std::slice::from_ref(&command.topic), broker);
-        }
-        let all = self.subtract_queues(at, &command.topic, &mut WithoutBrokers::new(names.iter()));
+        self.drop_queues(at, std::slice::from_ref(&command.topic), |broker| names.contains(broker));
+        let all = self.topic_row(&command.topic).is_none();
         for broker in &names {
             self.touch_group(at, broker);
             if !all {

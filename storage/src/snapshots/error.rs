@@ -20,7 +20,7 @@ pub enum SnapshotError {
         reason: String,
     },
     /// The snapshot was written by a newer version. Nothing was modified or deleted.
-    #[error("the snapshot in {} has format {found}, and this version reads {FORMAT}; {USE_NEWER_VERSION}", directory.display())]
+    #[error("the snapshot in {} has format {found}, but this version reads {FORMAT}; {USE_NEWER_VERSION}", directory.display())]
     Format {
         /// The snapshot's directory.
         directory: PathBuf,

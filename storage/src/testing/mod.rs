@@ -12,6 +12,8 @@ pub mod memory_log;
 pub mod seeded_runtime;
 #[cfg(any(test, feature = "test-kit"))]
 pub mod seeds;
+#[cfg(any(test, feature = "test-kit"))]
+pub mod snapshots;
 
 #[cfg(any(test, fuzzing))]
 pub use crate::log::fuzzing::{log, marker};

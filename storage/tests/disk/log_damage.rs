@@ -27,7 +27,7 @@ fn entry(index: u64) -> Entry {
     Entry { id: LogId { term: 1, index }, payload: Payload::Commands(Bytes::from(bytes)) }
 }
 
-/// A log of several segments, with each entry synced separately.
+/// A log with several segments, with each entry synced separately.
 fn log(closed: bool) -> MemoryFiles {
     log_with(closed, 1024)
 }
@@ -132,7 +132,7 @@ fn corruption_after_a_clean_close_is_detected() {
     damage_everywhere(true, 1024);
 }
 
-/// With a single large segment, only its records carry the synced watermark. The marker lags behind.
+/// With a single large segment, only the records carry the synced watermark; the marker lags behind.
 #[test]
 fn corruption_in_a_segment_with_many_batches_is_detected() {
     damage_everywhere(false, 12 << 10);

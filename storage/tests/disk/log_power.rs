@@ -1,5 +1,5 @@
-//! Cuts the power at every operation of random histories. The log must recover to one of its earlier states,
-//! and that state must include every acknowledged write.
+//! Cuts the power at every operation in randomly generated histories. The log must recover to one of its
+//! earlier states, and that state must include every acknowledged write.
 
 use bytes::Bytes;
 use proptest::prelude::*;

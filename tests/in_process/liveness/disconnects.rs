@@ -48,7 +48,7 @@ async fn disconnect_removes_a_broker_after_a_same_version_topic_change() {
     assert_eq!(removals(&nodes[0], &broker), [Cause::Disconnected]);
 }
 
-/// The leader probes and waits for only the current members.
+/// The leader only probes and waits for current members.
 #[tokio::test(start_paused = true)]
 async fn removed_nodes_that_still_run_do_not_delay_broker_removal() {
     let mut nodes = simulated::cluster(5).await;

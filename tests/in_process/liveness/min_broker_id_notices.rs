@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-/// The longest allowed delay between a change and its notice.
+/// The maximum delay between a change and its notice.
 const AT_ONCE: Duration = Duration::from_secs(1);
 
 /// A broker's listening port, which collects the requests that nameservers send to it.
@@ -49,7 +49,7 @@ async fn forward_requests(mut stream: TcpStream, to: mpsc::UnboundedSender<Remot
     let mut bytes = BytesMut::new();
     while stream.read_buf(&mut bytes).await.is_ok_and(|read| read > 0) {
         while let Some(command) = decoder.next(&mut bytes).unwrap() {
-            // The test may not care what this port receives.
+            // Some tests ignore what this port receives.
             let _ = to.send(command);
         }
     }

@@ -27,7 +27,7 @@ async fn registered(node: &Node, broker: &Broker) -> Client {
     client
 }
 
-/// Like [`registered`], but registers with every node. Afterward, all nodes route to the broker.
+/// Like [`registered`], but registers with every node. Afterward, all nodes have a route to the broker.
 async fn registered_everywhere(nodes: &[Node], broker: &Broker) -> Vec<Client> {
     let mut clients = Vec::new();
     for node in nodes {

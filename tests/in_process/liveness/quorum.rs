@@ -144,8 +144,8 @@ async fn without_a_quorum_registrations_fail_and_lookups_succeed() {
     }
 }
 
-/// A broker that keeps sending heartbeats stays registered. A silent one gets a full timeout once the quorum
-/// is back.
+/// A broker that keeps sending heartbeats stays registered. A silent one is granted a full timeout once the
+/// quorum is back.
 #[tokio::test(start_paused = true)]
 async fn expiry_is_suspended_without_a_quorum() {
     let mut nodes = simulated::cluster(3).await;
@@ -162,7 +162,7 @@ async fn expiry_is_suspended_without_a_quorum() {
         let since_leader = || survivor.running.node.status().since_leader_contact.unwrap_or_default();
         until("the outage exceeds the broker's timeout", async || since_leader() > Duration::from_secs(4))
             .await;
-        // Only the idle time before the quorum was lost counts, plus at most one second afterward.
+        // Idle time counts only until the quorum was lost, plus at most one second afterward.
         let idle_ms = survivor.running.liveness.idle_ms(&key).unwrap();
         assert!(idle_ms < 3_000, "idle for {idle_ms} ms: time without a quorum was counted");
         assert_stays(std::slice::from_ref(&survivor), &silent).await;

@@ -10,7 +10,7 @@ use storage::outcome::Outcome;
 use storage::route_info::BrokerKey;
 use tokio::time::Instant;
 
-/// Not `Expired`, because nodes close the connections of an expired broker.
+/// Not `Expired`, because nodes close an expired broker's connections.
 const CAUSE: Cause = Cause::Disconnected;
 
 /// Prepares a removal of the broker's current incarnation. The returned closure proposes it later.
@@ -148,7 +148,7 @@ async fn broker_survives_concurrent_removal_registration_and_heartbeat() {
     }
 }
 
-/// A slave learns its master's address from the response to its own registration, at any node.
+/// A slave learns its master's address from the response to its own registration, on any node.
 #[tokio::test(start_paused = true)]
 async fn slave_learns_its_master_again_after_the_master_returns() {
     let nodes = simulated::cluster(3).await;

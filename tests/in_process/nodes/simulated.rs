@@ -1,11 +1,12 @@
 //! Nodes for tests on paused time (`start_paused`), where a timeout costs no real time and a busy machine
-//! cannot make one expire. They share the test's thread. Their disks and peer network are in memory, their
-//! client port is a real socket, and they have no HTTP port.
+//! cannot make one expire. The nodes share the test's thread. Their disks and peer network are in memory,
+//! their client port is a real socket, and they have no HTTP port.
 
 #[path = "../../../raft/tests/in_process/common/cable.rs"]
 mod cable;
 
 use super::{Node, Running, client_port, same_revision};
+use crate::controller::broker::Connection;
 use raft::{BoxedStream, Directory, Member, NetworkFuture, PeerNetwork};
 use raft_namesrv::NodeConfig;
 use raft_namesrv::liveness::{self, Liveness};
@@ -41,7 +42,7 @@ pub(crate) async fn alone_with(change: impl Fn(&mut NodeConfig)) -> Node {
 
 /// Like [`cluster`], with modified settings.
 pub(crate) async fn cluster_with(nodes: u16, change: impl Fn(&mut NodeConfig)) -> Vec<Node> {
-    // While a socket is awaited, the paused clock jumps to the next timer. Keep those jumps short.
+    // While a task waits on a socket, the paused clock jumps to the next timer. Keep those jumps short.
     tokio::spawn(async {
         loop {
             sleep(Duration::from_millis(1)).await;
@@ -84,7 +85,7 @@ pub(super) struct Host {
     snapshots: MemorySnapshots,
     directory: Arc<MemoryDirectory>,
     runtime: Arc<SeededRuntime>,
-    /// Closes the peer connections of the current boot.
+    /// Closes the peer connections opened since the last boot.
     pub(super) unplugged: CancellationToken,
 }
 
@@ -180,6 +181,13 @@ fn background_tasks(running: &Running, config: &NodeConfig) -> JoinSet<()> {
     tasks.spawn(async move { service.follow().await });
     tasks.spawn(following);
     tasks.spawn(min_broker_id::send_all(notices, serialization, None, connections_max, counters));
+    let mut role_notices = running.service.take_role_notices().unwrap();
+    tasks.spawn(async move {
+        while let Some((target, notice)) = role_notices.recv().await {
+            // The broker may be gone.
+            let _ = async { Connection::open(target.parse().unwrap()).await?.send(&notice).await }.await;
+        }
+    });
     tasks
 }
 

@@ -1,10 +1,10 @@
-//! Commands, their flags, the environment variables of flags, and the keywords that arguments accept.
+//! Commands, their flags, the corresponding environment variables, and the keywords that arguments accept.
 
 use super::list::{List, Names};
 use super::{run, stdout};
 
 const PROGRAM: &str = "raft-namesrv";
-/// In `--help`, a command or flag is indented this far at most. Descriptions are indented further.
+/// The maximum indentation of a command or flag in `--help`. Descriptions are indented further.
 const ENTRY_INDENT_MAX: usize = 6;
 
 #[test]
@@ -28,7 +28,7 @@ fn arguments(command: &str) -> &str {
     command.strip_prefix(PROGRAM).unwrap()
 }
 
-/// Whether the parser knows a flag or subcommand. `--help` keeps the command from running.
+/// Whether the parser recognizes a flag or subcommand. `--help` keeps the command from running.
 fn is_accepted(command: &str, name: &str) -> bool {
     if name.contains('=') {
         return false;
@@ -37,7 +37,7 @@ fn is_accepted(command: &str, name: &str) -> bool {
     if name.starts_with('-') {
         output.status.success() || String::from_utf8_lossy(&output.stderr).contains("a value is required")
     } else {
-        // A word that is parsed as a positional argument prints the help of the parent.
+        // If the word is parsed as a positional argument, the parent command's help is printed instead.
         output.status.success() && output.stdout != run(&format!("{} --help", arguments(command))).stdout
     }
 }
@@ -77,7 +77,7 @@ fn read_help(command: &str, observed: &mut Names) {
     }
 }
 
-/// The entries of a section of the help, each on one line with single spaces.
+/// The entries in a help section, each on one line with single spaces.
 fn entries(help: &str, heading: &str) -> Vec<String> {
     let section = help.lines().skip_while(|line| *line != heading).skip(1);
     let mut entries: Vec<Vec<&str>> = Vec::new();

@@ -1,4 +1,4 @@
-//! Deprecated aliases have the effect, or the value, of their current names.
+//! Deprecated aliases have the same effect or value as their current names.
 
 use super::{document, http, private_file, start};
 use crate::binary;
@@ -19,7 +19,7 @@ fn session_pairs_max_sets_sessions_max_from_every_source() {
         printed.lines().find_map(|line| line.strip_prefix("sessionsMax=")).unwrap().parse().unwrap()
     };
     assert_eq!(sessions_max("sessionPairsMax=1", &[], &[]), 1);
-    // The precedence of the sources holds across both names.
+    // Source precedence applies regardless of which name is used.
     assert_eq!(sessions_max("sessionsMax=1", &[(OLD_VARIABLE, "2")], &[]), 2);
     assert_eq!(sessions_max("sessionPairsMax=1", &[(NEW_VARIABLE, "2")], &[]), 2);
     assert_eq!(sessions_max("", &[(NEW_VARIABLE, "2")], &["-DsessionPairsMax=3"]), 3);
@@ -60,7 +60,7 @@ fn old_name_of_idle_ms_has_the_same_value() {
 fn old_name_of_alert_has_the_same_value() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = binary::cluster(dir.path(), 1, &[]);
-    // A node that waits to be added has an alert.
+    // A node that is waiting to be added raises an alert.
     let contact = format!("1={}", nodes[0].peers());
     nodes.push(binary::member(dir.path(), 2, "127.0.0.1:0", &contact, &[]));
     until("the waiting node has an alert", || {

@@ -10,7 +10,7 @@ use std::path::Path;
 #[test]
 fn exit_codes_are_kept() {
     let dir = tempfile::tempdir().unwrap();
-    // Enforcing access without any user raises an alert.
+    // Enforcing access control with no users raises an alert.
     let node = binary::cluster(dir.path(), 1, &["-DaclMode=enforce"]).remove(0);
     let at = node.at();
     let http = node.http();

@@ -10,7 +10,7 @@ use std::io::{BufReader, Write, read_to_string};
 use std::net::TcpStream;
 use std::path::Path;
 
-/// Sends a request, and returns the stream of the response. HTTP/1.0 keeps the body free of chunk headers.
+/// Sends a request, and returns the response stream. HTTP/1.0 keeps the body free of chunk headers.
 pub(super) fn send(node: &Node, method: &str, path: &str, body: &str) -> BufReader<TcpStream> {
     let mut stream = TcpStream::connect(node.http()).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -41,7 +41,8 @@ fn routes_are_kept() {
 
     let mut observed = Names::default();
     for path in &paths {
-        // No route accepts TRACE, so the response lists the methods of the path, and no handler runs.
+        // No route accepts TRACE, so the response lists the methods allowed for the path, and no handler
+        // runs.
         let response = read_to_string(send(&node, "TRACE", &path.replace(['{', '*', '}'], ""), "")).unwrap();
         let allowed = response.lines().filter_map(|line| line.strip_prefix("allow: "));
         for method in allowed.flat_map(|methods| methods.split(',')) {

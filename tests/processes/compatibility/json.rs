@@ -7,7 +7,7 @@ use super::list::{List, Names};
 use super::{http, private_file, run};
 use crate::binary;
 use crate::client::{Client, registration};
-use crate::process::{Node, PATIENCE, follow, free_address, leader, status, until};
+use crate::process::{Node, PATIENCE, Play, follow, free_address, leader, status, until};
 use serde_json::{Value, json};
 use std::io::BufRead;
 use std::path::Path;
@@ -69,7 +69,7 @@ impl Fields {
     }
 }
 
-/// The flags that address a node, with a timeout long enough for a busy machine.
+/// The flags that target a node, with a timeout long enough for a busy machine.
 fn target(node: &Node) -> String {
     format!("-n {} --timeout-ms 60000", node.at())
 }
@@ -122,6 +122,13 @@ fn reads_and_writes(fields: &mut Fields, node: &Node, dir: &Path) {
         ("brokers", ""),
         ("why", "orders"),
         ("why --allowed", ""),
+        ("brokers drain", "broker-a"),
+        ("brokers undrain", "broker-a"),
+        ("brokers evict", "broker-a --dry-run"),
+        ("views set", "office --clients 192.0.2.0/24 --map a.test=b.test"),
+        ("views", ""),
+        // A registration is summarized, so this is the only change to a single topic.
+        ("topics delete", "payments"),
         ("debug bundle", &format!("{files}/bundle.tar.gz")),
     ] {
         fields.command(command, &format!("{arguments} {target}"));
@@ -135,7 +142,7 @@ fn reads_and_writes(fields: &mut Fields, node: &Node, dir: &Path) {
 
 fn http_reads(fields: &mut Fields, node: &Node) {
     fields.get(node, &["brokers", "changes", "config", "history?about=orders", "kv", "kv/entries"]);
-    fields.get(node, &["route?topic=orders", "settings", "topics"]);
+    fields.get(node, &["fleet", "route?topic=orders", "settings", "topics", "views"]);
 }
 
 fn watch_command(fields: &mut Fields, node: &Node) {
@@ -212,7 +219,7 @@ fn data_commands(fields: &mut Fields, node: Node, dir: &Path) {
 fn fields_of_a_cluster_are_kept() {
     let dir = tempfile::tempdir().unwrap();
     let mut fields = Fields::default();
-    // Enforcing access without any user raises an alert on each node.
+    // Enforcing access control with no users raises an alert on each node.
     let mut nodes = binary::cluster(dir.path(), 3, &["-DaclMode=enforce"]);
     let first = nodes.remove(leader(&nodes));
     let _broker = register_broker(&first);
@@ -259,13 +266,14 @@ fn drain(fields: &mut Fields, follower: &Node) {
     fields.request(follower, "DELETE", "drain", &Value::Null);
 }
 
-/// Moves the leadership away and back.
+/// Transfers leadership to another node and back.
 fn transfer(fields: &mut Fields, leader: &Node, follower: &Node) {
     fields.command("transfer", &format!("--to {} {}", id(follower), target(leader)));
     fields.request(follower, "POST", "transfer", &json!({"to": id(leader)}));
 }
 
-/// Replaces a dead voter, and takes one more node through all other changes. Returns the successor.
+/// Replaces a dead voter, and puts one more node through every other membership change. Returns the
+/// successor.
 fn members(fields: &mut Fields, leader: &Node, dead: u64, dir: &Path) -> Node {
     let target = target(leader);
     let contact = format!("{}={}", id(leader), leader.peers());
@@ -282,4 +290,24 @@ fn members(fields: &mut Fields, leader: &Node, dead: u64, dir: &Path) -> Node {
     );
     fields.command("members remove", &format!("5 {target}"));
     successor
+}
+
+#[test]
+fn fields_of_the_controller_are_kept() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut fields = Fields::default();
+    let node = Node::start(dir.path(), &[crate::controller::ON]);
+    let (target, at) = (target(&node), node.at());
+    until("the controller answers", || run(&format!("controller status {target}")).status.success());
+    let _play = Play::start(&at, &["--brokers", "1", "--replicas", "2"]);
+    until("both replicas are in sync", || {
+        http::json(&node, "GET", "/api/v1/controller", "")["groups"][0]["syncStateSet"] == json!([1, 2])
+    });
+    fields.get(&node, &["controller"]);
+    fields.command("controller status", &target);
+    let group = "--group play-cluster/play-broker-0";
+    fields.command("controller import", &format!("--from {at} {group} --dry-run {target}"));
+    fields.command("controller elect", &format!("play-broker-0 --id 2 {target}"));
+    fields.request(&node, "POST", "controller/elect", &json!({"broker": "play-broker-0", "id": 2}));
+    List::read("json-controller").assert_kept(&fields.0);
 }

@@ -1,6 +1,6 @@
-//! The compatibility promise: everything that a release offered keeps working.
+//! The compatibility promise: everything that shipped in a release keeps working.
 //!
-//! Each test observes one part of the interface of the real binary and compares it with a file in `lists/`.
+//! Each test observes one part of the real binary's interface and compares it with a file in `lists/`.
 //! `EXTEND_LISTS=1 cargo test --test processes compatibility::` adds new names to the files; it never removes
 //! one.
 
@@ -44,7 +44,7 @@ fn start(serve: Command) -> Node {
     node
 }
 
-/// Writes a file that only its owner can read, as secrets and keys require. Returns its path.
+/// Writes a file that only its owner can read, as required for secrets and keys. Returns its path.
 fn private_file(dir: &Path, text: &str) -> String {
     let (_, path) = tempfile::NamedTempFile::new_in(dir).unwrap().keep().unwrap();
     std::fs::write(&path, text).unwrap();

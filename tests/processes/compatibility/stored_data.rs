@@ -1,4 +1,5 @@
-//! The binary can read the data directory and backup written by release 0.1.0 (cluster version 4).
+//! The binary can read the data directory and backup written by release 0.1.0 (cluster version 4), and those of
+//! later cluster versions.
 //! `tests/in_process/versions.rs` checks their tables field by field.
 
 use super::{document, http, start};
@@ -7,8 +8,8 @@ use crate::process::{Node, until};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::process::Command;
+use tempfile::TempDir;
 
-const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/in_process/data/version-4.tar.gz");
 const BACKUP: &str = "tests/processes/data/version-4.backup";
 /// The hash of all tables, as that release reported it for both fixtures.
 const STATE_HASH: &str = "8ee716714177a6643fdb0fd0eb1d2286";
@@ -28,8 +29,7 @@ const HISTORY: [(&str, usize); 10] = [
 
 #[test]
 fn directory_of_version_4_is_verified_and_served() {
-    let dir = tempfile::tempdir().unwrap();
-    assert!(Command::new("tar").args(["-xzf", DIRECTORY, "-C"]).arg(dir.path()).status().unwrap().success());
+    let dir = unpack(4);
     let data = dir.path().join("data");
     let report = document(&format!("verify {}", data.display()));
     assert_eq!(report["stateHash"], STATE_HASH);
@@ -48,8 +48,55 @@ fn backup_of_version_4_is_restored_and_served() {
     assert_serves_fixture(&start(binary::serve(dir.path())));
 }
 
+#[test]
+fn directory_and_backup_of_version_5_are_served_with_their_controlled_groups() {
+    serve_directory_and_backup(5, "f44da48af699397c95dd6a943b68bf15", |node, is_restored| {
+        let group = &get(node, "controller")["groups"][0];
+        assert!(group["masterAddress"] == "b2.test:10911" && group["syncStateSetEpoch"] == 4, "{group}");
+        assert_eq!(group["problem"]["code"] == "restored", is_restored, "{group}");
+    });
+}
+
+#[test]
+fn directory_and_backup_of_version_6_are_served_with_their_overrides() {
+    serve_directory_and_backup(6, "1954ada8137e97d691f4dbceabb1e848", |node, is_restored| {
+        assert_eq!(get(node, "fleet?broker=broker-a")["groups"][0]["marks"][1], "drained");
+        assert_eq!(get(node, "views")[1]["addresses"]["a0.test:10911"], "gateway.test:30911");
+        let events = get(node, "history?section=cluster");
+        assert_eq!(events.to_string().contains("clusterRestored"), is_restored, "{events}");
+    });
+}
+
+/// Verifies both fixtures of a cluster version, and calls `check` with a ready node on each. Its second argument
+/// is true for the restored backup.
+fn serve_directory_and_backup(version: u32, state_hash: &str, check: impl Fn(&Node, bool)) {
+    let backup = format!("tests/processes/data/version-{version}.backup");
+    let dir = unpack(version);
+    let [data, restored] = ["data", "restored"].map(|name| dir.path().join(name));
+    assert_eq!(document(&format!("verify {}", data.display()))["stateHash"], state_hash);
+    assert_eq!(document(&format!("backup show {backup}"))["stateHash"], state_hash);
+    document(&format!("restore {backup} --data {}", restored.display()));
+    for (data, is_restored) in [(data, false), (restored, true)] {
+        let node = start(binary::serve(&data));
+        until("the node is ready", || get(&node, "status")["ready"] == true);
+        check(&node, is_restored);
+    }
+}
+
+/// Returns a directory with the fixture of a cluster version in `data`.
+fn unpack(version: u32) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    let archive = format!("{}/tests/in_process/data/version-{version}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    assert!(Command::new("tar").args(["-xzf", &archive, "-C"]).arg(dir.path()).status().unwrap().success());
+    dir
+}
+
+fn get(node: &Node, target: &str) -> Value {
+    http::json(node, "GET", &format!("/api/v1/{target}"), "")
+}
+
 fn assert_serves_fixture(node: &Node) {
-    let get = |target: &str| http::json(node, "GET", &format!("/api/v1/{target}"), "");
+    let get = |target: &str| get(node, target);
     until("the node is ready", || get("status")["ready"] == true);
     let route = &get("route?topic=orders")["route"];
     assert_eq!(route["brokerDatas"][0]["brokerAddrs"]["1"], "a1.test:10911", "{route}");
@@ -58,10 +105,12 @@ fn assert_serves_fixture(node: &Node) {
     assert_eq!(get("config")["cluster"]["waitSecondsForService"], "7");
     assert_eq!(get("users")[1]["accessKey"], "bob");
 
-    let pages = [0, 50].map(|offset| get(&format!("changes?offset={offset}")));
+    // The running node adds cluster events of its own, which would shift the pages.
+    let sections = "admin,removals,brokers,topics,kv";
+    let pages = [0, 50].map(|offset| get(&format!("changes?sections={sections}&offset={offset}")));
     let records: Vec<&Value> = pages.iter().flat_map(|page| page["items"].as_array().unwrap()).collect();
     let mut kinds = BTreeMap::new();
-    for record in records.iter() {
+    for record in records {
         *kinds.entry(record["kind"].as_str().unwrap()).or_default() += 1;
     }
     assert_eq!(kinds, BTreeMap::from(HISTORY));

@@ -2,7 +2,7 @@
 
 use super::examples::parse;
 use super::{files, read, root};
-use crate::process::program;
+use crate::process::{program, stdout_of};
 use std::collections::HashMap;
 
 const INTRODUCTION: &str = "\
@@ -35,17 +35,17 @@ With `--json`, stdout has one JSON document, even after a failure: the result if
 object with `error`, `code`, `advice` and `exitCode`. `watch` prints one document per line.
 
 Messages may change, but `code` is stable: `usage`, `unreachable`, `port-closed`, `http-port-not-found`,
-`wrong-port`, `token-required`, `signature-required`, `no-leader`, `outcome-unknown`, `watch-gap` or `alerts`,
+`wrong-port`, `token-required`, `signature-required`, `no-leader`, `not-caught-up`, `outcome-unknown`, `watch-gap` or `alerts`,
 and otherwise `failed`.
 ";
 
-/// The options of every command that contacts a nameserver.
-const CONNECTION_OPTIONS: [&str; 4] = ["-n, --addr ", "--http ", "--json", "--timeout-ms "];
+/// The options shared by every command that contacts a nameserver.
+const ADDRESS_OPTIONS: [&str; 4] = ["-n, --addr ", "--http ", "--timeout-ms ", "--json"];
 
 /// A name and its description.
 type Row = (String, String);
 
-/// The short help of one command.
+/// The short help for one command.
 #[derive(Default)]
 struct Help {
     /// The summary, and any notes at the end.
@@ -54,8 +54,9 @@ struct Help {
     commands: Vec<Row>,
     /// Positional arguments and options.
     options: Vec<Row>,
-    /// Options that all commands share.
-    global_options: Vec<Row>,
+    connection_options: Vec<Row>,
+    /// Command lines, each after a comment.
+    examples: Vec<String>,
 }
 
 impl Help {
@@ -69,15 +70,20 @@ impl Help {
             match block.split_once(":\n") {
                 Some(("Commands", lines)) => help.commands = parse_rows(lines),
                 Some(("Arguments" | "Options", lines)) => help.options.extend(parse_rows(lines)),
-                Some(("As a client of secured nodes", lines)) => help.global_options = parse_rows(lines),
+                Some(("Connection options", lines)) => help.connection_options = parse_rows(lines),
+                Some(("Examples", lines)) => help.examples = trimmed_lines(lines),
                 _ => match block.strip_prefix("Usage: ") {
-                    Some(usage) => help.usage = usage.lines().map(|line| line.trim().to_owned()).collect(),
+                    Some(usage) => help.usage = trimmed_lines(usage),
                     None => help.paragraphs.push(block.to_owned()),
                 },
             }
         }
         help
     }
+}
+
+fn trimmed_lines(text: &str) -> Vec<String> {
+    text.lines().map(|line| line.trim().to_owned()).collect()
 }
 
 /// Omits what clap adds to every command.
@@ -95,42 +101,69 @@ fn table(title: &str, rows: &[Row]) -> String {
     if rows.is_empty() { String::new() } else { table }
 }
 
-/// The section of a command, followed by those of its subcommands.
-fn section(command: &str, connection_options: &[Row]) -> String {
-    let mut help = Help::of(command);
+/// The options that the page lists once, instead of for each command.
+struct SharedOptions {
+    /// Those of every command that contacts a nameserver.
+    addresses: Vec<Row>,
+    /// Those of all commands.
+    credentials: Vec<Row>,
+}
+
+/// The section for a command, followed by the sections for its subcommands.
+fn section(command: &str, shared: &SharedOptions) -> String {
+    let help = Help::of(command);
     let words: Vec<_> = command.split(' ').skip(1).collect();
     let mut text = format!("\n{} {}\n", "#".repeat(words.len() + 1), words.join(" "));
     for paragraph in &help.paragraphs {
         text += &format!("\n{}.\n", paragraph.trim_end_matches('.'));
     }
     text += &format!("\n```text\n{}\n```\n", help.usage.join("\n"));
-    let connects = connection_options.iter().all(|option| help.options.contains(option));
-    help.options.retain(|option| !connects || !connection_options.contains(option));
-    text += &table("Argument or option", &help.options);
+    let mut options = [help.options, help.connection_options].concat();
+    let connects = shared.addresses.iter().all(|option| options.contains(option));
+    options.retain(|option| !shared.credentials.contains(option));
+    options.retain(|option| !connects || !shared.addresses.contains(option));
+    text += &table("Argument or option", &options);
     if connects {
         text += "\nAccepts the [connection options](#connection-options).\n";
     }
+    text += &format!("\n```sh\n{}\n```\n", help.examples.join("\n"));
     for (name, _) in &help.commands {
-        text += &section(&format!("{command} {name}"), connection_options);
+        text += &section(&format!("{command} {name}"), shared);
     }
     text
 }
 
 fn generate() -> String {
     let top = Help::of("raft-namesrv");
-    let mut connection_options = Help::of("raft-namesrv status").options;
-    connection_options.retain(|(name, _)| CONNECTION_OPTIONS.iter().any(|start| name.starts_with(start)));
+    let status = Help::of("raft-namesrv status");
+    let mut addresses = [status.connection_options, status.options].concat();
+    addresses.retain(|(name, _)| ADDRESS_OPTIONS.iter().any(|start| name.starts_with(start)));
+    let shared = SharedOptions { addresses, credentials: top.connection_options };
     let mut page = format!("{INTRODUCTION}\n## Commands\n\n| Command | Description |\n| --- | --- |\n");
     for (name, summary) in &top.commands {
         page += &format!("| [`{name}`](#{name}) | {summary} |\n");
     }
-    page += &format!("\n## Connection options\n{}", table("Option", &connection_options));
-    page += "\n## Credentials\n\nAll commands accept these options. See [Security](security.md).\n";
-    page += &table("Option", &top.global_options);
+    page += &format!("\n## Connection options\n{}", table("Option", &shared.addresses));
+    page += "\n### Credentials\n\nAll commands accept these options. See [Security](security.md).\n";
+    page += &table("Option", &shared.credentials);
     for (name, _) in &top.commands {
-        page += &section(&format!("raft-namesrv {name}"), &connection_options);
+        page += &section(&format!("raft-namesrv {name}"), &shared);
     }
     page
+}
+
+#[test]
+fn man_pages_have_the_examples_and_the_connection_heading() {
+    let dir = tempfile::tempdir().unwrap();
+    stdout_of(&["man", dir.path().to_str().unwrap()]);
+    let page = |name: &str| std::fs::read_to_string(dir.path().join(name)).unwrap().replace("\\-", "-");
+    let put = page("raft-namesrv-kv-put.1");
+    let (options, examples) = put.split_once(".SH EXAMPLES").unwrap();
+    assert!(examples.contains(&Help::of("raft-namesrv kv put").examples[1]), "{put}");
+    let (_, connection_options) = options.split_once("CONNECTION OPTIONS").unwrap();
+    assert!(connection_options.contains("--addr") && connection_options.contains("--token-file"), "{put}");
+    assert!(page("raft-namesrv.1").contains(".SH SUBCOMMANDS"));
+    assert!(page("raft-namesrv-serve.1").contains("listenPort"));
 }
 
 #[test]
@@ -143,12 +176,12 @@ fn page_matches_the_help() {
     assert!(is_current, "docs/cli.md is out of date: WRITE_DOCS=1 cargo test --test processes cli_page");
 }
 
-/// Returns the first subcommand or long option of a command line that the program lacks.
+/// Returns the first subcommand or long option in a command line that the program does not recognize.
 fn unknown_word<'a>(arguments: &'a str, cache: &mut HashMap<String, Help>) -> Option<&'a str> {
     let mut command = "raft-namesrv".to_owned();
     for word in arguments.split_whitespace().filter(|word| !["--help", "--version"].contains(word)) {
         let help = cache.entry(command.clone()).or_insert_with(|| Help::of(&command));
-        let mut options = help.options.iter().chain(&help.global_options);
+        let mut options = help.options.iter().chain(&help.connection_options);
         if word.starts_with("--") {
             if !options.any(|(name, _)| name.split(' ').any(|option| option == word)) {
                 return Some(word);
@@ -162,7 +195,7 @@ fn unknown_word<'a>(arguments: &'a str, cache: &mut HashMap<String, Help>) -> Op
     None
 }
 
-/// Covers what no test runs: code spans in the text, and the examples of reference pages.
+/// Covers what no test runs: code spans in the text, and the examples on reference pages.
 #[test]
 fn mentioned_commands_and_options_exist() {
     let cache = &mut HashMap::new();

@@ -1,9 +1,9 @@
-//! No example of the README or the runbooks goes untested.
+//! Every example in the README and the runbooks is tested.
 
 use super::examples::{EXCEPTIONS, parse, runnable};
 use super::{files, read};
 
-/// The calls that fail unless a test runs every example of a page or section, each with the directory that
+/// The calls that fail unless a test runs every example in a page or section, each with the directory that
 /// its first argument is relative to.
 const RUNNERS: [(&str, &str); 4] = [
     ("commands_of(\"", "docs/runbooks/"),
@@ -20,7 +20,7 @@ fn without_whitespace(text: &str) -> String {
     text.split_whitespace().collect()
 }
 
-/// The page and heading of each such call in the tests. An empty heading stands for the whole page.
+/// The page and heading of each such call in the tests. An empty heading means the whole page.
 fn tested_sections() -> Vec<(String, String)> {
     let sources: String = files("tests/processes", ".rs").iter().map(|path| read(path)).collect();
     let sources = without_whitespace(&sources);

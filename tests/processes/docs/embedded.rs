@@ -1,10 +1,10 @@
-//! Someone who has only the binary can read every page that a message refers to.
+//! Every page that a message refers to can be read with only the binary.
 
 use super::{files, read};
 use crate::process::{Node, failure_of, stdout_of};
 use std::collections::BTreeSet;
 
-/// The pages that the program's strings and the Prometheus rules name.
+/// The pages referenced by the program's strings and the Prometheus rules.
 fn pages_in_messages() -> BTreeSet<String> {
     let mut sources = ["src", "raft/src", "storage/src"].map(|directory| files(directory, ".rs")).concat();
     sources.push("deploy/monitoring/alerts.yml".to_owned());
@@ -17,7 +17,7 @@ fn pages_in_messages() -> BTreeSet<String> {
             pages.extend(named.map(str::to_owned));
             let commands = line.split("`raft-namesrv docs ").skip(1).filter_map(|rest| rest.split_once('`'));
             pages.extend(commands.map(|(name, _)| match name {
-                "settings" | "security" => format!("docs/{name}.md"),
+                "controller" | "settings" | "security" => format!("docs/{name}.md"),
                 _ => format!("docs/runbooks/{name}.md"),
             }));
         }

@@ -1,4 +1,4 @@
-//! Finds the example commands of a page: the lines that start with `$ `.
+//! Finds the example commands on a page: the lines that start with `$ `.
 
 use super::read;
 
@@ -11,18 +11,18 @@ pub(super) const EXCEPTIONS: [(&str, &str); 5] = [
     ("scripts/chaos/", "the scripts limit failover times, which fails on a busy machine; CI runs them"),
 ];
 
-/// One command of a page.
+/// One command from a page.
 #[derive(Debug)]
 pub(crate) struct Example {
-    /// The `## ` heading above it; empty before the first one.
+    /// The `## ` heading above the command; empty before the first heading.
     pub(super) heading: String,
     /// The command on one line, without its comment.
     pub(crate) command: String,
-    /// The output that the page shows below it.
+    /// The output that the page shows below the command.
     pub(super) output: String,
 }
 
-/// All examples of a page, in order.
+/// All examples on a page, in order.
 pub(super) fn parse(text: &str) -> Vec<Example> {
     let text = text.replace("\\\n", " ");
     let mut examples = Vec::<Example>::new();
@@ -48,7 +48,7 @@ pub(super) fn parse(text: &str) -> Vec<Example> {
     examples
 }
 
-/// The examples that a test must run: those of a page whose heading starts with this text.
+/// The examples that a test must run: those on the page under a heading that starts with this text.
 pub(crate) fn runnable(page: &str, heading: &str) -> Vec<Example> {
     let mut examples = parse(&read(page));
     examples.retain(|example| {

@@ -4,7 +4,7 @@ mod cli_page;
 mod coverage;
 mod embedded;
 pub(crate) mod examples;
-mod http_page;
+pub(crate) mod http_page;
 mod metrics_page;
 mod readme;
 mod runbooks;
@@ -21,7 +21,7 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The paths of all files below a directory of the repository that have this suffix.
+/// The paths of all files with this suffix under a repository directory.
 fn files(directory: &str, suffix: &str) -> Vec<String> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(root().join(directory)).unwrap().map(Result::unwrap) {

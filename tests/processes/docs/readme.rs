@@ -1,4 +1,4 @@
-//! The examples of the README and of `docs/deployment.md`.
+//! The examples in the README and in `docs/deployment.md`.
 
 use super::root;
 use super::transcript::{Host, Transcript};
@@ -8,8 +8,8 @@ use crate::process::{PATIENCE, follow, until};
 use std::net::{TcpListener, UdpSocket};
 use std::process::Command;
 
-/// Reserves the ports of three nodes that `dev` and `cluster.sh` derive from the first one. The UDP socket
-/// is the lock. The range is below that of the other tests.
+/// Reserves the ports for three nodes. `dev` and `cluster.sh` derive them from a base port. The UDP socket is
+/// the lock. The range is below the one that other tests use.
 fn reserve_base_port() -> (u16, UdpSocket) {
     let reserve = |base: u16| {
         let lock = UdpSocket::bind(("127.0.0.1", base)).ok()?;

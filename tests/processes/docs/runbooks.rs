@@ -3,7 +3,7 @@
 use super::transcript::{Host, Transcript};
 use crate::client::{Client, registration};
 use crate::operator::{healthy, until_listed, until_prints};
-use crate::process::{Node, STABLE, cluster, free_address, leader, stable_cluster, status, until};
+use crate::process::{Node, STABLE, cluster, free_address, stable_cluster, status, until};
 use std::path::Path;
 
 /// Registers a broker with the topic `orders`. It stays registered while the connection is open.
@@ -49,18 +49,16 @@ fn missing_route_shows_history_and_compares_nodes() {
     page.run("raft-namesrv route", "broker-a");
 }
 
-/// `mass_eviction_guard` tests the effect on held brokers.
+/// `operations` tests the effect on held brokers.
 #[test]
-fn kept_brokers_lists_brokers_and_moves_leadership() {
+fn kept_brokers_lists_and_releases_brokers() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = stable_cluster(dir.path());
     let _broker = register_broker(&nodes[0]);
     let mut page = Transcript::of("docs/runbooks/kept-brokers.md", dir.path());
     use_nodes(&mut page, &nodes);
-    until_prints(0, &format!("transfer --to 2 --addr {}", nodes[0].at()), "");
     page.run("raft-namesrv brokers", "broker-a");
-    page.run("raft-namesrv transfer", "");
-    until("node 1 is the leader", || leader(&nodes) == 0);
+    page.run("raft-namesrv brokers release", "holds no brokers");
 }
 
 #[test]
@@ -118,13 +116,13 @@ fn migration_starts_alongside_the_old_nameservers() {
     let [first, second, _third] = hosts.each_ref().map(|host| page.serve(&serve, host));
     page.run("raft-namesrv kv import", "");
     let _at_new = register_broker(&second);
-    page.run("raft-namesrv status", "healthy");
+    page.run("raft-namesrv status", "voter is tolerated");
     page.run("raft-namesrv topics", "orders");
 
     hosts[0].client = old.at();
     drop((old, first));
     let first = page.serve(serve.split_once(" --adopt-from").unwrap().0, &hosts[0]);
-    page.run("raft-namesrv status", "healthy");
+    page.run("raft-namesrv status", "voter is tolerated");
     until_prints(0, &format!("route orders --json --addr {}", first.at()), "broker-a:4");
 }
 

@@ -1,4 +1,4 @@
-//! Runs the examples of a page in a shell, as a reader would, with the test build on the PATH.
+//! Runs the examples on a page in a shell, as a reader would, with the test build on the PATH.
 
 use super::examples::{Example, runnable};
 use crate::process::{Node, PATIENCE, command_for, free_address, send_sigterm};
@@ -9,13 +9,13 @@ use std::time::Instant;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_raft-namesrv");
 
-/// Examples that a test must run, all of them and in order.
+/// A sequence of examples that a test must run in full and in order.
 pub(super) struct Transcript {
     /// The working directory.
     dir: PathBuf,
     examples: VecDeque<Example>,
     replacements: Vec<(String, String)>,
-    /// The `export` commands so far. Each later command starts with them.
+    /// The `export` commands so far. They are prepended to each later command.
     exports: String,
 }
 
@@ -39,7 +39,7 @@ impl Transcript {
         self.exports += &format!("export {assignment}\n");
     }
 
-    /// Takes the next example, which must start with this text.
+    /// Consumes the next example, which must start with this text.
     pub(super) fn next(&mut self, start: &str) -> Example {
         let example = self.examples.pop_front().unwrap_or_else(|| panic!("the page lacks `{start}`"));
         assert!(example.command.starts_with(start), "expected `{start}`, found `{}`", example.command);
@@ -55,12 +55,12 @@ impl Transcript {
         shell
     }
 
-    /// Repeats the next command until it succeeds and prints this text.
+    /// Retries the next command until it succeeds and prints this text.
     pub(super) fn run(&mut self, start: &str, text: &str) {
         self.run_until(start, 0, text);
     }
 
-    /// Like [`Self::run`], for any exit code. It retries because a busy machine can cause an election at any
+    /// Like [`Self::run`], for any exit code. Retries because a busy machine can cause an election at any
     /// time.
     pub(super) fn run_until(&mut self, start: &str, code: i32, text: &str) {
         let Example { command, output: shown, .. } = self.next(start);
@@ -106,7 +106,7 @@ impl Drop for Transcript {
     }
 }
 
-/// A background process. It gets SIGTERM when dropped, so that it can stop its children.
+/// A background process that is sent SIGTERM when dropped, so that it can stop its children.
 pub(super) struct Job(pub(super) Child);
 
 impl Drop for Job {
@@ -118,7 +118,7 @@ impl Drop for Job {
     }
 }
 
-/// Loopback addresses that stand in for one host of the examples.
+/// Loopback addresses that stand in for one host in the examples.
 pub(super) struct Host {
     id: u8,
     pub(super) client: String,

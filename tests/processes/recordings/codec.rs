@@ -14,7 +14,7 @@ struct Recorded {
     is_response: bool,
 }
 
-/// Returns every well-formed frame of the recordings and captures.
+/// Returns every well-formed frame in the recordings and captures.
 fn recorded() -> Vec<Recorded> {
     let mut all = Vec::new();
     for folder in FOLDERS {

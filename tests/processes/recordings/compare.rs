@@ -4,11 +4,10 @@ use super::frame::Decoded;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-/// Settings of Java's Netty server and thread pools, which another implementation may omit.
-const NETTY_SETTINGS: [&str; 22] = [
+/// Settings for Java's Netty server and thread pools, which another implementation may omit.
+const NETTY_SETTINGS: [&str; 21] = [
     "clientRequestThreadPoolNums",
     "defaultThreadPoolNums",
-    "enableControllerInNamesrv",
     "serverAsyncSemaphoreValue",
     "serverCallbackExecutorThreads",
     "serverNettyWorkerGroupEnable",
@@ -31,7 +30,7 @@ const NETTY_SETTINGS: [&str; 22] = [
 ];
 
 /// Objects whose key order in Java depends on a hash map.
-const UNORDERED_OBJECTS: [&str; 7] = [
+const UNORDERED_OBJECTS: [&str; 8] = [
     "brokerAddrs",
     "filterServerTable",
     "topicQueueMappingByBroker",
@@ -39,9 +38,11 @@ const UNORDERED_OBJECTS: [&str; 7] = [
     "brokerAddrTable",
     "clusterAddrTable",
     "table",
+    "replicasInfoTable",
 ];
 /// Lists whose order in Java depends on a hash map or hash set. So do the lists in `clusterAddrTable`.
-const UNORDERED_LISTS: [&str; 3] = ["brokerDatas", "queueDatas", "topicList"];
+const UNORDERED_LISTS: [&str; 6] =
+    ["brokerDatas", "queueDatas", "topicList", "syncStateSet", "inSyncReplicas", "notInSyncReplicas"];
 
 /// Returns the differences between a recorded frame and the actual one, ignoring the `volatile` parts.
 pub(super) fn compare(
@@ -64,7 +65,14 @@ pub(super) fn compare(
     field("language", &recorded.language, &actual.language);
     field("serialize", &recorded.serialization, &actual.serialization);
     field("opaque", &recorded.opaque, &actual.opaque);
-    field("extFields", &recorded.ext, &actual.ext);
+    let masked = |frame: &Decoded| {
+        let mut ext = frame.ext.clone();
+        ext.iter_mut()
+            .filter(|(key, _)| is_volatile(&format!("ext:{key}")))
+            .for_each(|(_, value)| value.clear());
+        ext
+    };
+    field("extFields", &masked(recorded), &masked(actual));
     field("version is a number", &true, &actual.version.is_some());
     if is_volatile("remark") {
         field("there is a remark", &recorded.remark.is_some(), &actual.remark.is_some());
@@ -296,6 +304,18 @@ mod tests {
         assert_eq!(compare(&recorded, &actual, &ignored, false).len(), 1);
         actual.remark = Some("clusterName is missing".to_owned());
         assert_eq!(compare(&recorded, &actual, &ignored, false).len(), 0);
+    }
+
+    #[test]
+    fn volatile_field_must_still_be_present() {
+        let with = |value: &str| Decoded {
+            ext: BTreeMap::from([("peers".to_owned(), value.to_owned())]),
+            ..answer("")
+        };
+        let ignored = ["ext:peers".to_owned()];
+        assert_eq!(compare(&with("a"), &with("b"), &[], false).len(), 1);
+        assert_eq!(compare(&with("a"), &with("b"), &ignored, false).len(), 0);
+        assert_eq!(compare(&with("a"), &answer(""), &ignored, false).len(), 1);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// A scenario that was recorded from a Java nameserver.
+/// A scenario that was recorded from a Java nameserver or controller.
 #[derive(Debug, Deserialize)]
 pub(super) struct Recording {
     pub(super) name: String,
@@ -28,11 +28,11 @@ pub(super) struct Step {
     pub(super) addr: Option<String>,
     /// Sleep duration.
     pub(super) ms: Option<u64>,
-    /// The time that Java was allowed. If present, the step may be retried until it matches.
+    /// The time limit used when recording from Java. If present, the step may be retried until it matches.
     pub(super) within_ms: Option<u64>,
     /// How long to verify that nothing happens.
     pub(super) for_ms: Option<u64>,
-    /// The parts that are not compared.
+    /// The parts that are not compared. `ext:KEY` and `config:KEY` name the value of one field or setting.
     #[serde(default)]
     pub(super) volatile: Vec<String>,
     /// Whether the body is in properties format.
@@ -41,7 +41,7 @@ pub(super) struct Step {
     pub(super) send: Option<Frame>,
     /// Java's response. `None` for a oneway request.
     pub(super) answer: Option<Frame>,
-    /// The responses of other Java versions.
+    /// The responses from other Java versions.
     #[serde(default)]
     pub(super) variants: BTreeMap<String, Frame>,
     /// Our response, where it deliberately differs from Java's.

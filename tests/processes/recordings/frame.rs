@@ -1,4 +1,4 @@
-//! An independent frame codec, so that a bug shared by the product's encoder and decoder still shows.
+//! An independent frame codec, so that a bug shared by the product's encoder and decoder is still caught.
 
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -2,9 +2,10 @@
 //! recorded, and each response is compared.
 //!
 //! `tests/recordings/json` was recorded from a server with default settings (5.3.3, plus variants where 5.5.0
-//! differs), and `tests/recordings/rocketmq` from one that writes binary headers. `tests/recordings/captures`
-//! holds frames of real brokers, clients and tools. A step's `ours` field marks a deliberate difference from
-//! Java.
+//! differs), and `tests/recordings/rocketmq` from one that writes binary headers. `tests/recordings/controller`
+//! was recorded from Apache RocketMQ's controller 5.5.0; its replies to code 1010 are reduced to the settings
+//! that we share. `tests/recordings/captures` holds frames from real brokers, clients and tools. A step's `ours`
+//! field marks a deliberate difference from Java.
 
 mod codec;
 mod compare;
@@ -13,11 +14,13 @@ mod frame;
 mod replay;
 mod servers;
 
-use data::{Op, Recording};
+use crate::process::PATIENCE;
+use data::Recording;
 use servers::{Servers, Topology};
-use std::sync::{Mutex, PoisonError};
+use std::net::UdpSocket;
+use std::time::{Duration, Instant};
 
-/// Replays a recording in each topology. They run in parallel, because a replay mostly waits.
+/// Replays a recording in each topology. The topologies run in parallel, because a replay mostly waits.
 fn play(folder: &str, name: &str) {
     let recording = &data::load(folder, name);
     std::thread::scope(|scope| {
@@ -27,14 +30,28 @@ fn play(folder: &str, name: &str) {
     });
 }
 
-fn play_in(topology: &Topology, folder: &str, recording: &Recording) {
-    /// The ports of simulated brokers are part of the recordings, so only one replay at a time can use them.
-    static BROKER_PORTS: Mutex<()> = Mutex::new(());
-    let listens = recording.steps.iter().any(|step| step.op == Op::Listen);
-    let _ports = listens.then(|| BROKER_PORTS.lock().unwrap_or_else(PoisonError::into_inner));
+/// The ports of simulated brokers are part of a recording, so only one replay on the machine can use them at a
+/// time. The lowest one, bound over UDP, serves as the lock.
+fn lock_broker_ports(recording: &Recording) -> Option<UdpSocket> {
+    let lowest = recording.steps.iter().filter_map(|step| step.addr.as_deref()).min()?;
+    let start = Instant::now();
+    loop {
+        match UdpSocket::bind(lowest) {
+            Ok(lock) => return Some(lock),
+            // Several replays may be queued ahead of this one.
+            Err(error) => assert!(start.elapsed() < 5 * PATIENCE, "cannot lock {lowest}: {error}"),
+        }
+        std::thread::park_timeout(Duration::from_millis(50));
+    }
+}
 
-    // Each folder is named after the header format that it was recorded with.
-    let servers = Servers::start(folder, topology);
+fn play_in(topology: &Topology, folder: &str, recording: &Recording) {
+    // Held until the servers are gone, because a controller repeats its notices.
+    let _ports = lock_broker_ports(recording);
+    let servers = match folder {
+        "controller" => Servers::start(&["-DenableControllerInNamesrv=true"], topology),
+        header_format => Servers::start(&["--serialize-type", header_format], topology),
+    };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let differences = runtime.block_on(replay::replay(recording, &servers.addresses));
     let name = &recording.name;
@@ -176,4 +193,23 @@ replays! {
     unsupported_codes,
     write_perm,
     zone_filter,
+}
+
+replays! {
+    controller:
+    ctl_alter_refused,
+    ctl_alter_sync_state_set,
+    ctl_broker_ids,
+    ctl_clean_broker_data,
+    ctl_config,
+    ctl_designated_election,
+    ctl_elect_policy,
+    ctl_first_start_json,
+    ctl_first_start_rocketmq,
+    ctl_master_closes,
+    ctl_master_times_out,
+    ctl_metadata_and_unknown_group,
+    ctl_no_candidate,
+    ctl_slave_leaves_and_moves,
+    ctl_unclean_election,
 }

@@ -4,6 +4,7 @@ use super::compare::compare;
 use super::data::{Expect, Op, Recording, Step, unhex};
 use super::frame::{self, Decoded};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,8 +15,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Timeout for every expected event. It replaces the recorded timeouts, which a busy machine exceeds. It is
-/// below the frame timeout and the default broker timeout, so that neither can pass for a prompt close or
-/// removal.
+/// below the frame timeout and the default broker timeout, so that neither can be mistaken for a prompt close
+/// or removal.
 const PATIENCE: Duration = Duration::from_secs(25);
 /// A replay stops after this many failed steps, since each may have taken [`PATIENCE`].
 const FAILED_STEPS_MAX: usize = 3;
@@ -48,6 +49,8 @@ struct Replay {
     /// Names of connections in the order of their first use.
     order: Vec<String>,
     connections: BTreeMap<String, Connection>,
+    /// By connection name and server: the connections that carry copies of a broker's heartbeats.
+    copies: BTreeMap<(String, SocketAddr), Connection>,
     listeners: BTreeMap<String, Listener>,
     /// The server that received the last write.
     written_through: Option<SocketAddr>,
@@ -59,6 +62,7 @@ impl Replay {
             servers: servers.to_vec(),
             order: Vec::new(),
             connections: BTreeMap::new(),
+            copies: BTreeMap::new(),
             listeners: BTreeMap::new(),
             written_through: None,
         }
@@ -71,6 +75,7 @@ impl Replay {
             Op::Raw => self.raw(step).await,
             Op::Close => {
                 self.connections.remove(&step.conn);
+                self.copies.retain(|(conn, _), _| *conn != step.conn);
                 Vec::new()
             }
             Op::Sleep => {
@@ -113,7 +118,7 @@ impl Replay {
         let server = self.server(conn);
         if !self.connections.contains_key(conn) {
             if self.servers.len() > 1 {
-                catch_up(server).await?;
+                catch_up(&mut Connection::open(server).await?).await?;
             }
             self.connections.insert(conn.to_owned(), Connection::open(server).await?);
         }
@@ -139,6 +144,10 @@ impl Replay {
         let bytes = step.send.as_ref().unwrap().bytes();
         let sent = frame::decode(&bytes).unwrap();
         let expected = expected(step, sent.opaque);
+        if expected.is_empty() && sent.ext.contains_key("heartbeatTimeoutMills") {
+            let sent = self.controller_heartbeat(&step.conn, &bytes).await;
+            return sent.err().map(|error| format!("connection: {error}")).into_iter().collect();
+        }
         let deadline = Instant::now() + self.patience(step, sent.code);
         loop {
             let differences = match self.exchange(&step.conn, &bytes, !expected.is_empty()).await {
@@ -159,6 +168,25 @@ impl Replay {
             }
             sleep(PAUSE).await;
         }
+    }
+
+    /// Sends a heartbeat to every server, as brokers in controller mode do, and waits until all have read it. If
+    /// only one had it, a busy machine could make that one miss a survey.
+    async fn controller_heartbeat(&mut self, conn: &str, bytes: &[u8]) -> io::Result<()> {
+        let own = self.server(conn);
+        for server in self.servers.clone() {
+            let connection = if server == own {
+                self.connection(conn).await?
+            } else {
+                match self.copies.entry((conn.to_owned(), server)) {
+                    Entry::Occupied(entry) => entry.into_mut(),
+                    Entry::Vacant(entry) => entry.insert(Connection::open(server).await?),
+                }
+            };
+            connection.stream.write_all(bytes).await?;
+            catch_up(connection).await?;
+        }
+        Ok(())
     }
 
     async fn exchange(&mut self, conn: &str, bytes: &[u8], answered: bool) -> io::Result<Option<Decoded>> {
@@ -259,7 +287,7 @@ impl Replay {
 }
 
 /// Returns the acceptable responses, each with its volatile parts: our deliberate deviation if there is one,
-/// or else the response of any Java version. Empty for a oneway request.
+/// or else the response from any Java version. Empty for a oneway request.
 fn expected(step: &Step, opaque: i64) -> Vec<(Decoded, Vec<String>)> {
     if let Some(ours) = &step.ours {
         return vec![(
@@ -359,12 +387,11 @@ impl Listener {
     }
 }
 
-/// Waits until a node has applied every acknowledged write. A broker request that arrives earlier counts as
-/// late.
-async fn catch_up(server: SocketAddr) -> io::Result<()> {
+/// Waits until a node has applied every acknowledged write. A broker request that arrives before then is
+/// treated as late.
+async fn catch_up(connection: &mut Connection) -> io::Result<()> {
     let header = br#"{"code":101,"extFields":{"namespace":"n","key":"k","__READ_MODE":"linearizable"},"flag":0,"language":"JAVA","opaque":1,"version":479}"#;
     let length = u32::try_from(header.len()).unwrap();
-    let mut connection = Connection::open(server).await?;
     let frame = [&(length + 4).to_be_bytes()[..], &length.to_be_bytes(), header].concat();
     connection.stream.write_all(&frame).await?;
     connection.receive(PATIENCE).await.map(drop)

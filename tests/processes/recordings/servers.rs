@@ -1,7 +1,7 @@
 //! The `serve` processes that recordings are replayed against.
 //!
 //! With `RECORDINGS_SERVERS=host:port,…` the recordings are replayed against those servers instead, such as a
-//! build on another machine, or Java. They must be newly started with default settings; pass
+//! build on another machine, or Java. They must be freshly started with default settings; pass
 //! `--test-threads=1`.
 
 use crate::binary;
@@ -9,12 +9,12 @@ use crate::process::{Node, leader};
 use std::net::SocketAddr;
 use tempfile::TempDir;
 
-/// Which servers accept the connections of a recording.
+/// Which servers accept the connections in a recording.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Topology {
-    /// The only node of a cluster.
+    /// A single-node cluster.
     OneNode,
-    /// A follower of three nodes.
+    /// A follower in a three-node cluster.
     Follower,
     /// All three nodes, in turn.
     Spread,
@@ -43,10 +43,10 @@ pub(super) struct Servers {
 }
 
 impl Servers {
-    /// Starts a new cluster, because a recording leaves state behind. `serialization` is the header format.
-    pub(super) fn start(serialization: &str, topology: &Topology) -> Self {
+    /// Starts a new cluster, because a recording leaves state behind.
+    pub(super) fn start(flags: &[&str], topology: &Topology) -> Self {
         let dir = TempDir::new().unwrap();
-        let cluster = |size| binary::cluster(dir.path(), size, &["--serialize-type", serialization]);
+        let cluster = |size| binary::cluster(dir.path(), size, flags);
         let nodes = match topology {
             Topology::OneNode => cluster(1),
             Topology::Follower | Topology::Spread => cluster(3),

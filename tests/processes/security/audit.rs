@@ -42,7 +42,7 @@ fn any_node_shows_the_audit_records_of_the_whole_cluster() {
     let count = |result| {
         allowed.iter().filter(|row| **row == format!("2 broker 103 broker-a allowed: {result}")).count()
     };
-    // After an election the one change may be recorded with an unknown outcome.
+    // After an election the single change may be recorded with an unknown outcome.
     assert!(matches!((count(0), count(1)), (1, _) | (0, 1..)), "the others were heartbeats: {allowed:?}");
     until_prints(0, &why("orders"), "broker@127.0.0.1:");
     assert!(until_exits(0, &why("user broker")).contains("loopback@127.0.0.1:"));

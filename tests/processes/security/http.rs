@@ -30,9 +30,11 @@ fn changes_need_a_token_that_can_be_added_and_revoked_live() {
         assert_eq!(status_of(&node, &format!("GET {path}"), HOST), 200, "{path}");
     }
     let private = "backup backup?stale=true log users requests";
-    for (method, paths) in
-        [("POST", "members transfer drain alerts users"), ("GET", private), ("HEAD", private)]
-    {
+    for (method, paths) in [
+        ("POST", "members transfer drain alerts users controller/elect controller/import"),
+        ("GET", private),
+        ("HEAD", private),
+    ] {
         for path in words(paths) {
             assert_eq!(status_of(&node, &format!("{method} /api/v1/{path}"), HOST), 401, "{method} {path}");
         }

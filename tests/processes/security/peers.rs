@@ -137,7 +137,7 @@ fn certificate_must_come_from_the_ca_and_name_the_member() {
     let others = [fourth, third];
     replicates(&others, "joined");
 
-    // A process with the removed member's id and certificate claims to know of no membership.
+    // A process with the removed member's id and certificate claims to have no membership information.
     let [_, third] = others;
     let stopped = third.stop();
     until_exits(0, &format!("members remove 3 -n {}", nodes[0].at()));
@@ -181,7 +181,7 @@ fn invalid_renewed_certificate_is_not_used() {
             until_alert(node, why);
         }
     }
-    // The other two still use their previous certificate, so a restarted node gets in.
+    // The other two still use their previous certificate, so a restarted node is accepted.
     let good = mutual_flags(&files.write("third", &ca.issue(host)), &files.path("ca"));
     let third = restart(nodes.pop().unwrap(), &good);
     nodes.push(third);

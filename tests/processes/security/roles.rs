@@ -2,28 +2,36 @@
 
 use super::{Authority, Files, connect, server_flags, signed, words};
 use crate::client::{registration, request};
+use crate::controller::broker::{self, Identity};
+use crate::controller::{LONG_TIMEOUT, ON};
 use crate::operator::{alerted, healthy, until_exits};
-use crate::process::{Node, all_ready, cluster_with, failure_of, get, metric, stdout_of, until};
+use crate::process::{Node, all_ready, cluster_with, failure_of, get, metric, status, stdout_of, until};
 use raft_namesrv::access::signature::sign;
-use raft_namesrv::wire::RemotingCommand;
+use raft_namesrv::wire::{RemotingCommand, Serialization};
 use storage::user::Secret;
 
 const ROLES: [&str; 3] = ["client", "broker", "admin"];
-/// Every code with its minimum role, as an index into [`ROLES`]. Each request succeeds in this order.
-const MATRIX: [(usize, &[i32]); 5] = [
+/// Every code with its minimum role, as an index into [`ROLES`]. The requests all succeed when sent in this
+/// order, except the unknown one and the controller's, which are unsupported while it is off.
+const MATRIX: [(usize, &[i32]); 8] = [
     (0, &[101, 105, 106, 206, 219, 224, 304, 311, 312, 313, 901]),
     (1, &[103, 217, 322, 904]),
-    (2, &[100, 102, 205, 327, 216, 318, 319]),
+    (2, &[100, 102, 205, 327, 216, 318, 319, OPERATE]),
     (1, &[104]),
+    (0, &[1005, 1006]),
+    (1, &[1001, 1002, 1003, 1004, 1012, 1013]),
+    (2, &[1009, 1010, 1011]),
     (2, &[UNKNOWN]),
 ];
 const UNKNOWN: i32 = 4711;
+const OPERATE: i32 = 30_001;
 
 /// Builds a valid request for any code.
 fn sample(code: i32) -> RemotingCommand {
     let broker = registration("a", "0", "10.0.0.1:10911", &["t", "u"]);
     let body = match code {
         103 => return broker,
+        OPERATE => return request(OPERATE, &[("operation", "release")]),
         217 => r#"{"queueDatas":[{"brokerName":"a","readQueueNums":1,"writeQueueNums":1,"perm":6}]}"#,
         318 => "waitSecondsForService=46",
         322 => r#"{"counter":1,"stateVersion":0,"timestamp":1}"#,
@@ -59,7 +67,7 @@ fn every_code_by_every_role_plain_and_with_tls() {
                 MATRIX.iter().flat_map(|(least, codes)| codes.iter().map(|code| (*least, *code)))
             {
                 let response = client.call(&role.into_iter().fold(sample(code), signed)).unwrap();
-                let allowed = if code == UNKNOWN { 3 } else { 0 };
+                let allowed = if code > 1000 && code != OPERATE { 3 } else { 0 };
                 let expected = if rank >= Some(least) { allowed } else { 16 };
                 assert_eq!(response.code, expected, "code {code} by {role:?}: {:?}", response.remark);
             }
@@ -77,6 +85,60 @@ fn every_code_by_every_role_plain_and_with_tls() {
     try_all(None, None);
     for (rank, role) in ROLES.into_iter().enumerate() {
         try_all(Some(role), Some(rank));
+    }
+}
+
+/// Returns the requests of a group's whole life, each with its minimum role.
+fn controller_requests(name: &str) -> Vec<(usize, RemotingCommand)> {
+    let [one, two] =
+        [1, 2].map(|id| Identity::new(name, id, &format!("{name}-{id}.test:10911"), LONG_TIMEOUT));
+    let mut all = vec![(0, request(broker::METADATA, &[])), (1, one.request(broker::NEXT_ID))];
+    for me in [&one, &two] {
+        all.extend([me.apply_id(), me.register(), me.heartbeat()].map(|command| (1, command)));
+    }
+    all.extend([
+        (1, one.elect()),
+        (1, one.alter_set(1, &[1, 2], 1)),
+        (1, two.request(broker::REPLICA_INFO)),
+        (0, request(broker::SYNC_STATE_DATA, &[]).with_body(format!("[\"{name}\"]"))),
+        (2, two.designate()),
+        (1, two.alter_set(2, &[1, 2], 3)),
+        (2, one.request(broker::ELECT).with("brokerId", "1").with("designateElect", "TRUE")),
+        (2, request(broker::UPDATE_CONFIG, &[]).with_body("enableElectUncleanMaster=true")),
+        (2, request(broker::GET_CONFIG, &[])),
+        (2, one.request(broker::CLEAN).with("isCleanLivingBroker", "true")),
+    ]);
+    all
+}
+
+#[test]
+fn controller_requests_need_their_role_with_tls_and_binary_headers() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let ca = Authority::new();
+    let tls = server_flags(&files.write("s", &ca.issue("127.0.0.1")));
+    // These brokers have no port for notices.
+    let node = files.node(&format!("{ON} -DnotifyBrokerRoleChanged=false -DaclMode=enforce {tls}"));
+    for role in ROLES {
+        files.add_user(&node, role);
+    }
+    crate::operator::until_listed(std::slice::from_ref(&node));
+    for serialization in [Serialization::Json, Serialization::RocketMq] {
+        for (transport, mut client) in
+            [("plain", connect(&node)), ("tls", connect(&node).with_tls(ca.client("")))]
+        {
+            for (least, command) in controller_requests(&format!("{serialization}-{transport}")) {
+                let command = RemotingCommand { serialization, ..command };
+                let revision = status(&node)["revision"].clone();
+                let weaker = ROLES[..least].iter().map(|role| signed(command.clone(), role));
+                for refused in weaker.chain([command.clone()]) {
+                    assert_eq!(client.call(&refused).unwrap().code, 16, "{refused:?}");
+                }
+                assert_eq!(status(&node)["revision"], revision, "{command:?}");
+                let reply = client.call(&signed(command.clone(), ROLES[least])).unwrap();
+                assert_eq!(reply.code, 0, "{command:?}: {:?}", reply.remark);
+            }
+        }
     }
 }
 

@@ -32,7 +32,7 @@ struct Connection {
 struct Session<'a> {
     state: &'a ProcessState,
     connection: Connection,
-    /// The connection that this one replaces. It is closed after `close_old_after` heartbeats.
+    /// The connection that this one replaces. Closed after `close_old_after` heartbeats.
     old: Option<Connection>,
     close_old_after: u64,
     /// Number of heartbeats before the first registration.

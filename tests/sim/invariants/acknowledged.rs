@@ -24,7 +24,7 @@ struct Numbers {
 }
 
 impl Numbers {
-    /// Whether `number` is at least `minimum`, or a late write with an unknown outcome.
+    /// Whether `number` is at least `minimum`, or comes from a late write with an unknown outcome.
     fn is_valid(&self, number: u64, minimum: u64) -> bool {
         (minimum..=self.tried).contains(&number) || self.unknown.contains(&number)
     }

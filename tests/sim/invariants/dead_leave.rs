@@ -40,11 +40,11 @@ pub(crate) struct Death {
 /// How a broker's death appears to the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DeathKind {
-    /// All of its connections closed.
+    /// All of the broker's connections closed.
     Closed,
-    /// Its host vanished.
+    /// The broker's host vanished.
     Vanished,
-    /// Only its timeout can reveal it.
+    /// The death can only be detected by the broker's timeout.
     Silent,
 }
 

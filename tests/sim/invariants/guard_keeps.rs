@@ -1,11 +1,11 @@
-//! When all brokers vanish at once, the guard initially keeps those in excess of its share.
+//! When all brokers vanish at once, the guard initially keeps the brokers in excess of the allowed share.
 
 use crate::node::NODES;
 use crate::record::Observations;
 
 /// The share of brokers that may be removed at once.
 const SHARE_PERCENT: usize = 60;
-/// This many may always be removed, if they are detected one after another.
+/// This many brokers may always be removed, if they are detected one after another.
 const SMALL_GROUP: usize = 4;
 
 /// Call shortly after all `brokers` vanished, with no other removal in the guard's window.

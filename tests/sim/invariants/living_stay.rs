@@ -4,16 +4,16 @@
 //! it, and that node has for some time been linked to all other running nodes (at least one). A broker that
 //! was covered throughout must not be removed. Otherwise there are two valid causes.
 //!
-//! It may expire after being uncovered for its whole timeout. Time only counts while the deciding node was
-//! running, since a paused node hears nothing, and after the broker's last acknowledged registration, since
-//! the leader has that heartbeat. Time before the deciding node lost its majority does not count either; here
-//! the check is stricter than the in-service clock.
+//! The broker may expire after being uncovered for its whole timeout. Time only counts while the deciding
+//! node was running, since a paused node hears nothing, and after the broker's last acknowledged
+//! registration, since the leader has that heartbeat. Time before the deciding node lost its majority does
+//! not count either; here the check is stricter than the in-service clock.
 //!
-//! It may be removed for a disconnect if a node observed one at that time, caused by the broker or by a long
-//! partition. A connection that a node closes itself, or that dies with a node, does not count. A disconnect
-//! of the broker's previous process does count: a node may notice it late, just as the only node connected to
-//! the new process is lost. A disconnect caused by the node's own fault does not count: the broker must have
-//! sent on that connection since the node last lost its majority or had a long pause.
+//! The broker may be removed for a disconnect if a node observed one at that time, caused by the broker or by
+//! a long partition. A connection that a node closes itself, or that dies with a node, does not count. A
+//! disconnect of the broker's previous process does count: a node may notice it late, just as the only node
+//! connected to the new process is lost. A disconnect caused by the node's own fault does not count: the
+//! broker must have sent on that connection since the node last lost its majority or had a long pause.
 //!
 //! No request removes a live broker, because only a terminated process unregisters or has a successor. A
 //! broker is removed from its id at most once per role change.
@@ -134,8 +134,8 @@ impl LivingStay {
         }
     }
 
-    /// Checks a removal decided by node `by`. `disconnects` returns the disconnects of a host that nodes
-    /// observed.
+    /// Checks a removal decided by node `by`. `disconnects` returns the disconnects that nodes observed for a
+    /// host.
     pub(crate) fn removed(
         &mut self,
         removed: &Removed,
@@ -167,7 +167,9 @@ impl LivingStay {
                 RemovedBy::Removal(Cause::Disconnected) => {
                     last.is_some_and(|at| at + REPORTED_WITHIN >= from)
                 }
-                RemovedBy::Removal(Cause::Asked) | RemovedBy::Moved | RemovedBy::Replaced => false,
+                RemovedBy::Removal(Cause::Asked | Cause::Evicted | Cause::Released)
+                | RemovedBy::Moved
+                | RemovedBy::Replaced => false,
             };
             recent && cause
         });

@@ -1,8 +1,8 @@
 //! A process issues at most one notice per min-broker-id change, only while it is the leader, and never for a
-//! replayed entry, that is, one that any node had applied before the process started. Only brokers of the
+//! replayed entry, that is, one that some node had applied before the process started. Only brokers of the
 //! affected group are notified.
 //!
-//! In the absence of faults, the latest change of each group is announced promptly, by the leader that
+//! In the absence of faults, the latest change to each group is announced promptly, by the leader that
 //! applies it or by the next one.
 
 use crate::host::Moment;
@@ -34,7 +34,7 @@ pub(crate) struct Notices {
     members: BTreeMap<u64, Members>,
     /// Notices whose table revision has not been observed yet.
     unchecked: Vec<MinBrokerIdNotice>,
-    /// The latest change of each group: time, log position and lowest id.
+    /// The latest change to each group: time, log position and lowest id.
     changed: BTreeMap<Name, (Moment, Position, i64)>,
     /// The start of the fault-free period, if one is in progress.
     calm_since: Option<Moment>,

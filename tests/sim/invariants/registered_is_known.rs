@@ -1,6 +1,6 @@
-//! An acknowledged registration was in the responding node's table, and in the newest table of any node, at
-//! some time between request and response. It does not expire for idle time before the request: the leader
-//! that confirmed it has its heartbeat, and had not already decided to remove it.
+//! An acknowledged registration was in the responding node's table, and in the newest table on any node, at
+//! some time between request and response. The broker does not expire because of idle time before the
+//! request: the leader that confirmed it has its heartbeat, and had not already decided to remove it.
 
 use crate::host::Moment;
 use crate::record::Observations;
@@ -13,11 +13,11 @@ use storage::route_info::BrokerKey;
 pub(crate) struct RegisteredIsKnown {
     /// When each broker last left each node's table.
     left: BTreeMap<(NodeId, BrokerKey), Moment>,
-    /// The newest table of any node: its index, its brokers, and when each removed broker left it.
+    /// The newest table on any node: its index, its brokers, and when each removed broker left it.
     newest: u64,
     present: BTreeSet<BrokerKey>,
     gone: BTreeMap<BrokerKey, Moment>,
-    /// When each broker last expired, and when the idle time that it expired for began.
+    /// When each broker last expired, and when the idle period that caused the expiry began.
     expired: BTreeMap<BrokerKey, (Moment, Moment)>,
 }
 
@@ -58,7 +58,7 @@ impl Observations {
     pub(crate) fn answered(&mut self, sent: Moment, now: Moment, node: NodeId, key: &BrokerKey) {
         let since = |left: Option<&Moment>| left.is_some_and(|left| *left >= sent);
         let left = self.known.left.get(&(node, key.clone()));
-        // A node that has gone down since may have had it.
+        // A node that has since gone down may have had the broker.
         let in_table = self.has(node, key) || since(left) || !self.present.contains_key(&node);
         let gone = self.known.gone.get(key);
         // A response can be delayed for longer than the broker's timeout. That expiry is legitimate.

@@ -54,7 +54,7 @@ pub(crate) struct Routes {
     masters: BTreeMap<BrokerKey, String>,
     /// When each master that is still in the newest table was acknowledged.
     known: BTreeMap<BrokerKey, Moment>,
-    /// Since when each node is known to have had a master that is still in its table.
+    /// The time since which each node is known to have had a master that is still in its table.
     at: BTreeMap<(NodeId, BrokerKey), Moment>,
     started: BTreeMap<NodeId, Moment>,
     /// Number of lookups for which the node had to know the master.
@@ -94,7 +94,7 @@ impl Routes {
         self.at.remove(&(node, key.clone()));
     }
 
-    /// Picks a master by `number`, which may since have been removed.
+    /// Picks a master by `number`. The master may have since been removed.
     pub(crate) fn master(&self, number: u64) -> Option<(BrokerKey, String)> {
         let all = self.masters.len();
         if all == 0 {

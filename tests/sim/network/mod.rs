@@ -11,7 +11,7 @@ mod peers;
 mod stream;
 mod wire;
 
-pub(crate) use peers::{SimPeers, USER_TIMEOUT as PEER_USER_TIMEOUT, client_address, peer_address};
+pub(crate) use peers::{SimPeers, USER_TIMEOUT as PEER_USER_TIMEOUT, client_address, node_at, peer_address};
 pub(crate) use stream::SimStream;
 
 use crate::dice::Dice;
@@ -121,7 +121,7 @@ impl Network {
         inner.close_all(host_id);
     }
 
-    /// Returns the disconnects of a host's connections that nodes observed.
+    /// Returns the disconnects that nodes observed on a host's connections.
     pub(crate) fn disconnects(&self, host_id: HostId) -> Vec<Disconnect> {
         let inner = self.lock();
         inner

@@ -3,6 +3,7 @@
 use super::{HostId, Network};
 use crate::host::Clock;
 use raft::{BoxedStream, NetworkFuture, PeerNetwork};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,17 @@ pub(crate) fn peer_address(node: HostId) -> String {
 /// The address on which a node listens for brokers and clients.
 pub(crate) fn client_address(node: HostId) -> String {
     format!("{node}.clients")
+}
+
+/// The local address of the connections that a node accepts from brokers and clients.
+pub(super) fn local_address(node: HostId) -> SocketAddr {
+    SocketAddr::from(([10, 0, 0, u8::try_from(node).unwrap()], 9_876))
+}
+
+/// Returns the node that has this [`local_address`].
+pub(crate) fn node_at(address: &str) -> HostId {
+    let node = address.strip_prefix("10.0.0.").and_then(|rest| rest.strip_suffix(":9876")?.parse().ok());
+    node.unwrap_or_else(|| panic!("{address} is not the address of a node"))
 }
 
 impl PeerNetwork for SimPeers {

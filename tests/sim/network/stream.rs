@@ -1,12 +1,14 @@
 //! One end of a simulated connection, as an async stream.
 
 use super::Network;
+use super::peers::local_address;
 use super::wire::{ACCEPTED, EndIndex, ReadResult};
 use crate::host::{Clock, Moment};
 use bytes::Bytes;
 use raft_namesrv::server::{ClientStream, DeadPeer};
 use std::future::Future;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -33,7 +35,7 @@ impl SimStream {
         self.network.lock().receive(self.wire, self.end, now, max_bytes, waker)
     }
 
-    /// Returns empty bytes at EOF.
+    /// Returns an empty buffer at EOF.
     fn poll_bytes(&mut self, cx: &mut Context<'_>, max_bytes: usize) -> Poll<io::Result<Bytes>> {
         loop {
             match self.receive(self.clock.now(), max_bytes, cx.waker()) {
@@ -136,6 +138,10 @@ impl ClientStream for SimStream {
             wire.set_user_timeout(self.end, settings.user_timeout);
         }
         Ok(())
+    }
+
+    fn local_address(&self) -> Option<SocketAddr> {
+        Some(local_address(self.network.lock().wires.get(&self.wire)?.direction(self.end).0))
     }
 }
 

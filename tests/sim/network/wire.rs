@@ -21,7 +21,7 @@ pub(crate) struct Wire {
     /// `flows[end]` carries what `end` wrote.
     flows: [Flow; 2],
     ends: [End; 2],
-    /// Since when at least one direction has been down.
+    /// The time since which at least one direction has been down.
     stalled: Option<Moment>,
     /// When the connecting end last sent data over a working link.
     last_sent: Moment,
@@ -100,7 +100,7 @@ impl Wire {
         self.ends[end].broken.is_some_and(|at| at <= now)
     }
 
-    /// `conditions` is the maximum latency in milliseconds and the packet loss per 1,000.
+    /// `conditions` holds the maximum latency in milliseconds and the packet loss per 1,000.
     pub(super) fn send(
         &mut self,
         end: EndIndex,

@@ -2,13 +2,14 @@
 
 use super::{GUARD_WINDOW, HANGING_BROKER, Outcome, VANISHING_BROKER, World, node_index};
 use crate::brokers::Broker;
-use crate::clients;
+use crate::controlled::{ReplicaFaults, has_controller};
 use crate::dice::Dice;
 use crate::faults::Faults;
 use crate::invariants::dead_leave::SETTLE_TIME;
 use crate::invariants::one_process::ALERT_DURATION;
 use crate::invariants::{guard_keeps, progress};
 use crate::node::NODES;
+use crate::{clients, operator};
 use raft::NodeId;
 use std::time::Duration;
 use storage::route_info::BrokerKey;
@@ -16,6 +17,8 @@ use tokio::sync::oneshot::error::TryRecvError;
 
 /// Time limit for bootstrapping the cluster.
 const BOOTSTRAP_MAX: Duration = Duration::from_secs(15);
+/// The fault phase is this much longer with the controller, so that faults can follow a failover.
+const CONTROLLER_FAULTS_FOR: Duration = Duration::from_secs(6);
 /// Time limit for progress after the last fault, in addition to the longest broker timeout.
 const PROGRESS_WITHIN: Duration = Duration::from_secs(12);
 /// How long the run continues without faults after that.
@@ -35,20 +38,12 @@ const RESTART_DELAY_MS: (u64, u64) = (100, 500);
 
 impl World {
     pub(super) fn phases(&mut self, seed: u64) -> Result<Outcome, String> {
-        for node in &mut self.nodes {
-            node.start(self.now);
-        }
-        for client in 0..3 {
-            clients::start(client, &self.outside, seed, &self.network, &self.record);
-        }
-        for broker in &mut self.brokers {
-            broker.start(self.now, &self.outside, &self.network, &self.record);
-        }
-        self.await_progress("after bootstrap", BOOTSTRAP_MAX)?;
+        self.bootstrap(seed)?;
         self.faults(seed)?;
         let longest = self.brokers.iter().map(|broker| broker.timeout).max().unwrap_or_default();
         let limit = PROGRESS_WITHIN + longest + self.record.lock().dead.extra_time;
         self.await_progress("after the faults", limit)?;
+        self.fail_masters(seed)?;
         // A separate random stream, so that these phases do not shift the draws of the later ones.
         let mut dice = Dice::of(seed, "older copy", 0);
         if dice.chance(25) {
@@ -86,11 +81,17 @@ impl World {
         // extending its lease.
         self.next_transfer = None;
         self.await_progress("at the end", limit)?;
-        if self.guarded {
+        self.await_groups("at the end")?;
+        // The controlled groups would count toward the guard's share.
+        if self.guarded && !has_controller(seed) {
             self.kill_all_brokers()?;
         }
+        Ok(self.outcome())
+    }
+
+    fn outcome(&self) -> Outcome {
         let observed = self.record.lock();
-        Ok(Outcome {
+        Outcome {
             trace: observed.trace,
             simulated: self.now,
             applied: observed.applied,
@@ -100,26 +101,53 @@ impl World {
             due_notices: observed.notices.due(),
             routes: observed.routes.checked,
             increments: observed.newest.increments,
-        })
+            drained_lookups: observed.drained_lookups,
+            mapped_lookups: observed.mapped_lookups,
+            has_controller: !self.groups.names.is_empty(),
+            elections: observed.elections.counts,
+            messages: observed.in_sync.count(),
+        }
+    }
+
+    fn bootstrap(&mut self, seed: u64) -> Result<(), String> {
+        for node in &mut self.nodes {
+            node.start(self.now);
+        }
+        for client in 0..3 {
+            clients::start(client, &self.outside, seed, &self.network, &self.record);
+        }
+        operator::start(&self.outside, seed, &self.network, &self.record);
+        for broker in &mut self.brokers {
+            broker.start(self.now, &self.outside, &self.network, &self.record);
+        }
+        for replica in &mut self.groups.replicas {
+            replica.start(&self.outside);
+        }
+        self.await_progress("after bootstrap", BOOTSTRAP_MAX)?;
+        self.await_groups("after bootstrap")
     }
 
     fn faults(&mut self, seed: u64) -> Result<(), String> {
         let mut faults = Faults::new(seed);
-        let end = self.now + self.dice.ms(4_000, 16_000);
+        let mut replica_faults = ReplicaFaults::new(seed);
+        let longer = if has_controller(seed) { CONTROLLER_FAULTS_FOR } else { Duration::ZERO };
+        let end = self.now + self.dice.ms(4_000, 16_000) + longer;
         while self.now < end.max(faults.extends_until()) {
             if self.now < end {
                 faults.step(self);
             } else {
                 faults.run_due_actions(self);
             }
+            replica_faults.step(self);
             self.step()?;
         }
         faults.end(self);
+        replica_faults.end(self);
         Ok(())
     }
 
-    /// Runs until no node was recently partitioned or paused. Gives up after a minute, since that may never
-    /// happen if leaders keep being killed.
+    /// Runs until no node has recently been partitioned or paused. Gives up after a minute, since that may
+    /// never happen if leaders keep being killed.
     fn await_trusted_disconnects(&mut self) -> Result<(), String> {
         self.calm(SETTLE_TIME)?;
         let latest = self.now + Duration::from_secs(60);
@@ -130,7 +158,7 @@ impl World {
     }
 
     /// Runs without faults.
-    fn calm(&mut self, duration: Duration) -> Result<(), String> {
+    pub(super) fn calm(&mut self, duration: Duration) -> Result<(), String> {
         let end = self.now + duration;
         while self.now < end {
             self.step()?;
@@ -138,7 +166,7 @@ impl World {
         Ok(())
     }
 
-    /// A node learns of a broker only from a snapshot and becomes leader. Then the broker dies.
+    /// A node learns about a broker only from a snapshot and becomes leader. Then the broker dies.
     fn lead_after_installing_snapshot(&mut self, limit: Duration) -> Result<(), String> {
         let node = self.dice.pick(&NODES).unwrap();
         self.node(node).kill();
@@ -174,7 +202,8 @@ impl World {
         let newest = self.node(node).copy_disk();
         self.node(node).restore_disk(&older);
         self.older_copy = Some(node);
-        // Restart it in isolation, so that its boot count overtakes the highest one that its peers have seen.
+        // Restart the node in isolation, so that its boot count overtakes the highest one that its peers have
+        // seen.
         let overtakes = dice.chance(50);
         if overtakes {
             self.cut_off(node);
@@ -195,7 +224,7 @@ impl World {
             }
             self.step()?;
         }
-        // It must stay fenced across a restart, and all other nodes must learn of it.
+        // The node must stay fenced across a restart, and all other nodes must learn that it is fenced.
         self.node(node).kill();
         self.restart(node, dice)?;
         self.calm(LEARNED_WITHIN)?;

@@ -13,3 +13,14 @@ name: {{ include "raft-namesrv.name" . }}
 labels:
   {{- include "raft-namesrv.labels" . | nindent 2 }}
 {{- end -}}
+
+{{/* A CronJob's name may have 52 characters. */}}
+{{- define "raft-namesrv.backupName" -}}
+{{- include "raft-namesrv.name" . | trunc 45 | trimSuffix "-" }}-backup
+{{- end -}}
+
+{{/* Both differ from the nodes' labels, so that no service, disruption budget or selector for nodes matches a backup's pod. */}}
+{{- define "raft-namesrv.backupLabels" -}}
+app.kubernetes.io/name: raft-namesrv-backup
+app.kubernetes.io/instance: {{ include "raft-namesrv.name" . }}-backup
+{{- end -}}

@@ -16,6 +16,12 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "raft-namesrv.labels" . | nindent 14 }}
+    # The pods of the backup CronJob, if there is one.
+    - ports: [{ port: 10076 }]
+      from:
+        - podSelector:
+            matchLabels:
+              {{- include "raft-namesrv.backupLabels" . | nindent 14 }}
     {{- with .Values.networkPolicy.httpFrom }}
     - ports: [{ port: 10076 }]
       from:

@@ -1,7 +1,7 @@
 //! The checks that the leader performs before changing the membership.
 
 use super::{MemberChanges, POLL_INTERVAL};
-use crate::api::{MemberChange, NodeId, check_peer_address};
+use crate::api::{NodeId, Refusal, check_peer_address};
 use crate::consensus::raft::{answering, committed, matched};
 use crate::local::Contact;
 use crate::peer::message::Dial;
@@ -55,17 +55,17 @@ impl MemberChanges {
         Ok(Contact { address, directory_id })
     }
 
-    pub(super) async fn check_promotion(&self, id: NodeId) -> Result<(), String> {
+    pub(super) async fn check_promotion(&self, id: NodeId) -> Result<(), Refusal> {
         let members = self.local.members.snapshot();
         if members.contact(id).is_none() {
-            return Err(format!("node {id} is not a member: add it first"));
+            return Err(Refusal::Other(format!("node {id} is not a member: add it first")));
         }
         if !self.has_caught_up(id).await {
-            return Err(format!("node {id} {}: try again later", MemberChange::NOT_CAUGHT_UP));
+            return Err(Refusal::NotCaughtUp(id));
         }
         let mut voters = members.effective.voters.clone();
         voters.insert(id);
-        self.check_majority(&voters)
+        self.check_majority(&voters).map_err(Refusal::Other)
     }
 
     /// Checks connectivity in both directions between `id` and the voters, since any voter may become leader.

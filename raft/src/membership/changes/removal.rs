@@ -23,7 +23,7 @@ impl MemberChanges {
             return ProposalOutcome::Done(());
         }
         if let Err(reason) = self.check_removal(id) {
-            return ProposalOutcome::Refused(reason);
+            return ProposalOutcome::refused(reason);
         }
         match self.retire(id, None, deadline).await {
             ProposalOutcome::Done(()) => {}
@@ -46,7 +46,7 @@ impl MemberChanges {
         deadline: Instant,
     ) -> ProposalOutcome<()> {
         if old == id {
-            return ProposalOutcome::Refused(format!(
+            return ProposalOutcome::refused(format!(
                 "node {id} cannot replace itself: start the new node with an id that was never used"
             ));
         }
@@ -55,13 +55,13 @@ impl MemberChanges {
             let new = members.committed.nodes.get(&id).filter(|_| members.committed.voters.contains(&id));
             return match new {
                 Some(new) if new.address == address => ProposalOutcome::Done(()),
-                _ => ProposalOutcome::Refused(format!("node {old} is not a member")),
+                _ => ProposalOutcome::refused(format!("node {old} is not a member")),
             };
         }
         if old == self.local.id() {
             let reason =
                 format!("node {old} is the leader: transfer leadership first (`raft-namesrv transfer`)");
-            return ProposalOutcome::Refused(reason);
+            return ProposalOutcome::refused(reason);
         }
         match self.add_learner(id, address, deadline).await {
             ProposalOutcome::Done(()) => {}

@@ -209,7 +209,7 @@ async fn unknown_duplicate_at_wrong_address_is_refused_but_not_fenced() {
     let processes = [("node:1", &first), ("node:2", &node)];
     *hosts.processes.lock().unwrap() = processes.map(|(at, process)| (at, process.clone())).into();
     let refused = call(&moved, 1).await.unwrap_err();
-    assert!(refused.contains("another process answers"), "{refused}");
+    assert!(refused.contains("another process is responding"), "{refused}");
     assert_eq!(moved.local().incarnations.fenced(), None);
     let alert = alerts(&moved);
     assert!(alert.contains("stop both") && alert.contains("members replace 2"), "{alert}");

@@ -98,7 +98,7 @@ impl Partitions {
         self.names.lock().unwrap().insert(name.to_owned(), addresses);
     }
 
-    /// The network of a node that listens at `address` until it is unplugged.
+    /// The network for a node that listens at `address` until it is unplugged.
     pub fn network(
         self: &Arc<Self>,
         id: NodeId,

@@ -1,4 +1,5 @@
-//! Liveness rules. Only a response can violate them, since a missing response may be the machine's fault.
+//! Liveness rules. Only a response can violate them, since a missing response may be caused by a slow
+//! machine.
 
 use super::finding::Finding;
 use crate::cli::chaos::history::{

@@ -5,6 +5,7 @@
 
 mod availability;
 mod brokers;
+mod controller;
 mod finding;
 mod kv;
 mod revisions;
@@ -32,7 +33,7 @@ pub(super) struct Verdict {
 }
 
 pub(super) fn check(history: &History) -> Verdict {
-    let rules = vec![
+    let mut rules = vec![
         ("KV operations are linearizable", kv::linearizable(history)),
         ("a client reads its own writes", kv::read_your_writes(history)),
         ("revisions never go backward", revisions::monotonic(history)),
@@ -43,6 +44,14 @@ pub(super) fn check(history: &History) -> Verdict {
         ("all nodes converge", availability::converged(history)),
         ("no node crashes", availability::no_crash(history)),
     ];
+    if !history.controller_replies.is_empty() {
+        rules.extend([
+            ("an epoch has one master", controller::one_master(history)),
+            ("epochs never decrease", controller::epochs_increase(history)),
+            ("the winner was in sync", controller::winner_in_sync(history)),
+            ("a healthy master stays", controller::healthy_master_stays(history)),
+        ]);
+    }
     let problems = history.problems.iter();
     let mut doubts: Vec<_> =
         problems.map(|note| format!("at {:.1} s: {}", seconds(note.at), note.text)).collect();

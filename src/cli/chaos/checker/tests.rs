@@ -292,3 +292,67 @@ fn crash_is_a_violation_and_an_empty_run_is_inconclusive() {
     assert_eq!(check(&history([Record::Problem(note.clone())])).conclusion(), Conclusion::Inconclusive);
     assert_eq!(check(&history([Record::Crash(note)])).conclusion(), Conclusion::Violation);
 }
+
+/// A reply from the controller that takes 5 ms. `epochs` are the master epoch and the set epoch.
+fn group_reply(at: u64, master: i64, epochs: (i32, i32), set: &[i64]) -> Record {
+    let state = crate::cli::replicas::GroupState {
+        master: Some(master),
+        master_epoch: epochs.0,
+        set: set.iter().copied().collect(),
+        set_epoch: epochs.1,
+    };
+    Record::Controller(ControllerReply { start: at * MS, end: (at + 5) * MS, group: "g".into(), state })
+}
+
+fn replica(at: u64, id: i64, running: bool) -> Record {
+    Record::Replica(ReplicaEvent { at: at * MS, group: "g".into(), id, running })
+}
+
+#[test]
+fn failover_of_a_dead_master_passes_all_controller_rules() {
+    let history = history([
+        group_reply(0, 1, (1, 2), &[1, 2]),
+        replica(10, 1, false),
+        group_reply(20, 2, (2, 3), &[2]),
+        // Concurrent with the previous reply, so it may be older.
+        group_reply(22, 1, (1, 2), &[1, 2]),
+    ]);
+    let rules = [
+        controller::one_master,
+        controller::epochs_increase,
+        controller::winner_in_sync,
+        controller::healthy_master_stays,
+    ];
+    for rule in rules {
+        let finding = rule(&history);
+        assert!(finding.exercised > 0 && finding.violated == 0, "{finding:?}");
+    }
+}
+
+#[test]
+fn each_controller_rule_reports_its_violation() {
+    let first = group_reply(0, 1, (2, 2), &[1, 2]);
+    let then = |second| history([first.clone(), second]);
+    assert_eq!(controller::one_master(&then(group_reply(20, 2, (2, 3), &[2]))).violated, 1);
+    assert_eq!(controller::epochs_increase(&then(group_reply(20, 1, (1, 2), &[1]))).violated, 1);
+    assert_eq!(controller::epochs_increase(&then(group_reply(20, 1, (2, 1), &[1]))).violated, 1);
+    assert_eq!(controller::winner_in_sync(&then(group_reply(20, 3, (3, 3), &[3]))).violated, 1);
+    assert_eq!(controller::healthy_master_stays(&then(group_reply(20, 2, (3, 3), &[2]))).violated, 1);
+}
+
+#[test]
+fn only_the_masters_own_outage_in_its_epoch_excuses_deposing_it() {
+    let deposed = |events: [Record; 2]| {
+        let replies = [
+            group_reply(10_000, 2, (1, 2), &[1, 2]),
+            group_reply(11_000, 1, (2, 4), &[1, 2]),
+            group_reply(20_000, 2, (3, 5), &[2]),
+        ];
+        let first_failover = [replica(10_100, 2, false), replica(10_900, 2, true)];
+        controller::healthy_master_stays(&history(replies.into_iter().chain(first_failover).chain(events)))
+            .violated
+    };
+    assert_eq!(deposed([replica(15_000, 1, false), replica(15_100, 1, true)]), 0);
+    assert_eq!(deposed([replica(1_000, 1, false), replica(2_000, 1, true)]), 1);
+    assert_eq!(deposed([replica(21_000, 1, false), replica(22_000, 1, true)]), 1);
+}

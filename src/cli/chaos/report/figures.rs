@@ -1,4 +1,4 @@
-//! What each kind of fault cost the clients.
+//! The impact of each kind of fault on clients.
 
 use crate::cli::chaos::checker::failed_lookups_at_healthy_nodes;
 use crate::cli::chaos::history::{BrokerEvent, History, Micros, Op};

@@ -87,7 +87,7 @@ impl Children {
         let spawn = || {
             let log = File::options().create(true).append(true).open(self.log(node.id))?;
             Command::new(std::env::current_exe()?)
-                .args(["serve", "-DhttpTrustLoopback=true", "--data"])
+                .args(["serve", "-DhttpTrustLoopback=true", "-DenableControllerInNamesrv=true", "--data"])
                 .arg(self.data_of(node.id))
                 .arg(format!("--node-id={}", node.id))
                 .arg(format!("--members={members}"))

@@ -26,7 +26,7 @@ pub(super) enum Target {
     Attached { addresses: Vec<String>, commands: Commands },
 }
 
-/// Something that can be done to one node.
+/// An action on one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Kill,
@@ -88,7 +88,9 @@ impl Target {
 
     /// Starts an empty node in the slot of a stopped one, and makes it a member in its place.
     pub(super) async fn replace(&self, slot: Slot) -> Result<(), String> {
-        let Self::Own(children) = self else { return Err("only own nodes can be replaced".to_owned()) };
+        let Self::Own(children) = self else {
+            return Err("only nodes started by this command can be replaced".to_owned());
+        };
         let (old, id, address) = children.renumber(slot);
         children.start(slot)?;
         let body = serde_json::to_string(&MemberChangeRequest::Replace { old, id, address });

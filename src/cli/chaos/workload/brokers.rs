@@ -22,7 +22,7 @@ const STEPS_PER_DEATH: u32 = 10;
 
 struct Process {
     state: watch::Sender<Broker>,
-    /// A task per node. Aborting them closes the connections.
+    /// One task per node. Aborting them closes the connections.
     connections: JoinSet<Session>,
 }
 

@@ -1,6 +1,7 @@
 //! The workload: brokers, lookups and KV clients against every node, over the RocketMQ protocol only.
 
 mod brokers;
+mod controlled;
 mod kv;
 mod session;
 
@@ -8,10 +9,13 @@ pub(super) use session::BROKER_TIMEOUT;
 
 use super::history::{Record, Request, Route};
 use super::recorder::Recorder;
+use crate::cli::Failure;
+use crate::cli::replicas::is_controller;
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::request;
 use brokers::Brokers;
-use futures_util::future::join_all;
+use controlled::ControlledGroups;
+use futures_util::future::{OptionFuture, join, join_all};
 use kv::Keys;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -32,12 +36,21 @@ pub(super) struct Workload {
     context: Arc<RunContext>,
     keys: Arc<Keys>,
     brokers: Brokers,
+    /// Present if the cluster acts as a controller.
+    controlled: Option<ControlledGroups>,
     clients: JoinSet<()>,
 }
 
 impl Workload {
-    /// Starts the clients. Everything that they write has `name` in its name.
-    pub(super) fn start(name: String, addresses: Vec<String>, seed: u64, recorder: Arc<Recorder>) -> Self {
+    /// Starts the clients. The names of all data that they write contain `name`.
+    pub(super) async fn start(
+        name: String,
+        addresses: Vec<String>,
+        seed: u64,
+        recorder: Arc<Recorder>,
+    ) -> Result<Self, Failure> {
+        let has_controller = join_all(addresses.iter().map(|address| is_controller(address))).await;
+        let has_controller = has_controller.into_iter().any(|answer| answer.unwrap_or(false));
         let context = Arc::new(RunContext::new(name, addresses, recorder));
         let keys = Arc::<Keys>::default();
         let mut random = StdRng::seed_from_u64(!seed);
@@ -52,26 +65,32 @@ impl Workload {
                 clients.spawn(kv::run(session(), keys.clone(), StdRng::from_rng(&mut random)));
             }
         }
-        Self { context, keys, brokers, clients }
+        let controlled = has_controller.then(|| ControlledGroups::start(context.clone(), random));
+        let controlled = OptionFuture::from(controlled).await.transpose()?;
+        Ok(Self { context, keys, brokers, controlled, clients })
     }
 
     /// Kills, restarts and changes brokers until `stop` is cancelled.
     pub(super) async fn churn(&mut self, stop: &CancellationToken) {
-        self.brokers.churn(stop).await;
+        let controlled = self.controlled.as_mut().map(|groups| groups.churn(stop));
+        join(self.brokers.churn(stop), OptionFuture::from(controlled)).await;
     }
 
     fn sessions(&self) -> impl Iterator<Item = Session> {
         (1..=self.context.addresses.len()).map(|node| Session::new(self.context.clone(), node))
     }
 
-    /// After the faults: waits until every node has the routes of the live brokers, and reads every key once
+    /// After the faults: waits until every node's routes match the live brokers, and reads every key once
     /// more.
     pub(super) async fn settle(&mut self) {
         self.clients.shutdown().await;
         self.context.recorder.record(&Record::Healed(self.context.recorder.now()));
         let model = self.brokers.model();
-        let settled = self.sessions().map(|session| self.settle_at(session, &model));
-        if timeout(CONVERGENCE_WAIT, join_all(settled)).await.is_err() {
+        let settled = async {
+            join_all(self.sessions().map(|session| self.settle_at(session, &model))).await;
+            OptionFuture::from(self.controlled.as_mut().map(ControlledGroups::settle)).await;
+        };
+        if timeout(CONVERGENCE_WAIT, settled).await.is_err() {
             let wait = CONVERGENCE_WAIT.as_secs();
             self.context
                 .recorder
@@ -98,6 +117,7 @@ impl Workload {
     pub(super) async fn stop(&mut self) {
         self.clients.shutdown().await;
         self.brokers.silence().await;
+        self.controlled = None;
     }
 
     /// Stops, and removes the run's brokers, topics and keys from every node, since Java nameservers share
@@ -107,7 +127,8 @@ impl Workload {
         // Brokers that all disconnect at once would trigger the cluster's mass eviction guard, so they
         // unregister first.
         let _connections = self.brokers.silence().await;
-        let mut is_removed = true;
+        let controlled = OptionFuture::from(self.controlled.as_mut().map(ControlledGroups::remove));
+        let mut is_removed = controlled.await.unwrap_or(true);
         for mut session in self.sessions() {
             // A request can fail because it overlaps another change to its broker.
             is_removed &=

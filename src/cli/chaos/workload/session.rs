@@ -98,11 +98,14 @@ impl RunContext {
     }
 
     pub(super) fn identify(&self, command: RemotingCommand, broker: &Broker) -> RemotingCommand {
+        self.name_broker(command, broker).with("brokerId", &broker.id.to_string())
+    }
+
+    fn name_broker(&self, command: RemotingCommand, broker: &Broker) -> RemotingCommand {
         command
             .with("clusterName", &self.name)
             .with("brokerName", &broker.group)
             .with("brokerAddr", &broker.address)
-            .with("brokerId", &broker.id.to_string())
     }
 }
 
@@ -202,7 +205,8 @@ impl Session {
     /// Sends a heartbeat if there is a connection. Heartbeats are one-way and are not recorded.
     pub(super) async fn heartbeat(&mut self, broker: &Broker) {
         let Some(client) = &mut self.client else { return };
-        let command = self.context.identify(client.request(request::BROKER_HEARTBEAT), broker).oneway();
+        // With a broker id, it would be a heartbeat for the controller.
+        let command = self.context.name_broker(client.request(request::BROKER_HEARTBEAT), broker).oneway();
         if client.send(&command).await.is_err() {
             self.client = None;
         }

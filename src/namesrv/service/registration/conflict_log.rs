@@ -27,7 +27,7 @@ impl ConflictLog {
         true
     }
 
-    /// Forgets a broker whose registration was accepted, so that its next loss is logged.
+    /// Forgets a broker whose registration was accepted, so that the next conflict it loses is logged.
     pub(super) fn accepted(&self, broker: &BrokerKey) {
         let mut known = self.0.lock();
         if !known.is_empty() {

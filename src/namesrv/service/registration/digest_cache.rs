@@ -14,8 +14,8 @@ const DIGESTS_PER_BROKER: usize = 4;
 const DEPARTED_MAX: usize = 1024;
 
 /// For each broker, the digests of its last few no-op registrations, each with the group version at the time.
-/// The same bytes at the same group version are again a no-op. Only accepted registrations are cached, so the
-/// number of brokers in the table bounds the cache.
+/// The same bytes at the same group version are always a no-op. Only accepted registrations are cached, so
+/// the number of brokers in the table bounds the cache.
 #[derive(Debug, Default)]
 pub(super) struct DigestCache {
     entries: Mutex<HashMap<BrokerKey, Entry>>,

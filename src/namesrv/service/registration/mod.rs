@@ -21,8 +21,8 @@
 //!   proposals stay in order.
 //!
 //! `pending` implements these steps, `received` and `parsed` process the body, and `digest_cache` remembers
-//! no-op registrations. A follower leaves a large body to the leader, which receives the same bytes, and asks
-//! for the result by digest (`leader_digests`).
+//! no-op registrations. A follower lets the leader parse a large body, since both receive the same bytes, and
+//! asks for the result by digest (`leader_digests`).
 
 mod conflict_log;
 mod digest_cache;

@@ -110,6 +110,13 @@ impl ParsedRegistration {
         if table.group_version(&parsed.broker) != version || !table.holds_topics(parsed) {
             return None;
         }
+        self.known_topics(version)
+    }
+
+    /// Returns the topics to skip next time. The caller must ensure that the table contained all of them at
+    /// this version.
+    pub(super) fn known_topics(&self, version: Position) -> Option<KnownTopics> {
+        let parsed = &self.part.registration;
         Some(KnownTopics {
             broker: parsed.broker.clone(),
             id: parsed.id,

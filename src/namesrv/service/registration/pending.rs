@@ -63,7 +63,7 @@ struct PendingRegistration {
     received: ReceivedRegistration,
     options: ReadOptions,
     deadline: Instant,
-    /// The number of UNREGISTER requests that preceded it on the connection.
+    /// The number of UNREGISTER requests that preceded the registration on its connection.
     unregister_count: u64,
     /// The registration is late, but the table already contains all of it.
     is_superseded: bool,
@@ -180,9 +180,14 @@ impl PendingRegistration {
             // Read after the comparison, so that anything applied later turns the difference into a conflict.
             let table = self.registrar.table();
             if is_late_registration(&self.sender, &table, &difference) {
+                // What overtook this registration may be its own copy, which another node proposed.
+                if table.group_version(self.received.broker()) != version && Instant::now() < self.deadline {
+                    continue;
+                }
                 return self.drop_late(&table, &difference).map(|()| Verdict::Unchanged(version));
             }
             drop(table);
+            let sets_all_topics = difference.topics.len() == parsed.registration().topics.len();
             match self.propose_difference(difference).await? {
                 (Outcome::Conflict { group_version }, _) => {
                     self.registrar.counters.conflicts.add_one();
@@ -190,7 +195,7 @@ impl PendingRegistration {
                 }
                 (Outcome::Done { changed }, position) => {
                     if changed {
-                        self.received.remember(&self.registrar, position, parsed).await;
+                        self.received.remember(&self.registrar, position, parsed, sets_all_topics).await;
                     }
                     return Ok(Verdict::Accepted(position.index));
                 }

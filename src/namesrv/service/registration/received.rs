@@ -13,10 +13,10 @@ use bytes::Bytes;
 use raft::util::{Cost, Priority, offload};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::thread::available_parallelism;
-use storage::Position;
 use storage::command::Name;
 use storage::limits::BROKER_KEY_BYTES_MAX;
 use storage::route_info::{BrokerKey, RegistrationCheck};
+use storage::{Position, RouteInfo};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -147,8 +147,13 @@ impl ReceivedRegistration {
     }
 
     /// Returns the cost of comparing the parsed topics with the table.
-    fn compare_cost(&self, parsed: &ParsedRegistration) -> Cost {
-        if parsed.is_whole() { self.parse_cost() } else { Cost::rows(parsed.registration().topics.len()) }
+    fn compare_cost(&self, parsed: &ParsedRegistration, table: &RouteInfo) -> Cost {
+        if !parsed.is_whole() {
+            return Cost::rows(parsed.registration().topics.len());
+        }
+        // Finding the topics to delete scans the table.
+        let deletes = table.settings().delete_topic_with_broker_registration;
+        self.parse_cost() + Cost::rows(if deletes { table.rows_on(self.broker()) } else { 0 })
     }
 
     /// Parses the body, skipping topics that are already in the table.
@@ -182,7 +187,8 @@ impl ReceivedRegistration {
         loop {
             let table = registrar.table();
             let sent = Arc::clone(parsed);
-            let compared = compute(self.compare_cost(parsed), move || sent.compare(&table)).await?;
+            let cost = self.compare_cost(parsed, &table);
+            let compared = compute(cost, move || sent.compare(&table)).await?;
             let Some(mut comparison) = compared else {
                 self.charge(registrar, deadline).await?;
                 *parsed = Arc::new(self.parse_whole(registrar).await?);
@@ -197,18 +203,24 @@ impl ReceivedRegistration {
         }
     }
 
-    /// Caches the digest of a registration that was applied at `position`.
+    /// Caches the digest of a registration that was applied at `position`. If it sets all parsed topics, they
+    /// need not be compared with the table again.
     pub(super) async fn remember(
         &self,
         registrar: &Registrar,
         position: Position,
         parsed: &Arc<ParsedRegistration>,
+        sets_all_topics: bool,
     ) {
+        let topics = if sets_all_topics {
+            parsed.known_topics(position)
+        } else {
+            let table = registrar.table();
+            let sent = Arc::clone(parsed);
+            let cost = self.compare_cost(parsed, &table);
+            compute(cost, move || sent.known_topics_at(&table, position)).await.ok().flatten()
+        };
         let table = registrar.table();
-        let sent = Arc::clone(parsed);
-        let topics = compute(self.compare_cost(parsed), move || sent.known_topics_at(&table, position)).await;
-        let table = registrar.table();
-        let topics = topics.ok().flatten();
         registrar.digests.insert(&table, &self.header.key, self.digest(), position, topics);
     }
 }

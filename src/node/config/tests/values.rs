@@ -54,7 +54,6 @@ fn ambiguous_value_warns_with_its_line_and_effect() {
         ("tls.protocols= # default", "tls.protocols=", "includes quotes or an inline comment"),
         ("productEnvName=\"a\"", "productEnvName=\"a\"", "includes quotes"),
         ("tls.server.keyPassword=\"sesame\"", "tls.server.keyPassword=(hidden)", "includes quotes"),
-        ("enableControllerInNamesrv=true", "enableControllerInNamesrv=true", "run standalone controllers"),
     ] {
         let config = config(Flags::default(), &format!("\n{line}")).unwrap();
         let (settings, warnings) = outcome(&config);

@@ -5,17 +5,23 @@ use crate::remoting::protocol::JsonStyle;
 use bytes::Bytes;
 use storage::RouteInfo;
 use storage::command::Name;
+use storage::overrides::AddressView;
 use storage::route_info::BrokerData;
 
 /// Encodes the response body for GET_BROKER_CLUSTER_INFO.
 #[must_use]
 pub fn cluster_info(table: &RouteInfo) -> Bytes {
+    cluster_info_in(table, None)
+}
+
+/// Like [`cluster_info`], with the addresses of a view.
+pub(crate) fn cluster_info_in(table: &RouteInfo, view: Option<&AddressView>) -> Bytes {
     let mut writer = Writer::new(JsonStyle::Old, 64 + 160 * table.groups().len());
     writer.object(|w| {
         w.key("brokerAddrTable").object(|w| {
             for (broker, group) in table.groups() {
                 w.text_key(broker);
-                broker_data(w, broker, group, &group.brokers);
+                broker_data(w, broker, group, &group.brokers, view);
             }
         });
         w.key("clusterAddrTable").object(|w| {
@@ -35,7 +41,7 @@ pub fn member_group(table: &RouteInfo, cluster: Option<&str>, broker: Option<&st
     let mut writer = Writer::new(JsonStyle::Old, 256);
     writer.object(|w| {
         w.key("brokerMemberGroup").object(|w| {
-            addresses(w, group.map_or(&[], |group| &group.brokers));
+            addresses(w, group.map_or(&[], |group| &group.brokers), None);
             if let Some(broker) = broker {
                 w.key("brokerName").text(broker);
             }
@@ -49,9 +55,15 @@ pub fn member_group(table: &RouteInfo, cluster: Option<&str>, broker: Option<&st
 
 /// Writes a broker group as it appears in routes and in the cluster info, with the ids and addresses in
 /// `brokers`.
-pub(super) fn broker_data(w: &mut Writer, broker: &str, group: &BrokerData, brokers: &[(i64, Name)]) {
+pub(super) fn broker_data(
+    w: &mut Writer,
+    broker: &str,
+    group: &BrokerData,
+    brokers: &[(i64, Name)],
+    view: Option<&AddressView>,
+) {
     w.object(|w| {
-        addresses(w, brokers);
+        addresses(w, brokers, view);
         w.key("brokerName").text(broker);
         w.key("cluster").text(&group.cluster);
         w.key("enableActingMaster").boolean(group.acting_master);
@@ -61,10 +73,15 @@ pub(super) fn broker_data(w: &mut Writer, broker: &str, group: &BrokerData, brok
     });
 }
 
-fn addresses(w: &mut Writer, brokers: &[(i64, Name)]) {
+fn addresses(w: &mut Writer, brokers: &[(i64, Name)], view: Option<&AddressView>) {
     w.key("brokerAddrs").object(|w| {
         for (id, address) in brokers {
-            w.int_key(*id).text(address);
+            w.int_key(*id).text(&address_in(view, address));
         }
     });
+}
+
+/// Returns the address to report for a registered one.
+pub(crate) fn address_in(view: Option<&AddressView>, address: &Name) -> Name {
+    view.map_or_else(|| address.clone(), |view| view.map(address))
 }

@@ -1,6 +1,8 @@
 //! Parses another nameserver's response to GET_BROKER_CLUSTER_INFO.
 
 use crate::remoting::wire::json::{Event, Reader};
+use std::collections::BTreeMap;
+use storage::command::Name;
 use storage::route_info::BrokerKey;
 
 /// Returns all brokers listed in the body, both masters and slaves.
@@ -8,30 +10,47 @@ use storage::route_info::BrokerKey;
 /// # Errors
 /// The body is not valid cluster info.
 pub fn brokers_of_cluster_info(body: &str) -> Result<Vec<BrokerKey>, &'static str> {
-    let mut brokers = None;
+    let keys = |group: ListedGroup| {
+        group.addresses.into_iter().map(move |address| BrokerKey { cluster: group.cluster.clone(), address })
+    };
+    Ok(read_groups(body)?.into_iter().flat_map(keys).collect())
+}
+
+/// Returns the broker names listed in the body, each with its cluster.
+pub(crate) fn clusters_of_cluster_info(body: &str) -> Result<BTreeMap<Name, Name>, &'static str> {
+    Ok(read_groups(body)?.into_iter().map(|group| (group.broker, group.cluster)).collect())
+}
+
+struct ListedGroup {
+    broker: Name,
+    cluster: Name,
+    addresses: Vec<Name>,
+}
+
+fn read_groups(body: &str) -> Result<Vec<ListedGroup>, &'static str> {
+    let mut groups = None;
     each_entry(&mut Reader::new(body), |key, reader| match key {
         "brokerAddrTable" => {
-            let brokers = brokers.insert(Vec::new());
-            each_entry(reader, |_, reader| read_broker_name(reader, brokers))
+            let groups = groups.insert(Vec::new());
+            each_entry(reader, |broker, reader| read_group(reader, broker).map(|group| groups.push(group)))
         }
         _ => reader.skip(),
     })?;
-    brokers.ok_or("brokerAddrTable is missing")
+    groups.ok_or("brokerAddrTable is missing")
 }
 
-fn read_broker_name(reader: &mut Reader<'_>, brokers: &mut Vec<BrokerKey>) -> Result<(), &'static str> {
+fn read_group(reader: &mut Reader<'_>, broker: &str) -> Result<ListedGroup, &'static str> {
     let mut cluster = None;
     let mut addresses = Vec::new();
     each_entry(reader, |key, reader| match key {
         "cluster" => reader.text().map(|text| cluster = text),
-        "brokerAddrs" => each_entry(reader, |_, reader| reader.text().map(|text| addresses.extend(text))),
+        "brokerAddrs" => {
+            each_entry(reader, |_, reader| reader.text().map(|text| addresses.extend(text.map(Name::from))))
+        }
         _ => reader.skip(),
     })?;
-    let cluster = storage::command::Name::from(&*cluster.ok_or("a broker name has no cluster")?);
-    brokers.extend(
-        addresses.iter().map(|address| BrokerKey { cluster: cluster.clone(), address: (&**address).into() }),
-    );
-    Ok(())
+    let cluster = cluster.ok_or("a broker name has no cluster")?.into();
+    Ok(ListedGroup { broker: broker.into(), cluster, addresses })
 }
 
 fn each_entry<'a>(

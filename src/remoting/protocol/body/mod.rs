@@ -6,10 +6,12 @@ mod lists;
 mod route;
 mod writer;
 
+pub(crate) use brokers::{address_in, cluster_info_in};
 pub use brokers::{cluster_info, member_group};
 pub use listed_brokers::brokers_of_cluster_info;
+pub(crate) use listed_brokers::clusters_of_cluster_info;
 pub use lists::{data_version, kv_table, topic_list};
-pub(crate) use route::{RouteEntry, RouteView};
+pub(crate) use route::{RouteEntry, RouteExtras, RouteFragment, encode_route};
 
 // Re-exports that keep the previously released paths of the route rules working.
 #[doc(hidden)]

@@ -5,7 +5,7 @@ use crate::remoting::wire::json::{self, Charset};
 use bytes::{Bytes, BytesMut};
 
 /// Builds a body in one [`JsonStyle`], inserting commas between keys and between elements automatically.
-pub(super) struct Writer {
+pub(crate) struct Writer {
     out: BytesMut,
     style: JsonStyle,
     charset: Charset,
@@ -31,14 +31,31 @@ impl Writer {
         self.out.extend_from_slice(b"}");
     }
 
+    /// Writes an array whose contents are written by `elements`.
+    pub(super) fn array(&mut self, elements: impl FnOnce(&mut Self)) {
+        self.out.extend_from_slice(b"[");
+        elements(self);
+        self.out.extend_from_slice(b"]");
+    }
+
     /// Writes an array, calling `element` for each item.
     pub(super) fn list<I: IntoIterator>(&mut self, items: I, mut element: impl FnMut(&mut Self, I::Item)) {
-        self.out.extend_from_slice(b"[");
-        for item in items {
+        self.array(|w| items.into_iter().for_each(|item| element(w.element(), item)));
+    }
+
+    /// Starts an array element.
+    pub(super) fn element(&mut self) -> &mut Self {
+        self.separate();
+        self
+    }
+
+    /// Appends any number of elements or fields that another writer encoded.
+    #[inline]
+    pub(super) fn encoded_items(&mut self, items: &[u8]) {
+        if !items.is_empty() {
             self.separate();
-            element(self, item);
+            self.out.extend_from_slice(items);
         }
-        self.out.extend_from_slice(b"]");
     }
 
     /// Writes a constant key that needs no escaping.
@@ -86,7 +103,7 @@ impl Writer {
 
     /// Writes a comma, unless this is the first key or element of its container.
     fn separate(&mut self) {
-        if !matches!(self.out.last(), Some(b'{' | b'[')) {
+        if !matches!(self.out.last(), None | Some(b'{' | b'[')) {
             self.out.extend_from_slice(b",");
         }
     }

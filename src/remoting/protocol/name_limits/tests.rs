@@ -84,7 +84,7 @@ fn names_are_accepted_at_the_limit_and_rejected_above_it() {
         let remark = rejected.remark.unwrap();
         assert_eq!(rejected.code, SYSTEM_ERROR, "{index}: {what}");
         assert!(remark.starts_with(what), "{index}: {what}: {remark}");
-        let lengths = format!("have {} bytes, at most {bytes_max} are allowed", bytes_max + 1);
+        let lengths = format!("have {} bytes; the limit is {bytes_max}", bytes_max + 1);
         assert!(remark.replace(" has ", " have ").ends_with(&lengths), "{index}: {what}: {remark}");
         assert!(remark.len() < 200, "the remark must not echo the whole name");
     }

@@ -147,3 +147,15 @@ fn consecutive_frames_decode_with_their_bodies() {
     assert_eq!(decoder.next(&mut stream), Ok(None));
     assert!(stream.is_empty());
 }
+
+#[test]
+fn header_can_be_peeked_before_the_body_arrives() {
+    let command = RemotingCommand::request(103, 7).with("brokerName", "b");
+    for serialization in [Serialization::Json, Serialization::RocketMq] {
+        let mut head = BytesMut::new();
+        crate::remoting::wire::encode_head(&command.head(), 1_000, serialization, &mut head);
+        let decoder = Decoder::for_client();
+        assert!((0..head.len()).all(|end| decoder.peek_header(&BytesMut::from(&head[..end])).is_none()));
+        assert_eq!(decoder.peek_header(&head).unwrap().unwrap().field("brokerName"), Some("b"));
+    }
+}

@@ -3,7 +3,8 @@
 use super::hostile::{honest_registration, other_change, resolve};
 use super::world::{Reg, TWO, World, asked};
 use crate::command::Registration;
-use crate::route_info::{BrokerKey, Loader, RegistrationCheck, RouteInfo};
+use crate::route_info::{BrokerKey, RegistrationCheck, RouteInfo};
+use crate::testing::snapshots::reloaded;
 use crate::{Change, ClusterVersion, format};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -54,9 +55,7 @@ fn digest_survives_slave_registration_and_snapshot_but_not_removal() {
         with_digest(&master, 7),
         with_digest(&slave, 8),
     ]);
-    let mut loader = Loader::new();
-    w.table.chunks().for_each(|chunk| loader.chunk(&chunk.unwrap()).unwrap());
-    w.table = loader.finish().unwrap();
+    w.table = reloaded(&w.table);
     assert!(
         is_known(&w.table, &master, 7) && is_known(&w.table, &slave, 8) && !is_known(&w.table, &master, 8)
     );

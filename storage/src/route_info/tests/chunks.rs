@@ -121,7 +121,7 @@ fn unknown_chunk_format_is_rejected() {
     let mut chunk = small().table.chunks().next().unwrap().unwrap();
     chunk[0] = 9;
     let error = load(&[chunk]).err().unwrap().to_string();
-    assert_eq!(error, "snapshot chunk 0 has format 9, this version reads 1");
+    assert_eq!(error, "snapshot chunk 0 has format 9, but this version reads 1");
 }
 
 /// Encodes the records, followed by a matching `End` record.
@@ -149,7 +149,7 @@ fn head() -> Record {
 #[test]
 fn inconsistent_states_are_rejected() {
     let w = small();
-    let (topic, queues) = w.table.topics().next().map(|(n, t)| (n.clone(), t.clone())).unwrap();
+    let (topic, queues) = w.table.topic_rows().next().map(|t| (t.name.clone(), t.to_topic())).unwrap();
     let (name, group) = w.table.groups().next().map(|(n, g)| (n.clone(), g.clone())).unwrap();
     let topic = || Record::Topic(topic.clone(), queues.clone());
     let group = || Record::BrokerData(name.clone(), group.clone());

@@ -25,7 +25,7 @@ fn small_command_touching_many_topics_is_expensive() {
     let put = PutKv { namespace: "n".into(), key: "k".into(), value: None };
     assert_eq!(rows(Change::PutKv(put)), 1);
     let delete = Change::DeleteTopic(DeleteTopic { topic: "t1".into(), cluster: None });
-    for copies_the_index in [Reg::new("c", "b", 0, "a0").topics(&few).change(), delete] {
-        assert_eq!(rows(copies_the_index), 12);
+    for cheap in [Reg::new("c", "b", 0, "a0").topics(&few).change(), delete] {
+        assert!(rows(cheap) <= 2);
     }
 }

@@ -103,7 +103,7 @@ fn many_brokers_leave_in_one_entry() {
     });
     let command = RemoveBrokers { brokers: brokers.collect(), decided_in_term: Some(0) };
     assert_eq!(w.run(Change::RemoveBrokers(command)), Outcome::Removed { count: 10 });
-    assert_eq!(w.table.topic("t1").unwrap().queues.len(), 10);
+    assert_eq!(w.table.topic_row("t1").unwrap().ids.len(), 10);
     assert!(w.table.topic_count("b00") == 0 && w.table.topic_count("b01") > 0);
     assert_eq!(w.events.iter().filter(|e| matches!(e, Event::NameGone { .. })).count(), 10);
 }

@@ -40,7 +40,7 @@ fn golden(name: &str) -> &'static str {
 }
 
 /// Compares all values before failing, so that one run shows every missing or wrong line.
-fn compare<T: Serialize + DeserializeOwned + Debug + PartialEq>(values: Vec<(&str, T)>) {
+pub(super) fn compare<T: Serialize + DeserializeOwned + Debug + PartialEq>(values: Vec<(&str, T)>) {
     let mut wrong = String::new();
     for (name, value) in values {
         let bytes = format::encode("golden value", &value).unwrap();

@@ -97,6 +97,7 @@ fn full_tables_can_only_shrink() {
     for keeps in [registered(&[("t1", 5), ("t2", 5)]).change(), register_topic("t1"), put("k", 99)] {
         assert_eq!(check(&w.table, &keeps), Ok(()));
     }
+    assert!(w.table.check_growth(&registered(&[("t1", 5)]).change(), 0, full / 2).is_err());
     w.delete("t2", None);
     assert_eq!(check(&w.table, &registered(&more).change()), Ok(()));
     w.unreg("c", "b", "a0");

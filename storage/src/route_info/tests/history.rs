@@ -3,7 +3,9 @@
 use super::world::{Reg, World, asked, command};
 use crate::limits::{HISTORY_BYTES_MAX, HISTORY_NAME_BYTES_MAX, TOPIC_BYTES_MAX};
 use crate::outcome::Event;
-use crate::route_info::{AUDIT_RECORDS_MAX, AuditRecord, Loader, RouteInfo};
+use crate::route_info::ring::{CountedRecord, Ring};
+use crate::route_info::{AUDIT_RECORDS_MAX, AuditRecord, RouteInfo};
+use crate::testing::snapshots::reloaded;
 use crate::{LogId, Position};
 
 /// Uses unique names, so that only the history keeps them alive.
@@ -18,12 +20,6 @@ fn register_and_unregister(w: &mut World, round: usize, topics: usize, name_byte
 /// Returns the encoded size of the history.
 fn stored_bytes(table: &RouteInfo) -> usize {
     table.audit().map(|record| crate::format::encode("record", record).unwrap().len()).sum()
-}
-
-fn loaded(table: &RouteInfo) -> RouteInfo {
-    let mut loader = Loader::new();
-    table.chunks().for_each(|chunk| loader.chunk(&chunk.unwrap()).unwrap());
-    loader.finish().unwrap()
 }
 
 #[test]
@@ -59,7 +55,7 @@ fn history_stays_within_its_byte_limit() {
         _ => true,
     }));
     assert_eq!(w.table.audit().next_back().unwrap().at.index, w.next);
-    assert_eq!(loaded(&w.table).state_hash(), w.table.state_hash());
+    assert_eq!(reloaded(&w.table).state_hash(), w.table.state_hash());
 }
 
 /// Loading a snapshot written without limits yields the same history as applying the same log.
@@ -73,18 +69,18 @@ fn oversized_history_is_trimmed_on_load() {
         origin: command(asked("c", "b", "a")).origin,
         event: Event::TopicGone { topic: topic.into(), broker: None },
     };
-    stored.audit.clear();
-    stored.audit_bytes = 0;
+    stored.audit = Ring::default();
     for number in 0..AUDIT_RECORDS_MAX as u32 {
-        stored.load_record(record(number, format!("{number:05}{}", "n".repeat(5_000))));
+        let record = record(number, format!("{number:05}{}", "n".repeat(5_000)));
+        stored.audit.push(CountedRecord::unmodified(record));
     }
     assert!(stored_bytes(&stored) > 2 * HISTORY_BYTES_MAX);
 
-    let mut applied = RouteInfo { audit: imbl::Vector::new(), audit_bytes: 0, ..stored.clone() };
+    let mut applied = RouteInfo { audit: Ring::default(), ..stored.clone() };
     for old in stored.audit() {
-        applied.record(old.at, &old.origin, std::slice::from_ref(&old.event));
+        applied.record_in_feed(old.at, &old.origin, std::slice::from_ref(&old.event));
     }
-    let mut loaded = loaded(&stored);
+    let mut loaded = reloaded(&stored);
     assert!(loaded.history_bytes() <= HISTORY_BYTES_MAX);
     assert_eq!(loaded.state_hash(), applied.state_hash());
     for table in [&mut loaded, &mut applied] {

@@ -2,6 +2,7 @@
 
 mod body_digests;
 mod chunks;
+mod controller;
 mod difference;
 mod effort;
 mod faults;
@@ -10,7 +11,9 @@ mod growth;
 mod history;
 mod hostile;
 mod java;
+mod layout;
+mod overrides;
 mod properties;
-mod sharing;
+mod sections;
 mod topic_changes;
 mod world;

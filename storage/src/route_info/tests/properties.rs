@@ -4,7 +4,8 @@ use super::hostile::{TOPICS, change, resolve};
 use super::world::{Reg, TWO, World, applied, bytes, key};
 use crate::command::Name;
 use crate::outcome::{Event, Outcome};
-use crate::route_info::{BrokerKey, Loader, Prepared, RouteInfo};
+use crate::route_info::{BrokerKey, Prepared, RouteInfo};
+use crate::testing::snapshots::reloaded;
 use crate::{At, Change, Command, LogId, Position};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -17,9 +18,9 @@ fn entry(table: &mut RouteInfo, index: u64, command: &Command) -> (Outcome, Vec<
 
 /// Formats everything that can appear in this topic's route.
 fn view(table: &RouteInfo, topic: &str) -> String {
-    let Some(found) = table.topic(topic) else { return String::new() };
-    let mut view = format!("{:?} {:?}", found.queues, table.static_topic(topic));
-    for (name, _) in found.queues.iter() {
+    let Some(found) = table.topic_row(topic) else { return String::new() };
+    let mut view = format!("{:?} {:?}", found.to_topic().queues, table.static_topic(topic));
+    for (name, _) in found.queues() {
         let group = table.group(name).unwrap();
         view += &format!("{name} {} {:?} {} ", group.cluster, group.zone, group.acting_master);
         for (id, address) in group.brokers.iter() {
@@ -30,14 +31,6 @@ fn view(table: &RouteInfo, topic: &str) -> String {
     let settings = table.settings();
     let order = table.kv(crate::route_info::ORDER_TOPIC_CONFIG, topic);
     view + &format!("{order:?} {} {}", settings.order_message_enable, settings.support_acting_master)
-}
-
-fn load(chunks: &[Vec<u8>]) -> RouteInfo {
-    let mut loader = Loader::new();
-    for chunk in chunks {
-        loader.chunk(chunk).unwrap();
-    }
-    loader.finish().unwrap()
 }
 
 fn saved(table: &RouteInfo) -> Vec<Vec<u8>> {
@@ -71,7 +64,7 @@ proptest! {
                     prop_assert!(!outcome.is_refusal());
                     if !decided_in_another_term {
                         prop_assert_ne!(bytes(&after), before.clone(), "{:?}", prepared);
-                        prop_assert!(!events.is_empty());
+                        prop_assert!(!events.is_empty() || matches!(prepared.change, Change::RaiseClusterVersion(_)));
                     }
                     for (key, _) in after.live_brokers().filter(|(_, live)| live.incarnation == at.position()) {
                         let names_it = |e: &Event| matches!(e, Event::BrokerRegistered { address, .. } if *address == key.address);
@@ -95,7 +88,7 @@ proptest! {
         let (mut one, mut two) = (RouteInfo::default(), RouteInfo::default());
         for (step, change) in changes.into_iter().enumerate() {
             if step == cut {
-                two = load(&saved(&two));
+                two = reloaded(&two);
             }
             let command = resolve(&one, change);
             let index = step as u64 + 1;
@@ -103,7 +96,7 @@ proptest! {
         }
         prop_assert_eq!(one.state_hash(), two.state_hash());
         prop_assert_eq!(saved(&one), saved(&two));
-        prop_assert_eq!(saved(&load(&saved(&one))), saved(&one));
+        prop_assert_eq!(saved(&reloaded(&one)), saved(&one));
     }
 
     /// Every change that is visible in a route also changes one of the versions that the route is cached
@@ -116,7 +109,7 @@ proptest! {
             let before = table.clone();
             entry(&mut table, index, &command);
             let versions = |t: &RouteInfo, topic: &str| -> Option<(Position, Position)> {
-                Some((t.topic(topic)?.version, t.brokers_version()))
+                Some((t.topic_row(topic)?.version, t.brokers_version()))
             };
             for topic in TOPICS {
                 if view(&before, topic) != view(&table, topic) {
@@ -134,7 +127,7 @@ proptest! {
 }
 
 fn topics_on(table: &RouteInfo, broker: &Name) -> String {
-    let topics = table.topics().filter_map(|(name, topic)| Some((name, topic.queue(broker)?)));
+    let topics = table.topic_rows().filter_map(|topic| Some((topic.name, topic.queue(broker)?)));
     format!("{:?}", topics.collect::<Vec<_>>())
 }
 
@@ -146,8 +139,8 @@ fn changing_one_topic_leaves_other_routes_valid() {
     let before = w.table.clone();
     w.reg(Reg::new("c", "b", 0, "a").topics(&[("t1", 5), ("t2", 8)]).version(2));
     assert_eq!(w.table.brokers_version(), before.brokers_version());
-    assert_eq!(w.table.topic("t2").unwrap().version, before.topic("t2").unwrap().version);
-    assert_ne!(w.table.topic("t1").unwrap().version, before.topic("t1").unwrap().version);
+    assert_eq!(w.table.topic_row("t2").unwrap().version, before.topic_row("t2").unwrap().version);
+    assert_ne!(w.table.topic_row("t1").unwrap().version, before.topic_row("t1").unwrap().version);
     assert_eq!(w.table.group_version("b2"), before.group_version("b2"));
     let before = w.table.clone();
     w.set("waitSecondsForService", "46");
@@ -167,15 +160,15 @@ fn long_names_are_shared() {
     w.reg(Reg::new("c", &b, 0, "a").topics(&topics));
     w.reg(Reg::new("c", &b2, 0, "a2").topics(&topics));
     w.reg(Reg::new("c", &b, 1, "s").topics(&topics).acting(true));
-    for table in [w.table.clone(), load(&saved(&w.table))] {
+    for table in [w.table.clone(), reloaded(&w.table)] {
         let (group, _) = table.groups().next().unwrap();
-        let (topic, queues) = table.topics().next().unwrap();
+        let topic = table.topic_rows().next().unwrap();
         let same = |a: &Name, b: &Name| a.as_ptr() == b.as_ptr();
-        assert!(same(group, &queues.queues[0].0));
+        assert!(same(group, &topic.queues().next().unwrap().0));
         assert!(same(group, &table.live(&key("c", "a")).unwrap().broker));
         assert!(same(group, table.clusters().next().unwrap().1.get_min().unwrap()));
         for name in [&b, &b2] {
-            assert!(same(topic, table.topics_of([&name.into()])[0]));
+            assert!(same(topic.name, table.topics_of([&name.into()])[0]));
         }
     }
 }

@@ -59,8 +59,8 @@ impl World {
 
     /// Formats a route as `name:readQueues/perm` per broker group. Empty for an unknown topic.
     pub(super) fn route(&self, topic: &str) -> String {
-        let Some(topic) = self.table.topic(topic) else { return String::new() };
-        let queues = topic.queues.iter().map(|(name, q)| format!("{name}:{}/{}", q.read, q.perm));
+        let Some(topic) = self.table.topic_row(topic) else { return String::new() };
+        let queues = topic.queues().map(|(name, q)| format!("{name}:{}/{}", q.read, q.perm));
         queues.collect::<Vec<_>>().join(" ")
     }
 

@@ -38,7 +38,7 @@ pub(super) fn decode_chunk(number: u32, value: &[u8]) -> Result<&[u8], String> {
         return Err(format!("chunk {number} has only {} bytes", value.len()));
     };
     if found != FORMAT {
-        return Err(format!("chunk {number} has format {found}, this version reads {FORMAT}"));
+        return Err(format!("chunk {number} has format {found}, but this version reads {FORMAT}"));
     }
     if bytes.len() > CHUNK_BYTES_MAX {
         return Err(format!("chunk {number} has {} bytes, more than {CHUNK_BYTES_MAX}", bytes.len()));
@@ -85,7 +85,7 @@ pub(super) fn decode_checked<T: for<'a> Deserialize<'a>>(
     // Check the format number first, because a newer format may use a different checksum.
     match body.first() {
         Some(&FORMAT) | None => {}
-        Some(found) => return Err(format!("the {what} has format {found}, this version reads {FORMAT}")),
+        Some(found) => return Err(format!("the {what} has format {found}, but this version reads {FORMAT}")),
     }
     if crc32fast::hash(body) != u32::from_le_bytes(sum) {
         return Err(format!("the checksum of the {what} does not match"));

@@ -306,7 +306,7 @@ fn newer_format_is_reported_as_such_and_left_untouched() {
     let error = SledSnapshots::open(directory.path()).unwrap_err().to_string();
     assert!(
         error.ends_with(
-            "has format 2, and this version reads 1; start the version that wrote it, or a later one"
+            "has format 2, but this version reads 1; start the version that wrote it, or a later one"
         ),
         "{error}"
     );
@@ -367,7 +367,10 @@ fn swapped_or_corrupt_chunk_is_rejected() {
         assert!(record::decode_chunk(4, &value[..at]).is_err(), "truncated to {at}");
     }
     let newer: Vec<u8> = std::iter::once(9).chain(value[1..].iter().copied()).collect();
-    assert_eq!(record::decode_chunk(4, &newer).unwrap_err(), "chunk 4 has format 9, this version reads 1");
+    assert_eq!(
+        record::decode_chunk(4, &newer).unwrap_err(),
+        "chunk 4 has format 9, but this version reads 1"
+    );
 }
 
 #[test]

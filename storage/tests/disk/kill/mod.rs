@@ -82,7 +82,7 @@ impl Hit {
 }
 
 /// Runs and kills the writer `rounds` times in one directory, after which `often` must hold. Then runs up to
-/// twice as many extra rounds until `rare` holds.
+/// twice that many extra rounds until `rare` holds.
 fn rounds(
     part: &str,
     rounds: u64,
@@ -108,8 +108,8 @@ fn rounds(
             break;
         }
         let round_seed = seed.wrapping_add(round.wrapping_mul(0x9e37_79b9));
-        // Purges follow snapshots, and a slow machine finishes few snapshots, so random kills may never hit
-        // one.
+        // Purges follow snapshots, and a slow machine finishes few snapshots, so random kills may never hit a
+        // purge.
         let at_purge = round >= rounds && hit.purge == 0;
         let history = write_and_kill(directory.path(), part, round_seed, longest_ms, at_purge);
         let summary = check(directory.path(), stores, &history, Some(&before)).unwrap_or_else(|error| {

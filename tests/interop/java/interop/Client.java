@@ -6,6 +6,7 @@ import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
+import java.util.Set;
 import org.apache.rocketmq.tools.command.MQAdminStartup;
 
 /**
@@ -17,6 +18,8 @@ public final class Client {
     private static final PrintStream OUT = System.out;
     private final String nameservers;
     private Traffic traffic;
+    private Ledger ledger;
+    private Backlog backlog;
 
     private Client(String nameservers) {
         this.nameservers = nameservers;
@@ -53,6 +56,34 @@ public final class Client {
                 return traffic.start(OUT);
             case "traffic-stop":
                 return traffic.stop(OUT);
+            case "ledger-start":
+                ledger = new Ledger(nameservers, words[1]);
+                return true;
+            case "ledger-pause":
+                ledger.pause();
+                return true;
+            case "ledger-resume":
+                ledger.resume();
+                return true;
+            case "ledger-await":
+                return ledger.awaitAcknowledged(Integer.parseInt(words[1]), OUT);
+            case "ledger-audit":
+                ledger.audit(OUT);
+                return true;
+            case "backlog-start":
+                backlog = new Backlog(nameservers, words[1]);
+                return true;
+            case "backlog-await":
+                return backlog.awaitBrokers(Set.of(Arrays.copyOfRange(words, 1, words.length)), OUT);
+            case "backlog-count":
+                backlog.count(words[1], OUT);
+                return true;
+            case "backlog-consume":
+                return backlog.consume(words[1], OUT);
+            case "backlog-stop":
+                return backlog.stop(OUT);
+            case "probe":
+                return Probe.send(nameservers, words[1], words[2], OUT);
             default:
                 throw new IllegalArgumentException("unknown command " + words[0]);
         }

@@ -2,21 +2,29 @@ package interop;
 
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
+import java.util.List;
+import java.util.Map;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import org.apache.rocketmq.acl.common.AclClientRPCHook;
 import org.apache.rocketmq.acl.common.SessionCredentials;
+import org.apache.rocketmq.client.consumer.AllocateMessageQueueStrategy;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
 import org.apache.rocketmq.client.exception.MQClientException;
+import org.apache.rocketmq.client.impl.consumer.RebalanceImpl;
+import org.apache.rocketmq.client.impl.factory.MQClientInstance;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
+import org.apache.rocketmq.common.message.MessageQueue;
+import org.apache.rocketmq.remoting.protocol.route.TopicRouteData;
 
 /** New clients that know nothing yet, for a fixed number of messages. */
 final class Exchange {
@@ -28,6 +36,7 @@ final class Exchange {
      */
     private static final int HEARTBEAT_INTERVAL_MS = 1000;
     private static final int SEND_TIMEOUT_MS = 5000;
+    private static final int STRICT_TIMEOUT_MS = 60_000;
     private static final int RECEIVE_TIMEOUT_S = 40;
     /**
      * A client that knows no route yet asks one nameserver of its list, a random one at first, and throws when that
@@ -68,38 +77,75 @@ final class Exchange {
 
     static boolean consume(String nameservers, String topic, int count, String group, PrintStream out) throws Exception {
         Set<String> keys = ConcurrentHashMap.newKeySet();
+        Map<MessageQueue, Integer> perQueue = new ConcurrentHashMap<>();
         CountDownLatch left = new CountDownLatch(count);
         DefaultMQPushConsumer consumer = startConsumer(nameservers, topic, group, message -> {
             if (keys.add(message.getMsgId())) {
+                perQueue.merge(new MessageQueue(topic, message.getBrokerName(), message.getQueueId()), 1, Integer::sum);
                 left.countDown();
             }
         });
-        boolean all = left.await(RECEIVE_TIMEOUT_S, TimeUnit.SECONDS);
-        consumer.shutdown();
-        out.println("received " + keys.size() + " of " + count);
-        return all;
+        try {
+            boolean all = left.await(RECEIVE_TIMEOUT_S, TimeUnit.SECONDS);
+            out.println("received " + keys.size() + " of " + count);
+            if (!all) {
+                diagnose(consumer, topic, perQueue, out);
+            }
+            return all;
+        } finally {
+            consumer.shutdown();
+        }
+    }
+
+    /** Prints the consumer's route, what arrived from each of its queues, and the group as the broker sees it. */
+    @SuppressWarnings("deprecation") // The public API does not expose the rebalance state.
+    private static void diagnose(DefaultMQPushConsumer consumer, String topic, Map<MessageQueue, Integer> perQueue,
+        PrintStream out) {
+        RebalanceImpl rebalance = consumer.getDefaultMQPushConsumerImpl().getRebalanceImpl();
+        MQClientInstance client = rebalance.getmQClientFactory();
+        TopicRouteData route = client.getAnExistTopicRouteData(topic);
+        out.println("route: " + (route == null ? "none" : route.getBrokerDatas()));
+        for (MessageQueue queue : new TreeSet<>(rebalance.getTopicSubscribeInfoTable().getOrDefault(topic, Set.of()))) {
+            out.printf("%s queue %d: %s, received %d%n", queue.getBrokerName(), queue.getQueueId(),
+                rebalance.getProcessQueueTable().containsKey(queue) ? "assigned" : "not assigned",
+                perQueue.getOrDefault(queue, 0));
+        }
+        out.println("this client: " + client.getClientId());
+        List<String> members = client.findConsumerIdList(topic, consumer.getConsumerGroup());
+        out.println("clients that the broker lists: " + (members == null ? "none, or the request failed" : members));
     }
 
     static DefaultMQProducer startProducer(String nameservers) throws MQClientException {
+        DefaultMQProducer producer = newProducer(nameservers);
+        producer.start();
+        return producer;
+    }
+
+    /** Returns an unstarted producer that hides no failed send behind a retry, and waits for a slow machine instead. */
+    static DefaultMQProducer newStrictProducer(String nameservers) {
+        DefaultMQProducer producer = newProducer(nameservers);
+        producer.setRetryTimesWhenSendFailed(0);
+        producer.setSendMsgTimeout(STRICT_TIMEOUT_MS);
+        // A heartbeat that times out closes the connection, which fails the send in flight.
+        producer.setMqClientApiTimeout(STRICT_TIMEOUT_MS);
+        return producer;
+    }
+
+    private static DefaultMQProducer newProducer(String nameservers) {
         DefaultMQProducer producer = new DefaultMQProducer("interop_producer", signer());
         producer.setNamesrvAddr(nameservers);
         producer.setInstanceName("producer-" + System.nanoTime());
         producer.setPollNameServerInterval(POLL_INTERVAL_MS);
         producer.setHeartbeatBrokerInterval(HEARTBEAT_INTERVAL_MS);
         producer.setSendMsgTimeout(SEND_TIMEOUT_MS);
-        producer.start();
         return producer;
     }
 
-    /**
-     * Starts a consumer, at most {@link #ATTEMPTS} times. Each further attempt has a consumer group of its own: a broker
-     * that reads the heartbeat of a client whose start failed after the end of its connection keeps that client for two
-     * minutes, and gives half of the group's queues to it.
-     */
+    /** Starts the only consumer of a group, in at most {@link #ATTEMPTS} attempts. */
     static DefaultMQPushConsumer startConsumer(String nameservers, String topic, String group, Consumer<MessageExt> each)
         throws MQClientException {
         for (int attempt = 1;; attempt++) {
-            DefaultMQPushConsumer consumer = newConsumer(nameservers, topic, attempt == 1 ? group : group + "_" + attempt, each);
+            DefaultMQPushConsumer consumer = newConsumer(nameservers, topic, group, each);
             try {
                 consumer.start();
                 return consumer;
@@ -119,6 +165,7 @@ final class Exchange {
         consumer.setPollNameServerInterval(POLL_INTERVAL_MS);
         consumer.setHeartbeatBrokerInterval(HEARTBEAT_INTERVAL_MS);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        consumer.setAllocateMessageQueueStrategy(new AllQueues());
         consumer.setConsumeThreadMin(2);
         consumer.setConsumeThreadMax(2);
         consumer.subscribe(topic, "*");
@@ -127,6 +174,25 @@ final class Exchange {
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
         return consumer;
+    }
+
+    /**
+     * Assigns every queue of the route to a consumer that the broker lists, however many other entries the list has.
+     *
+     * <p>A broker lists one entry per connection, and keeps one for two minutes if it finishes a heartbeat after the
+     * connection has closed. That happens when a client's start fails, and when a heartbeat exceeds the client's 3 s
+     * timeout: the client reconnects and is listed twice. The default strategy leaves half of the queues to the stale entry.
+     */
+    private static final class AllQueues implements AllocateMessageQueueStrategy {
+        @Override
+        public List<MessageQueue> allocate(String group, String client, List<MessageQueue> queues, List<String> members) {
+            return members.contains(client) ? queues : List.of();
+        }
+
+        @Override
+        public String getName() {
+            return "ALL";
+        }
     }
 
     static Message message(String topic, String key) {

@@ -1,7 +1,7 @@
 //! A writer that prints the history of its calls, and a checker that compares the disk with that history.
 //!
 //! The writer prints each operation before calling the log (`try`), and each acknowledgment (`ok`). After a
-//! crash, the disk must reflect a prefix of the tried operations that includes all acknowledged ones. The
+//! crash, the disk must reflect a prefix of the attempted operations that includes all acknowledged ones. The
 //! last operation may be partially applied only if it is an append.
 
 pub mod check;

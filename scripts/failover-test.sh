@@ -1,0 +1,63 @@
+#!/usr/bin/env bash
+# Three unmodified brokers in controller mode around three nodes, with a producer under load: mqadmin's controller
+# commands, kill -9 of the master, its return, and a planned switchover. One broker is 5.1.3, the oldest supported.
+#   scripts/failover-test.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--secure] [--keep] [--rounds N | --import]
+# --release  which RocketMQ is started
+# --header   the header serialization that brokers and Java clients use
+# --secure   TLS and signed requests; without the 5.1.3 broker, which cannot sign
+# --rounds   instead: N failovers while nodes are killed and restarted; every fourth master hangs instead of dying
+# --import   instead: docs/runbooks/move-controller.md, from a stand-alone Java controller
+# --keep     leave the working folder, with all logs
+# Needs JDK 17 and Maven (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the release
+# build). The last line is 'N passed, N failed'; the exit code is 1 if any failed, or an acknowledged message was lost.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
+
+release=5.5.0 header=json nameserver=ours keep=no secure=no scenario=failover
+while [ $# -gt 0 ]; do
+  case "$1" in
+    --release) release=${2:?}; shift ;;
+    --header) header=${2:?}; shift ;;
+    --secure) secure=yes ;;
+    --rounds) scenario=rounds rounds=${2:?}; shift ;;
+    --import) scenario=import ;;
+    --keep) keep=yes ;;
+    -h | --help) usage; exit 0 ;;
+    *) die "unknown argument $1; see --help" ;;
+  esac
+  shift
+done
+[[ "$header" =~ ^(json|rocketmq)$ ]] || die "--header is json or rocketmq"
+[[ "${rounds:-1}" =~ ^[1-9][0-9]*$ ]] || die "--rounds needs a positive number"
+[ "$secure $scenario" != "yes import" ] || die "--secure cannot be combined with --import"
+
+. "$repository/scripts/lib/interop-processes.sh"
+. "$repository/scripts/lib/interop-checks.sh"
+. "$repository/scripts/lib/interop-secure.sh"
+. "$repository/scripts/lib/failover-group.sh"
+. "$repository/scripts/lib/failover-commands.sh"
+. "$repository/scripts/lib/failover-rounds.sh"
+. "$repository/scripts/lib/failover-import.sh"
+
+binary
+build_java
+# The runbook switches the controller on in a running cluster.
+[ "$scenario" = import ] || export RAFT_NAMESRV_ENABLE_CONTROLLER_IN_NAMESRV=true
+if [ "$secure" = yes ]; then
+  start_secured_nodes
+  go_on
+  export CLIENT_SECRET=sesame-client
+  java_options+=(-Dtls.enable=true "-Dtls.config.file=$work/tls.properties")
+  mqadmin_signs admin sesame-admin
+else
+  # Otherwise each broker generates RSA keys at startup, which takes many seconds on a busy machine.
+  java_options+=(-Dtls.server.mode=disabled)
+  fetch_jars "$oldest_release"
+  start_nameservers
+fi
+start_client
+"check_$scenario"
+check 'no epoch ever decreased' epochs_never_decreased
+[ "$secure" = no ] || check 'no request was refused' prints '^1$' count_lines refusals
+echo "in total: $acknowledged acknowledged, $lost lost"
+summary

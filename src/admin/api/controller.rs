@@ -1,0 +1,44 @@
+//! The controller's groups, and the requests that change them.
+
+use crate::controller::{ForeignGroup, GroupStatus};
+use serde::{Deserialize, Serialize};
+use storage::command::Name;
+
+/// `GET /api/v1/controller`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ControllerView {
+    /// `enableControllerInNamesrv`.
+    pub(crate) enabled: bool,
+    pub(crate) groups: Vec<GroupStatus>,
+}
+
+/// `POST /api/v1/controller/elect`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ElectRequest {
+    pub(crate) broker: Name,
+    /// The new master; by default, the best other replica.
+    #[serde(default)]
+    pub(crate) id: Option<i64>,
+    /// Allows a winner that may lack acknowledged messages.
+    #[serde(default)]
+    pub(crate) force: bool,
+}
+
+/// `POST /api/v1/controller/import`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct ImportRequest {
+    pub(crate) broker: Name,
+    pub(crate) source: ForeignGroup,
+    #[serde(default)]
+    pub(crate) dry_run: bool,
+}
+
+/// The result of an election or an import.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct GroupResult {
+    pub(crate) broker: Name,
+    /// What changed, in a sentence; null if nothing did.
+    pub(crate) change: Option<String>,
+}

@@ -1,0 +1,61 @@
+//! Records elections, membership changes and drained nodes in the history. Raft's own entries carry no time, so
+//! these are commands of their own.
+
+use crate::node::RunningNode;
+use futures_util::future::join_all;
+use std::time::Duration;
+use storage::command::{ClusterEvent, Name, Origin};
+use storage::runtime::{Runtime, SystemRuntime};
+use storage::{Change, ClusterVersion, Command};
+use tokio::time::{Instant, timeout};
+
+/// How often the leader compares the members with the history. Changes in between are recorded as one.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Records the term and the members whenever this node leads and they differ from the history. Runs until the
+/// task is dropped.
+pub(crate) async fn keep_recorded(running: RunningNode) {
+    let has_history = || running.node.table().cluster_version() >= ClusterVersion::SIXTH;
+    // Fails only if the node has stopped.
+    drop(running.node.applied().wait_for(|_| has_history()).await);
+    let mut leadership = running.node.leadership();
+    let mut recorded = Vec::new();
+    while leadership.wait_for(|state| state.leading).await.is_ok() {
+        let events = current_events(&running);
+        if events != recorded {
+            let results =
+                join_all(events.iter().map(|event| record(&running, event.clone(), Name::default()))).await;
+            if !results.contains(&false) {
+                recorded = events;
+            }
+        }
+        drop(timeout(POLL_INTERVAL, leadership.changed()).await);
+    }
+}
+
+fn current_events(running: &RunningNode) -> Vec<ClusterEvent> {
+    let status = running.node.status();
+    if !status.leadership.leading {
+        return Vec::new();
+    }
+    let ids = |voter: bool| {
+        let mut ids: Vec<_> =
+            status.members.iter().filter(|m| m.voter == voter).map(|m| m.member.id).collect();
+        ids.sort_unstable();
+        ids
+    };
+    vec![
+        ClusterEvent::LeaderElected { node: status.node_id, term: status.leadership.term },
+        ClusterEvent::MembersChanged { voters: ids(true), learners: ids(false) },
+    ]
+}
+
+/// Returns whether the history now has the event. Nothing depends on it, so a failure is only logged.
+pub(super) async fn record(running: &RunningNode, event: ClusterEvent, peer: Name) -> bool {
+    let node = &running.node;
+    let change = Change::RecordClusterEvent(Box::new(event));
+    let origin = Origin { node: node.status().node_id, peer, unix_ms: SystemRuntime.unix_ms() };
+    let proposed = node.propose(Command { origin, change }, Instant::now() + PROPOSAL_TIMEOUT).await;
+    proposed.inspect_err(|error| tracing::debug!(%error, "failed to record a cluster event")).is_ok()
+}

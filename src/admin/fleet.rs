@@ -1,0 +1,125 @@
+//! The brokers, their health and the address views: `/api/v1/brokers`, `/api/v1/fleet` and `/api/v1/views`.
+
+use super::api::{self, BrokerView};
+use super::error::ApiError;
+use super::freshness::Freshness;
+use crate::namesrv::health::{self, GroupHealth, Mark, Observations, TopicSample};
+use crate::namesrv::operations::ViewSpec;
+use crate::node::RunningNode;
+use axum::Json;
+use axum::extract::{Query, State};
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use storage::RouteInfo;
+use storage::command::Name;
+use storage::route_info::BrokerKey;
+use storage::runtime::{Runtime, SystemRuntime};
+use tokio::time::Instant;
+
+/// Timeout for asking the leader about the brokers. It leaves time to respond within a command's timeout.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// `GET /api/v1/fleet`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct FleetView {
+    pub(crate) revision: Option<u64>,
+    /// Whether no broker name is marked and all of the users' topics are writable, regardless of the query.
+    pub(crate) healthy: bool,
+    /// The number of broker names, regardless of the query.
+    pub(crate) broker_names: usize,
+    /// The broker names that the query selects.
+    pub(crate) groups: Vec<GroupHealth>,
+    pub(crate) unwritable_topics: TopicSample,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct FleetQuery {
+    /// Selects only names that have a mark.
+    marked: bool,
+    broker: Option<String>,
+    /// Selects the names that host this topic.
+    topic: Option<String>,
+}
+
+/// An element of `GET /api/v1/brokers`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MarkedBroker {
+    #[serde(flatten)]
+    pub(crate) process: BrokerView,
+    /// The marks of the process and of its broker name, without those of the name's other processes.
+    #[serde(default)]
+    pub(crate) marks: Vec<Mark>,
+}
+
+/// An element of `GET /api/v1/views`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NamedView {
+    pub(crate) name: Name,
+    #[serde(flatten)]
+    pub(crate) view: ViewSpec,
+}
+
+pub(super) async fn show(
+    State(running): State<RunningNode>,
+    Query(freshness): Query<Freshness>,
+    Query(query): Query<FleetQuery>,
+) -> Result<Json<FleetView>, ApiError> {
+    let seen = observe(&running).await;
+    let table = freshness.table(&running).await?;
+    let view = raft::background(move || fleet(&table, &seen, &query)).await;
+    view.map(Json).map_err(|error| ApiError::refused(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
+}
+
+fn fleet(table: &RouteInfo, seen: &Observations, query: &FleetQuery) -> FleetView {
+    let mut groups = groups(table, seen);
+    let unwritable_topics = health::unwritable_topics(table);
+    let healthy = unwritable_topics.count == 0 && groups.iter().all(|group| group.marks.is_empty());
+    let broker_names = groups.len();
+    groups.retain(|group| {
+        !(query.marked && group.marks.is_empty())
+            && query.broker.as_ref().is_none_or(|broker| *broker == group.broker)
+            && query.topic.as_ref().is_none_or(|topic| table.queue(topic, &group.broker).is_some())
+    });
+    FleetView {
+        revision: table.revision().map(|id| id.index),
+        healthy,
+        broker_names,
+        groups,
+        unwritable_topics,
+    }
+}
+
+pub(super) async fn brokers(
+    State(running): State<RunningNode>,
+    Query(freshness): Query<Freshness>,
+) -> Result<Json<Vec<MarkedBroker>>, ApiError> {
+    let seen = observe(&running).await;
+    let table = freshness.table(&running).await?;
+    let marked = |process: BrokerView| {
+        let key = BrokerKey { cluster: (&process.cluster).into(), address: (&process.address).into() };
+        let marks = [health::name_marks(&table, &process.broker), seen.marks(&table, &key)].concat();
+        MarkedBroker { process, marks }
+    };
+    Ok(Json(api::brokers(&table, |key| seen.idle_ms.get(key).copied()).into_iter().map(marked).collect()))
+}
+
+pub(super) async fn views(
+    State(running): State<RunningNode>,
+    Query(freshness): Query<Freshness>,
+) -> Result<Json<Vec<NamedView>>, ApiError> {
+    let table = freshness.table(&running).await?;
+    let views =
+        table.address_views().map(|(name, view)| NamedView { name: name.clone(), view: ViewSpec::of(view) });
+    Ok(Json(views.collect()))
+}
+
+pub(super) async fn observe(running: &RunningNode) -> Observations {
+    Observations::collect(&running.liveness, Instant::now() + LEADER_TIMEOUT).await
+}
+
+pub(super) fn groups(table: &RouteInfo, seen: &Observations) -> Vec<GroupHealth> {
+    health::groups(table, seen, SystemRuntime.unix_ms())
+}

@@ -1,0 +1,125 @@
+//! The list of topics: filters, sorting and paging, in one scan of the table.
+
+use super::order::{directed, first, natural};
+use super::{PAGE_ITEMS, matcher, page};
+use crate::admin::api::route_body;
+use crate::namesrv::health::{TopicClass, is_writable};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::cmp::Ordering;
+use storage::RouteInfo;
+use storage::route_info::TopicRow;
+use twox_hash::XxHash3_64;
+
+/// Selects a page of topics. Pages start after a topic, so that nodes with different tables can be compared.
+///
+/// The query travels between nodes, and older ones reject all but `search` and `after`. The other fields are
+/// therefore omitted when they have their default.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(in crate::admin) struct TopicsQuery {
+    search: String,
+    /// The name of the previous page's last topic.
+    after: Option<String>,
+    /// That topic's value in the `sort` column.
+    #[serde(skip_serializing_if = "is_default")]
+    after_value: i64,
+    /// Without it, topics are sorted by the bytes of their names.
+    #[serde(skip_serializing_if = "is_default")]
+    sort: Option<Column>,
+    #[serde(skip_serializing_if = "is_default")]
+    descending: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    hide_system: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    hide_retry: bool,
+    /// Selects only topics without a writable queue.
+    #[serde(skip_serializing_if = "is_default")]
+    unwritable: bool,
+    /// Selects only the topics on this broker name.
+    #[serde(skip_serializing_if = "is_default")]
+    broker: Option<String>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// A column to sort by. Topics with equal values are in the natural order of their names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Column {
+    Name,
+    BrokerNames,
+    ReadQueues,
+    WriteQueues,
+    /// 0 or 1.
+    Writable,
+}
+
+impl Column {
+    fn value(self, table: &RouteInfo, topic: TopicRow<'_>) -> i64 {
+        match self {
+            Self::Name => 0,
+            Self::BrokerNames => i64::try_from(topic.ids.len()).unwrap_or(i64::MAX),
+            Self::ReadQueues => topic.queues().map(|(_, queues)| i64::from(queues.read)).sum(),
+            Self::WriteQueues => topic.queues().map(|(_, queues)| i64::from(queues.write)).sum(),
+            Self::Writable => is_writable(table, topic).into(),
+        }
+    }
+}
+
+/// A topic's value in the sort column, and its name.
+type SortKey<'a> = (i64, &'a str);
+
+impl TopicsQuery {
+    fn selects(&self, table: &RouteInfo, topic: TopicRow<'_>) -> bool {
+        let is_hidden = || match TopicClass::of(table, topic.name) {
+            TopicClass::User => false,
+            TopicClass::System => self.hide_system,
+            TopicClass::Retry => self.hide_retry,
+        };
+        self.broker.as_ref().is_none_or(|broker| topic.queue(broker).is_some())
+            && !(self.unwritable && is_writable(table, topic))
+            && !((self.hide_system || self.hide_retry) && is_hidden())
+    }
+
+    fn compare(&self, a: SortKey<'_>, b: SortKey<'_>) -> Ordering {
+        match self.sort {
+            None => directed(a.1.cmp(b.1), self.descending),
+            Some(Column::Name) => directed(natural(a.1, b.1), self.descending),
+            Some(_) => directed(a.0.cmp(&b.0), self.descending).then_with(|| natural(a.1, b.1)),
+        }
+    }
+}
+
+pub(super) fn list(table: &RouteInfo, query: &TopicsQuery) -> Value {
+    let matches = matcher(&query.search);
+    let cursor = query.after.as_deref().map(|name| (query.after_value, name));
+    let (mut total, mut offset) = (0, 0);
+    let remaining = table
+        .topic_rows()
+        .filter(|topic| matches(&[topic.name]) && query.selects(table, *topic))
+        .map(|topic| ((query.sort.map_or(0, |column| column.value(table, topic)), &**topic.name), topic))
+        .filter(|(key, _)| {
+            let is_skipped = cursor.is_some_and(|cursor| query.compare(*key, cursor).is_le());
+            total += 1;
+            offset += usize::from(is_skipped);
+            !is_skipped
+        });
+    let topics = first(remaining, PAGE_ITEMS, |a, b| query.compare(a.0, b.0));
+    page(table, total, offset, topics.into_iter().map(|(_, topic)| item(table, topic)))
+}
+
+/// Equal digests mean that clients get the same route.
+fn item(table: &RouteInfo, topic: TopicRow<'_>) -> Value {
+    json!({
+        "name": topic.name,
+        "brokerNames": topic.ids.len(),
+        "readQueues": Column::ReadQueues.value(table, topic),
+        "writeQueues": Column::WriteQueues.value(table, topic),
+        "routeDigest": format!("{:016x}", XxHash3_64::oneshot(&route_body(table, topic.name))),
+        "writable": is_writable(table, topic),
+        "class": TopicClass::of(table, topic.name),
+    })
+}

@@ -1,0 +1,60 @@
+// Requests to the node. Paths are relative, so the page works behind a proxy under any prefix.
+
+/** @import { Context, Parameters, Responses } from './types.js' */
+import { queryString } from './place.js';
+
+const TIMEOUT_MS = 10000;
+
+class HttpError extends Error {
+  /**
+   * @param {number} status
+   * @param {string} body
+   */
+  constructor(status, body) {
+    super(messageOf(body) || `status ${status}`);
+    this.status = status;
+  }
+}
+
+/** @type {(body: string) => string} */
+function messageOf(body) {
+  try {
+    return String(JSON.parse(body).error ?? body);
+  } catch {
+    return body.trim();
+  }
+}
+
+/** @type {(path: string, canceled: AbortSignal) => Promise<Response>} */
+export async function get(path, canceled) {
+  const signal = AbortSignal.any([canceled, AbortSignal.timeout(TIMEOUT_MS)]);
+  const response = await fetch(path, { signal, cache: 'no-store' })
+    .catch(() => Promise.reject(new Error('this node is not responding')));
+  if (!response.ok) throw new HttpError(response.status, await response.text());
+  return response;
+}
+
+/** @type {(canceled: AbortSignal) => Context['api']} */
+export const jsonApi = (canceled) => async (path, parameters = {}) =>
+  (await get(`api/v1/${path}?${queryString(parameters)}`, canceled)).json();
+
+/**
+ * Repeats a request without its newer parameters if the node rejects them. During a rolling upgrade, a load
+ * balancer may send the page's requests to an older node.
+ * @type {<Path extends keyof Responses>(api: Context['api'], path: Path, basic: Parameters, newer: Parameters) =>
+ *   Promise<{ response: Responses[Path], isOlder: boolean }>}
+ */
+export async function withFallback(api, path, basic, newer) {
+  try {
+    return { response: await api(path, { ...basic, ...newer }), isOlder: false };
+  } catch (error) {
+    if (!(error instanceof HttpError && error.status === 400)) throw error;
+    return { response: await api(path, basic), isOlder: true };
+  }
+}
+
+/**
+ * Returns the error instead of throwing it, for a part of a view that the rest can do without.
+ * @type {<Value>(request: Promise<Value>) => Promise<Value | Error>}
+ */
+export const optional = (request) => request.catch((/** @type {Error} */ error) => error);

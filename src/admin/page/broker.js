@@ -1,0 +1,94 @@
+// One broker name: its marks, processes, controller state, address mappings and history.
+
+/** @import { AddressView, Content, Context, Group, GroupMember, Place, Responses, TableOptions } from './types.js' */
+import { mappedAddress } from './address-views.js';
+import { optional } from './api.js';
+import { controlledGroup } from './controller.js';
+import { block, code, element, figures, heading, notice, paragraph, quiet, whole } from './dom.js';
+import { duration, number, role, time } from './format.js';
+import { bySeverity, markBadges, urgency } from './marks.js';
+import { link } from './place.js';
+import { sortedTable } from './table.js';
+import { fetchHistory, subjectHistory } from './timeline.js';
+
+/** @type {TableOptions<GroupMember>} */
+const PROCESSES = {
+  label: 'Processes',
+  columns: [
+    { head: 'Role', id: 'role', by: (member) => member.id, cell: (member) => whole(role(member.id)) },
+    {
+      head: 'State', id: 'state', layout: 'headline',
+      by: (member) => urgency(member.marks),
+      cell: ({ marks }) => (marks.length > 0 ? markBadges(marks) : 'ok'),
+    },
+    { head: 'Address', id: 'address', by: (member) => member.address, cell: (member) => whole(member.address) },
+    { head: 'HA address', cell: ({ haAddress }) => haAddress && whole(haAddress) },
+    { head: 'Idle time', id: 'idle', by: (member) => member.idleMs, cell: (member) => duration(member.idleMs) ?? 'unknown' },
+    { head: 'Timeout', cell: (member) => duration(member.timeoutMs) },
+  ],
+};
+
+/** @type {TableOptions<{ view: string, registered: string, reported: string }>} */
+const MAPPINGS = {
+  label: 'Address mappings',
+  prefix: 'mappings-',
+  columns: [
+    { head: 'View', id: 'view', by: (row) => row.view, cell: ({ view }) => link('views', { search: view }, view) },
+    { head: 'Registered', id: 'registered', by: (row) => row.registered, cell: (row) => whole(row.registered) },
+    { head: 'Reported as', id: 'reported', by: (row) => row.reported, cell: (row) => whole(row.reported) },
+  ],
+};
+
+/** @type {(group: Group) => Content} */
+const drainDetails = ({ drainedBy, drainedUnixMs }) => [
+  ' Requested', drainedBy && ` by ${drainedBy}`, drainedUnixMs != null && [' at ', time(drainedUnixMs)],
+  '; ', code('raft-namesrv brokers undrain'), ' ends it.',
+];
+
+/** @type {(group: Group) => Content} */
+const markNotices = (group) => bySeverity(group.marks).map(({ id, level, text, meaning }) =>
+  notice(level, element('strong', { class: 'sentence' }, `${text}.`), ' ', meaning, id === 'drained' && drainDetails(group)));
+
+/** @type {(place: Place, group: Group) => Content} */
+const registration = (place, group) => [
+  markNotices(group),
+  figures({
+    Cluster: group.cluster,
+    Topics: group.topics > 0 ? link('topics', { broker: group.broker }, number(group.topics)) : 0,
+  }),
+  heading('Processes'),
+  group.members.length > 0 ? sortedTable(place, group.members, PROCESSES) : quiet('None is registered.'),
+];
+
+/** @type {(name: string, controller: Responses['controller'] | Error) => Content} */
+function controllerState(name, controller) {
+  if (controller instanceof Error) return [heading('Controller'), quiet(`Unavailable: ${controller.message}`)];
+  const group = controller.groups.find(({ broker }) => broker === name);
+  return group && [heading('Controller'), controlledGroup(group)];
+}
+
+/** @type {(place: Place, members: GroupMember[], views: AddressView[]) => Content} */
+function mappings(place, members, views) {
+  const rows = views.flatMap((view) => members.flatMap(({ address }) => {
+    const reported = mappedAddress(view, address);
+    return reported === undefined ? [] : [{ view: view.name, registered: address, reported }];
+  }));
+  return rows.length > 0 && [heading('Address views'), sortedTable(place, rows, MAPPINGS)];
+}
+
+/** @type {(context: Context) => Promise<Content>} */
+export async function brokerView(context) {
+  const { api, query: { name = '' } } = context;
+  const [{ groups: [group] }, controller, views, history] = await Promise.all([
+    api('fleet', { stale: true, broker: name }),
+    optional(api('controller')),
+    api('views', { stale: true }),
+    fetchHistory(context, name),
+  ]);
+  return [
+    block(group ? registration(context, group) : paragraph('No broker with this name is registered.')),
+    block(controllerState(name, controller)),
+    block(mappings(context, group?.members ?? [], views)),
+    subjectHistory(context, history, null),
+  ];
+}

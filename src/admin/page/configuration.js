@@ -1,0 +1,74 @@
+// The KV entries and the settings.
+
+/** @import { Column, Content, Context, KvEntry, Setting, TableOptions } from './types.js' */
+import { withFallback } from './api.js';
+import { block, element, heading, notice, quiet, whole } from './dom.js';
+import { bytes } from './format.js';
+import { PAGE_ITEMS, offsetOf, offsetRange, paged } from './paging.js';
+import { matching } from './place.js';
+import { sortOf, sortedTable, table } from './table.js';
+
+/** @type {TableOptions<KvEntry>} The IDs are the API's values of `sort`. */
+const KV_ENTRIES = {
+  label: 'KV entries',
+  columns: [
+    { head: 'Namespace', id: 'namespace', cell: (entry) => entry.namespace },
+    { head: 'Key', id: 'key', cell: (entry) => entry.key },
+    {
+      head: 'Value', layout: 'wide',
+      cell: ({ value, bytesLeftOut }) =>
+        [value, bytesLeftOut > 0 && quiet('and ', bytes(bytesLeftOut), ' more; see raft-namesrv kv get')],
+    },
+  ],
+};
+
+/** @type {(context: Context) => Promise<Content>} */
+export async function kvView(context) {
+  const { id, descending } = sortOf(context, KV_ENTRIES);
+  const unsorted = { search: context.query.search, offset: offsetOf(context) };
+  const { response: page, isOlder } = await withFallback(context.api, 'kv/entries', unsorted, { sort: id, descending });
+  return [
+    block(isOlder && notice('info', 'This node runs an older release, so entries are in byte order.')),
+    paged(context, offsetRange(page), table(context, page.items.slice(0, PAGE_ITEMS), KV_ENTRIES)),
+  ];
+}
+
+/** @type {Column<Setting>} */
+const NAME = { head: 'Name', id: 'name', by: (setting) => setting.name, cell: (setting) => whole(setting.name) };
+
+/** @type {TableOptions<Setting>} */
+const CLUSTER_SETTINGS = {
+  label: 'Cluster settings',
+  columns: [
+    NAME,
+    {
+      head: 'Value', id: 'value',
+      by: (setting) => setting.value,
+      cell: (setting) => [whole(setting.value), setting.value !== setting.default && quiet(whole(`default: ${setting.default}`))],
+    },
+    { head: 'Description', cell: (setting) => setting.help, layout: 'wide' },
+  ],
+};
+
+/** @type {TableOptions<Setting>} */
+const NODE_SETTINGS = {
+  label: 'Node settings',
+  prefix: 'node-',
+  columns: [NAME, { head: 'Value', id: 'value', by: (setting) => setting.value, cell: (setting) => setting.value }],
+};
+
+/** There are few settings, so they fit on one page. */
+const SETTINGS_PAGE_ITEMS = 1000;
+
+/** @type {(context: Context) => Promise<Content>} */
+export async function settingsView(context) {
+  const all = await context.api('settings');
+  const [cluster, node] = [all.cluster, all.node].map((list) => matching(context, list, ({ name }) => [name]));
+  return [
+    element('p', { class: 'count' }, `${cluster.length} cluster settings, ${node.length} node settings`),
+    heading('Cluster settings'),
+    sortedTable(context, cluster, CLUSTER_SETTINGS, SETTINGS_PAGE_ITEMS),
+    heading('Node settings'),
+    sortedTable(context, node, NODE_SETTINGS, SETTINGS_PAGE_ITEMS),
+  ];
+}

@@ -1,0 +1,55 @@
+// Formats numbers, times and lists.
+
+/** @import { Content } from './types.js' */
+import { element, joined, whole } from './dom.js';
+
+/** @type {(value: number | null | undefined) => string | undefined} */
+export const number = (value) => value?.toLocaleString('en');
+
+/** @type {(count: number, noun: string) => string} */
+export const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? '' : 's'}`;
+
+/**
+ * Lists the first items of a set of `total`.
+ * @type {(items: Content[], total: number) => Content}
+ */
+export const firstOf = (items, total) =>
+  [joined(items, ', '), total > items.length && ` and ${number(total - items.length)} more`];
+
+/**
+ * Uses the largest unit that the value reaches.
+ * @type {(value: number | null | undefined, units: Record<string, number>) => Content}
+ */
+function scaled(value, units) {
+  if (value == null) return null;
+  const all = Object.entries(units);
+  const [unit, size] = all.findLast(([, size]) => value >= size) ?? all[0];
+  return whole(`${Number((value / size).toFixed(1))} ${unit}`);
+}
+
+/** @type {(ms: number | null | undefined) => Content} */
+export const duration = (ms) => scaled(ms, { s: 1e3, min: 6e4, h: 36e5, d: 864e5 });
+
+/** @type {(count: number | null | undefined) => Content} */
+export const bytes = (count) => scaled(count, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 });
+
+/**
+ * Splits a time into day and time of day, in UTC like the logs. Another machine's clock may report any number.
+ * @type {(unixMs: number) => { day: string, clock: Content }}
+ */
+export function timeParts(unixMs) {
+  if (unixMs === 0) return { day: 'Bootstrap', clock: null };
+  const text = new Date(unixMs).toJSON();
+  if (!text) return { day: `${unixMs} ms`, clock: null };
+  const [day, clock] = text.split('T');
+  return { day, clock: element('time', { datetime: text }, clock.slice(0, 8)) };
+}
+
+/** @type {(unixMs: number) => Content} */
+export function time(unixMs) {
+  const { day, clock } = timeParts(unixMs);
+  return element('span', { class: 'whole' }, clock ? [day, ' ', clock, ' UTC'] : day);
+}
+
+/** @type {(id: number | string) => string} */
+export const role = (id) => (Number(id) === 0 ? 'master' : `slave ${id}`);

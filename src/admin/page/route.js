@@ -1,0 +1,118 @@
+// One topic: its route on each node, and its history.
+
+/** @import { Answered, Column, Content, Context, History, Place, Route, RouteAnswer, RouteBroker, RouteQueues } from './types.js' */
+import { agreement, named, notCompared, variants } from './compare.js';
+import { badge, block, element, heading, joined, notice, paragraph, quiet, whole } from './dom.js';
+import { counted, firstOf, number, role } from './format.js';
+import { brokerLink, markBadges, markedBrokerLink, marksIn, urgency } from './marks.js';
+import { matching } from './place.js';
+import { sortedTable } from './table.js';
+import { fetchHistory, subjectHistory } from './timeline.js';
+
+const PERM_READ = 4;
+const PERM_WRITE = 2;
+const LISTED_NAMES_MAX = 5;
+
+/** @typedef {RouteBroker & RouteQueues} Row */
+/** @typedef {Row & { marks: string[], differs: boolean }} MarkedRow */
+
+/** @type {(route: Route | null) => Row[]} */
+function rowsOf(route) {
+  const brokers = new Map(route?.brokerDatas.map((broker) => [broker.brokerName, broker]));
+  return route?.queueDatas.map((queues) => ({ brokerAddrs: {}, ...brokers.get(queues.brokerName), ...queues })) ?? [];
+}
+
+/** @type {(row: Row) => boolean} */
+const hasMaster = (row) => '0' in row.brokerAddrs;
+
+/**
+ * Producers skip a broker name without a master, whatever its permission.
+ * @type {(row: Row) => boolean}
+ */
+const acceptsWrites = (row) => (row.perm & PERM_WRITE) !== 0 && row.writeQueueNums > 0 && hasMaster(row);
+
+/** @type {(row: Row) => string} */
+function access(row) {
+  if ((row.perm & PERM_READ) !== 0) return acceptsWrites(row) ? 'read and write' : 'read only';
+  return acceptsWrites(row) ? 'write only' : 'no access';
+}
+
+/** @type {Column<MarkedRow>[]} */
+const COLUMNS = [
+  { head: 'Broker name', id: 'name', by: (row) => row.brokerName, cell: (row) => brokerLink(row.brokerName) },
+  {
+    head: 'State', id: 'state', layout: 'headline',
+    by: (row) => (row.differs ? -Infinity : urgency(row.marks)),
+    cell: (row) => (row.differs || row.marks.length > 0
+      ? joined([row.differs && badge('warn', 'differs'), markBadges(row.marks)], ' ')
+      : 'ok'),
+  },
+  { head: 'Access', id: 'access', layout: 'headline', by: access, cell: (row) => whole(access(row)) },
+  { head: 'Read queues', id: 'readQueues', by: (row) => row.readQueueNums, cell: (row) => row.readQueueNums },
+  { head: 'Write queues', id: 'writeQueues', by: (row) => row.writeQueueNums, cell: (row) => row.writeQueueNums },
+  { head: 'Cluster', id: 'cluster', by: (row) => row.cluster, cell: (row) => row.cluster },
+  {
+    head: 'Addresses', id: 'address', layout: 'bare',
+    by: (row) => Object.values(row.brokerAddrs)[0],
+    cell: (row) => Object.entries(row.brokerAddrs).map(([id, address]) => block(`${address} (${role(id)})`)),
+  },
+];
+
+/** @type {(rows: Row[], writable: boolean | undefined) => Element} */
+function writability(rows, writable) {
+  const accepting = rows.filter(acceptsWrites).length;
+  if (writable ?? accepting > 0) {
+    return paragraph(`Producers can send to ${number(accepting)} of ${counted(rows.length, 'broker name')}.`);
+  }
+  return notice('bad', element('strong', {}, 'Not writable: '), 'producers have no queue to send to.');
+}
+
+/** @type {(place: Place, nodes: Answered<RouteAnswer>[], mark: (row: Row) => MarkedRow) => Element} */
+function routeOn(place, nodes, mark) {
+  const { route, revision, writable } = nodes[0].answer;
+  const title = heading(`On ${named(nodes)}, revision ${revision ?? 0}`);
+  if (!route) return block(title, paragraph('No route.'));
+  const rows = rowsOf(route);
+  const found = matching(place, rows, (row) => [row.brokerName, row.cluster, ...Object.values(row.brokerAddrs)]);
+  return block(
+    title,
+    writability(rows, writable),
+    sortedTable(place, found.map(mark), { label: `Route on ${named(nodes)}`, columns: COLUMNS, sort: 'state' }),
+    element('details', {},
+      element('summary', {}, 'Raw response'),
+      element('pre', { tabindex: 0 }, JSON.stringify(route, null, 2))));
+}
+
+/**
+ * A lost broker name has left the route, so only the history connects it to the topic.
+ * @type {(history: History | Error) => Content}
+ */
+function lostBrokers(history) {
+  const lost = history instanceof Error ? [] : (history.marked ?? []).filter(({ marks }) => marks.includes('lost'));
+  const links = lost.slice(0, LISTED_NAMES_MAX).map(({ broker }) => markedBrokerLink(broker, ['lost']));
+  return lost.length > 0 && notice('bad', 'No longer in this route: ', firstOf(links, lost.length));
+}
+
+/** @type {(context: Context) => Promise<Content>} */
+export async function routeView(context) {
+  const { topic = '' } = context.query;
+  const [replies, history, fleet] =
+    await Promise.all([context.api('cluster/route', { topic }), fetchHistory(context, topic), context.marked]);
+  const groups = variants(replies, (answer) => JSON.stringify(answer.route));
+  const rowSets = groups.map(([{ answer }]) => new Set(rowsOf(answer.route).map((row) => JSON.stringify(row))));
+  const marksOf = marksIn(fleet);
+  /** @type {(row: Row) => MarkedRow} */
+  const mark = (row) => ({
+    ...row,
+    // The route may come from another node than the marks.
+    marks: [...new Set([...marksOf(row.brokerName), ...(hasMaster(row) ? [] : ['no-master'])])],
+    differs: !rowSets.every((rows) => rows.has(JSON.stringify(row))),
+  });
+  return [
+    notCompared(replies),
+    groups.length > 0 ? paragraph(agreement(groups)) : quiet('No node responded.'),
+    block(lostBrokers(history)),
+    block(groups.map((nodes) => routeOn(context, nodes, mark))),
+    subjectHistory(context, history, fleet),
+  ];
+}

@@ -1,0 +1,120 @@
+// The list of topics. Each node sorts and filters its own table, and this module merges their pages.
+
+/** @import { Answered, Content, Context, Page, Parameters, Reply, TableOptions, Topic } from './types.js' */
+/** @import { Sort } from './table.js' */
+import { withFallback } from './api.js';
+import { agreement, answered, named, notCompared, variants } from './compare.js';
+import { badge, block, element, joined, notice, paragraph } from './dom.js';
+import { number } from './format.js';
+import { markedBrokerLink, marksIn, topicLink } from './marks.js';
+import { byBytes, natural } from './order.js';
+import { PAGE_ITEMS, cursorRange, paged } from './paging.js';
+import { FIRST_PAGE, checkbox, filters, href, isSet } from './place.js';
+import { sortOf, table } from './table.js';
+
+/** @typedef {Topic & { groups: Answered<Page<Topic>>[][] }} Row */
+
+const FILTERS = [
+  { name: 'hideSystem', label: 'Hide system topics' },
+  { name: 'hideRetry', label: 'Hide retry topics' },
+  { name: 'unwritable', label: 'Only not writable' },
+];
+
+/** @type {(topic: Topic) => Content} */
+function state({ writable, class: kind }) {
+  if (writable === undefined) return 'unknown';
+  // Some system topics are never writable.
+  return writable ? 'writable' : badge(kind === 'system' ? 'plain' : 'bad', 'not writable');
+}
+
+/** @type {TableOptions<Row>} The IDs are the API's values of `sort`. */
+const TABLE = {
+  label: 'Topics',
+  columns: [
+    {
+      head: 'Topic', id: 'name',
+      cell: (topic) => joined([topicLink(topic.name), topic.class && topic.class !== 'user' && badge('plain', topic.class)], ' '),
+    },
+    { head: 'State', id: 'writable', layout: 'headline', by: (topic) => Number(topic.writable), cell: state },
+    { head: 'Broker names', id: 'brokerNames', by: (topic) => topic.brokerNames, cell: (topic) => number(topic.brokerNames) },
+    { head: 'Read queues', id: 'readQueues', by: (topic) => topic.readQueues, cell: (topic) => number(topic.readQueues) },
+    { head: 'Write queues', id: 'writeQueues', by: (topic) => topic.writeQueues, cell: (topic) => number(topic.writeQueues) },
+    { head: 'Route', layout: 'bare', cell: (topic) => agreement(topic.groups) },
+  ],
+};
+
+/** @type {(sort: Sort, topic: Row) => number} */
+const sortValue = (sort, topic) => Number(TABLE.columns.find(({ id }) => id === sort.id)?.by?.(topic) ?? 0);
+
+/** @type {(sort: Sort) => (a: Row, b: Row) => number} */
+function comparator(sort) {
+  const direction = sort.descending ? -1 : 1;
+  if (sort.id === 'name') return (a, b) => direction * natural(a.name, b.name);
+  return (a, b) => direction * (sortValue(sort, a) - sortValue(sort, b)) || natural(a.name, b.name);
+}
+
+/** @type {(reply: Reply<unknown>) => boolean} */
+const mayBeOlder = ({ code }) => code === 'unsupported';
+
+/**
+ * Older nodes reject sorting and filters. If the user chose neither, comparing all nodes matters more than the
+ * natural order, so the request is repeated without it. Otherwise the older nodes are left out.
+ * @type {(context: Context, sort: Sort) => Promise<{ replies: Reply<Page<Topic>>[], fallback?: string }>}
+ */
+async function fetchPages(context, sort) {
+  const { api, query } = context;
+  const basic = { search: query.search, after: query.after };
+  /** @type {Parameters} */
+  const chosen = { broker: query.broker };
+  for (const { name } of FILTERS) chosen[name] = isSet(context, name) || undefined;
+  const afterValue = Number.isSafeInteger(Number(query.afterValue)) ? Number(query.afterValue) : undefined;
+  const order = { sort: sort.id, descending: sort.descending, afterValue };
+  const { response: replies, isOlder } = await withFallback(api, 'cluster/topics', basic, { ...chosen, ...order });
+  if (isOlder) return { replies, fallback: 'This node runs an older release, so topics are in byte order and not filtered.' };
+  const isDefault = !query.sort && Object.values(chosen).every((value) => value === undefined);
+  const older = replies.filter(mayBeOlder);
+  if (!isDefault || older.length === 0) return { replies };
+  const fallback = `Topics are in byte order, because ${named(older)} may run an older release.`;
+  return { replies: await api('cluster/topics', basic), fallback };
+}
+
+/**
+ * If a node has one of the first topics of all pages together, it has that topic on its own page.
+ * @type {(replies: Reply<Page<Topic>>[], compare: (a: Row, b: Row) => number) => Row[]}
+ */
+function merge(replies, compare) {
+  /** @type {Row[]} */
+  const all = answered(replies).flatMap(({ answer }) => answer.items.map((topic) => ({ ...topic, groups: [] })));
+  return [...Map.groupBy(all.sort(compare), (topic) => topic.name)].map(([name, copies]) => ({
+    ...(copies.find((topic) => topic.writable !== undefined) ?? copies[0]),
+    groups: variants(replies, (page) => page.items.find((topic) => topic.name === name)?.routeDigest),
+  }));
+}
+
+/** @type {(context: Context) => Promise<Content>} */
+async function brokerFilter(context) {
+  const { broker } = context.query;
+  if (broker === undefined) return null;
+  return paragraph(
+    'Topics on ', markedBrokerLink(broker, marksIn(await context.marked)(broker)), '. ',
+    element('a', { href: href(context, { ...FIRST_PAGE, broker: undefined }) }, 'Show all'));
+}
+
+/** @type {(context: Context) => Promise<Content>} */
+export async function topicsView(context) {
+  const sort = sortOf(context, TABLE);
+  const { replies, fallback } = await fetchPages(context, sort);
+  const merged = merge(replies, fallback ? (a, b) => byBytes(a.name, b.name) : comparator(sort));
+  const rows = merged.slice(0, PAGE_ITEMS);
+  const pages = answered(replies).map(({ answer }) => answer);
+  const offset = Math.max(0, ...pages.map((page) => page.offset));
+  const total = offset + Math.max(merged.length, ...pages.map((page) => page.total - page.offset));
+  const last = rows.at(-1);
+  const next = { after: last?.name, afterValue: (last && sortValue(sort, last)) || undefined };
+  return [
+    notCompared(replies),
+    block(fallback && notice('info', fallback), await brokerFilter(context)),
+    filters('Filters', FILTERS.map(({ name, label }) => checkbox(context, label, name))),
+    paged(context, cursorRange({ total, offset, count: rows.length }, next), table(context, rows, TABLE)),
+  ];
+}

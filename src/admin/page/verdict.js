@@ -1,0 +1,80 @@
+// The overall verdict on nodes, brokers and topics: badges for the header, and notices for the first view.
+
+/** @import { Cluster, Content, Fleet, Group } from './types.js' */
+/** @import { Mark } from './marks.js' */
+import { badge, element, joined, notice } from './dom.js';
+import { counted, firstOf } from './format.js';
+import { brokerLink, bySeverity, topicLink } from './marks.js';
+import { natural } from './order.js';
+import { link } from './place.js';
+
+const LISTED_NAMES_MAX = 5;
+const MARKED = { marked: true };
+const UNWRITABLE = { unwritable: true, hideSystem: true, hideRetry: true };
+
+/** @typedef {{ mark: Mark, groups: Group[] }} Finding */
+
+/**
+ * Counts each broker name once, under its most severe mark. The most severe finding is first.
+ * @type {(fleet: Fleet) => Finding[]}
+ */
+function findings(fleet) {
+  const marked = fleet.groups.filter((group) => group.marks.length > 0);
+  const byMark = Map.groupBy(marked, (group) => bySeverity(group.marks)[0].id);
+  return bySeverity([...byMark.keys()]).map((mark) => ({ mark, groups: byMark.get(mark.id) ?? [] }));
+}
+
+/** @type {(finding: Finding) => string} */
+const summary = ({ mark, groups }) => `${counted(groups.length, 'broker name')} ${mark.phrase}`;
+
+/** @type {(fleet: Fleet) => string} */
+const unwritableSummary = (fleet) => `${counted(fleet.unwritableTopics.count, 'topic')} not writable`;
+
+/**
+ * A topic may be read-only on purpose, so it is an outage only if a broker has failed too.
+ * @type {(found: Finding[]) => 'bad' | 'warn'}
+ */
+const unwritableLevel = (found) => (found.some(({ mark }) => mark.level === 'bad') ? 'bad' : 'warn');
+
+/** @type {(cluster: Cluster) => Content} */
+function nodesBadge(cluster) {
+  if (cluster.healthy) return null;
+  const hasLeader = cluster.nodes.some((node) => node.status?.leader != null);
+  return hasLeader ? badge('warn', 'Degraded') : badge('bad', 'No leader');
+}
+
+/** @type {(cluster: Cluster, fleet: Fleet | null) => Content} */
+export function verdict(cluster, fleet) {
+  if (!fleet) return joined([nodesBadge(cluster), badge('warn', 'Broker health unknown')], ' ');
+  const found = findings(fleet);
+  const hasUnwritable = fleet.unwritableTopics.count > 0;
+  const [worst, ...others] = found;
+  if (cluster.healthy && !hasUnwritable) {
+    if (!worst) return badge('good', 'Healthy');
+    if (worst.mark.level === 'info') return link('brokers', MARKED, badge('info', `Healthy, ${summary(worst)}`));
+  }
+  const more = others.flatMap(({ groups }) => groups).length;
+  return joined([
+    nodesBadge(cluster),
+    worst && link('brokers', MARKED, badge(worst.mark.level, [summary(worst), more > 0 && `, ${more} more marked`])),
+    hasUnwritable && link('topics', UNWRITABLE, badge(unwritableLevel(found), unwritableSummary(fleet))),
+  ], ' ');
+}
+
+/** @type {(names: string[], total: number, toLink: (name: string) => Element) => Content} */
+const someLinks = (names, total, toLink) => firstOf(names.toSorted(natural).slice(0, LISTED_NAMES_MAX).map(toLink), total);
+
+/** @type {(fleet: Fleet | null) => Content} */
+export function fleetNotices(fleet) {
+  if (!fleet) return null;
+  const found = findings(fleet);
+  const { count, names } = fleet.unwritableTopics;
+  return [
+    found.map((finding) => notice(finding.mark.level,
+      element('strong', {}, link('brokers', MARKED, summary(finding)), ': '),
+      someLinks(finding.groups.map((group) => group.broker), finding.groups.length, brokerLink), '.')),
+    count > 0 && notice(unwritableLevel(found),
+      element('strong', {}, link('topics', UNWRITABLE, unwritableSummary(fleet)), ': '),
+      someLinks(names, count, topicLink), '.'),
+  ];
+}

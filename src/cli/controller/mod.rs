@@ -1,0 +1,128 @@
+//! `controller`: shows and operates the groups whose masters the cluster elects.
+
+mod import;
+
+use super::{Failure, http, output, output::Format, target::Target};
+use crate::admin::api::{ControllerView, ElectRequest, GroupResult, seconds};
+use crate::controller::GroupStatus;
+use hyper::Method;
+use serde_json::json;
+
+/// Flags of `controller`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Show each group's master, epochs, SyncStateSet and lag, and why it has no master
+    Status {
+        /// Show only this broker name
+        name: Option<String>,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Switch a group over to another in-sync replica
+    Elect {
+        /// The broker name
+        name: String,
+        /// Replica id of the new master [default: the best other replica]
+        #[arg(long, value_name = "ID")]
+        id: Option<i64>,
+        /// Allow a replica outside the SyncStateSet, or a group that is restored or unknown; may lose
+        /// acknowledged messages
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Copy ids, masters, SyncStateSets and epochs from a Java controller
+    Import(import::Args),
+}
+
+/// Runs the subcommand.
+///
+/// # Errors
+/// Fails if no member responds, the controller is off, or the request is rejected.
+pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    match args.action {
+        Action::Status { name, target } => status(name.as_deref(), &target).await,
+        Action::Elect { name, id, force, target } => {
+            elect(ElectRequest { broker: name.into(), id, force }, &target).await
+        }
+        Action::Import(args) => import::run(&args).await,
+    }
+}
+
+async fn status(name: Option<&str>, target: &Target) -> Result<(), Failure> {
+    let mut view: ControllerView = http::table(target, "/api/v1/controller").await?;
+    view.groups.retain(|group| name.is_none_or(|name| group.broker == name));
+    if let Some(name) = name.filter(|_| view.enabled && view.groups.is_empty()) {
+        return Err(Failure::refused(format!("the controller has no group named {name}")));
+    }
+    if target.format() == Format::Json {
+        return Ok(output::json(&view)?);
+    }
+    if !view.enabled {
+        let advice = "`raft-namesrv settings set enableControllerInNamesrv true` switches it on";
+        return Ok(output::line(&format!("The controller is off; {advice}."))?);
+    }
+    if view.groups.is_empty() {
+        return Ok(output::line("No broker in controller mode has connected yet.")?);
+    }
+    let header = [
+        "BROKER",
+        "EPOCH",
+        "SET EPOCH",
+        "ID",
+        "ADDRESS",
+        "ROLE",
+        "IN SYNC",
+        "ALIVE",
+        "IDLE",
+        "OFFSET",
+        "LAG",
+    ];
+    output::table(header, view.groups.iter().flat_map(rows).collect())?;
+    for group in &view.groups {
+        if let Some(problem) = &group.problem {
+            output::line(&format!("{}: {}", group.broker, problem.text))?;
+        }
+    }
+    Ok(())
+}
+
+fn rows(group: &GroupStatus) -> impl Iterator<Item = [String; 11]> {
+    let yes_no = |flag: bool| if flag { "yes" } else { "no" }.to_owned();
+    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    group.replicas.iter().map(move |replica| {
+        [
+            group.broker.to_string(),
+            group.master_epoch.to_string(),
+            group.sync_state_set_epoch.to_string(),
+            replica.id.to_string(),
+            replica.address.to_string(),
+            if group.master == Some(replica.id) { "master" } else { "slave" }.to_owned(),
+            yes_no(replica.in_sync),
+            yes_no(replica.alive),
+            or_dash(replica.idle_ms.map(seconds)),
+            or_dash(replica.max_offset.map(|offset| offset.to_string())),
+            or_dash(replica.lag_bytes.map(|bytes| format!("{bytes} B"))),
+        ]
+    })
+}
+
+async fn elect(request: ElectRequest, target: &Target) -> Result<(), Failure> {
+    // Do not retry on another node: that could switch over twice.
+    let member = http::any_member(target).await?;
+    let body = json!(request).to_string();
+    let done: GroupResult =
+        http::api_at(&member.http, Method::POST, "/api/v1/controller/elect", body, target.timeout()).await?;
+    if target.format() == Format::Json {
+        return Ok(output::json(&done)?);
+    }
+    let change = done.change.as_deref().unwrap_or("that replica is already the master");
+    Ok(output::line(&format!("{}: {change}", done.broker))?)
+}

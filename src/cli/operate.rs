@@ -1,0 +1,51 @@
+//! Sends an operator's command to the cluster, and prints the report of its effect.
+
+use super::client::Client;
+use super::{Failure, output, output::Format, target::Target};
+use crate::namesrv::operations::{Operation, Report};
+use crate::remoting::wire::codes::{request, result};
+
+/// Flags of every command that sends an [`Operation`].
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(super) struct Mode {
+    /// Show the effect without changing anything
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// Sends the operation to the first address that accepts it, and prints the report.
+///
+/// # Errors
+/// Fails if every address rejects the operation or does not respond.
+pub(super) async fn run(operation: Operation, mode: Mode, target: &Target) -> Result<(), Failure> {
+    let operation = Operation { dry_run: mode.dry_run, ..operation };
+    let report = target.first(async |address| send(&operation, address, target).await).await?;
+    if target.format() == Format::Json {
+        return Ok(output::json(&report)?);
+    }
+    // Warnings come first, so that a closed stdout does not hide them.
+    for warning in &report.warnings {
+        output::warning(&format!("warning: {}", warning.text));
+    }
+    output::line(&report.summary)?;
+    if !report.brokers.is_empty() {
+        let rows =
+            report.brokers.iter().map(|p| [p.broker.to_string(), p.id.to_string(), p.address.to_string()]);
+        output::table(["BROKER", "ID", "ADDRESS"], rows.collect())?;
+    }
+    Ok(())
+}
+
+async fn send(operation: &Operation, address: &str, target: &Target) -> Result<Report, Failure> {
+    let mut client = Client::connect(address, target.timeout()).await?;
+    let command = operation.write(client.request(request::OPERATE));
+    let response = client.call(&command).await?;
+    if response.code == result::REQUEST_CODE_NOT_SUPPORTED {
+        return Err(Failure::refused(format!(
+            "{address} does not support this command: it is a Java nameserver, or a raft-namesrv node that needs an \
+             upgrade"
+        )));
+    }
+    serde_json::from_slice(&client.success(response)?.body)
+        .map_err(|error| Failure::refused(format!("{address}: invalid JSON in the report: {error}")))
+}

@@ -1,0 +1,157 @@
+//! The rules of elections.
+
+use super::observed::{Observed, Presence};
+use std::collections::BTreeSet;
+use storage::controller::{ControlledGroup, Election, ElectionReason, GroupChange, GroupPhase};
+use storage::deliberate_bug::Bug;
+
+/// When a master's silence may not be its own fault, it gets this many times its timeout.
+pub(super) const DOUBTFUL_SILENCE_TIMEOUTS: u32 = 3;
+
+/// A group's next state, and its description for the history.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Update {
+    pub(super) group: ControlledGroup,
+    pub(super) change: GroupChange,
+}
+
+/// Why an election changes nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum NoElection {
+    UnknownGroup,
+    /// See [`Observed::is_outdated`].
+    Outdated,
+    MasterStays,
+    NoCandidate,
+}
+
+/// Makes `id` the master in the next epoch.
+pub(super) fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Update {
+    let before = &*seen.group;
+    let group = ControlledGroup {
+        master: Some(id),
+        former_master: before.master.or(before.former_master),
+        master_epoch: before.master_epoch.saturating_add(1),
+        sync_state_set: BTreeSet::from([id]),
+        set_epoch: before.set_epoch.saturating_add(1),
+        phase: GroupPhase::Active,
+        ..before.clone()
+    };
+    let election = Election {
+        id,
+        address: group.address(id).cloned().unwrap_or_default(),
+        master_epoch: group.master_epoch,
+        reason,
+        is_unclean: reason != ElectionReason::First && !before.sync_state_set.contains(&id),
+        candidates: seen.candidates(),
+    };
+    Update { group, change: GroupChange::MasterElected(election) }
+}
+
+/// Returns the replicas that may win, best first.
+fn eligible(seen: &Observed<'_>) -> impl Iterator<Item = i64> {
+    let allows_any = seen.group.phase == GroupPhase::New
+        || seen.table.settings().allows_unclean_election()
+        || Bug::ElectionOutsideSet.is_on();
+    seen.candidates().into_iter().filter(move |c| c.is_in_sync || allows_any).map(|c| c.id)
+}
+
+/// Returns the best replacement for the master.
+fn successor(seen: &Observed<'_>) -> Option<i64> {
+    let group = &seen.group;
+    let best = eligible(seen).find(|id| Some(*id) != group.master)?;
+    // A member that is merely late with its heartbeat is still better than losing messages.
+    (group.sync_state_set.contains(&best) || !has_living_member(seen)).then_some(best)
+}
+
+/// Returns whether a member of the SyncStateSet other than the master is alive.
+fn has_living_member(seen: &Observed<'_>) -> bool {
+    seen.group.sync_state_set.iter().any(|id| Some(*id) != seen.group.master && seen.is_alive(*id))
+}
+
+fn check(seen: &Observed<'_>) -> Result<(), NoElection> {
+    if seen.group.is_absent() {
+        Err(NoElection::UnknownGroup)
+    } else if seen.is_outdated() {
+        Err(NoElection::Outdated)
+    } else {
+        Ok(())
+    }
+}
+
+/// Holds the election that a broker asks for when it knows of no living master.
+pub(super) fn requested(seen: &Observed<'_>, requester: i64) -> Result<Update, NoElection> {
+    check(seen)?;
+    if seen.group.phase == GroupPhase::New {
+        seen.group.address(requester).ok_or(NoElection::NoCandidate)?;
+        return Ok(elect(seen, requester, ElectionReason::First));
+    }
+    let reason = match seen.group.master.zip(seen.master_presence()) {
+        Some((master, _)) if master == requester => return restarted(seen, master),
+        Some((_, Presence::Alive)) => return Err(NoElection::MasterStays),
+        Some((_, Presence::Disconnected)) => ElectionReason::Disconnected,
+        // Silence is normally for the watchdog to judge. But a starting broker may send too few heartbeats to be
+        // its witness.
+        Some((master, Presence::Silent)) => {
+            if seen.is_partial || seen.silence(master) < seen.timeout(master) * DOUBTFUL_SILENCE_TIMEOUTS {
+                return Err(NoElection::NoCandidate);
+            }
+            ElectionReason::TimedOut
+        }
+        None => ElectionReason::NoMaster,
+    };
+    Ok(elect(seen, successor(seen).ok_or(NoElection::NoCandidate)?, reason))
+}
+
+/// Starts a new epoch for a master that has restarted, or for a replica that has messages which it lost.
+fn restarted(seen: &Observed<'_>, master: i64) -> Result<Update, NoElection> {
+    if seen.may_resume_epoch(master) {
+        return Err(NoElection::MasterStays);
+    }
+    let candidates = seen.candidates();
+    let own = candidates.iter().find(|candidate| candidate.id == master).ok_or(NoElection::NoCandidate)?;
+    let ahead =
+        candidates.iter().find(|c| c.is_in_sync && (c.epoch, c.max_offset) > (own.epoch, own.max_offset));
+    // The request may be a delayed one of a running master, whose slave only has the newer heartbeat.
+    let ahead = ahead.filter(|_| !seen.is_steady(master, seen.timeout(master)));
+    Ok(elect(seen, ahead.unwrap_or(own).id, ElectionReason::Restarted))
+}
+
+/// Holds an operator's switchover to `wanted`, or to the best other replica.
+pub(super) fn designated(seen: &Observed<'_>, wanted: Option<i64>) -> Result<Update, NoElection> {
+    check(seen)?;
+    let winner = match wanted {
+        Some(wanted) => eligible(seen).find(|id| *id == wanted),
+        None => successor(seen),
+    };
+    match winner.ok_or(NoElection::NoCandidate)? {
+        id if Some(id) == seen.group.master => Err(NoElection::MasterStays),
+        id if seen.group.phase == GroupPhase::New => Ok(elect(seen, id, ElectionReason::First)),
+        id => Ok(elect(seen, id, ElectionReason::Designated)),
+    }
+}
+
+/// Replaces a dead master, or records that the group has none. Does nothing while no replica is running, so
+/// that a group that was unreachable as a whole keeps its master.
+pub(super) fn fail_over(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Option<Update> {
+    if let Some(id) = successor(seen) {
+        return Some(elect(seen, id, reason));
+    }
+    if has_living_member(seen) || seen.candidates().is_empty() {
+        return None;
+    }
+    let group = without_master(&seen.group);
+    let change = GroupChange::MasterLost { id: master, master_epoch: group.master_epoch, reason };
+    Some(Update { group, change })
+}
+
+/// Starts an epoch without a master. Brokers ask for an election when they see it.
+pub(super) fn without_master(group: &ControlledGroup) -> ControlledGroup {
+    ControlledGroup {
+        master: None,
+        former_master: group.master,
+        master_epoch: group.master_epoch.saturating_add(1),
+        phase: if group.phase == GroupPhase::Imported { GroupPhase::Active } else { group.phase },
+        ..group.clone()
+    }
+}

@@ -1,0 +1,323 @@
+//! The RocketMQ controller, which elects the masters of brokers in controller mode.
+//!
+//! ```text
+//! read the group ─▶ survey its heartbeats on all nodes ─▶ decide ─▶ propose a compare-and-swap ─▶ reply
+//!        ▲                                                                    │ conflict
+//!        └────────────────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! Any node executes requests this way. The leader also looks for dead masters, and notifies brokers.
+//!
+//! - `request`, `replies`: the wire format.
+//! - `observed`: which replicas are alive, and whether a group's state can be trusted.
+//! - `rules`, `election`, `recovery`: the decisions, as pure functions.
+//! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
+//! - `operations`, `status`: commands, status and alerts for operators.
+//!
+//! `docs/design/controller.md` gives the reasons.
+
+mod election;
+mod leader;
+mod notifier;
+mod observed;
+mod operations;
+mod recovery;
+mod replies;
+mod request;
+mod rules;
+mod status;
+#[cfg(test)]
+mod tests;
+mod watchdog;
+
+pub(crate) use recovery::ForeignGroup;
+pub(crate) use replies::SyncStateData;
+pub(crate) use request::{GroupRequest, Request, SyncStateSet, is_for_controller};
+pub(crate) use status::{GroupStatus, Summary};
+
+use crate::limits::QUEUED_NOTICES_MAX;
+use crate::liveness::{Heartbeat, Liveness, SessionId, Survey};
+use crate::remoting::protocol::Reply;
+use crate::remoting::wire::RemotingCommand;
+use crate::util::counter::Counter;
+use election::Update;
+use observed::Observed;
+use parking_lot::Mutex;
+use raft::{Node, NodeId, ProposeError, ReadError};
+use status::Troubles;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use storage::command::{Name, Origin};
+use storage::controller::{ElectionReason, GroupChange, UpdateGroup};
+use storage::runtime::Runtime;
+use storage::{Change, Command, Outcome, RouteInfo};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+
+/// How long an election waits for the first heartbeat of the broker that asked for it. The broker sends the two
+/// from different threads.
+const FIRST_HEARTBEAT_WAIT: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+
+/// A request for a broker, with the broker's address.
+pub(crate) type Notice = (Name, RemotingCommand);
+
+/// The controller's part of one node.
+pub(crate) struct Controller {
+    node: Node,
+    node_id: NodeId,
+    liveness: Liveness,
+    runtime: Arc<dyn Runtime>,
+    troubles: Mutex<Troubles>,
+    outbox: mpsc::Sender<Notice>,
+    /// The other end of `outbox`, until its sender takes it.
+    notices: Mutex<Option<mpsc::Receiver<Notice>>>,
+    pub(crate) counters: Counters,
+}
+
+/// Counters since the process started.
+#[derive(Debug, Default)]
+pub(crate) struct Counters {
+    pub(crate) heartbeats: Counter,
+    /// Elections that this node proposed, in the order of [`ElectionReason::ALL`].
+    pub(crate) elections: [Counter; ElectionReason::ALL.len()],
+}
+
+/// The sender of a request.
+pub(crate) struct Caller<'a> {
+    /// Recorded in the history.
+    pub(crate) peer: Name,
+    /// Checks the sender's permission again, since the users may have changed.
+    pub(crate) is_permitted: &'a (dyn Fn(&RouteInfo) -> bool + Sync),
+    pub(crate) deadline: Instant,
+}
+
+/// Why a request has no result.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Propose(#[from] ProposeError),
+    /// Nothing was changed.
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// How a broker reached this node.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Endpoint {
+    /// The local address of the connection.
+    pub(crate) local: Option<SocketAddr>,
+    /// Whether the node is about to go away.
+    pub(crate) is_leaving: bool,
+}
+
+impl Controller {
+    pub(crate) fn new(node: Node, node_id: NodeId, liveness: Liveness, runtime: Arc<dyn Runtime>) -> Self {
+        let (outbox, notices) = mpsc::channel(QUEUED_NOTICES_MAX);
+        Self {
+            node,
+            node_id,
+            liveness,
+            runtime,
+            troubles: Mutex::default(),
+            outbox,
+            notices: Mutex::new(Some(notices)),
+            counters: Counters::default(),
+        }
+    }
+
+    /// Returns the queue of notices to send, on the first call.
+    pub(crate) fn take_notices(&self) -> Option<mpsc::Receiver<Notice>> {
+        self.notices.lock().take()
+    }
+
+    /// Returns the groups that need attention. It is empty while the controller is off.
+    pub(crate) fn summary(&self) -> Summary {
+        let table = self.node.table();
+        if !table.is_controller() {
+            return Summary::default();
+        }
+        self.troubles.lock().summary(&table, Instant::now(), self.runtime.unix_ms())
+    }
+
+    /// Handles code 904.
+    pub(crate) fn heartbeat(&self, session: SessionId, broker: &Name, heartbeat: Heartbeat) -> Reply {
+        self.counters.heartbeats.add_one();
+        match self.liveness.replica_heartbeat(session, broker, heartbeat) {
+            Ok(()) => Reply { remark: Some("Heart beat success".into()), ..Reply::success() },
+            Err(_) => Reply::busy(),
+        }
+    }
+
+    /// Handles code 1005. A node that can execute requests names itself, so brokers never have to find the
+    /// Raft leader. Any other names no one, which makes the broker ask the next node.
+    pub(crate) fn metadata(&self, table: &RouteInfo, endpoint: Endpoint) -> Reply {
+        let published = |id: NodeId| table.addresses_of(id).map(|addresses| addresses.client.clone());
+        let address = contact_address(published(self.node_id), endpoint.local);
+        let has_leader = self.node.state().borrow().leader.is_some() && self.node.is_current();
+        let contact = address.as_deref().filter(|_| has_leader && !endpoint.is_leaving);
+        let members = self.node.status().members.into_iter().map(|known| known.member.id);
+        let peers: Vec<_> = members.filter_map(|id| Some((id, published(id)?))).collect();
+        let is_leader = self.node.is_leader_with_lease().is_some();
+        replies::metadata(contact.map(|address| (self.node_id, address)), is_leader, &peers)
+    }
+
+    /// Handles code 1006.
+    pub(crate) async fn sync_state_data(
+        &self,
+        mut brokers: Vec<Name>,
+        deadline: Instant,
+    ) -> Result<Reply, Error> {
+        let table = self.fresh_table(deadline).await?;
+        brokers.retain(|broker| !table.controlled_group(broker).is_absent());
+        let survey = self.survey(&brokers, deadline).await?;
+        Ok(replies::sync_state_data(brokers.iter().map(|broker| Observed::new(&table, broker, &survey))))
+    }
+
+    /// Handles a request about one group.
+    pub(crate) async fn execute(
+        &self,
+        broker: &Name,
+        request: &GroupRequest,
+        caller: &Caller<'_>,
+    ) -> Result<Reply, Error> {
+        if let GroupRequest::Elect(id) = request {
+            self.await_heartbeat(broker, *id).await;
+        }
+        let decide = |seen: &Observed<'_>| {
+            let decision = rules::decide(seen, request);
+            ((decision.reply, decision.refusal), decision.update)
+        };
+        let (reply, refusal) = self.transact(broker, request.needs_survey(), caller, decide).await?;
+        if let Some(refusal) = refusal {
+            self.troubles.lock().refuse(broker, refusal, Instant::now());
+        }
+        Ok(reply)
+    }
+
+    async fn await_heartbeat(&self, broker: &Name, id: i64) {
+        let deadline = Instant::now() + FIRST_HEARTBEAT_WAIT;
+        while Instant::now() < deadline {
+            let (table, survey) =
+                (self.node.table(), self.liveness.local_survey(std::slice::from_ref(broker)));
+            if Observed::new(&table, broker, &survey).candidates().iter().any(|candidate| candidate.id == id)
+            {
+                return;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Decides on a group's current state and commits the resulting update. Starts over if the group changes
+    /// in between.
+    async fn transact<T>(
+        &self,
+        broker: &Name,
+        needs_survey: bool,
+        caller: &Caller<'_>,
+        decide: impl Fn(&Observed<'_>) -> (T, Option<Update>),
+    ) -> Result<T, Error> {
+        let deadline = caller.deadline;
+        loop {
+            let table = self.fresh_table(deadline).await?;
+            if !(caller.is_permitted)(&table) {
+                return Err(Error::Refused("the users changed after the request was authorized".to_owned()));
+            }
+            let brokers = if needs_survey { std::slice::from_ref(broker) } else { &[] };
+            let survey = self.survey(brokers, deadline).await?;
+            let seen = Observed::new(&table, broker, &survey);
+            let (result, update) = decide(&seen);
+            let Some(update) = update else { return Ok(result) };
+            if !seen.group.may_become(&update.group) {
+                return Err(Error::Refused(format!("the epochs of {broker} are exhausted")));
+            }
+            if self.commit(broker.clone(), update, self.origin(caller.peer.clone()), None, deadline).await? {
+                return Ok(result);
+            }
+        }
+    }
+
+    /// Returns tables that include every acknowledged write.
+    async fn fresh_table(&self, deadline: Instant) -> Result<Arc<RouteInfo>, Error> {
+        self.node.read_barrier(deadline).await?;
+        let table = self.node.table();
+        if table.is_controller() { Ok(table) } else { Err(Error::Refused(why_off(&table))) }
+    }
+
+    async fn survey(&self, brokers: &[Name], deadline: Instant) -> Result<Survey, Error> {
+        if brokers.is_empty() {
+            return Ok(Survey::default());
+        }
+        let retried = async {
+            loop {
+                match self.liveness.survey(brokers).await {
+                    Some(survey) => return survey,
+                    None => sleep(RETRY_DELAY).await,
+                }
+            }
+        };
+        let survey = tokio::time::timeout_at(deadline, retried).await;
+        survey.map_err(|_| {
+            Error::Refused("no majority of the nodes reported its heartbeats in time".to_owned())
+        })
+    }
+
+    fn origin(&self, peer: Name) -> Origin {
+        Origin { node: self.node_id, peer, unix_ms: self.runtime.unix_ms() }
+    }
+
+    /// Proposes an update, as the leader of `term` if one is given. Returns `false` if the group has changed.
+    async fn commit(
+        &self,
+        broker: Name,
+        Update { mut group, change }: Update,
+        origin: Origin,
+        term: Option<u64>,
+        deadline: Instant,
+    ) -> Result<bool, ProposeError> {
+        let mut counter = None;
+        if let GroupChange::MasterElected(election) = &change {
+            counter = self.counters.elections.get(election.reason as usize);
+            if election.is_unclean {
+                group.unclean_unix_ms = Some(origin.unix_ms);
+            }
+        }
+        let update = UpdateGroup { broker, group, change, decided_in_term: term };
+        let command = Command { origin, change: Change::UpdateGroup(Box::new(update)) };
+        let proposed = match term {
+            Some(term) => self.node.propose_in_term(term, command, deadline).await?,
+            None => self.node.propose(command, deadline).await?,
+        };
+        let is_applied = matches!(proposed.outcome, Outcome::Done { .. });
+        if let Some(counter) = counter.filter(|_| is_applied) {
+            counter.add_one();
+        }
+        Ok(is_applied)
+    }
+}
+
+/// Explains why the cluster does not act as a controller.
+pub(crate) fn why_off(table: &RouteInfo) -> String {
+    if table.settings().enables_controller() {
+        "the controller needs cluster version 5; upgrade all members".to_owned()
+    } else {
+        "the controller is off; `raft-namesrv settings set enableControllerInNamesrv true` switches it on"
+            .to_owned()
+    }
+}
+
+/// Returns the address at which a broker that connected to `local` reaches this node. A node that listens on all
+/// interfaces may have published an address that is useless on other hosts.
+fn contact_address(published: Option<Name>, local: Option<SocketAddr>) -> Option<Name> {
+    let is_routable = |address: SocketAddr| !address.ip().is_loopback() && !address.ip().is_unspecified();
+    let is_usable = |published: &Name| match (published.parse::<SocketAddr>(), local) {
+        (Ok(address), Some(local)) if !is_routable(address) => {
+            address.ip().is_loopback() && !is_routable(local)
+        }
+        _ => true,
+    };
+    published.filter(is_usable).or_else(|| local.map(|local| local.to_string().into()))
+}

@@ -1,0 +1,206 @@
+//! Interprets what the nodes have seen of a group. This is the controller's only definition of *alive*.
+
+use super::request::TIMEOUT_DEFAULT;
+use crate::liveness::{Heartbeat, Link, Sighting, Survey};
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+use storage::RouteInfo;
+use storage::command::{MASTER_ID, Name};
+use storage::controller::{Candidate, ControlledGroup, GroupPhase};
+use storage::route_info::BrokerLiveInfo;
+
+/// A group's replicated state, its registrations and its heartbeats.
+#[derive(Debug, Clone)]
+pub(super) struct Observed<'a> {
+    pub(super) broker: &'a Name,
+    pub(super) group: Arc<ControlledGroup>,
+    pub(super) table: &'a RouteInfo,
+    pub(super) sightings: &'a [Sighting],
+    /// See [`Survey::in_service`].
+    in_service: Duration,
+    /// See [`Survey::is_partial`].
+    pub(super) is_partial: bool,
+}
+
+/// Whether a replica is alive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Presence {
+    /// Some node has heard it within its timeout.
+    Alive,
+    /// It has closed a connection, and has none left to any node that answered.
+    Disconnected,
+    /// No node has heard it within its timeout.
+    Silent,
+}
+
+impl<'a> Observed<'a> {
+    pub(super) fn new(table: &'a RouteInfo, broker: &'a Name, survey: &'a Survey) -> Self {
+        let group = table.controlled_group(broker);
+        let Survey { in_service, is_partial, .. } = *survey;
+        Self { broker, group, table, sightings: survey.of(broker), in_service, is_partial }
+    }
+
+    /// Returns the same observations for another state of the group.
+    pub(super) fn with_group(&self, group: Arc<ControlledGroup>) -> Self {
+        Self { group, ..*self }
+    }
+
+    /// Returns the sightings of a replica. A process with its id at another address is not that replica.
+    pub(super) fn sightings_of(&self, id: i64) -> impl Iterator<Item = &'a Sighting> + Clone {
+        let address = self.group.address(id);
+        self.sightings.iter().filter(move |s| s.heartbeat.id == id && Some(&s.heartbeat.address) == address)
+    }
+
+    pub(super) fn presence(&self, id: i64) -> Presence {
+        let recent = self.sightings_of(id).filter(|sighting| sighting.idle < sighting.heartbeat.timeout);
+        let any = |link| recent.clone().any(|sighting| sighting.link == link);
+        if any(Link::Open) {
+            Presence::Alive
+        } else if any(Link::ClosedByPeer) {
+            Presence::Disconnected
+        } else if any(Link::Lost) {
+            Presence::Alive
+        } else {
+            Presence::Silent
+        }
+    }
+
+    pub(super) fn is_alive(&self, id: i64) -> bool {
+        self.presence(id) == Presence::Alive
+    }
+
+    /// Returns the master's presence. Its silence means nothing until it has had time to reach the nodes.
+    pub(super) fn master_presence(&self) -> Option<Presence> {
+        let master = self.group.master?;
+        let is_awaited = self.group.phase == GroupPhase::Imported || !self.has_waited_for(master);
+        Some(match self.presence(master) {
+            Presence::Silent if is_awaited => Presence::Alive,
+            presence => presence,
+        })
+    }
+
+    /// Returns whether some node has been in service long enough to have heard a replica like this one.
+    pub(super) fn has_waited_for(&self, id: i64) -> bool {
+        self.in_service >= self.timeout(id)
+    }
+
+    /// Returns a replica's heartbeat timeout. That of an unheard replica is guessed from the others.
+    pub(super) fn timeout(&self, id: i64) -> Duration {
+        let timeout = |sighting: &Sighting| sighting.heartbeat.timeout;
+        let own = self.sightings_of(id).min_by_key(|sighting| sighting.age).map(timeout);
+        own.or_else(|| self.sightings.iter().map(timeout).max()).unwrap_or(TIMEOUT_DEFAULT)
+    }
+
+    /// Returns the in-service time since any node has heard a replica.
+    pub(super) fn idle(&self, id: i64) -> Option<Duration> {
+        self.sightings_of(id).map(|sighting| sighting.idle).min()
+    }
+
+    /// Like [`Observed::idle`], but a replica that no node knows has been silent for as long as they have served.
+    pub(super) fn silence(&self, id: i64) -> Duration {
+        self.idle(id).unwrap_or(self.in_service)
+    }
+
+    /// Returns whether some node has been hearing a replica without interruption for this long.
+    pub(super) fn is_steady(&self, id: i64, duration: Duration) -> bool {
+        self.sightings_of(id).any(|sighting| is_fresh(sighting) && sighting.steady >= duration)
+    }
+
+    /// Returns whether another replica has been heard throughout the master's timeout. Otherwise the master's
+    /// silence may be an outage that affects all brokers.
+    pub(super) fn has_witness(&self, master: i64) -> bool {
+        let timeout = self.timeout(master);
+        self.group.replicas.keys().any(|id| *id != master && self.is_steady(*id, timeout))
+    }
+
+    /// Returns whether a master that is starting may be given its current epoch. A broker that takes the role
+    /// records the end of its log as the start of the epoch. If that differs from what its slaves have recorded,
+    /// they discard the epoch's messages, or never replicate again.
+    pub(super) fn may_resume_epoch(&self, master: i64) -> bool {
+        let has_messages = |h: &Heartbeat| h.epoch >= self.group.master_epoch && h.max_offset > 0;
+        let mut in_sync = self.group.sync_state_set.iter().flat_map(|id| self.sightings_of(*id));
+        self.sightings_of(master).any(is_fresh) && !in_sync.any(|sighting| has_messages(&sighting.heartbeat))
+    }
+
+    /// Returns the replicas that could take over right now, best first.
+    pub(super) fn candidates(&self) -> Vec<Candidate> {
+        let candidate = |id: &i64| {
+            // A node that was paused reads old heartbeats last, so the newest is not always the best.
+            let fresh = self.sightings_of(*id).filter(|sighting| is_fresh(sighting));
+            let best = fresh.map(|sighting| &sighting.heartbeat).max_by_key(|h| (h.epoch, h.max_offset))?;
+            Some(Candidate {
+                id: *id,
+                epoch: best.epoch,
+                max_offset: best.max_offset,
+                priority: best.priority,
+                is_in_sync: self.group.sync_state_set.contains(id),
+            })
+        };
+        let mut all: Vec<Candidate> = self.group.replicas.keys().filter_map(candidate).collect();
+        all.sort_by_key(|c| (Reverse((c.is_in_sync, c.epoch, c.max_offset)), c.priority, c.id));
+        all
+    }
+
+    /// Returns the current sightings of all processes with this broker name, known to the group or not.
+    pub(super) fn fresh_sightings(&self) -> impl Iterator<Item = &'a Sighting> + use<'a> {
+        self.sightings.iter().filter(|sighting| is_fresh(sighting))
+    }
+
+    /// Returns the brokers that are in the routes under this broker name, with their addresses.
+    pub(super) fn registrations(&self) -> impl Iterator<Item = (&'a Name, &'a BrokerLiveInfo)> + use<'a> {
+        let (table, broker) = (self.table, self.broker);
+        let slots = table.group(broker).into_iter().flat_map(|routed| routed.brokers.iter());
+        slots.filter_map(move |(_, address)| Some((address, table.registered_at(broker, address)?)))
+    }
+
+    /// Returns the highest master epoch that a replica has shown, by registration or by heartbeat.
+    pub(super) fn shown_epoch(&self, id: i64) -> i32 {
+        let registered =
+            self.group.address(id).and_then(|address| self.table.registered_at(self.broker, address));
+        let stored = self.sightings_of(id).map(|sighting| sighting.heartbeat.epoch);
+        stored.chain(registered.map(registered_epoch)).max().unwrap_or(0)
+    }
+
+    /// Returns the highest master epoch that any process with this broker name shows.
+    pub(super) fn highest_shown_epoch(&self) -> i32 {
+        let stored = self.sightings.iter().map(|sighting| sighting.heartbeat.epoch);
+        stored.chain(self.registrations().map(|(_, live)| registered_epoch(live))).max().unwrap_or(0)
+    }
+
+    /// Returns whether the brokers may know of elections that the group's state lacks. An election based on it
+    /// could then produce a second master for an epoch, or discard acknowledged messages.
+    pub(super) fn is_outdated(&self) -> bool {
+        let group = &*self.group;
+        // A store accepts an epoch that equals its last one, and an election may be committed during a survey.
+        let is_beyond_next = |epoch: i32| epoch > group.master_epoch.saturating_add(1);
+        match group.phase {
+            GroupPhase::Restored { .. } => true,
+            GroupPhase::New => {
+                let has_had_role = |sighting: &Sighting| {
+                    let heartbeat = &sighting.heartbeat;
+                    let is_known = group.address(heartbeat.id) == Some(&heartbeat.address);
+                    if is_known { is_beyond_next(heartbeat.epoch) } else { heartbeat.epoch > 0 }
+                };
+                self.registrations().any(|(_, live)| registered_epoch(live) > 0)
+                    || self.fresh_sightings().any(has_had_role)
+            }
+            GroupPhase::Active | GroupPhase::Imported => {
+                let mut in_sync = group.sync_state_set.iter().flat_map(|id| self.sightings_of(*id));
+                self.registrations()
+                    .any(|(_, live)| live.id == MASTER_ID && registered_epoch(live) > group.master_epoch)
+                    || in_sync.any(|sighting| is_beyond_next(sighting.heartbeat.epoch))
+            }
+        }
+    }
+}
+
+/// Returns whether a sighting shows that the replica is running now.
+fn is_fresh(sighting: &Sighting) -> bool {
+    sighting.link == Link::Open && sighting.age < sighting.heartbeat.gap_max()
+}
+
+/// Returns the master epoch that a broker registered with: its `stateVersion`, which is 0 outside controller mode.
+pub(super) fn registered_epoch(live: &BrokerLiveInfo) -> i32 {
+    i32::try_from(live.data_version.state_version).unwrap_or(0)
+}

@@ -1,0 +1,80 @@
+//! The operator's commands: status, switchover and import.
+
+use super::election::{self, NoElection, Update};
+use super::observed::Observed;
+use super::recovery::{self, ForeignGroup};
+use super::status::GroupStatus;
+use super::{Caller, Controller, Error};
+use storage::command::Name;
+use storage::controller::GroupChange;
+use tokio::time::Instant;
+
+impl Controller {
+    /// Returns the status of all groups, including unknown ones whose brokers this node refuses.
+    pub(crate) async fn status(&self, deadline: Instant) -> Result<Vec<GroupStatus>, Error> {
+        let table = self.fresh_table(deadline).await?;
+        let mut brokers = self.summary().refused;
+        brokers.extend(table.controlled_groups().map(|(broker, _)| broker.clone()));
+        brokers.sort_unstable();
+        brokers.dedup();
+        let survey = self.survey(&brokers, deadline).await?;
+        Ok(brokers.iter().map(|broker| GroupStatus::of(&Observed::new(&table, broker, &survey))).collect())
+    }
+
+    /// Makes `id`, or the best other replica, the master. Returns `None` if it already is.
+    pub(crate) async fn elect(
+        &self,
+        broker: &Name,
+        id: Option<i64>,
+        force: bool,
+        caller: &Caller<'_>,
+    ) -> Result<Option<GroupChange>, Error> {
+        let decide = |seen: &Observed<'_>| {
+            let result = if force {
+                recovery::force_election(seen, id, self.runtime.unix_ms())
+            } else {
+                election::designated(seen, id)
+            };
+            match result {
+                Ok(update) => (Ok(Some(update.change.clone())), Some(update)),
+                Err(NoElection::MasterStays) => (Ok(None), None),
+                Err(why) => (Err(Error::Refused(explain(why, broker, id, force))), None),
+            }
+        };
+        self.transact(broker, true, caller, decide).await?
+    }
+
+    /// Copies a group from another controller. Returns `None` if this one already has it.
+    pub(crate) async fn import(
+        &self,
+        broker: &Name,
+        source: &ForeignGroup,
+        is_dry_run: bool,
+        caller: &Caller<'_>,
+    ) -> Result<Option<GroupChange>, Error> {
+        let decide = |seen: &Observed<'_>| match recovery::import(seen, source) {
+            Ok(update) => {
+                let change = update.as_ref().map(|Update { change, .. }| change.clone());
+                (Ok(change), update.filter(|_| !is_dry_run))
+            }
+            Err(why) => (Err(Error::Refused(why)), None),
+        };
+        self.transact(broker, true, caller, decide).await?
+    }
+}
+
+fn explain(why: NoElection, broker: &str, id: Option<i64>, force: bool) -> String {
+    let what = match (why, id, force) {
+        (NoElection::UnknownGroup, ..) => format!("the controller has no group named {broker}"),
+        (NoElection::Outdated, ..) => {
+            format!("the brokers of {broker} may know of elections that the controller lacks")
+        }
+        (_, Some(id), true) => format!("replica {id} of {broker} is not running"),
+        (_, Some(id), false) => {
+            format!("replica {id} of {broker} is not a running member of the SyncStateSet")
+        }
+        (_, None, true) => format!("no other replica of {broker} is running"),
+        (_, None, false) => format!("no other member of the SyncStateSet of {broker} is running"),
+    };
+    format!("{what}; see `raft-namesrv controller status`")
+}

@@ -1,0 +1,171 @@
+//! Rebuilds a group's state from outside sources: another controller, or the brokers themselves.
+
+use super::election::{self, NoElection, Update};
+use super::observed::{Observed, registered_epoch};
+use super::replies::ReplicasInfo;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use storage::command::{MASTER_ID, Name};
+use storage::controller::{ControlledGroup, ElectionReason, GroupChange, GroupPhase, Replica};
+use storage::limits::NAME_BYTES_MAX;
+
+// Brokers that are down may know ids and epochs that nobody shows. Rebuilt state skips well past them.
+const ID_MARGIN: i64 = 100;
+const MASTER_EPOCH_MARGIN: i32 = 1_000;
+const SET_EPOCH_MARGIN: i32 = 1_000_000;
+/// The start of 2026, in seconds since the Unix epoch.
+const CLOCK_ORIGIN_S: u64 = 1_767_225_600;
+
+/// A group as another controller reports it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct ForeignGroup {
+    pub(crate) cluster: Name,
+    /// The reply to code 1012.
+    pub(crate) next_id: i64,
+    /// The reply to code 1006.
+    pub(crate) state: ReplicasInfo,
+}
+
+/// Returns the update that copies a group, or `None` if this controller already has it.
+///
+/// # Errors
+/// The source is invalid, or older than what this controller or the brokers know.
+pub(super) fn import(seen: &Observed<'_>, source: &ForeignGroup) -> Result<Option<Update>, String> {
+    let before = &*seen.group;
+    let group = imported_state(before, source)?;
+    if !before.may_become(&group) {
+        return Err(format!(
+            "this controller has master epoch {} and set epoch {}, which the source's {} and {} would contradict",
+            before.master_epoch, before.set_epoch, group.master_epoch, group.set_epoch
+        ));
+    }
+    if seen.with_group(Arc::new(group.clone())).is_outdated() {
+        return Err(format!(
+            "the brokers show master epoch {}, but the source has {}; import from their current controller",
+            seen.highest_shown_epoch(),
+            group.master_epoch
+        ));
+    }
+    // An active group may have gained replicas here, which the source lacks.
+    let has_same_epochs = (before.master_epoch, before.set_epoch) == (group.master_epoch, group.set_epoch);
+    if *before == group || before.phase == GroupPhase::Active && has_same_epochs {
+        return Ok(None);
+    }
+    let change = GroupChange::Imported { master: group.master, master_epoch: group.master_epoch };
+    Ok(Some(Update { group, change }))
+}
+
+fn imported_state(before: &ControlledGroup, source: &ForeignGroup) -> Result<ControlledGroup, String> {
+    let state = &source.state;
+    let identities = || state.in_sync_replicas.iter().chain(&state.not_in_sync_replicas);
+    let replica = |address: &Name| Replica { address: address.clone(), check_code: Name::default() };
+    let last_id = before.last_id.max(source.next_id.saturating_sub(1));
+    let group = ControlledGroup {
+        cluster: source.cluster.clone(),
+        replicas: identities().map(|r| (r.broker_id, replica(&r.broker_address))).collect(),
+        last_id: identities().map(|r| r.broker_id).fold(last_id, i64::max),
+        master: state.master_broker_id,
+        master_epoch: state.master_epoch,
+        sync_state_set: state.in_sync_replicas.iter().map(|r| r.broker_id).collect(),
+        set_epoch: state.sync_state_set_epoch,
+        phase: match (state.master_broker_id, state.master_epoch) {
+            (Some(_), _) => GroupPhase::Imported,
+            (None, 0) => GroupPhase::New,
+            (None, _) => GroupPhase::Active,
+        },
+        ..before.clone()
+    };
+    let mut names = identities().map(|r| &r.broker_address).chain([&source.cluster]);
+    if group.is_absent()
+        || !group.is_consistent()
+        || group.replicas.len() != identities().count()
+        || identities().any(|r| r.broker_id < 1)
+        || names.any(|name| name.len() > NAME_BYTES_MAX)
+    {
+        return Err("the source's replicas, master, SyncStateSet or epochs are invalid".to_owned());
+    }
+    Ok(group)
+}
+
+/// Activates an imported group once its master sends its heartbeats here.
+pub(super) fn confirm_import(seen: &Observed<'_>) -> Option<Update> {
+    let id = seen.group.master.filter(|id| seen.group.phase == GroupPhase::Imported && seen.is_alive(*id))?;
+    let group = ControlledGroup { phase: GroupPhase::Active, ..(*seen.group).clone() };
+    Some(Update { change: GroupChange::Confirmed { id, master_epoch: group.master_epoch }, group })
+}
+
+/// Adopts the broker that acts as the master of an outdated group, if nothing contradicts it. Brokers cannot
+/// confirm a SyncStateSet, so it restarts with the master alone.
+pub(super) fn adopt_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
+    let since = match seen.group.phase {
+        GroupPhase::Restored { revision } => revision,
+        GroupPhase::Active | GroupPhase::Imported => 0,
+        // Only an operator can tell whether another controller is still in charge.
+        GroupPhase::New => return None,
+    };
+    let (address, live) =
+        seen.registrations().find(|(_, live)| live.id == MASTER_ID && live.incarnation.index > since)?;
+    let master_epoch = registered_epoch(live);
+    let id = seen.fresh_sightings().find(|sighting| sighting.heartbeat.address == *address)?.heartbeat.id;
+    // A newer master may not have reached the nodes yet.
+    if master_epoch < seen.highest_shown_epoch().max(1) || !seen.has_waited_for(id) {
+        return None;
+    }
+    let group = ControlledGroup {
+        master: Some(id),
+        master_epoch,
+        sync_state_set: BTreeSet::from([id]),
+        ..rebuilt(seen, unix_ms)
+    };
+    let is_valid = seen.group.may_become(&group) && group.master_address() == Some(address);
+    is_valid.then_some(Update { group, change: GroupChange::Confirmed { id, master_epoch } })
+}
+
+/// Elects `wanted`, or the best running replica, whether or not it has all acknowledged messages.
+pub(super) fn force_election(
+    seen: &Observed<'_>,
+    wanted: Option<i64>,
+    unix_ms: u64,
+) -> Result<Update, NoElection> {
+    let mut group = (*seen.group).clone();
+    if group.is_absent() || seen.is_outdated() {
+        let master_epoch =
+            group.master_epoch.max(seen.highest_shown_epoch()).saturating_add(MASTER_EPOCH_MARGIN);
+        let rebuilt = rebuilt(seen, unix_ms);
+        group = ControlledGroup { master: None, master_epoch, sync_state_set: BTreeSet::new(), ..rebuilt };
+    }
+    let seen = seen.with_group(Arc::new(group));
+    let mut running = seen.candidates().into_iter().map(|candidate| candidate.id);
+    let winner = match wanted {
+        Some(wanted) => running.find(|id| *id == wanted),
+        None => running.find(|id| Some(*id) != seen.group.master),
+    };
+    match winner.ok_or(NoElection::NoCandidate)? {
+        id if Some(id) == seen.group.master => Err(NoElection::MasterStays),
+        id => Ok(election::elect(&seen, id, ElectionReason::Forced)),
+    }
+}
+
+/// Returns the group with all running brokers as replicas, and with unused ids and an unused set epoch.
+fn rebuilt(seen: &Observed<'_>, unix_ms: u64) -> ControlledGroup {
+    let mut group = (*seen.group).clone();
+    for heartbeat in seen.fresh_sightings().map(|sighting| &sighting.heartbeat).filter(|h| h.id >= 1) {
+        if group.is_absent() {
+            group.cluster = heartbeat.cluster.clone();
+        }
+        if group.address(heartbeat.id) != Some(&heartbeat.address) {
+            let replica = Replica { address: heartbeat.address.clone(), check_code: Name::default() };
+            group.replicas.insert(heartbeat.id, replica);
+        }
+    }
+    group.last_id = group.replicas.keys().copied().fold(group.last_id, i64::max).saturating_add(ID_MARGIN);
+    // The set epoch follows the clock, so that restoring a backup twice does not repeat one. The margin is for a
+    // clock that is wrong.
+    let seconds = i32::try_from((unix_ms / 1000).saturating_sub(CLOCK_ORIGIN_S)).unwrap_or(0);
+    let is_clock_ahead = seconds > group.set_epoch.max(SET_EPOCH_MARGIN);
+    group.set_epoch = if is_clock_ahead { seconds } else { group.set_epoch.saturating_add(SET_EPOCH_MARGIN) };
+    group.phase = GroupPhase::Active;
+    group
+}

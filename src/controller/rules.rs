@@ -1,0 +1,270 @@
+//! The rules of the requests about one group, as pure functions. Remarks that Java also has are worded as in
+//! Java, and its checks are made in the same order.
+
+use super::election::{self, NoElection, Update};
+use super::observed::{Observed, Presence};
+use super::replies;
+use super::request::{GroupRequest, SyncStateSet};
+use crate::remoting::protocol::Reply;
+use crate::remoting::wire::codes::result;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use storage::command::Name;
+use storage::controller::{ControlledGroup, GroupChange, GroupPhase, Replica};
+
+const UNKNOWN_GROUP: &str = "Broker metadata is not existed";
+const OUTDATED: &str = "the brokers of this group may know of elections that this controller lacks; \
+    see `raft-namesrv controller status`";
+const OLD_PROTOCOL: &str = "this broker speaks the controller protocol of RocketMQ 5.0.0 to 5.1.0, which is not \
+    supported; upgrade it to 5.1.3 or later";
+
+/// The result of a request. The reply is sent once the update, if any, is committed.
+#[derive(Debug)]
+pub(super) struct Decision {
+    pub(super) reply: Reply,
+    pub(super) update: Option<Update>,
+    /// Set if the broker will keep being refused until an operator acts.
+    pub(super) refusal: Option<Refusal>,
+}
+
+/// Why a broker cannot join.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Refusal {
+    /// It has an id or an epoch from another controller.
+    UnknownIdentity,
+    OldProtocol,
+}
+
+impl From<Reply> for Decision {
+    fn from(reply: Reply) -> Self {
+        Self { reply, update: None, refusal: None }
+    }
+}
+
+impl Decision {
+    fn updating(reply: Reply, group: ControlledGroup, change: GroupChange) -> Self {
+        Self { update: Some(Update { group, change }), ..reply.into() }
+    }
+
+    fn refusing(reply: Reply, refusal: Refusal) -> Self {
+        Self { refusal: Some(refusal), ..reply.into() }
+    }
+}
+
+pub(super) fn decide(seen: &Observed<'_>, request: &GroupRequest) -> Decision {
+    let named = |decision: Decision, cluster: &str| Decision {
+        reply: decision.reply.with("clusterName", cluster).with("brokerName", seen.broker),
+        ..decision
+    };
+    match request {
+        GroupRequest::NextId { cluster } => {
+            let next = seen.group.last_id.saturating_add(1);
+            named(Reply::success().with("nextBrokerId", &next.to_string()).into(), cluster)
+        }
+        GroupRequest::ApplyId { cluster, id, check_code } => {
+            named(apply_id(seen, cluster, *id, check_code), cluster)
+        }
+        GroupRequest::Register { cluster, id, address } => named(register(seen, *id, address), cluster),
+        GroupRequest::ReplicaInfo => replica_info(seen).into(),
+        GroupRequest::Elect(id) => election_result(seen, election::requested(seen, *id)),
+        GroupRequest::Designate(id) => election_result(seen, election::designated(seen, Some(*id))),
+        GroupRequest::AlterSet { master, master_epoch, set } => {
+            match check_set(seen, *master, *master_epoch, set) {
+                Ok(()) => alter_set(&seen.group, set),
+                Err(reply) => reply.with("newSyncStateSetEpoch", "0").into(),
+            }
+        }
+        GroupRequest::Clean { ids, even_if_alive } => clean(seen, ids, *even_if_alive),
+    }
+}
+
+fn apply_id(seen: &Observed<'_>, cluster: &Name, id: i64, check_code: &Name) -> Decision {
+    let broker = seen.broker;
+    let invalid = |remark: String| Reply::refused(result::CONTROLLER_BROKER_ID_INVALID, remark);
+    let taken = || invalid(format!("Fail to apply brokerId: {id} in broker-set: {broker}")).into();
+    if let Some(holder) = seen.group.replicas.get(&id) {
+        // An imported replica has no check code, and nobody may claim its id with an empty one.
+        let is_repeat = holder.check_code == *check_code && !check_code.is_empty();
+        return if is_repeat { Reply::success().into() } else { taken() };
+    }
+    if seen.group.is_absent() && id != 1 {
+        let remark = format!(
+            "Broker-set: {broker} hasn't been registered in controller, but broker try to apply brokerId: {id}"
+        );
+        return invalid(remark).into();
+    }
+    if id < 1 {
+        return taken();
+    }
+    // The id may belong to a broker that got it from another controller.
+    if seen.is_outdated() {
+        return Decision::refusing(invalid(OUTDATED.to_owned()), Refusal::UnknownIdentity);
+    }
+    let mut group = (*seen.group).clone();
+    if group.is_absent() {
+        group.cluster = cluster.clone();
+    }
+    let address = Name::from(check_code.split(';').next().unwrap_or_default());
+    group.replicas.insert(id, Replica { address: address.clone(), check_code: check_code.clone() });
+    group.last_id = group.last_id.max(id);
+    Decision::updating(Reply::success(), group, GroupChange::IdAssigned { id, address })
+}
+
+fn register(seen: &Observed<'_>, id: Option<i64>, address: &Name) -> Decision {
+    let Some(id) = id else {
+        let reply = Reply::refused(result::CONTROLLER_INVALID_REQUEST, OLD_PROTOCOL);
+        return Decision::refusing(reply, Refusal::OldProtocol);
+    };
+    let broker = seen.broker;
+    let mut group = (*seen.group).clone();
+    let change = match group.replicas.get_mut(&id) {
+        Some(replica) if replica.address == *address => None,
+        // This is a delayed request of an earlier process, or a copy of a store, which could be a second master.
+        Some(replica) if seen.is_alive(id) => {
+            let remark = format!(
+                "replica {id} of {broker} is running at {}; if this broker's store is a copy, delete its file \
+                 brokerIdentity",
+                replica.address
+            );
+            return Reply::refused(result::CONTROLLER_INVALID_REQUEST, remark).into();
+        }
+        Some(replica) => {
+            replica.address = address.clone();
+            Some(GroupChange::AddressChanged { id, address: address.clone() })
+        }
+        // It may have joined after the backup, and may be the only one with all messages.
+        None if id >= 1 && matches!(group.phase, GroupPhase::Restored { .. }) => {
+            group.replicas.insert(id, Replica { address: address.clone(), check_code: Name::default() });
+            group.last_id = group.last_id.max(id);
+            Some(GroupChange::IdAssigned { id, address: address.clone() })
+        }
+        None => {
+            let remark = if seen.group.is_absent() {
+                format!("Broker-set: {broker} hasn't been registered in controller")
+            } else {
+                format!("BrokerId: {id} hasn't been registered in broker-set: {broker}")
+            };
+            let reply = Reply::refused(result::CONTROLLER_NEED_TO_BE_REGISTERED, remark);
+            return Decision::refusing(reply, Refusal::UnknownIdentity);
+        }
+    };
+    let mut reply = replies::with_set(&group);
+    // A starting broker takes whatever role it is told. If it is told of no master, it asks for an election.
+    let after = seen.with_group(Arc::new(group.clone()));
+    let needs_new_epoch = group.master == Some(id) && !after.may_resume_epoch(id);
+    if after.master_presence() == Some(Presence::Alive) && !after.is_outdated() && !needs_new_epoch {
+        reply = replies::with_master(reply, &group);
+    }
+    Decision { update: change.map(|change| Update { group, change }), ..reply.into() }
+}
+
+fn replica_info(seen: &Observed<'_>) -> Reply {
+    if seen.group.is_absent() {
+        Reply::refused(result::CONTROLLER_METADATA_NOT_EXIST, UNKNOWN_GROUP).with_ext()
+    } else if matches!(seen.group.phase, GroupPhase::Restored { .. }) {
+        Reply::error(OUTDATED)
+    } else {
+        replies::replica_info(&seen.group)
+    }
+}
+
+fn election_result(seen: &Observed<'_>, result: Result<Update, NoElection>) -> Decision {
+    let failed =
+        |remark: &'static str| Reply::refused(result::CONTROLLER_ELECT_MASTER_FAILED, remark).with_ext();
+    match result {
+        Ok(Update { group, change }) => {
+            Decision::updating(replies::elected(seen.broker, &group), group, change)
+        }
+        Err(NoElection::MasterStays) => replies::master_stays(seen.broker, &seen.group).into(),
+        Err(NoElection::NoCandidate) => failed("Failed to elect a new master").into(),
+        Err(NoElection::Outdated) => Decision::refusing(failed(OUTDATED), Refusal::UnknownIdentity),
+        Err(NoElection::UnknownGroup) => {
+            Reply::refused(result::CONTROLLER_NEED_TO_BE_REGISTERED, "Broker hasn't been registered")
+                .with_ext()
+                .into()
+        }
+    }
+}
+
+fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStateSet) -> Result<(), Reply> {
+    let group = &*seen.group;
+    let failed = |remark: &'static str| Err(Reply::refused(result::CONTROLLER_ALTER_FAILED, remark));
+    let reject = |code: i32, why: String| {
+        Err(Reply::refused(code, format!("Rejecting alter syncStateSet request because {why}")))
+    };
+    if group.is_absent() {
+        return failed(UNKNOWN_GROUP);
+    }
+    if matches!(group.phase, GroupPhase::Restored { .. }) {
+        return failed(OUTDATED);
+    }
+    if set.members == group.sync_state_set {
+        return failed("The newSyncStateSet is equal with oldSyncStateSet, no needed to update syncStateSet");
+    }
+    if group.master != Some(master) {
+        let current = group.master.map_or_else(|| "null".to_owned(), |id| id.to_string());
+        let why = format!("the current leader is:{{{current}}}, not {{{master}}}");
+        return reject(result::CONTROLLER_INVALID_MASTER, why);
+    }
+    if group.master_epoch != master_epoch {
+        let why = format!("the current master epoch is:{{{}}}, not {{{master_epoch}}}", group.master_epoch);
+        return reject(result::CONTROLLER_FENCED_MASTER_EPOCH, why);
+    }
+    if group.set_epoch != set.epoch {
+        let why = format!("the current syncStateSet epoch is:{{{}}}, not {{{}}}", group.set_epoch, set.epoch);
+        return reject(result::CONTROLLER_FENCED_SET_EPOCH, why);
+    }
+    for id in &set.members {
+        if !group.replicas.contains_key(id) {
+            return reject(result::CONTROLLER_INVALID_REPLICAS, format!("the replicas {{{id}}} don't exist"));
+        }
+        if !seen.is_alive(*id) {
+            return reject(result::CONTROLLER_BROKER_NOT_ALIVE, format!("the replicas {{{id}}} don't alive"));
+        }
+    }
+    if !set.members.contains(&master) {
+        let why = format!("the newSyncStateSet don't contains origin leader {{{master}}}");
+        return reject(result::CONTROLLER_ALTER_FAILED, why);
+    }
+    Ok(())
+}
+
+fn alter_set(group: &ControlledGroup, set: &SyncStateSet) -> Decision {
+    let set_epoch = group.set_epoch.saturating_add(1);
+    let group = ControlledGroup { sync_state_set: set.members.clone(), set_epoch, ..group.clone() };
+    let reply = replies::with_set(&group).with("newSyncStateSetEpoch", &set_epoch.to_string());
+    Decision::updating(reply, group, GroupChange::SetChanged { members: set.members.clone(), set_epoch })
+}
+
+fn clean(seen: &Observed<'_>, named: &BTreeSet<i64>, even_if_alive: bool) -> Decision {
+    let (broker, before) = (seen.broker, &*seen.group);
+    let invalid = |remark: String| Reply::refused(result::CONTROLLER_INVALID_CLEAN, remark).into();
+    if before.is_absent() {
+        return invalid(format!("Broker {broker} is not existed,clean broker data failure."));
+    }
+    let ids: BTreeSet<i64> =
+        before.replicas.keys().copied().filter(|id| named.is_empty() || named.contains(id)).collect();
+    let is_in_use = |id: &&i64| {
+        seen.is_alive(**id) || before.master == Some(**id) && seen.master_presence() == Some(Presence::Alive)
+    };
+    match ids.iter().find(is_in_use).filter(|_| !even_if_alive) {
+        Some(_) if named.is_empty() => {
+            return invalid(format!("Broker {broker} is still alive, clean up failure"));
+        }
+        Some(id) => return invalid(format!("Broker [{broker},  {id}] is still alive, clean up failure")),
+        None if ids.is_empty() => return Reply::success().into(),
+        None => {}
+    }
+    let group = if ids.len() == before.replicas.len() {
+        // The epochs stay, because a group of this name must never reuse one.
+        let ControlledGroup { master_epoch, set_epoch, version, .. } = *before;
+        ControlledGroup { master_epoch, set_epoch, version, ..ControlledGroup::default() }
+    } else {
+        let loses_master = before.master.is_some_and(|master| ids.contains(&master));
+        let mut group = if loses_master { election::without_master(before) } else { before.clone() };
+        group.replicas.retain(|id, _| !ids.contains(id));
+        group.sync_state_set.retain(|id| !ids.contains(id));
+        group
+    };
+    Decision::updating(Reply::success(), group, GroupChange::Cleaned { ids })
+}

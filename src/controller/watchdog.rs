@@ -1,0 +1,132 @@
+//! The leader's failure detector, as a pure state machine. It derives what is due from the current state on
+//! every pass, so a decision that fails to commit is simply made again.
+
+use super::election::{self, DOUBTFUL_SILENCE_TIMEOUTS, Update};
+use super::observed::{Observed, Presence};
+use super::recovery;
+use crate::liveness::Link;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use storage::command::Name;
+use storage::controller::{ElectionReason, GroupPhase};
+
+/// A mass silence involves at least this many masters, and more than half of all.
+const MASS_SILENCE_MIN: usize = 5;
+
+/// The state of one leader's term. All times are this node's in-service time.
+#[derive(Debug)]
+pub(super) struct Watchdog {
+    leading_since: Duration,
+    /// For each suspect master, by broker name and master epoch: the last time that a node heard it. That node
+    /// may be gone by the next pass.
+    heard_at: BTreeMap<(Name, i32), Duration>,
+    /// The last time that a pass found a mass silence.
+    mass_silence_at: Option<Duration>,
+    /// The groups whose recorded master is dead, as of the last pass.
+    pub(super) dead_masters: Vec<Name>,
+    /// The groups whose failover waits because of a mass silence.
+    pub(super) held: Vec<Name>,
+}
+
+/// The circumstances of a pass.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Pass {
+    pub(super) now: Duration,
+    pub(super) unix_ms: u64,
+    /// The number of groups that have a master, suspect or not.
+    pub(super) masters: usize,
+}
+
+/// Returns whether a group needs a survey of all nodes, judging by the leader's own sightings.
+pub(super) fn is_suspect(local: &Observed<'_>) -> bool {
+    match local.group.phase {
+        GroupPhase::New => false,
+        GroupPhase::Imported | GroupPhase::Restored { .. } => true,
+        GroupPhase::Active => {
+            local.is_outdated() || local.group.master.is_some_and(|id| is_overdue(local, id))
+        }
+    }
+}
+
+/// Returns whether a replica has no connection on which it was heard within half its timeout.
+fn is_overdue(seen: &Observed<'_>, id: i64) -> bool {
+    !seen
+        .sightings_of(id)
+        .any(|sighting| sighting.link == Link::Open && sighting.idle < sighting.heartbeat.timeout / 2)
+}
+
+impl Watchdog {
+    pub(super) fn new(now: Duration) -> Self {
+        Self {
+            leading_since: now,
+            heard_at: BTreeMap::new(),
+            mass_silence_at: None,
+            dead_masters: Vec::new(),
+            held: Vec::new(),
+        }
+    }
+
+    /// Decides what to do about the suspect groups.
+    pub(super) fn decide(&mut self, suspects: &[Observed<'_>], pass: Pass) -> Vec<(Name, Update)> {
+        let heard_before = std::mem::take(&mut self.heard_at);
+        self.dead_masters.clear();
+        self.held.clear();
+        // Masters time out one after another, so count them before the first one does.
+        let fading = suspects.iter().filter(|seen| is_fading(seen)).count();
+        if fading >= MASS_SILENCE_MIN && fading * 2 > pass.masters {
+            self.mass_silence_at = Some(pass.now);
+        }
+        let mut updates = Vec::new();
+        for seen in suspects {
+            let key = (seen.broker.clone(), seen.group.master_epoch);
+            let heard =
+                seen.group.master.and_then(|id| seen.idle(id)).map(|idle| pass.now.saturating_sub(idle));
+            let heard = heard.max(heard_before.get(&key).copied()).unwrap_or(pass.now);
+            self.heard_at.insert(key, heard);
+            let update = if seen.is_outdated() {
+                recovery::adopt_master(seen, pass.unix_ms)
+            } else {
+                recovery::confirm_import(seen).or_else(|| self.check_master(seen, heard, pass))
+            };
+            updates.extend(update.map(|update| (seen.broker.clone(), update)));
+        }
+        updates
+    }
+
+    fn check_master(&mut self, seen: &Observed<'_>, heard_at: Duration, pass: Pass) -> Option<Update> {
+        let master = seen.group.master?;
+        let timeout = seen.timeout(master);
+        // A node that is missing now may have heard the master well after it closed its other connections.
+        let was_heard_later = pass.now.saturating_sub(heard_at) + timeout / 4 < seen.silence(master);
+        // Before this term, the missing node may have been the only one to hear the master.
+        let heard_at = if seen.is_partial { heard_at.max(self.leading_since) } else { heard_at };
+        let silent_for = pass.now.saturating_sub(heard_at);
+        let reason = match seen.master_presence()? {
+            Presence::Disconnected if seen.is_partial && was_heard_later => return None,
+            Presence::Disconnected => ElectionReason::Disconnected,
+            Presence::Silent if silent_for >= timeout => ElectionReason::TimedOut,
+            Presence::Silent | Presence::Alive => return None,
+        };
+        self.dead_masters.push(seen.broker.clone());
+        if reason == ElectionReason::TimedOut {
+            if !seen.has_witness(master) {
+                return None;
+            }
+            // Masters also return one after another, so the last ones get another timeout.
+            let is_mass_silence = self.mass_silence_at.is_some_and(|at| pass.now < at + timeout);
+            if is_mass_silence && silent_for < timeout * DOUBTFUL_SILENCE_TIMEOUTS {
+                self.held.push(seen.broker.clone());
+                return None;
+            }
+        }
+        election::fail_over(seen, master, reason)
+    }
+}
+
+/// Returns whether a master is on its way to timing out, in a group that could then fail over.
+fn is_fading(seen: &Observed<'_>) -> bool {
+    let is_fading = |id: i64| is_overdue(seen, id) && seen.presence(id) != Presence::Disconnected;
+    seen.group.phase == GroupPhase::Active
+        && seen.group.master.is_some_and(is_fading)
+        && !seen.candidates().is_empty()
+}

@@ -1,0 +1,222 @@
+//! The heartbeats that brokers in controller mode send to this node.
+//!
+//! They are not reported as they arrive, since every one carries a new offset. Instead, a node that has to
+//! decide something about a group asks all nodes what they have seen of it (a [`Survey`]).
+
+use super::{ClosedBy, SessionId, SessionsFull};
+use crate::limits::{BROKERS_PER_CONNECTION_MAX, SESSION_NAMES_BYTES_MAX, TRACKED_REPLICAS_MAX};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use storage::command::Name;
+use storage::limits::REPLICAS_MAX;
+use tokio::time::Instant;
+
+/// How often replicas that have no connection and have timed out are dropped.
+const SWEEP_EVERY: Duration = Duration::from_secs(10);
+
+/// The contents of a replica's heartbeat.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Heartbeat {
+    pub(crate) id: i64,
+    pub(crate) address: Name,
+    pub(crate) cluster: Name,
+    /// The last master epoch in the replica's store; -1 if the store is new.
+    pub(crate) epoch: i32,
+    pub(crate) max_offset: i64,
+    pub(crate) priority: i32,
+    pub(crate) timeout: Duration,
+}
+
+impl Heartbeat {
+    /// A longer gap between heartbeats is an interruption. It is shorter than the timeout, so that an outage
+    /// that makes one replica time out also interrupts the others.
+    pub(crate) fn gap_max(&self) -> Duration {
+        self.timeout * 3 / 4
+    }
+}
+
+/// The state of a replica's connections to one node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Link {
+    Open,
+    /// The replica closed its last connection.
+    ClosedByPeer,
+    /// The last connection ended in a way that says nothing about the replica.
+    Lost,
+}
+
+/// What one node has seen of one replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Sighting {
+    pub(crate) heartbeat: Heartbeat,
+    pub(crate) link: Link,
+    /// In-service time since the last heartbeat. Only this may count against the replica.
+    pub(crate) idle: Duration,
+    /// Real time since the last heartbeat.
+    pub(crate) age: Duration,
+    /// In-service time since the heartbeats started, or resumed after a gap or a disconnect.
+    pub(crate) steady: Duration,
+}
+
+/// What one or more nodes have seen of some groups.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Survey {
+    /// Broker name → one sighting per replica and node.
+    pub(crate) groups: BTreeMap<Name, Vec<Sighting>>,
+    /// The longest time that any of the nodes has been in service.
+    pub(crate) in_service: Duration,
+    /// Whether a voter failed to answer.
+    pub(crate) is_partial: bool,
+}
+
+impl Survey {
+    pub(crate) fn of(&self, broker: &str) -> &[Sighting] {
+        self.groups.get(broker).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn merge(&mut self, other: Self) {
+        self.in_service = self.in_service.max(other.in_service);
+        for (broker, sightings) in other.groups {
+            self.groups.entry(broker).or_default().extend(sightings);
+        }
+    }
+}
+
+/// A point in time on both clocks.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Moment {
+    pub(super) real: Instant,
+    pub(super) in_service: Duration,
+}
+
+#[derive(Debug)]
+struct Tracked {
+    heartbeat: Heartbeat,
+    connections: BTreeSet<SessionId>,
+    link: Link,
+    heard: Moment,
+    /// In-service time of the first heartbeat since the last interruption.
+    steady_since: Duration,
+}
+
+fn name_bytes(broker: &str, heartbeat: &Heartbeat) -> usize {
+    broker.len() + heartbeat.address.len() + heartbeat.cluster.len()
+}
+
+/// The replicas that this node has heard from. A replica is identified by broker name, id and address.
+#[derive(Debug, Default)]
+pub(super) struct Replicas {
+    groups: BTreeMap<Name, Vec<Tracked>>,
+    /// The broker names that each connection has sent heartbeats for.
+    connections: BTreeMap<SessionId, BTreeSet<Name>>,
+    count: usize,
+    names_bytes: usize,
+    sweep_due: Duration,
+}
+
+impl Replicas {
+    pub(super) fn heartbeat(
+        &mut self,
+        now: Moment,
+        session: SessionId,
+        broker: &Name,
+        heartbeat: Heartbeat,
+    ) -> Result<(), SessionsFull> {
+        if now.in_service >= self.sweep_due {
+            self.sweep(now.in_service);
+        }
+        let is_sender = |tracked: &Tracked| {
+            tracked.heartbeat.id == heartbeat.id && tracked.heartbeat.address == heartbeat.address
+        };
+        let names = self.connections.get(&session);
+        if names.is_some_and(|names| names.len() >= BROKERS_PER_CONNECTION_MAX && !names.contains(broker)) {
+            return Err(SessionsFull);
+        }
+        match self.groups.get_mut(broker).and_then(|group| group.iter_mut().find(|t| is_sender(t))) {
+            Some(tracked) => {
+                let gap = now.real.saturating_duration_since(tracked.heard.real);
+                if gap >= heartbeat.gap_max() || tracked.link == Link::ClosedByPeer {
+                    tracked.steady_since = now.in_service;
+                }
+                // The cluster name stays, because its size is already counted.
+                tracked.heartbeat = Heartbeat { cluster: tracked.heartbeat.cluster.clone(), ..heartbeat };
+                tracked.connections.insert(session);
+                tracked.link = Link::Open;
+                tracked.heard = now;
+            }
+            None => self.insert(now, session, broker, heartbeat)?,
+        }
+        self.connections.entry(session).or_default().insert(broker.clone());
+        Ok(())
+    }
+
+    fn insert(
+        &mut self,
+        now: Moment,
+        session: SessionId,
+        broker: &Name,
+        heartbeat: Heartbeat,
+    ) -> Result<(), SessionsFull> {
+        let bytes = name_bytes(broker, &heartbeat);
+        if self.count >= TRACKED_REPLICAS_MAX
+            || self.names_bytes + bytes > SESSION_NAMES_BYTES_MAX
+            || self.groups.get(broker).is_some_and(|group| group.len() >= REPLICAS_MAX)
+        {
+            return Err(SessionsFull);
+        }
+        self.count += 1;
+        self.names_bytes += bytes;
+        self.groups.entry(broker.clone()).or_default().push(Tracked {
+            heartbeat,
+            connections: BTreeSet::from([session]),
+            link: Link::Open,
+            heard: now,
+            steady_since: now.in_service,
+        });
+        Ok(())
+    }
+
+    fn sweep(&mut self, in_service: Duration) {
+        self.sweep_due = in_service + SWEEP_EVERY;
+        self.groups.retain(|broker, group| {
+            let is_gone = |t: &mut Tracked| {
+                t.link != Link::Open && in_service > t.heard.in_service + t.heartbeat.timeout
+            };
+            for gone in group.extract_if(.., is_gone) {
+                self.count -= 1;
+                self.names_bytes -= name_bytes(broker, &gone.heartbeat);
+            }
+            !group.is_empty()
+        });
+    }
+
+    /// Closes a connection. Returns whether a replica thereby closed its last one. For `trust_after`, see
+    /// [`InServiceClock::trust_disconnects_after`](super::clock::InServiceClock::trust_disconnects_after).
+    pub(super) fn close(&mut self, session: SessionId, by: ClosedBy, trust_after: Duration) -> bool {
+        let mut is_disconnect = false;
+        for broker in self.connections.remove(&session).unwrap_or_default() {
+            for tracked in self.groups.get_mut(&broker).into_iter().flatten() {
+                if tracked.connections.remove(&session) && tracked.connections.is_empty() {
+                    let by_peer = by == ClosedBy::Peer && tracked.heard.in_service >= trust_after;
+                    tracked.link = if by_peer { Link::ClosedByPeer } else { Link::Lost };
+                    is_disconnect |= by_peer;
+                }
+            }
+        }
+        is_disconnect
+    }
+
+    /// Returns this node's sightings of these groups.
+    pub(super) fn sightings(&self, now: Moment, brokers: &[Name]) -> BTreeMap<Name, Vec<Sighting>> {
+        let sighting = |tracked: &Tracked| Sighting {
+            heartbeat: tracked.heartbeat.clone(),
+            link: tracked.link,
+            idle: now.in_service.saturating_sub(tracked.heard.in_service),
+            age: now.real.saturating_duration_since(tracked.heard.real),
+            steady: now.in_service.saturating_sub(tracked.steady_since),
+        };
+        let groups = brokers.iter().filter_map(|broker| self.groups.get_key_value(broker));
+        groups.map(|(broker, group)| (broker.clone(), group.iter().map(sighting).collect())).collect()
+    }
+}

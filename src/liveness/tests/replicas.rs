@@ -1,0 +1,114 @@
+//! Tests of the table of replica heartbeats.
+
+use super::secs;
+use super::world::World;
+use crate::limits::{BROKERS_PER_CONNECTION_MAX, TRACKED_REPLICAS_MAX};
+use crate::liveness::replicas::{Moment, Replicas};
+use crate::liveness::{ClosedBy, Heartbeat, Link, SessionId, Sighting};
+use storage::limits::REPLICAS_MAX;
+use tokio::time::Instant;
+
+fn heartbeat(id: usize) -> Heartbeat {
+    Heartbeat {
+        id: id.try_into().unwrap(),
+        address: "a".into(),
+        cluster: "c".into(),
+        epoch: 1,
+        max_offset: 0,
+        priority: 0,
+        timeout: secs(8),
+    }
+}
+
+/// The table, and a clock in seconds.
+struct Table {
+    replicas: Replicas,
+    start: Instant,
+    now: u64,
+}
+
+impl Table {
+    fn new() -> Self {
+        Self { replicas: Replicas::default(), start: Instant::now(), now: 0 }
+    }
+
+    fn moment(&self) -> Moment {
+        Moment { real: self.start + secs(self.now), in_service: secs(self.now) }
+    }
+
+    /// Returns whether the heartbeat was accepted.
+    fn heartbeat(&mut self, session: usize, group: usize, id: usize) -> bool {
+        let broker = group.to_string().into();
+        self.replicas.heartbeat(self.moment(), SessionId(session as u64), &broker, heartbeat(id)).is_ok()
+    }
+
+    /// Returns the first sighting in group 0.
+    fn sighting(&self) -> Sighting {
+        self.replicas.sightings(self.moment(), &["0".into()])["0"][0].clone()
+    }
+}
+
+#[test]
+fn only_the_last_connection_disconnects_a_replica() {
+    let mut table = Table::new();
+    assert!(table.heartbeat(1, 0, 1) && table.heartbeat(2, 0, 1));
+    assert!(!table.replicas.close(SessionId(1), ClosedBy::Peer, secs(0)));
+    assert_eq!(table.sighting().link, Link::Open);
+    assert!(table.replicas.close(SessionId(2), ClosedBy::Peer, secs(0)));
+    assert_eq!(table.sighting().link, Link::ClosedByPeer);
+}
+
+#[test]
+fn close_by_this_node_or_right_after_its_pause_is_no_disconnect() {
+    for (by, trust_after) in [(ClosedBy::ThisNode, 0), (ClosedBy::Peer, 1)] {
+        let mut table = Table::new();
+        assert!(table.heartbeat(1, 0, 1));
+        assert!(!table.replicas.close(SessionId(1), by, secs(trust_after)));
+        assert_eq!(table.sighting().link, Link::Lost);
+    }
+}
+
+#[test]
+fn gap_or_disconnect_restarts_the_steady_time() {
+    let mut table = Table::new();
+    for (now, steady) in [(0, 0), (5, 5), (10, 10), (16, 0), (17, 1)] {
+        table.now = now;
+        assert!(table.heartbeat(1, 0, 1));
+        assert_eq!(table.sighting().steady, secs(steady));
+    }
+    table.replicas.close(SessionId(1), ClosedBy::Peer, secs(0));
+    assert!(table.heartbeat(2, 0, 1));
+    assert_eq!(table.sighting().steady, secs(0));
+}
+
+#[test]
+fn groups_and_connections_are_limited() {
+    let mut table = Table::new();
+    assert!((0..REPLICAS_MAX).all(|id| table.heartbeat(1, 0, id)));
+    assert!(!table.heartbeat(1, 0, REPLICAS_MAX));
+    assert!((0..BROKERS_PER_CONNECTION_MAX).all(|group| table.heartbeat(1, group, 1)));
+    assert!(!table.heartbeat(1, BROKERS_PER_CONNECTION_MAX, 1));
+    assert!(table.heartbeat(2, BROKERS_PER_CONNECTION_MAX, 1));
+}
+
+#[test]
+fn full_table_serves_known_replicas_and_frees_the_slots_of_dead_ones() {
+    let mut table = Table::new();
+    assert!((0..TRACKED_REPLICAS_MAX).all(|n| table.heartbeat(n, n, 1)));
+    table.replicas.close(SessionId(7), ClosedBy::Peer, secs(0));
+    assert!(!table.heartbeat(0, 0, 2));
+    assert!(table.heartbeat(0, 0, 1));
+    table.now = 10;
+    assert!(table.heartbeat(0, 0, 2));
+    assert!(!table.heartbeat(0, 0, 3));
+}
+
+#[test]
+fn node_without_a_leader_does_not_keep_a_silent_replica_alive() {
+    let mut world = World::new();
+    world.run(secs(1));
+    world.tracker(3).replica_heartbeat(SessionId(1), &"g".into(), heartbeat(1)).unwrap();
+    world.cut_off(3);
+    world.run(secs(9));
+    assert!(world.tracker(3).survey(&["g".into()]).of("g")[0].idle >= secs(8));
+}

@@ -1,0 +1,306 @@
+//! An operator's commands: drains, evictions, topic deletions and address views.
+//!
+//! [`plan`] is a pure function from the tables to a change and a [`Report`] of its effect. A dry run differs only
+//! in that the change is not proposed.
+
+mod report;
+mod request;
+mod view_spec;
+
+pub(crate) use report::Report;
+pub(crate) use request::{Operation, Verb, is_dry_run};
+pub(crate) use view_spec::ViewSpec;
+
+use super::health::{self, Observations, TopicClass, TopicSample};
+use crate::limits::REMOVALS_MAX;
+use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
+use crate::util::phrases::{counted, first_of};
+use report::Process;
+use std::collections::{BTreeMap, BTreeSet};
+use storage::command::{Cause, DeleteTopic, MASTER_ID, Name, Removal, RemoveBrokers};
+use storage::limits::NAME_BYTES_MAX;
+use storage::overrides::{AddressView, SetAddressView, SetDrain};
+use storage::route_info::BrokerKey;
+use storage::{Change, RouteInfo};
+
+/// The number of brokers or addresses that a sentence names.
+const NAMED_MAX: usize = 5;
+
+/// Returns the change to propose, if any, and its effect. Fails with a message for the operator.
+pub(crate) fn plan(
+    operation: &Operation,
+    table: &RouteInfo,
+    seen: &Observations,
+) -> Result<(Option<Change>, Report), String> {
+    let revision = table.revision().map_or(0, |id| id.index);
+    let mut planner =
+        Planner { table, seen, report: Report { dry_run: operation.dry_run, revision, ..Report::default() } };
+    let change = match (operation.verb, operation.subject.as_ref()) {
+        (Verb::Release, subject) => planner.release(subject),
+        (_, None) => Err("the operation needs a subject".to_owned()),
+        (Verb::Drain, Some(broker)) => planner.drain(broker, operation.force),
+        (Verb::Undrain, Some(broker)) => planner.undrain(broker),
+        (Verb::Evict, Some(subject)) => planner.evict(subject),
+        (Verb::DeleteTopic, Some(topic)) => planner.delete_topic(topic, operation.cluster.as_ref()),
+        (Verb::SetView, Some(name)) => planner.set_view(name, &operation.view.clone().unwrap_or_default()),
+        (Verb::DeleteView, Some(name)) => planner.delete_view(name),
+    }?;
+    if let Some(change) = &change {
+        table.check_version(change)?;
+        table.check_growth(change, 0, usize::MAX)?;
+        planner.find_unwritable_topics(change);
+    }
+    planner.report.changed = change.is_some();
+    Ok((change, planner.report))
+}
+
+/// The change to propose; `None` if the tables are already as requested.
+type Planned = Result<Option<Change>, String>;
+
+struct Planner<'a> {
+    table: &'a RouteInfo,
+    seen: &'a Observations,
+    report: Report,
+}
+
+impl Planner<'_> {
+    fn drain(&mut self, broker: &Name, force: bool) -> Planned {
+        if self.table.drain(broker).is_some() {
+            return self.unchanged(format!("{broker} is already drained"));
+        }
+        if !(1..=NAME_BYTES_MAX).contains(&broker.len()) {
+            return Err(format!("a broker name must have 1 to {NAME_BYTES_MAX} bytes"));
+        }
+        if self.table.group(broker).is_none() && !force {
+            return Err(format!(
+                "no broker named {broker} is registered; check the name, or use --force to drain it in advance"
+            ));
+        }
+        let is_ordered = |topic: &str| {
+            self.table.settings().order_message_enable
+                && self.table.kv(ORDER_TOPIC_NAMESPACE, topic).is_some()
+        };
+        let topics = self.table.topics_of([broker]).into_iter();
+        let pinned: TopicSample =
+            topics.filter(|t| self.table.static_topic(t).is_some() || is_ordered(t)).collect();
+        if pinned.count > 0 {
+            let text = format!(
+                "producers ignore a drain for static and ordered topics, and keep sending to {broker}: {pinned}"
+            );
+            self.report.warn("ignores-drain", text);
+        }
+        let topics = counted(self.table.topic_count(broker), "topic");
+        self.summarize("drain", "drained", &format!("{broker} ({topics})"));
+        Ok(Some(Change::SetDrain(SetDrain { broker: broker.clone(), drained: true })))
+    }
+
+    fn undrain(&mut self, broker: &Name) -> Planned {
+        if self.table.drain(broker).is_none() {
+            return match self.table.group(broker) {
+                Some(_) => self.unchanged(format!("{broker} is not drained")),
+                None => Err(format!("no broker named {broker} is drained or registered; check the name")),
+            };
+        }
+        if health::is_wiped(self.table, broker) {
+            let text = format!(
+                "{broker} stays read-only, because its write permission is wiped; see `mqadmin addWritePerm`"
+            );
+            self.report.warn("write-wiped", text);
+        }
+        self.summarize("undrain", "undrained", broker);
+        Ok(Some(Change::SetDrain(SetDrain { broker: broker.clone(), drained: false })))
+    }
+
+    fn evict(&mut self, subject: &Name) -> Planned {
+        let keys = self.processes(subject)?;
+        let not_overdue = keys.iter().filter(|key| self.seen.marks(self.table, key).is_empty());
+        let not_overdue: Vec<&Name> = not_overdue.map(|key| &key.address).collect();
+        if !not_overdue.is_empty() {
+            let text = format!(
+                "{} may be running, since no heartbeat is overdue. A running broker returns with its next \
+                 registration; stop it, or use `brokers drain`",
+                first_few(&not_overdue)
+            );
+            self.report.warn("broker-alive", text);
+        }
+        Ok(Some(self.remove(&keys, Cause::Evicted, ["evict", "evicted"])))
+    }
+
+    fn release(&mut self, subject: Option<&Name>) -> Planned {
+        let held =
+            self.seen.held.as_ref().ok_or("the leader did not say which brokers are held; try again")?;
+        let mut keys = match subject {
+            Some(subject) => self.processes(subject)?,
+            None => self.table.live_brokers().map(|(key, _)| key.clone()).collect(),
+        };
+        keys.retain(|key| held.contains(key));
+        match subject {
+            _ if !keys.is_empty() => Ok(Some(self.remove(&keys, Cause::Released, ["release", "released"]))),
+            Some(subject) => Err(format!(
+                "the mass eviction guard does not hold {subject}; `brokers evict` removes any broker"
+            )),
+            None => self.unchanged("the mass eviction guard holds no brokers".to_owned()),
+        }
+    }
+
+    /// Finds the processes with this broker name or address.
+    fn processes(&self, subject: &Name) -> Result<Vec<BrokerKey>, String> {
+        let found = self
+            .table
+            .live_brokers()
+            .filter(|(key, live)| live.broker == *subject || key.address == *subject);
+        let keys: Vec<BrokerKey> = found.map(|(key, _)| key.clone()).collect();
+        if keys.is_empty() {
+            return Err(format!(
+                "no registered broker has the name or address {subject}, so there is nothing to remove"
+            ));
+        }
+        Ok(keys)
+    }
+
+    fn remove(&mut self, keys: &[BrokerKey], cause: Cause, [verb, past]: [&str; 2]) -> Change {
+        if keys.len() > REMOVALS_MAX {
+            let text = format!(
+                "one command removes at most {REMOVALS_MAX} of these {} brokers; repeat it",
+                keys.len()
+            );
+            self.report.warn("more-brokers", text);
+        }
+        let mut brokers = Vec::new();
+        for (key, live) in
+            keys.iter().take(REMOVALS_MAX).filter_map(|key| Some((key.clone(), self.table.live(key)?)))
+        {
+            let BrokerKey { cluster, address } = key;
+            self.report.brokers.push(Process {
+                broker: live.broker.clone(),
+                id: live.id,
+                address: address.clone(),
+            });
+            let incarnation = Some(live.incarnation);
+            brokers.push(Removal { cluster, broker: live.broker.clone(), address, incarnation, cause });
+        }
+        self.summarize(verb, past, &counted(brokers.len(), "broker"));
+        Change::RemoveBrokers(RemoveBrokers { brokers, decided_in_term: None })
+    }
+
+    fn delete_topic(&mut self, topic: &Name, cluster: Option<&Name>) -> Planned {
+        if self.table.topic_row(topic).is_none() {
+            return Err(format!("there is no topic {topic}"));
+        }
+        let command = DeleteTopic { topic: topic.clone(), cluster: cluster.cloned() };
+        let affected = self.table.plan_delete_topic(&command);
+        let brokers: Vec<&Name> = affected.iter().collect();
+        if let Some(cluster) = cluster.filter(|_| brokers.is_empty()) {
+            return Err(format!("topic {topic} is on no broker of cluster {cluster}"));
+        }
+        let text = "this deletes only the route. A broker that still has the topic registers it again; `mqadmin \
+                    deleteTopic` also deletes it on the brokers";
+        self.report.warn("topic-may-return", text.to_owned());
+        self.summarize("delete", "deleted", &format!("the route of {topic} on {}", first_few(&brokers)));
+        Ok(Some(Change::DeleteTopic(command)))
+    }
+
+    fn set_view(&mut self, name: &Name, spec: &ViewSpec) -> Planned {
+        view_spec::check_name(name)?;
+        let view = spec.validate()?;
+        for (other_name, other) in self.table.address_views().filter(|(other, _)| *other != name) {
+            if let Some(network) = view.networks.iter().find(|network| other.networks.contains(network)) {
+                return Err(format!(
+                    "view {other_name} already covers {network}; remove the network there first"
+                ));
+            }
+        }
+        self.check_distinct_addresses(&view)?;
+        self.warn_of_unknown_addresses(&view);
+        let size = format!(
+            "{}, {}",
+            counted(view.networks.len(), "network"),
+            counted(view.addresses.len(), "mapping")
+        );
+        match self.table.address_view(name) {
+            Some(old) if *old == view => return self.unchanged(format!("view {name} is unchanged")),
+            Some(_) => self.summarize("replace", "replaced", &format!("view {name} ({size})")),
+            None => self.summarize("add", "added", &format!("view {name} ({size})")),
+        }
+        Ok(Some(Change::SetAddressView(Box::new(SetAddressView { name: name.clone(), view: Some(view) }))))
+    }
+
+    /// Two brokers at one address would receive each other's messages.
+    fn check_distinct_addresses(&self, view: &AddressView) -> Result<(), String> {
+        let mut sources = BTreeMap::new();
+        for (BrokerKey { address, .. }, _) in self.table.live_brokers() {
+            let mapped = view.map(address);
+            if let Some(other) = sources.insert(mapped.clone(), address).filter(|other| *other != address) {
+                return Err(format!(
+                    "the brokers at {other} and {address} would both appear as {mapped}; map each to its own port"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn warn_of_unknown_addresses(&mut self, view: &AddressView) {
+        let addresses = self.table.live_brokers().map(|(key, _)| &*key.address);
+        let known: BTreeSet<&str> = addresses
+            .flat_map(|address| [address, address.rsplit_once(':').map_or(address, |(host, _)| host)])
+            .collect();
+        let unknown: Vec<&Name> =
+            view.addresses.keys().filter(|from| !known.contains(from.as_str())).collect();
+        if !unknown.is_empty() {
+            self.report
+                .warn("unknown-address", format!("no broker is registered at {}", first_few(&unknown)));
+        }
+    }
+
+    fn delete_view(&mut self, name: &Name) -> Planned {
+        self.table
+            .address_view(name)
+            .ok_or_else(|| format!("there is no view {name}; see `raft-namesrv views`"))?;
+        self.summarize("delete", "deleted", &format!("view {name}"));
+        Ok(Some(Change::SetAddressView(Box::new(SetAddressView { name: name.clone(), view: None }))))
+    }
+
+    /// Finds the topics whose only writable queues are on the names that are drained or lose their master.
+    fn find_unwritable_topics(&mut self, change: &Change) {
+        let masters = self.report.brokers.iter().filter(|process| process.id == MASTER_ID);
+        let closed: BTreeSet<&Name> = match change {
+            Change::SetDrain(set) if set.drained => [&set.broker].into(),
+            Change::RemoveBrokers(_) => masters.map(|process| &process.broker).collect(),
+            _ => return,
+        };
+        let table = self.table;
+        let topics: TopicSample = table
+            .topics_without(|broker, queues| {
+                !closed.contains(broker) && health::accepts_writes(table, broker, queues)
+            })
+            .filter(|topic| {
+                health::is_writable(table, *topic) && TopicClass::of(table, topic.name) == TopicClass::User
+            })
+            .map(|topic| topic.name)
+            .collect();
+        if topics.count > 0 {
+            let text =
+                format!("this leaves {} without a writable queue: {topics}", counted(topics.count, "topic"));
+            self.report.warn("no-writable-queue", text);
+        }
+        self.report.unwritable_topics = topics;
+    }
+
+    fn summarize(&mut self, verb: &str, past: &str, object: &str) {
+        self.report.summary =
+            if self.report.dry_run { format!("would {verb} {object}") } else { format!("{past} {object}") };
+    }
+
+    #[expect(clippy::unnecessary_wraps, reason = "callers return the result directly")]
+    fn unchanged(&mut self, summary: String) -> Planned {
+        self.report.summary = summary;
+        Ok(None)
+    }
+}
+
+fn first_few(names: &[&Name]) -> String {
+    first_of(names.get(..NAMED_MAX).unwrap_or(names), names.len())
+}
+
+#[cfg(test)]
+mod tests;

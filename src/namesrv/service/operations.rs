@@ -1,0 +1,75 @@
+//! Executes an operator's commands. [`crate::namesrv::operations`] decides what they change.
+
+use super::reader::off_thread;
+use super::sender::{Sender, Source};
+use super::{Progress, Service};
+use crate::liveness::Liveness;
+use crate::namesrv::handlers::replies;
+use crate::namesrv::health::Observations;
+use crate::namesrv::operations::{self, Operation, Report, Verb};
+use crate::remoting::protocol::Reply;
+use crate::remoting::wire::RemotingCommand;
+use raft::Node;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use storage::{Change, ClusterVersion, RouteInfo};
+use tokio::time::{Instant, timeout};
+
+/// A new cluster serves a moment before it raises its version. A command that arrives then must not be told to
+/// upgrade the members.
+const VERSION_WAIT: Duration = Duration::from_secs(1);
+
+impl Service {
+    pub(super) fn operate(
+        &self,
+        source: Source<'_>,
+        command: &RemotingCommand,
+        table: &RouteInfo,
+    ) -> Progress {
+        let operation = match Operation::parse(command) {
+            Ok(operation) => operation,
+            Err(why) => return Progress::Done(Reply::error(why)),
+        };
+        if self.is_stopping.load(Ordering::Relaxed) {
+            return Progress::Done(Reply::error("the node is stopping"));
+        }
+        let timeout = self.options.request_deadline;
+        let deadline = Instant::now() + timeout;
+        let sender = Sender::new(source, table, None);
+        let (node, liveness, proposer) =
+            (self.node.clone(), self.liveness.clone(), Arc::clone(&self.proposer));
+        let execute = async move {
+            let (change, mut report) = plan(operation, &node, &liveness, deadline).await?;
+            if let Some(change) = change.filter(|_| !report.dry_run) {
+                // Planning scans all topics, and must not use up the time for the proposal.
+                let done = proposer.propose(&sender, change, Instant::now() + timeout).await;
+                let done = done.map_err(|error| replies::of_failed_write(&error, &node))?;
+                report.complete(done.position.index, &done.outcome);
+            }
+            serde_json::to_vec(&report).map_err(|error| Reply::error(error.to_string()))
+        };
+        let reply =
+            async move { execute.await.map_or_else(|refusal| refusal, |json| Reply::with_body(json.into())) };
+        Progress::OrderedUntil(deadline, Box::pin(async move { Progress::Done(reply.await) }))
+    }
+}
+
+/// Plans against tables that include every acknowledged write, so that a dry run can be trusted.
+async fn plan(
+    operation: Operation,
+    node: &Node,
+    liveness: &Liveness,
+    deadline: Instant,
+) -> Result<(Option<Change>, Report), Reply> {
+    let has_version = || node.table().cluster_version() >= ClusterVersion::SIXTH;
+    let _ = timeout(VERSION_WAIT, node.applied().wait_for(|_| has_version())).await;
+    node.read_barrier(deadline).await.map_err(|error| replies::of_read_error(&error))?;
+    // Read before the observations, so that a broker that registers in between is not removed.
+    let table = node.table();
+    let seen = match operation.verb {
+        Verb::Evict | Verb::Release => Observations::collect(liveness, deadline).await,
+        _ => Observations::default(),
+    };
+    off_thread(move || operations::plan(&operation, &table, &seen)).await?.map_err(Reply::error)
+}

@@ -1,0 +1,452 @@
+//! Simulated brokers in controller mode. `tests/processes` shares this file.
+//!
+//! A [`Replica`] sends heartbeats on its own, over one connection per node that also carries its requests.
+//! Everything else happens only when the test asks for it.
+
+use crate::client::request;
+use bytes::BytesMut;
+use raft_namesrv::wire::{Decoder, RemotingCommand, encode};
+use serde_json::{Value, json};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+pub(crate) const ALTER_SET: i32 = 1001;
+pub(crate) const ELECT: i32 = 1002;
+pub(crate) const REGISTER: i32 = 1003;
+pub(crate) const REPLICA_INFO: i32 = 1004;
+pub(crate) const METADATA: i32 = 1005;
+pub(crate) const SYNC_STATE_DATA: i32 = 1006;
+pub(crate) const UPDATE_CONFIG: i32 = 1009;
+pub(crate) const GET_CONFIG: i32 = 1010;
+pub(crate) const CLEAN: i32 = 1011;
+pub(crate) const NEXT_ID: i32 = 1012;
+pub(crate) const APPLY_ID: i32 = 1013;
+
+pub(crate) const HEARTBEAT_EVERY: Duration = Duration::from_millis(250);
+const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
+
+/// What a broker says about itself. Its methods build requests.
+#[derive(Debug, Clone)]
+pub(crate) struct Identity {
+    pub(crate) name: String,
+    pub(crate) id: i64,
+    pub(crate) address: String,
+    /// The last master epoch in its store.
+    pub(crate) epoch: i32,
+    pub(crate) max_offset: i64,
+    pub(crate) timeout: Duration,
+}
+
+impl Identity {
+    /// Returns a broker with an empty store.
+    pub(crate) fn new(name: &str, id: i64, address: &str, timeout: Duration) -> Self {
+        Self { name: name.to_owned(), id, address: address.to_owned(), epoch: -1, max_offset: 0, timeout }
+    }
+
+    /// Builds a request that names the group.
+    pub(crate) fn request(&self, code: i32) -> RemotingCommand {
+        request(code, &[("clusterName", "C"), ("brokerName", &self.name)])
+    }
+
+    fn request_with_id(&self, code: i32) -> RemotingCommand {
+        self.request(code).with("brokerId", &self.id.to_string())
+    }
+
+    pub(crate) fn apply_id(&self) -> RemotingCommand {
+        self.request(APPLY_ID)
+            .with("appliedBrokerId", &self.id.to_string())
+            .with("registerCheckCode", &format!("{};1700000000000", self.address))
+    }
+
+    pub(crate) fn register(&self) -> RemotingCommand {
+        self.request_with_id(REGISTER).with("brokerAddress", &self.address)
+    }
+
+    pub(crate) fn heartbeat(&self) -> RemotingCommand {
+        self.request_with_id(904)
+            .with("brokerAddr", &self.address)
+            .with("epoch", &self.epoch.to_string())
+            .with("maxOffset", &self.max_offset.to_string())
+            .with("heartbeatTimeoutMills", &self.timeout.as_millis().to_string())
+    }
+
+    pub(crate) fn elect(&self) -> RemotingCommand {
+        self.request_with_id(ELECT).with("designateElect", "false")
+    }
+
+    /// Builds the request of `mqadmin electMaster` for this broker.
+    pub(crate) fn designate(&self) -> RemotingCommand {
+        self.request_with_id(ELECT).with("designateElect", "true")
+    }
+
+    pub(crate) fn alter_set(&self, master_epoch: i32, members: &[i64], set_epoch: i32) -> RemotingCommand {
+        self.request(ALTER_SET)
+            .with("masterBrokerId", &self.id.to_string())
+            .with("masterEpoch", &master_epoch.to_string())
+            .with_body(json!({"syncStateSet": members, "syncStateSetEpoch": set_epoch}).to_string())
+    }
+
+    pub(crate) fn ha_address(&self) -> String {
+        format!("{}-{}.test:10912", self.name, self.id)
+    }
+
+    /// Builds the nameserver registration that follows a role change. One of its topics is named after the group.
+    pub(crate) fn register_route(&self, is_master: bool, master_epoch: i32) -> RemotingCommand {
+        let topic =
+            |name: &str| json!({"topicName": name, "readQueueNums": 4, "writeQueueNums": 4, "perm": 6});
+        let topics = json!({&self.name: topic(&self.name), "shared": topic("shared")});
+        let timestamp = 1_700_000_000_000 + i64::from(master_epoch);
+        let version = json!({"counter": master_epoch, "stateVersion": master_epoch, "timestamp": timestamp});
+        let table = json!({"dataVersion": version, "topicConfigTable": topics});
+        self.request(103)
+            .with("brokerId", &if is_master { 0 } else { self.id }.to_string())
+            .with("brokerAddr", &self.address)
+            .with("haServerAddr", &self.ha_address())
+            .with_body(json!({"filterServerList": [], "topicConfigSerializeWrapper": table}).to_string())
+    }
+}
+
+/// A group's state, as code 1004 reports it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct State {
+    pub(crate) master: Option<i64>,
+    pub(crate) master_epoch: i32,
+    pub(crate) set: Vec<i64>,
+    pub(crate) set_epoch: i32,
+}
+
+impl State {
+    pub(crate) fn new(master: Option<i64>, master_epoch: i32, set: &[i64], set_epoch: i32) -> Self {
+        Self { master, master_epoch, set: set.to_vec(), set_epoch }
+    }
+
+    /// Parses a reply to code 1004, or a notice.
+    pub(crate) fn of(command: &RemotingCommand) -> Self {
+        let body: Value = serde_json::from_slice(&command.body).unwrap_or_else(|_| panic!("{command:?}"));
+        Self {
+            master: command.field("masterBrokerId").map(|id| id.parse().unwrap()),
+            master_epoch: command.field("masterEpoch").unwrap().parse().unwrap(),
+            set: serde_json::from_value(body["syncStateSet"].clone()).unwrap(),
+            set_epoch: serde_json::from_value(body["syncStateSetEpoch"].clone()).unwrap(),
+        }
+    }
+}
+
+/// A connection that reports I/O errors instead of panicking, since nodes come and go.
+pub(crate) struct Connection {
+    stream: TcpStream,
+    decoder: Decoder,
+    received: BytesMut,
+}
+
+impl Connection {
+    fn new(stream: TcpStream) -> io::Result<Self> {
+        stream.set_nodelay(true)?;
+        Ok(Self { stream, decoder: Decoder::for_client(), received: BytesMut::new() })
+    }
+
+    pub(crate) async fn open(to: SocketAddr) -> io::Result<Self> {
+        Self::new(TcpStream::connect(to).await?)
+    }
+
+    pub(crate) async fn send(&mut self, command: &RemotingCommand) -> io::Result<()> {
+        let mut frame = BytesMut::new();
+        encode(&command.head(), &command.body, command.serialization, &mut frame);
+        self.stream.write_all(&frame).await
+    }
+
+    async fn next(&mut self) -> io::Result<RemotingCommand> {
+        loop {
+            if let Some(command) = self.decoder.next(&mut self.received).unwrap() {
+                return Ok(command);
+            }
+            if self.stream.read_buf(&mut self.received).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+    }
+
+    async fn call(&mut self, command: &RemotingCommand) -> io::Result<RemotingCommand> {
+        self.send(command).await?;
+        timeout(PATIENCE, self.next()).await?
+    }
+}
+
+/// Sends a request on a new connection, as `mqadmin` does.
+pub(crate) async fn ask(node: SocketAddr, command: &RemotingCommand) -> RemotingCommand {
+    Connection::open(node).await.unwrap().call(command).await.unwrap()
+}
+
+/// Repeats an attempt until it has a result.
+async fn retry<T>(what: &str, mut attempt: impl AsyncFnMut() -> Result<T, String>) -> T {
+    let start = Instant::now();
+    loop {
+        match attempt().await {
+            Ok(result) => return result,
+            Err(last) => assert!(start.elapsed() < PATIENCE, "timed out waiting until {what}: {last}"),
+        }
+        sleep((start.elapsed() / 8).clamp(RETRY_DELAY, 10 * RETRY_DELAY)).await;
+    }
+}
+
+/// Waits until a node reports a state of the group for which `holds` is true.
+async fn state_where(node: SocketAddr, name: &str, what: &str, holds: impl Fn(&State) -> bool) -> State {
+    let command = request(REPLICA_INFO, &[("brokerName", name)]);
+    let attempt = async || {
+        let reply = async { Connection::open(node).await?.call(&command).await }.await;
+        match reply {
+            Ok(reply) if reply.code == 0 => {
+                let state = State::of(&reply);
+                if holds(&state) { Ok(state) } else { Err(format!("{state:?}")) }
+            }
+            other => Err(format!("{other:?}")),
+        }
+    };
+    retry(what, attempt).await
+}
+
+/// Returns a group's state, once the node can report it.
+pub(crate) async fn state(node: SocketAddr, name: &str) -> State {
+    state_where(node, name, "the node reports the group", |_| true).await
+}
+
+/// Waits until a group has this master, and returns its state.
+pub(crate) async fn until_master(node: SocketAddr, name: &str, master: Option<i64>) -> State {
+    state_where(node, name, &format!("the master of {name} is {master:?}"), |state| state.master == master)
+        .await
+}
+
+/// A replica's side of its connection to one node.
+struct Link {
+    node: SocketAddr,
+    connection: Option<Connection>,
+    is_beating: bool,
+}
+
+impl Link {
+    /// Sends a command, connecting if necessary. Returns the reply unless the command is oneway.
+    async fn exchange(&mut self, command: &RemotingCommand) -> io::Result<Option<RemotingCommand>> {
+        let mut connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => Connection::open(self.node).await?,
+        };
+        let reply = if command.is_oneway() {
+            connection.send(command).await?;
+            None
+        } else {
+            Some(connection.call(command).await?)
+        };
+        self.connection = Some(connection);
+        Ok(reply)
+    }
+}
+
+/// A broker process. Nodes are identified by their index in the list that it was created with.
+pub(crate) struct Replica {
+    identity: Arc<Mutex<Identity>>,
+    links: Vec<Arc<tokio::sync::Mutex<Link>>>,
+    notices: mpsc::UnboundedReceiver<RemotingCommand>,
+    _tasks: JoinSet<()>,
+}
+
+impl Replica {
+    /// Opens the broker's port. It sends nothing yet.
+    pub(crate) async fn new(nodes: &[SocketAddr], name: &str, id: i64, timeout: Duration) -> Self {
+        let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let identity = Identity::new(name, id, &port.local_addr().unwrap().to_string(), timeout);
+        let identity = Arc::new(Mutex::new(identity));
+        let link = |node: &SocketAddr| Link { node: *node, connection: None, is_beating: false };
+        let links: Vec<_> = nodes.iter().map(|node| Arc::new(tokio::sync::Mutex::new(link(node)))).collect();
+        let (received, notices) = mpsc::unbounded_channel();
+        let mut tasks = JoinSet::new();
+        tasks.spawn(receive_notices(port, received));
+        for link in &links {
+            tasks.spawn(send_heartbeats(Arc::clone(&identity), Arc::clone(link)));
+        }
+        Self { identity, links, notices, _tasks: tasks }
+    }
+
+    /// Starts a new broker as a real one starts: it gets its id, registers, and asks for an election if there is
+    /// no master.
+    pub(crate) async fn join(nodes: &[SocketAddr], name: &str, id: i64, timeout: Duration) -> Self {
+        let replica = Self::new(nodes, name, id, timeout).await;
+        let me = replica.identity();
+        assert_eq!(replica.done(&me.request(NEXT_ID)).await.field("nextBrokerId"), Some(&*id.to_string()));
+        replica.done(&me.apply_id()).await;
+        let registered = replica.done(&me.register()).await;
+        replica.resume().await;
+        if registered.field("masterAddress").is_none() {
+            let elected = replica.ask(&me.elect()).await;
+            assert!([0, 2011].contains(&elected.code), "{elected:?}");
+        }
+        replica.take_role().await;
+        replica
+    }
+
+    pub(crate) fn identity(&self) -> Identity {
+        self.identity.lock().unwrap().clone()
+    }
+
+    pub(crate) fn address(&self) -> String {
+        self.identity().address
+    }
+
+    /// Changes the contents of the heartbeats, and waits until the nodes that receive them have read one.
+    pub(crate) async fn update(&self, change: impl FnOnce(&mut Identity)) {
+        change(&mut self.identity.lock().unwrap());
+        for link in &self.links {
+            let mut link = link.lock().await;
+            // The first attempt fails if the node has restarted, and both fail while it is down.
+            for _ in 0..2 {
+                if link.is_beating && link.exchange(&self.identity().heartbeat()).await.is_ok() {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Sends a request to the first reachable node. Repeats it after a system error, as brokers do.
+    pub(crate) async fn ask(&self, command: &RemotingCommand) -> RemotingCommand {
+        let attempt = async || {
+            for link in &self.links {
+                if let Ok(Some(reply)) = link.lock().await.exchange(command).await {
+                    return if reply.code == 1 { Err(format!("{reply:?}")) } else { Ok(reply) };
+                }
+            }
+            Err("no node is reachable".to_owned())
+        };
+        retry(&format!("request {} is executed", command.code), attempt).await
+    }
+
+    /// Like [`Self::ask`], but asserts success.
+    pub(crate) async fn done(&self, command: &RemotingCommand) -> RemotingCommand {
+        let reply = self.ask(command).await;
+        assert_eq!(reply.code, 0, "code {}: {:?}", command.code, reply.remark);
+        reply
+    }
+
+    async fn state(&self) -> State {
+        State::of(&self.done(&self.identity().request(REPLICA_INFO)).await)
+    }
+
+    /// Asks for the current role, and registers with it. Returns the nameserver's reply.
+    pub(crate) async fn take_role(&self) -> RemotingCommand {
+        let State { master, master_epoch, .. } = self.state().await;
+        self.update(|me| me.epoch = master_epoch).await;
+        let me = self.identity();
+        self.done(&me.register_route(master == Some(me.id), master_epoch)).await
+    }
+
+    /// As the master, proposes a SyncStateSet until the controller has it.
+    pub(crate) async fn sync(&self, members: &[i64]) {
+        let attempt = async || {
+            let State { master_epoch, set, set_epoch, .. } = self.state().await;
+            if set == members {
+                return Ok(());
+            }
+            let reply = self.ask(&self.identity().alter_set(master_epoch, members, set_epoch)).await;
+            if reply.code == 0 { Ok(()) } else { Err(format!("{reply:?}")) }
+        };
+        retry("the SyncStateSet is accepted", attempt).await;
+    }
+
+    /// Starts or resumes the heartbeats to all nodes.
+    pub(crate) async fn resume(&self) {
+        for link in &self.links {
+            link.lock().await.is_beating = true;
+        }
+        self.update(|_| {}).await;
+    }
+
+    /// Stops the heartbeats but keeps the connections open, like a stopped process.
+    pub(crate) async fn hang(&self) {
+        for link in &self.links {
+            link.lock().await.is_beating = false;
+        }
+    }
+
+    /// Closes the connection to one node, and stops sending heartbeats there.
+    pub(crate) async fn leave(&self, node: usize) {
+        let mut link = self.links[node].lock().await;
+        (link.is_beating, link.connection) = (false, None);
+    }
+
+    /// Closes all connections, like a killed process. [`Self::resume`] brings the broker back.
+    pub(crate) async fn kill(&self) {
+        for node in 0..self.links.len() {
+            self.leave(node).await;
+        }
+    }
+
+    /// Moves to new connections, and returns the old ones, which are still open.
+    pub(crate) async fn reconnect(&self) -> Vec<Connection> {
+        let mut old = Vec::new();
+        for link in &self.links {
+            old.extend(link.lock().await.connection.take());
+        }
+        self.update(|_| {}).await;
+        old
+    }
+
+    /// Waits for a notice (code 1008) about this master epoch.
+    pub(crate) async fn notice(&mut self, master_epoch: i32) -> State {
+        loop {
+            let notice = timeout(PATIENCE, self.notices.recv()).await.expect("no notice arrived").unwrap();
+            assert!(notice.code == 1008 && notice.is_oneway(), "{notice:?}");
+            let state = State::of(&notice);
+            if state.master_epoch == master_epoch {
+                return state;
+            }
+        }
+    }
+
+    /// Discards the notices received so far, and returns their number.
+    pub(crate) fn drain_notices(&mut self) -> usize {
+        std::iter::from_fn(|| self.notices.try_recv().ok()).count()
+    }
+}
+
+/// Starts replicas 1 to `N`. Replica 1 is the master in epoch 1. If there are others, all are in sync in set
+/// epoch 2.
+pub(crate) async fn group<const N: usize>(
+    nodes: &[SocketAddr],
+    name: &str,
+    timeout: Duration,
+) -> [Replica; N] {
+    let ids: Vec<i64> = (1..).take(N).collect();
+    let mut replicas = Vec::new();
+    for id in &ids {
+        replicas.push(Replica::join(nodes, name, *id, timeout).await);
+    }
+    replicas[0].sync(&ids).await;
+    replicas.try_into().ok().unwrap()
+}
+
+async fn send_heartbeats(identity: Arc<Mutex<Identity>>, link: Arc<tokio::sync::Mutex<Link>>) {
+    loop {
+        sleep(HEARTBEAT_EVERY).await;
+        let mut link = link.lock().await;
+        if link.is_beating {
+            let heartbeat = identity.lock().unwrap().heartbeat().oneway();
+            // The next heartbeat reconnects.
+            drop(link.exchange(&heartbeat).await);
+        }
+    }
+}
+
+/// The controller opens one connection per notice.
+async fn receive_notices(port: TcpListener, received: mpsc::UnboundedSender<RemotingCommand>) {
+    while let Ok((stream, _)) = port.accept().await {
+        if let Ok(notice) = async { Connection::new(stream)?.next().await }.await {
+            drop(received.send(notice));
+        }
+    }
+}

@@ -1,0 +1,127 @@
+// The marks of brokers and topics, the verdict, and the view of one broker name.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Broker } from './support/broker.js';
+import { firstCells, follow, health, inspect, intercept, item, open, page, row, text, until } from './support/browser.js';
+import { MARKUP, write } from './support/cluster.js';
+
+const TOPICS = { orders: 8, payments: 4 };
+
+const greenVerdicts = () => page.locator('#health .good').count();
+
+test('a dead master turns the verdict, and its topics are not writable', async (t) => {
+  const master = await Broker.start(t, { name: 'broker-a', topics: TOPICS });
+  await Broker.start(t, { name: 'broker-a', id: 1, topics: TOPICS });
+  await open('route?topic=orders');
+  await row(/^broker-a ok read and write 8 8 shop/);
+  await health(/^Healthy$/);
+  master.die();
+  await health(/^1 broker name without a master 2 topics not writable$/);
+  assert.equal(await greenVerdicts(), 0);
+  await row(/^broker-a no master read only 8 8 shop \S+ \(slave 1\)$/);
+  await text('Not writable');
+  await inspect('dead-master-route');
+  await follow('broker-a');
+  await text('Producers cannot send to a broker name that has no master');
+  await row(/^slave 1 ok /);
+  await item(/broker-a id 0 at \S+ removed: it closed its last connection/);
+  await inspect('dead-master-broker');
+  await open('nodes');
+  await text(/^1 broker name without a master: broker-a\.$/);
+  await inspect('dead-master-nodes');
+  await follow('2 topics not writable');
+  await until(firstCells, ['orders', 'payments']);
+  await row(/^orders not writable 1 8 8/);
+  await master.register();
+  await health(/^Healthy$/);
+});
+
+test('a broker name whose only process died is lost', async (t) => {
+  const broker = await Broker.start(t, { name: 'broker-b', topics: { refunds: 4, returns: 4 } });
+  await open('route?topic=refunds');
+  await row(/^broker-b ok/);
+  broker.die();
+  await health(/^1 broker name lost$/);
+  await text('No route.');
+  await text('No longer in this route: broker-b lost');
+  await page.locator('#health').getByRole('link').click();
+  await until(firstCells, ['broker-b']);
+  await row(/^broker-b lost no master shop/);
+});
+
+test('a drain is a notice, unless it leaves a topic without a writable queue', async (t) => {
+  await Broker.start(t, { name: 'broker-a', topics: TOPICS });
+  await Broker.start(t, { name: 'broker-b', topics: TOPICS });
+  await write('brokers', 'drain', 'broker-b');
+  await open('brokers');
+  await health(/^Healthy, 1 broker name drained$/);
+  assert.equal(await greenVerdicts(), 0);
+  await row(/^broker-b drained shop/);
+  assert.equal((await firstCells())[0], 'broker-b');
+  await inspect('drained-brokers');
+  await follow('broker-b');
+  await text(/Requested by \S+ at \d{4}-/);
+  await inspect('drained-broker');
+  await follow('2');
+  await until(firstCells, ['orders', 'payments']);
+  await text('Topics on broker-b drained');
+  await follow('orders');
+  await row(/^broker-b drained read only 8 8 shop/);
+  await text('Producers can send to 1 of 2 broker names');
+  await write('brokers', 'drain', 'broker-a', '--force');
+  await health(/^2 broker names drained 2 topics not writable$/);
+  for (const name of ['broker-a', 'broker-b']) await write('brokers', 'undrain', name);
+  await health(/^Healthy$/);
+});
+
+test('a wiped write permission is marked', async (t) => {
+  const broker = await Broker.start(t, { name: 'broker-c', topics: TOPICS });
+  await broker.wipeWritePermission();
+  await open('brokers');
+  await row(/^broker-c write permission wiped/);
+  await health('1 broker name without write permission');
+});
+
+test('overdue, held and unknown marks are shown in words', async (t) => {
+  // On real brokers, the first two last only until a timeout.
+  const group = (broker, marks) => ({ broker, cluster: 'shop', topics: 2, marks, members: [] });
+  const groups = [group('late', ['overdue']), group('kept', ['overdue', 'held'])];
+  await intercept(t, '**/api/v1/fleet*', (route) => route.fulfill({ json: { groups, unwritableTopics: { count: 0, names: [] } } }));
+  await open('brokers');
+  await row(/^kept held by the eviction guard heartbeat overdue shop/);
+  await row(/^late heartbeat overdue shop/);
+  await health(/^1 broker name held by the eviction guard, 1 more marked$/);
+  await inspect('held');
+  groups.splice(0, 2, group('new', ['on-fire']));
+  await row(/^new on-fire shop/);
+  await health(/^1 broker name marked on-fire$/);
+});
+
+test('hostile names stay text, and their links work', async (t) => {
+  const name = `${MARKUP}&name=x#?%zz${'w'.repeat(100)}`;
+  const topic = `${MARKUP}&topic=y`;
+  const topics = { [topic]: 1, ['__proto__']: 1 };
+  await Broker.start(t, { name, id: 1, cluster: MARKUP, topics });
+  const master = await Broker.start(t, { name, cluster: MARKUP, topics });
+  master.die();
+  await open('nodes');
+  await text(/^2 topics not writable: /);
+  await inspect('hostile-nodes');
+  await follow(name);
+  await page.getByRole('heading', { name: `Broker ${name}` }).waitFor();
+  await row(/^slave 1 ok/);
+  await inspect('hostile-broker');
+  await follow('2');
+  await until(firstCells, [topic, '__proto__']);
+  await follow(topic);
+  await until(firstCells, [name]);
+  await inspect('hostile-route');
+  assert.equal(await page.locator('img').count(), 0);
+});
+
+test('an unknown broker name has a view too', async () => {
+  await open('broker?name=nobody');
+  await text('No broker with this name is registered');
+  await health(/^Healthy$/);
+});

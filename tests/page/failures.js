@@ -1,0 +1,64 @@
+// Nodes that lag or die. These tests break the cluster, so they run last.
+
+import { spawn } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { health, inspect, open, page, row, text } from './support/browser.js';
+import { BASE_PORT, BIN, DIR, address, nodes, write } from './support/cluster.js';
+
+test('routes that differ at one revision are called diverged', async (t) => {
+  // No real cluster can be made to do this.
+  const answer = (id, routeDigest) => ({ id, answer: { revision: 7, total: 1, offset: 0, items: [{ name: 'T', routeDigest }] } });
+  await page.route('**/cluster/topics*', (route) => route.fulfill({ json: [answer(1, 'a'), answer(2, 'b'), answer(3, 'a')] }));
+  t.after(() => page.unrouteAll());
+  await open('topics');
+  await text('diverged: nodes 1, 3 vs. node 2');
+});
+
+test('a dead node is an alert', async () => {
+  await open('nodes');
+  await nodes('kill', '3');
+  await health('Degraded');
+  await row(/^3 unreachable/);
+  await text(/Alert \S+-3/);
+  await inspect('node-down');
+  await open('topics');
+  await text('Node 3 could not be compared');
+});
+
+test('without a majority the page says so, and without its node it keeps what it had', async (t) => {
+  // For the next test: a broker that node 3 misses, and a later entry with which node 1 stores that it is committed.
+  const broker = spawn(BIN, ['play', '--addr', address, '--first', '7', '--brokers', '1', '--topics', '2'], { stdio: 'ignore' });
+  t.after(() => broker.kill('SIGKILL'));
+  await row(/^play-topic-0 writable 4 /);
+  await write('kv', 'put', 'later', 'entry', '1');
+  await write('transfer', '--to', '2');
+  process.kill(Number(readFileSync(`${DIR}/2.pid`)), 'SIGKILL');
+  await open('nodes');
+  await health('No leader');
+  await inspect('no-leader');
+  await nodes('kill', '1');
+  await page.getByRole('alert').getByText('out of date').waitFor();
+  await row(/^2 unreachable/);
+  await inspect('no-answer');
+});
+
+test('the page finds its node again, and shows where a node that is behind disagrees', async (t) => {
+  // Nodes 1 and 3 reach each other but hold no election, so node 3 stays behind.
+  writeFileSync(`${DIR}/slow.properties`, 'electionTimeoutMinMillis=300000\nelectionTimeoutMaxMillis=600000\n');
+  const members = [1, 2, 3].map((id) => `${id}=127.0.0.1:${Number(BASE_PORT) + 99 + id}`).join();
+  for (const id of [1, 3]) {
+    const node = spawn(BIN, ['serve', '-c', `${DIR}/slow.properties`, '--node-id', id, '--data', `${DIR}/${id}`,
+      '--members', members, '--listen', `127.0.0.1:${Number(BASE_PORT) + id - 1}`], { stdio: 'ignore' });
+    t.after(() => node.kill('SIGKILL'));
+  }
+  await page.getByRole('alert').getByText('may be stale').waitFor();
+  await open('topics');
+  await row(/^play-topic-0 writable 4 .* differs on node 3/);
+  await row(/^play-topic-10 writable 3 .* same on nodes 1, 3/);
+  await inspect('topics-disagree');
+  await page.getByRole('link', { name: 'play-topic-0', exact: true }).click();
+  await page.getByRole('table', { name: 'Route on node 1' }).getByRole('row', { name: /^play-broker-7 differs/ }).waitFor();
+  await page.getByRole('table', { name: 'Route on node 3' }).waitFor();
+  await inspect('route-disagrees');
+});

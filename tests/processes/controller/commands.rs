@@ -1,0 +1,113 @@
+//! `controller status` and `controller elect`, and the alerts that send an operator to them.
+
+use super::broker::{self, REGISTER, Replica, State, ask};
+use super::{LONG_TIMEOUT, NAME, node, state, status, until_master, until_problem};
+use crate::operator::{alerted, until_exits, until_prints};
+use crate::process::{Node, failure_of};
+use serde_json::json;
+
+/// Runs `controller` with arguments that it must refuse, and returns the message.
+fn refusal(node: &Node, arguments: &[&str]) -> String {
+    let (code, message) = failure_of(
+        &[&["controller"], arguments, &["--timeout-ms", "20000", "--http", &node.http()]].concat(),
+    );
+    assert_eq!(code, 1, "{arguments:?}: {message}");
+    message
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn status_shows_the_lag_and_elect_switches_over_within_the_set() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [mut master, slave, behind] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    for (replica, offset) in [(&master, 1000), (&slave, 1000), (&behind, 400)] {
+        replica.update(|me| me.max_offset = offset).await;
+    }
+    master.sync(&[1, 2]).await;
+    let shown = status(&node);
+    let fields = ["master", "masterAddress", "masterEpoch", "syncStateSet", "syncStateSetEpoch", "problem"];
+    assert_eq!(json!(fields.map(|field| &shown[field])), json!([1, master.address(), 1, [1, 2], 3, null]));
+    let fields = ["inSync", "alive", "maxOffset", "lagBytes"];
+    assert_eq!(json!(fields.map(|field| &shown["replicas"][2][field])), json!([false, true, 400, 600]));
+    let table = until_exits(0, &format!("controller status --http {}", node.http()));
+    assert!(table.lines().any(|row| row.contains(&behind.address()) && row.contains("600 B")), "{table}");
+
+    assert!(refusal(&node, &["status", "other"]).contains("no group named other"));
+    assert!(refusal(&node, &["elect", "other"]).contains("no group named other"));
+    assert!(
+        refusal(&node, &["elect", NAME, "--id", "3"]).contains("not a running member of the SyncStateSet")
+    );
+    until_prints(0, &format!("controller elect {NAME} --id 1 --http {}", node.http()), "already the master");
+    assert_eq!(state(&node).await, State::new(Some(1), 1, &[1, 2], 3));
+
+    let printed =
+        until_exits(0, &format!("controller elect {NAME} --timeout-ms 20000 --http {}", node.http()));
+    assert!(printed.contains("epoch 2: an operator asked for a switchover"), "{printed}");
+    assert_eq!(master.notice(2).await, State::new(Some(2), 2, &[2], 4));
+}
+
+/// <https://github.com/apache/rocketmq/issues/6586>
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn group_without_a_master_is_explained_and_a_forced_election_keeps_the_epochs() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, _slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    master.sync(&[1]).await;
+    master.kill().await;
+    until_master(&node, None).await;
+    alerted(&node, &["no-master"]);
+    until_problem(&node, Some("no-in-sync-replica"));
+    until_prints(0, &format!("controller status --http {}", node.http()), "controller elect --force");
+    assert!(refusal(&node, &["elect", NAME]).contains("no other member of the SyncStateSet"));
+    assert!(refusal(&node, &["elect", NAME, "--force", "--id", "1"]).contains("is not running"));
+    until_exits(0, &format!("controller elect {NAME} --force --id 2 --http {}", node.http()));
+    assert_eq!(state(&node).await, State::new(Some(2), 3, &[2], 4));
+    alerted(&node, &["single-copy", "unclean-election"]);
+}
+
+/// <https://github.com/apache/rocketmq/issues/4857>. Brokers never apply for an id again, so an operator must act.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn broker_of_an_unknown_group_raises_an_alert_until_an_operator_acts() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let replica = Replica::new(&[node.address], NAME, 2, LONG_TIMEOUT).await;
+    replica.update(|me| me.epoch = 7).await;
+    replica.resume().await;
+    let me = replica.identity();
+    for request in [me.register(), me.elect()] {
+        assert_eq!(replica.ask(&request).await.code, 2010);
+    }
+    let shown = alerted(&node, &["refused-brokers"]);
+    assert!(shown["alerts"][0]["text"].as_str().unwrap().contains("another controller"), "{shown}");
+    until_problem(&node, Some("unknown-history"));
+    assert_eq!(status(&node)["masterEpoch"], 0);
+
+    until_exits(0, &format!("controller elect {NAME} --force --id 2 --http {}", node.http()));
+    let epoch: i32 = replica.done(&me.register()).await.field("masterEpoch").unwrap().parse().unwrap();
+    assert!(epoch > 7, "{epoch}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn broker_with_the_old_protocol_is_told_to_upgrade() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let fields = [("clusterName", "C"), ("brokerName", NAME), ("brokerAddress", "broker.test:10911")];
+    let reply = ask(node.address, &crate::client::request(REGISTER, &fields)).await;
+    assert!(
+        reply.code == 2005 && reply.remark.as_ref().unwrap().contains("upgrade it to 5.1.3"),
+        "{reply:?}"
+    );
+    let shown = alerted(&node, &["refused-brokers"]);
+    assert!(shown["alerts"][0]["text"].as_str().unwrap().contains("Upgrade brokers"), "{shown}");
+}
+
+#[test]
+fn commands_say_how_to_switch_the_controller_on() {
+    const ADVICE: &str = "settings set enableControllerInNamesrv true";
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &[]);
+    until_prints(0, &format!("controller status --http {}", node.http()), ADVICE);
+    assert!(refusal(&node, &["elect", NAME]).contains(ADVICE));
+    until_exits(0, &format!("{ADVICE} -n {}", node.at()));
+    until_prints(0, &format!("controller status --http {}", node.http()), "No broker in controller mode");
+}

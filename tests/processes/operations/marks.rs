@@ -1,0 +1,154 @@
+//! `status`, `brokers`, `route` and `why` show the health of brokers and topics.
+
+use super::{Broker, assert_fails, attempt, eventually, single_node, succeed, three_nodes};
+use crate::client::{Client, registration, request};
+use crate::process::{Node, Play, until, until_broker_count};
+use raft_namesrv::wire::codes::request as code;
+use serde_json::{Value, json};
+
+fn has_mark(marked: &Value, broker: &str, mark: &str) -> bool {
+    let mut items = marked.as_array().unwrap().iter();
+    items.any(|item| item["broker"] == broker && item["marks"].as_array().unwrap().contains(&mark.into()))
+}
+
+/// Asserts that all four commands show a mark, by its name in JSON and by its `text` otherwise.
+fn assert_marked(node: &Node, broker: &str, topic: &str, mark: &str, text: &str) {
+    let is_shown = |stdout: &str| stdout.lines().any(|line| line.contains(broker) && line.contains(text));
+    eventually(node, "brokers --json", |list| has_mark(&list.json(), broker, mark));
+    eventually(node, &format!("route {topic} --json"), |route| {
+        has_mark(&route.json()[0]["marked"], broker, mark)
+    });
+    eventually(node, &format!("route {topic}"), |route| is_shown(&route.stdout));
+    assert!(has_mark(&succeed(node, &format!("why {topic} --json")).json()["marked"], broker, mark));
+    assert!(has_mark(&attempt(node, "status --json").json()["brokers"]["marked"], broker, mark));
+    for command in ["status", "brokers", &format!("why {topic}"), &format!("why {broker}")] {
+        let finished = attempt(node, command);
+        assert!(is_shown(&finished.stdout), "{command}: {finished:?}");
+    }
+    assert_eq!(attempt(node, "status --check-brokers").code, 5);
+}
+
+/// Asserts that the nodes are healthy, and that `orders` is the only topic without a writable queue.
+fn assert_orders_is_unwritable(node: &Node) {
+    let status = succeed(node, "status");
+    status.line("1 topic without a writable queue: orders");
+    assert!(status.stdout.lines().last().unwrap().starts_with("brokers need attention"), "{status:?}");
+    let status = succeed(node, "status --json").json();
+    assert!(status["healthy"] == true && status["brokers"]["healthy"] == false, "{status}");
+    assert_eq!(status["brokers"]["unwritableTopics"], json!({"count": 1, "names": ["orders"]}));
+    assert_fails(node, "status --check-brokers", 5, "1 topic without a writable queue");
+    succeed(node, "route orders").line("orders has no writable queue");
+    succeed(node, "why orders").line("orders has no writable queue");
+    assert_eq!(succeed(node, "route orders --json").json()[0]["writable"], false);
+    assert_eq!(succeed(node, "why orders --json").json()["writable"], false);
+}
+
+fn assert_all_is_well(node: &Node) {
+    let status = succeed(node, "status --check-brokers --wait 60s");
+    assert!(status.stdout.contains("\nbrokers: 1 broker name, none marked\nhealthy; "), "{status:?}");
+    assert!(succeed(node, "brokers").line("10.0.0.1:1").ends_with(" ok"));
+    let route = eventually(node, "route orders", |route| route.line("10.0.0.1:1").ends_with(" ok"));
+    assert!(!route.stdout.contains("writable"), "{route:?}");
+    let why = succeed(node, "why orders --json").json();
+    assert!(why["writable"] == true && why["marked"] == json!([]), "{why}");
+}
+
+#[test]
+fn missing_master_wiped_permission_and_drain_are_marked_until_they_end() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    succeed(&node, "status --check-brokers --wait 60s").line("brokers: none registered");
+    let mut master = Broker::master(&node, "broker-a", "10.0.0.1:1", &["orders"]);
+    let _slave = Broker::start(&node, "broker-a", "1", "10.0.0.2:1", &["orders"]);
+    assert_all_is_well(&node);
+
+    master.unregister();
+    assert_marked(&node, "broker-a", "orders", "no-master", "no master");
+    assert_orders_is_unwritable(&node);
+    master.register(&["orders"]);
+    assert_all_is_well(&node);
+
+    let mut admin = Client::connect(node.address).unwrap();
+    admin.call_ok(&request(code::WIPE_WRITE_PERM_OF_BROKER, &[("brokerName", "broker-a")]));
+    assert_marked(&node, "broker-a", "orders", "write-wiped", "write permission wiped");
+    assert_orders_is_unwritable(&node);
+    admin.call_ok(&request(code::ADD_WRITE_PERM_OF_BROKER, &[("brokerName", "broker-a")]));
+    assert_all_is_well(&node);
+
+    succeed(&node, "brokers drain broker-a");
+    assert_marked(&node, "broker-a", "orders", "drained", "drained");
+    assert_orders_is_unwritable(&node);
+    succeed(&node, "brokers undrain broker-a");
+    assert_all_is_well(&node);
+}
+
+/// The guard keeps the brokers registered, so they stay overdue for as long as the test needs.
+#[test]
+fn held_brokers_are_marked_and_become_overdue() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let flags = ["--brokers", "10", "--topics", "2", "--period", "1", "--broker-timeout-ms", "8000"];
+    let play = Play::start(&node.at(), &flags);
+    until_broker_count([&node], 10);
+    drop(play);
+    let list =
+        eventually(&node, "brokers --json", |list| list.stdout.matches("\"held\"").count() == 4).json();
+    let broker = list[0]["broker"].as_str().unwrap();
+    assert_marked(&node, broker, "play-topic-0", "held", "held by the eviction guard");
+    assert_marked(&node, broker, "play-topic-0", "overdue", "heartbeat overdue");
+}
+
+#[test]
+fn names_without_a_process_are_listed_only_as_text() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    drop(Broker::master(&node, "died", "10.0.0.1:1", &["orders"]));
+    until_broker_count([&node], 0);
+    succeed(&node, "brokers drain planned --force");
+
+    let list = succeed(&node, "brokers");
+    assert!(list.line("died").contains("lost") && list.line("planned").contains("drained"), "{list:?}");
+    assert_eq!(succeed(&node, "brokers --json").json(), json!([]));
+    assert!(!succeed(&node, "brokers --cluster C").stdout.contains("planned"));
+    succeed(&node, "brokers --cluster C").line("died");
+    assert!(succeed(&node, "status").line("died").contains("lost"));
+    assert!(succeed(&node, "why died").line("died: ").contains("lost"));
+    assert_fails(&node, "status --check-brokers", 5, "2 marked broker names");
+}
+
+#[test]
+fn broker_health_is_unknown_at_a_node_that_is_not_ready() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = three_nodes(dir.path(), &[]);
+    let stopped = nodes.pop().unwrap().kill();
+    drop(nodes);
+    let node = stopped.start_unready();
+    let status = format!("status --http {}", node.http());
+    until("the health of the brokers is unknown", || {
+        attempt(&node, &status).stdout.contains("brokers: unknown")
+    });
+    let checked = attempt(&node, &format!("{status} --check-brokers --json"));
+    let brokers = &checked.json()["brokers"];
+    assert!(checked.code == 5 && brokers["healthy"].is_null() && brokers["error"].is_string(), "{checked:?}");
+}
+
+#[test]
+fn output_stays_short_for_a_topic_on_300_marked_brokers() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let mut brokers = Client::connect(node.address).unwrap();
+    for number in 0..300 {
+        let (name, address) = (format!("broker-{number}"), format!("10.0.0.1:{}", number + 1));
+        brokers.call_ok(
+            &registration(&name, "0", &address, &["wide", "other"]).with("heartbeatTimeoutMillis", "3600000"),
+        );
+        brokers.call_ok(&request(code::WIPE_WRITE_PERM_OF_BROKER, &[("brokerName", &name)]));
+    }
+    for (command, lines_max, rest) in [("why wide", 70, "290 more"), ("status", 20, "and 290 more")] {
+        let finished = succeed(&node, command);
+        finished.line(rest);
+        assert!(finished.stdout.lines().count() <= lines_max, "{finished:?}");
+        assert!(finished.stdout.lines().all(|line| line.len() < 300), "{finished:?}");
+    }
+    assert_eq!(succeed(&node, "why wide --json").json()["marked"].as_array().unwrap().len(), 300);
+}

@@ -1,0 +1,276 @@
+//! Simulated brokers in controller mode, called replicas as in the controller.
+//!
+//! - `state`: what a replica knows and stores, and how a master replicates and acknowledges messages.
+//! - `link`, `protocol`: its connections to the nodes, and its requests to the controller.
+//! - `faults`: what happens to replicas during the fault phase.
+
+mod faults;
+mod link;
+mod protocol;
+mod state;
+
+pub(crate) use faults::ReplicaFaults;
+pub(crate) use state::{Message, State, View};
+
+use crate::dice::Dice;
+use crate::host::{Clock, Host, Moment};
+use crate::network::{HostId, Network};
+use crate::node::NODES;
+use crate::record::Record;
+use raft::NodeId;
+use raft_namesrv::wire::RemotingCommand;
+use std::collections::BTreeMap;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::Poll;
+use std::time::Duration;
+use storage::command::Name;
+use tokio::task::JoinHandle;
+
+const CLUSTER: &str = "C";
+/// The first replica's host. The others follow.
+const FIRST_HOST_ID: HostId = 110;
+/// Range of heartbeat timeouts. Java's default is 10 s, with half as many heartbeats.
+const TIMEOUT_MS: (u64, u64) = (4_000, 5_000);
+const REPLICATION_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Whether a seed runs with the controller.
+pub(crate) fn has_controller(seed: u64) -> bool {
+    seed % 3 == 2
+}
+
+/// A notice (code 1008) as a node issued it.
+pub(crate) struct RoleNotice {
+    pub(crate) node: NodeId,
+    pub(crate) address: Name,
+    pub(crate) command: RemotingCommand,
+}
+
+/// All controlled groups of a run. There are none if the controller is off.
+pub(crate) struct Groups {
+    dice: Dice,
+    pub(crate) names: Vec<Name>,
+    pub(crate) replicas: Vec<Replica>,
+    pub(crate) timeout: Duration,
+    lost_notices_percent: u64,
+    next_replication: Moment,
+}
+
+/// A replica across all of its restarts.
+pub(crate) struct Replica {
+    pub(crate) shared: Arc<Shared>,
+    seed: u64,
+    processes: u64,
+    tasks: Vec<JoinHandle<()>>,
+    /// Notices on their way to the current process, with their arrival times.
+    inbox: Vec<(Moment, View)>,
+    /// Until this time, it copies nothing from its master.
+    stalled_until: Moment,
+    /// When the latest partition from each node ends.
+    pub(crate) cut_until: BTreeMap<NodeId, Moment>,
+}
+
+/// The part of a replica that its tasks use.
+pub(crate) struct Shared {
+    pub(crate) group: Name,
+    pub(crate) address: Name,
+    pub(crate) host_id: HostId,
+    timeout: Duration,
+    state: Mutex<State>,
+    clock: Clock,
+    network: Arc<Network>,
+    record: Arc<Record>,
+}
+
+impl Groups {
+    pub(crate) fn new(seed: u64, clock: Clock, network: &Arc<Network>, record: &Arc<Record>) -> Self {
+        let mut dice = Dice::of(seed, "groups", 0);
+        let sizes: &[usize] = dice.pick(&[&[2][..], &[3], &[3], &[2, 3]]).unwrap();
+        let sizes = if has_controller(seed) { sizes } else { &[] };
+        let names: Vec<Name> = (0..sizes.len()).map(|number| format!("g{number}").into()).collect();
+        let timeout = dice.ms(TIMEOUT_MS.0, TIMEOUT_MS.1);
+        let replica = |(group, host_id): (&Name, HostId)| Replica {
+            shared: Arc::new(Shared {
+                group: group.clone(),
+                address: format!("10.2.0.{host_id}:10911").into(),
+                host_id,
+                timeout,
+                state: Mutex::default(),
+                clock,
+                network: Arc::clone(network),
+                record: Arc::clone(record),
+            }),
+            seed,
+            processes: 0,
+            tasks: Vec::new(),
+            inbox: Vec::new(),
+            stalled_until: Moment::ZERO,
+            cut_until: BTreeMap::new(),
+        };
+        let members = names.iter().zip(sizes).flat_map(|(name, size)| std::iter::repeat_n(name, *size));
+        let replicas = members.zip(FIRST_HOST_ID..).map(replica).collect();
+        let lost_notices_percent = dice.pick(&[0, 30, 90]).unwrap();
+        Self { dice, names, replicas, timeout, lost_notices_percent, next_replication: Moment::ZERO }
+    }
+
+    pub(crate) fn members<'a>(&'a self, group: &'a Name) -> impl Iterator<Item = &'a Replica> {
+        self.replicas.iter().filter(move |replica| replica.shared.group == *group)
+    }
+
+    /// Returns the index of the replica that has this id in a group.
+    pub(crate) fn position(&self, group: &Name, id: i64) -> Option<usize> {
+        self.replicas.iter().position(|r| r.shared.group == *group && r.state().id == Some(id))
+    }
+
+    /// Delivers notices and replicates messages.
+    pub(crate) fn step(&mut self, now: Moment, record: &Record) {
+        let notices = std::mem::take(&mut record.lock().role_notices);
+        for notice in notices {
+            self.send(now, &notice, record);
+        }
+        for replica in &mut self.replicas {
+            replica.receive_notices(now);
+        }
+        if now >= self.next_replication {
+            self.next_replication = now + REPLICATION_INTERVAL;
+            for master in 0..self.replicas.len() {
+                self.replicate(now, master, record);
+            }
+        }
+    }
+
+    fn send(&mut self, now: Moment, notice: &RoleNotice, record: &Record) {
+        let target = self.replicas.iter_mut().find(|replica| replica.shared.address == notice.address);
+        let (Some(target), Some(view)) = (target, View::parse(&notice.command, &notice.command)) else {
+            return record.violation(format!("invalid notice to {}: {:?}", notice.address, notice.command));
+        };
+        let mut observed = record.lock();
+        let verdict = observed.epochs.announced(&target.shared.group, &view);
+        observed.record_verdict(verdict);
+        let arrives = !self.dice.chance(self.lost_notices_percent)
+            && target.shared.network.linked(notice.node, target.shared.host_id);
+        observed.log(now, || format!("notice to {} (arrives: {arrives}): {view:?}", notice.address));
+        if arrives {
+            let delay = if self.dice.chance(90) { self.dice.ms(0, 50) } else { self.dice.ms(200, 3_000) };
+            target.inbox.push((now + delay, view));
+        }
+    }
+
+    /// Lets a master accept a message, serve its slaves, and acknowledge what its whole set has.
+    fn replicate(&mut self, now: Moment, index: usize, record: &Record) {
+        let replica = &self.replicas[index];
+        let mut master = replica.state();
+        if !master.is_running() || !master.is_master() {
+            return;
+        }
+        if self.dice.chance(50) {
+            master.append(self.dice.next());
+        }
+        for (_, other) in self.replicas.iter().enumerate().filter(|(other, _)| *other != index) {
+            if other.shared.group == replica.shared.group && now >= other.stalled_until {
+                let batch = usize::try_from(self.dice.within(0, 4).pow(3)).unwrap();
+                master.serve(now, &mut other.state(), batch);
+            }
+        }
+        let mut observed = record.lock();
+        let verdict = observed.in_sync.acknowledged(&replica.shared.group, master.acknowledge());
+        observed.record_verdict(verdict);
+    }
+}
+
+impl Shared {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap()
+    }
+
+    fn log(&self, text: impl FnOnce() -> String) {
+        let observed = self.record.lock();
+        observed.log(observed.now, || format!("replica {} of {} {}", self.address, self.group, text()));
+    }
+
+    fn learn(&self, now: Moment, view: &View) {
+        if self.state().learn(now, view) {
+            self.log(|| format!("takes its role from {view:?}"));
+        }
+    }
+
+    /// Runs a task except while the process hangs. Its timers then fire late, as after SIGSTOP.
+    async fn unless_hung(self: Arc<Self>, task: impl Future<Output = ()>) {
+        let mut task = pin!(task);
+        poll_fn(|cx| if self.state().parks(cx.waker()) { Poll::Pending } else { task.as_mut().poll(cx) })
+            .await;
+    }
+}
+
+impl Replica {
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+        self.shared.state()
+    }
+
+    /// Starts a process, unless there is one.
+    pub(crate) fn start(&mut self, host: &Host) {
+        if !self.tasks.is_empty() {
+            return;
+        }
+        self.processes += 1;
+        let shared = &self.shared;
+        shared.log(|| "starts".into());
+        shared.network.power_on(shared.host_id);
+        let dice =
+            |task: u64| Dice::of(self.seed, "replica", shared.host_id << 32 | self.processes << 8 | task);
+        for node in NODES {
+            let link = Arc::clone(shared).keep_connected(node, dice(node));
+            self.tasks.push(host.spawn(Arc::clone(shared).unless_hung(link)));
+        }
+        let requests = protocol::run(Arc::clone(shared), dice(0));
+        self.tasks.push(host.spawn(Arc::clone(shared).unless_hung(requests)));
+    }
+
+    /// Kills the process. Unless `closes_connections` is set, its host vanishes with it.
+    pub(crate) fn die(&mut self, closes_connections: bool) {
+        self.shared.log(|| format!("dies (closes its connections: {closes_connections})"));
+        if !closes_connections {
+            self.shared.network.power_off(self.shared.host_id);
+        }
+        self.tasks.drain(..).for_each(|task| task.abort());
+        self.inbox.clear();
+        self.state().end_process();
+        self.shared.record.lock().healthy.failed(&self.shared.address);
+    }
+
+    pub(crate) fn hang(&self) {
+        self.shared.log(|| "hangs".into());
+        self.state().hang();
+        self.shared.record.lock().healthy.failed(&self.shared.address);
+    }
+
+    pub(crate) fn wake(&self) {
+        self.state().wake();
+    }
+
+    /// Stops copying from the master, but keeps sending heartbeats.
+    pub(crate) fn stall_until(&mut self, until: Moment) {
+        self.shared.log(|| format!("copies nothing until {until:?}"));
+        self.stalled_until = until;
+    }
+
+    /// Cuts the link to a node, and the reverse direction if `both` is set. The caller heals it by `until`.
+    pub(crate) fn cut_from(&mut self, node: NodeId, both: bool, until: Moment) {
+        self.shared.log(|| format!("is cut off from node {node} until {until:?} (both ways: {both})"));
+        self.shared.network.cut(self.shared.host_id, node);
+        if both {
+            self.shared.network.cut(node, self.shared.host_id);
+        }
+        self.cut_until.insert(node, until);
+    }
+
+    fn receive_notices(&mut self, now: Moment) {
+        if self.inbox.is_empty() || !self.state().is_running() {
+            return;
+        }
+        for (_, view) in self.inbox.extract_if(.., |(at, _)| *at <= now) {
+            self.shared.learn(now, &view);
+        }
+    }
+}

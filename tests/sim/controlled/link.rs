@@ -1,0 +1,163 @@
+//! A replica's connection to one node. Heartbeats, registrations and controller requests share it, so the
+//! timeout of any request closes it for all of them, as in Java.
+
+use super::{CLUSTER, Shared};
+use crate::dice::Dice;
+use crate::host::Moment;
+use crate::network::client_address;
+use crate::remoting_client::RemotingClient;
+use raft::NodeId;
+use raft_namesrv::wire::RemotingCommand;
+use raft_namesrv::wire::codes::request as code;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{sleep, timeout};
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
+const REGISTRATION_INTERVAL: Duration = Duration::from_secs(3);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(16);
+
+/// Something to send right away.
+pub(super) enum Order {
+    Heartbeat,
+    Register,
+    Call(RemotingCommand, oneshot::Sender<RemotingCommand>),
+}
+
+struct Link<'a> {
+    replica: &'a Shared,
+    client: RemotingClient,
+    /// The deadline and the caller of each unanswered request, by opaque.
+    in_flight: BTreeMap<i32, (Moment, Option<oneshot::Sender<RemotingCommand>>)>,
+    next_heartbeat: Moment,
+    next_registration: Moment,
+}
+
+impl Shared {
+    pub(super) async fn keep_connected(self: Arc<Self>, node: NodeId, mut dice: Dice) {
+        let address = client_address(node);
+        loop {
+            let connecting =
+                self.network.connect(self.host_id, self.clock, &address, Some(REGISTRATION_TIMEOUT));
+            if let Ok(Ok(stream)) = timeout(REQUEST_TIMEOUT, connecting).await {
+                let (sender, orders) = mpsc::unbounded_channel();
+                self.state().links().insert(node, sender);
+                let now = self.clock.now();
+                let link = Link {
+                    replica: &self,
+                    client: RemotingClient::new(stream),
+                    in_flight: BTreeMap::new(),
+                    next_heartbeat: now,
+                    next_registration: now + dice.ms(0, 3_000),
+                };
+                let error = link.run(orders).await.unwrap_err();
+                self.log(|| format!("loses its connection to node {node}: {error}"));
+                self.state().links().remove(&node);
+            }
+            sleep(dice.ms(100, 600)).await;
+        }
+    }
+
+    /// Builds a request with the fields that name the group.
+    pub(super) fn request(&self, code: i32) -> RemotingCommand {
+        RemotingCommand::request(code, 0).with("clusterName", CLUSTER).with("brokerName", &self.group)
+    }
+
+    fn heartbeat(&self) -> RemotingCommand {
+        let state = self.state();
+        self.request(code::BROKER_HEARTBEAT)
+            .with("brokerAddr", &self.address)
+            .with("brokerId", &state.id.unwrap().to_string())
+            .with("epoch", &state.stored_epoch().to_string())
+            .with("maxOffset", &state.log.len().to_string())
+            .with("heartbeatTimeoutMills", &self.timeout.as_millis().to_string())
+            .oneway()
+    }
+
+    fn registration(&self) -> RemotingCommand {
+        let state = self.state();
+        let topic = |suffix: &str| {
+            let name = format!("{}_{suffix}", self.group);
+            let config = json!({"perm": 6, "readQueueNums": 4, "topicName": name, "writeQueueNums": 4});
+            (name, config)
+        };
+        let topics: Map<String, Value> = ["a", "b"].into_iter().map(topic).collect();
+        let version = json!({
+            "counter": state.role_changes,
+            "stateVersion": state.view.master_epoch,
+            "timestamp": 1_700_000_000_000 + state.role_changes,
+        });
+        let wrapper = json!({"dataVersion": version, "topicConfigTable": topics});
+        let body = json!({"filterServerList": [], "topicConfigSerializeWrapper": wrapper}).to_string();
+        let id = if state.is_master() { 0 } else { state.id.unwrap() };
+        self.request(code::REGISTER_BROKER)
+            .with("brokerAddr", &self.address)
+            .with("brokerId", &id.to_string())
+            .with("haServerAddr", &self.address.replace(":10911", ":10912"))
+            .with("enableActingMaster", "false")
+            .with("compressed", "false")
+            .with("bodyCrc32", &(crc32fast::hash(body.as_bytes()) & 0x7FFF_FFFF).to_string())
+            .with_body(body.into_bytes())
+    }
+}
+
+impl Link<'_> {
+    /// Runs until the connection fails or a request times out.
+    async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Order>) -> io::Result<()> {
+        let clock = self.replica.clock;
+        loop {
+            let deadline = self.in_flight.values().map(|(deadline, _)| *deadline).min();
+            let due = deadline.map_or(self.next_heartbeat, |deadline| deadline.min(self.next_heartbeat));
+            tokio::select! {
+                biased;
+                response = self.client.next() => self.handle_response(response?),
+                Some(order) = orders.recv() => self.send(order).await?,
+                () = clock.sleep_until(due) => {
+                    if deadline == Some(due) {
+                        return Err(io::ErrorKind::TimedOut.into());
+                    }
+                    self.send_periodic().await?;
+                }
+            }
+        }
+    }
+
+    async fn send_periodic(&mut self) -> io::Result<()> {
+        let now = self.replica.clock.now();
+        self.next_heartbeat = now + HEARTBEAT_INTERVAL;
+        if !self.replica.state().has_role() {
+            return Ok(());
+        }
+        self.send(Order::Heartbeat).await?;
+        if now >= self.next_registration {
+            self.send(Order::Register).await?;
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, order: Order) -> io::Result<()> {
+        let now = self.replica.clock.now();
+        let (mut request, limit, caller) = match order {
+            Order::Heartbeat => return self.client.send(&self.replica.heartbeat()).await,
+            Order::Register => {
+                self.next_registration = now + REGISTRATION_INTERVAL;
+                (self.replica.registration(), REGISTRATION_TIMEOUT, None)
+            }
+            Order::Call(request, caller) => (request, REQUEST_TIMEOUT, Some(caller)),
+        };
+        request.opaque = self.client.next_opaque();
+        self.in_flight.insert(request.opaque, (now + limit, caller));
+        self.client.send(&request).await
+    }
+
+    fn handle_response(&mut self, response: RemotingCommand) {
+        if let Some((_, Some(caller))) = self.in_flight.remove(&response.opaque) {
+            drop(caller.send(response));
+        }
+    }
+}

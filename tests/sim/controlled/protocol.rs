@@ -1,0 +1,179 @@
+//! The requests that replicas and operators send to the controller. The periods are shorter than Java's, so
+//! that failovers fit into a run.
+
+use super::link::{Order, REQUEST_TIMEOUT};
+use super::{Shared, View};
+use crate::dice::Dice;
+use crate::host::Moment;
+use crate::network::{HostId, client_address, node_at};
+use crate::node::NODES;
+use crate::remoting_client::RemotingClient;
+use raft::NodeId;
+use raft_namesrv::wire::RemotingCommand;
+use serde_json::json;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+
+const ALTER_SYNC_STATE_SET: i32 = 1001;
+const ELECT_MASTER: i32 = 1002;
+const REGISTER_BROKER: i32 = 1003;
+const GET_REPLICA_INFO: i32 = 1004;
+const GET_METADATA_INFO: i32 = 1005;
+const GET_NEXT_BROKER_ID: i32 = 1012;
+const APPLY_BROKER_ID: i32 = 1013;
+const MASTER_STILL_EXIST: i32 = 2011;
+
+const METADATA_INTERVAL: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const SET_CHECK_INTERVAL: Duration = Duration::from_millis(400);
+const OPERATOR_HOST_ID: HostId = 130;
+
+struct Session {
+    replica: Arc<Shared>,
+    dice: Dice,
+    /// The node that the last reply to code 1005 named.
+    contact: Option<NodeId>,
+    next_metadata: Moment,
+}
+
+/// Starts a replica, then follows the controller until the process ends.
+pub(super) async fn run(replica: Arc<Shared>, dice: Dice) {
+    let mut session = Session { replica, dice, contact: None, next_metadata: Moment::ZERO };
+    while session.join().await.is_none() {
+        session.back_off().await;
+    }
+    while !session.replica.state().has_role() {
+        session.replica.state().order_all(|| Order::Heartbeat);
+        if session.elect().await.is_none() {
+            session.back_off().await;
+        }
+    }
+    let mut next_poll = Moment::ZERO;
+    loop {
+        sleep(SET_CHECK_INTERVAL).await;
+        let now = session.replica.clock.now();
+        if now >= next_poll {
+            next_poll = now + POLL_INTERVAL;
+            session.poll().await;
+        }
+        session.alter_set().await;
+    }
+}
+
+impl Session {
+    async fn back_off(&mut self) {
+        sleep(self.dice.ms(100, 1_000)).await;
+    }
+
+    /// Gets an id if it has none, and registers it. The reply may name a master.
+    async fn join(&mut self) -> Option<()> {
+        let replica = Arc::clone(&self.replica);
+        if replica.state().id.is_none() {
+            let offer = self.ask(replica.request(GET_NEXT_BROKER_ID)).await?;
+            let id = offer.field("nextBrokerId")?;
+            let check_code = format!("{};{}", replica.address, replica.clock.now().as_millis());
+            let application = replica.request(APPLY_BROKER_ID).with("appliedBrokerId", id);
+            self.ask(application.with("registerCheckCode", &check_code)).await?;
+            replica.state().id = id.parse().ok();
+        }
+        self.ask(self.with_id(REGISTER_BROKER).with("brokerAddress", &replica.address)).await.map(drop)
+    }
+
+    async fn elect(&mut self) -> Option<RemotingCommand> {
+        self.ask(self.with_id(ELECT_MASTER).with("designateElect", "false")).await
+    }
+
+    /// Asks for the group's state, and for an election if a newer epoch has no master.
+    async fn poll(&mut self) -> Option<RemotingCommand> {
+        let request = self.replica.request(GET_REPLICA_INFO);
+        let view = View::parse(&self.ask(request.clone()).await?, &request)?;
+        if view.master.is_some() || view.master_epoch <= self.replica.state().view.master_epoch {
+            return None;
+        }
+        self.elect().await
+    }
+
+    async fn alter_set(&mut self) -> Option<RemotingCommand> {
+        let set = self.replica.state().propose_set(self.replica.clock.now())?;
+        let view = self.replica.state().view.clone();
+        let body = json!({"syncStateSet": set, "syncStateSetEpoch": view.set_epoch});
+        let request = self.replica.request(ALTER_SYNC_STATE_SET).with_body(body.to_string().into_bytes());
+        let request = request.with("masterBrokerId", &view.master?.to_string());
+        self.ask(request.with("masterEpoch", &view.master_epoch.to_string())).await
+    }
+
+    fn with_id(&self, code: i32) -> RemotingCommand {
+        self.replica.request(code).with("brokerId", &self.replica.state().id.unwrap().to_string())
+    }
+
+    /// Sends a request to the controller and adopts the view in its reply. Returns `None` if it failed.
+    async fn ask(&mut self, request: RemotingCommand) -> Option<RemotingCommand> {
+        if self.contact.is_none() || self.replica.clock.now() >= self.next_metadata {
+            self.find_contact().await;
+        }
+        let (reply, view) = self.replica.checked(&request, self.call(self.contact?, request.clone())).await?;
+        if let Some(view) = view {
+            self.replica.learn(self.replica.clock.now(), &view);
+        }
+        Some(reply)
+    }
+
+    /// Asks one node after another until one names a node. If none does, the old contact stays.
+    async fn find_contact(&mut self) {
+        let first = usize::try_from(self.replica.host_id).unwrap();
+        for node in NODES.into_iter().cycle().skip(first).take(NODES.len()) {
+            let reply = self.call(node, RemotingCommand::request(GET_METADATA_INFO, 0)).await;
+            if let Some(address) = reply.as_ref().and_then(|reply| reply.field("controllerLeaderAddress")) {
+                self.contact = Some(node_at(address));
+                break;
+            }
+        }
+        self.next_metadata = self.replica.clock.now() + METADATA_INTERVAL;
+    }
+
+    async fn call(&self, node: NodeId, request: RemotingCommand) -> Option<RemotingCommand> {
+        let (caller, reply) = oneshot::channel();
+        self.replica.state().links().get(&node)?.send(Order::Call(request, caller)).ok()?;
+        reply.await.ok()
+    }
+}
+
+impl Shared {
+    /// Executes `call` and checks the epochs in its reply. Returns `None` unless the request succeeded.
+    async fn checked(
+        &self,
+        request: &RemotingCommand,
+        call: impl Future<Output = Option<RemotingCommand>>,
+    ) -> Option<(RemotingCommand, Option<View>)> {
+        let committed = self.record.lock().epochs.newest(&self.group);
+        let reply = call.await?;
+        if ![0, MASTER_STILL_EXIST].contains(&reply.code) {
+            self.log(|| format!("gets code {} for code {}: {:?}", reply.code, request.code, reply.remark));
+            return None;
+        }
+        let view = View::parse(&reply, request);
+        if let Some(view) = &view {
+            let mut observed = self.record.lock();
+            let verdict = observed.epochs.replied(&self.group, view, &committed);
+            observed.record_verdict(verdict);
+        }
+        Some((reply, view))
+    }
+
+    /// Asks `node` to make this replica the master, as `mqadmin electMaster` does.
+    pub(super) async fn designate(self: Arc<Self>, node: NodeId) {
+        let Some(id) = self.state().id else { return };
+        self.log(|| format!("is designated at node {node}"));
+        let request = self.request(ELECT_MASTER).with("designateElect", "true");
+        let request = request.with("brokerId", &id.to_string());
+        let call = async {
+            let address = client_address(node);
+            let stream = self.network.connect(OPERATOR_HOST_ID, self.clock, &address, None).await.ok()?;
+            RemotingClient::new(stream).call(&request).await.ok()
+        };
+        drop(timeout(REQUEST_TIMEOUT, self.checked(&request, call)).await);
+    }
+}

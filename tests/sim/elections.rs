@@ -1,0 +1,75 @@
+//! Follows the controller's decisions in log order, so that each can be checked against the state before it.
+
+use crate::host::Moment;
+use crate::invariants::in_sync;
+use crate::record::Observations;
+use raft::AppliedEntry;
+use std::collections::{BTreeMap, BTreeSet};
+use storage::RouteInfo;
+use storage::command::Name;
+use storage::controller::{ControlledGroup, ElectionReason, GroupChange, Replica};
+use storage::outcome::Event;
+
+#[derive(Default)]
+pub(crate) struct Elections {
+    /// The replicas, master, master epoch and set of each group.
+    groups: BTreeMap<Name, ControlledGroup>,
+    pub(crate) counts: ElectionCounts,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct ElectionCounts {
+    pub(crate) by_close: u64,
+    pub(crate) by_timeout: u64,
+    pub(crate) by_operator: u64,
+    /// Elections in groups that had lost their master.
+    pub(crate) after_vacancy: u64,
+}
+
+impl Elections {
+    /// Adopts the tables after the last checked entry, which may have been a snapshot without events.
+    pub(crate) fn catch_up(&mut self, table: &RouteInfo) {
+        self.groups =
+            table.controlled_groups().map(|(name, group)| (name.clone(), (**group).clone())).collect();
+    }
+
+    fn apply(&mut self, name: &Name, change: &GroupChange) {
+        let group = self.groups.entry(name.clone()).or_default();
+        match change {
+            GroupChange::IdAssigned { id, address } => {
+                group.replicas.insert(*id, Replica { address: address.clone(), check_code: Name::default() });
+            }
+            GroupChange::SetChanged { members, .. } => group.sync_state_set.clone_from(members),
+            GroupChange::MasterLost { master_epoch, .. } => {
+                (group.master, group.master_epoch) = (None, *master_epoch);
+            }
+            GroupChange::MasterElected(election) => {
+                (group.master, group.master_epoch) = (Some(election.id), election.master_epoch);
+                group.sync_state_set = BTreeSet::from([election.id]);
+                match election.reason {
+                    ElectionReason::Disconnected => self.counts.by_close += 1,
+                    ElectionReason::TimedOut => self.counts.by_timeout += 1,
+                    ElectionReason::Designated => self.counts.by_operator += 1,
+                    ElectionReason::NoMaster => self.counts.after_vacancy += 1,
+                    ElectionReason::First | ElectionReason::Forced | ElectionReason::Restarted => {}
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Observations {
+    /// Called when the first node applies an entry.
+    pub(crate) fn check_group_changes(&mut self, now: Moment, entry: &AppliedEntry) {
+        for event in &entry.events {
+            let Event::GroupChanged { broker, change } = event else { continue };
+            self.log(now, || format!("{broker} at {}: {change}", entry.id));
+            let before = self.elections.groups.entry(broker.clone()).or_default();
+            let verdict = in_sync::check_winner(broker, before, change);
+            let verdict = verdict.and(self.healthy.check(broker, before, change));
+            self.record_verdict(verdict);
+            self.elections.apply(broker, change);
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Once the faults are over, every controlled group has a master that knows it and has id 0 in the routes, and
+//! all replicas are in its SyncStateSet. If that master then dies, another replica is elected in time.
+
+use crate::controlled::{Groups, View};
+use crate::node::SimNode;
+use std::time::Duration;
+
+/// Time to notice a death, survey the nodes and apply the election, allowing for late packets.
+const ELECTED_WITHIN: Duration = Duration::from_millis(2_500);
+
+/// The error describes the first condition that does not hold yet.
+pub(crate) fn check_settled(groups: &Groups, nodes: &[SimNode]) -> Result<(), String> {
+    for table in nodes.iter().filter_map(SimNode::node).map(|node| node.table()) {
+        for name in &groups.names {
+            let group = table.controlled_group(name);
+            let master = group.master_address().ok_or_else(|| format!("{name} has no master: {group:?}"))?;
+            if table.group(name).and_then(|routed| routed.master()) != Some(master) {
+                return Err(format!("the master {master} of {name} does not have id 0"));
+            }
+            for replica in groups.members(name) {
+                let (state, address) = (replica.state(), &replica.shared.address);
+                if !state.is_running() || state.view.master_epoch != group.master_epoch {
+                    return Err(format!("{address} has no role in the current epoch of {group:?}"));
+                }
+                if !state.id.is_some_and(|id| group.sync_state_set.contains(&id)) {
+                    return Err(format!("{address} is not in the SyncStateSet of {group:?}"));
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the time limit for replacing a master. `silence` is how long the nodes must wait to know that it is
+/// dead.
+pub(crate) fn limit(silence: Duration, extra_time: Duration) -> Duration {
+    silence + ELECTED_WITHIN + extra_time
+}
+
+/// Whether the dead master of `before` still has to be replaced. Its last request may have shrunk the set.
+pub(crate) fn is_due(before: &View, current: &View) -> bool {
+    let has_successor = current.set.iter().any(|id| Some(*id) != before.master);
+    has_successor && current.master.is_none_or(|master| Some(master) == before.master)
+}

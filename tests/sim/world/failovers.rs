@@ -1,0 +1,142 @@
+//! The checks and phases of runs with the controller. They do nothing in other runs.
+
+use super::{LEADER_WARMUP, World};
+use crate::dice::Dice;
+use crate::invariants::failover;
+use crate::node::NODES;
+use std::time::Duration;
+use storage::command::Name;
+
+/// Time limit for the groups to settle in an undisturbed cluster.
+const SETTLED_WITHIN: Duration = Duration::from_secs(25);
+/// How long a fault lasts beyond the time at which the controller could react to it.
+const OBSERVE_FOR: Duration = Duration::from_secs(1);
+/// A master has dropped its stalled slaves from the set after this time.
+const SET_SHRINKS_WITHIN: Duration = Duration::from_millis(2_500);
+
+/// How a master fails.
+#[derive(Debug, Clone, Copy)]
+enum Failure {
+    Killed,
+    Vanished,
+    Hung,
+}
+
+impl World {
+    /// Returns the index of the replica that the newest table names as a group's master.
+    pub(crate) fn master_of(&self, group: &Name) -> Option<usize> {
+        let master = self.record.lock().epochs.newest(group).master?;
+        self.groups.position(group, master)
+    }
+
+    /// Advances the groups, and checks their health and their messages.
+    pub(super) fn check_groups(&mut self) {
+        if self.groups.replicas.is_empty() {
+            return;
+        }
+        self.groups.step(self.now, &self.record);
+        let mut observed = self.record.lock();
+        let decider = observed.reachability.decider(self.now, LEADER_WARMUP, NODES.len());
+        let is_undisturbed = decider.is_some_and(|decider| decider.nodes.len() == NODES.len())
+            && self.older_copy.is_none()
+            && !self.nodes.iter().any(|node| node.is_stopping())
+            && self.nodes.iter().all(|node| node.is_ready());
+        for replica in &self.groups.replicas {
+            let reaches = |node| self.is_running(node) && self.network.linked(node, replica.shared.host_id);
+            observed.healthy.sample(self.now, replica, reaches, is_undisturbed);
+            let (state, group) = (replica.state(), &replica.shared.group);
+            if let Some(id) = state.id.filter(|id| observed.epochs.newest(group).set.contains(id)) {
+                let verdict = observed.in_sync.check_member(group, id, &state.log);
+                observed.record_verdict(verdict);
+            }
+        }
+    }
+
+    /// Steps until all groups have settled, and the deposal of any replica would be a violation.
+    pub(super) fn await_groups(&mut self, when: &str) -> Result<(), String> {
+        let within = SETTLED_WITHIN + 4 * self.extra_time;
+        let latest = self.now + within;
+        loop {
+            let is_protected = |address| self.record.lock().healthy.is_protected(address);
+            let all_protected =
+                self.groups.replicas.iter().all(|replica| is_protected(&replica.shared.address));
+            match failover::check_settled(&self.groups, &self.nodes) {
+                Err(missing) if self.now > latest => {
+                    return Err(format!("the groups did not settle {when} within {within:?}: {missing}"));
+                }
+                // Slow disks can keep disturbing the cluster.
+                Ok(()) if all_protected || self.now > latest => return Ok(()),
+                _ => self.calm(Duration::from_millis(100))?,
+            }
+        }
+    }
+
+    /// Subjects a master to one or two single faults in an otherwise undisturbed cluster.
+    pub(super) fn fail_masters(&mut self, seed: u64) -> Result<(), String> {
+        let Some(group) = self.groups.names.last().cloned() else { return Ok(()) };
+        let mut dice = Dice::of(seed, "failovers", 0);
+        self.await_groups("after the faults")?;
+        match dice.within(0, 4) {
+            0 => self.cut_master_off_from_leader(&group)?,
+            1 => self.kill_only_copy(&group)?,
+            _ => {}
+        }
+        let failures = [Failure::Killed, Failure::Killed, Failure::Vanished, Failure::Hung];
+        self.replace_master(&group, dice.pick(&failures).unwrap())
+    }
+
+    fn replace_master(&mut self, group: &Name, failure: Failure) -> Result<(), String> {
+        let before = self.record.lock().epochs.newest(group);
+        let Some(master) = self.master_of(group) else { return Ok(()) };
+        // The nodes must have trusted disconnects when they got the last heartbeat.
+        let is_trusted = self.record.lock().reachability.disconnects_are_trusted(self.now - OBSERVE_FOR);
+        let mut silence = self.groups.timeout;
+        match failure {
+            Failure::Killed if is_trusted => {
+                self.groups.replicas[master].die(true);
+                silence = Duration::ZERO;
+            }
+            Failure::Killed => self.groups.replicas[master].die(true),
+            Failure::Vanished => self.groups.replicas[master].die(false),
+            Failure::Hung => self.groups.replicas[master].hang(),
+        }
+        let limit = failover::limit(silence, 2 * self.extra_time);
+        let latest = self.now + limit;
+        while failover::is_due(&before, &self.record.lock().epochs.newest(group)) {
+            if self.now > latest {
+                return Err(format!("the master of {group} ({failure:?}) was not replaced within {limit:?}"));
+            }
+            self.step()?;
+        }
+        self.groups.replicas[master].wake();
+        self.groups.replicas[master].start(&self.outside);
+        Ok(())
+    }
+
+    /// The other nodes still hear the master, so it must stay.
+    fn cut_master_off_from_leader(&mut self, group: &Name) -> Result<(), String> {
+        let Some(master) = self.master_of(group) else { return Ok(()) };
+        let leader = self.record.lock().reachability.leader().unwrap_or(NODES[0]);
+        let duration = self.groups.timeout + OBSERVE_FOR;
+        self.groups.replicas[master].cut_from(leader, true, self.now + duration);
+        self.calm(duration)?;
+        self.network.heal();
+        // Until the leader has noticed the end of the old connection, it would hide a disconnect.
+        self.calm(2 * OBSERVE_FOR)?;
+        self.await_groups("after a master was cut off from the leader")
+    }
+
+    /// Kills a master whose slaves are alive but have left the set. The group must wait for it.
+    fn kill_only_copy(&mut self, group: &Name) -> Result<(), String> {
+        let Some(master) = self.master_of(group) else { return Ok(()) };
+        let until = self.now + SET_SHRINKS_WITHIN + OBSERVE_FOR;
+        for replica in self.groups.replicas.iter_mut().filter(|replica| replica.shared.group == *group) {
+            replica.stall_until(until);
+        }
+        self.calm(SET_SHRINKS_WITHIN)?;
+        self.groups.replicas[master].die(true);
+        self.calm(OBSERVE_FOR)?;
+        self.groups.replicas[master].start(&self.outside);
+        self.await_groups("after the only copy returned")
+    }
+}

@@ -79,10 +79,11 @@ impl Client {
         let text = number.to_string();
         let fields = [("namespace", NAMESPACE), ("key", &*self.key), ("value", &*text)];
         let request = client.request(code::PUT_KV_CONFIG, &fields);
+        let sent = self.clock.now();
         let response = timeout(REQUEST_TIMEOUT, client.call(&request)).await.map_err(io::Error::other)??;
         if response.code == 0 {
             let mut observed = self.record.lock();
-            observed.acknowledged.wrote(&self.key, node, number);
+            observed.acknowledged.wrote(&self.key, node, sent, number);
             observed.trace_event("wrote", number);
         }
         Ok(())
@@ -117,6 +118,7 @@ impl Client {
         let before = self.record.lock().acknowledged.at_least(&self.key, node, linearizable);
         let fields = [("namespace", NAMESPACE), ("key", &*self.key)];
         let request = through_leader(client.request(code::GET_KV_CONFIG, &fields), linearizable);
+        let sent = self.clock.now();
         let response = timeout(REQUEST_TIMEOUT, client.call(&request)).await.map_err(io::Error::other)??;
         let value = match response.code {
             0 => response.field("value").and_then(|value| value.parse().ok()),
@@ -125,7 +127,7 @@ impl Client {
         };
         if let Some(value) = value {
             let mut observed = self.record.lock();
-            let verdict = observed.acknowledged.read(&self.key, node, before, value);
+            let verdict = observed.acknowledged.read(&self.key, node, sent, before, value);
             observed.record_verdict(verdict);
         }
         Ok(())

@@ -123,19 +123,21 @@ impl Record {
 
     pub(crate) fn process_started(&self, now: Moment, node: NodeId) {
         let mut observed = self.lock();
+        observed.log(now, || format!("node {node} starts"));
         let newest = observed.checked;
         observed.reachability.started(now, node);
         observed.notices.started(node, newest);
         observed.routes.started(now, node);
         if observed.routes.readiness.recovery_wait.is_some() {
             // The node may serve stale data after a restart.
-            observed.acknowledged.started(node);
+            observed.acknowledged.started(now, node);
         }
     }
 
     pub(crate) fn process_ended(&self, node: NodeId) {
         let mut observed = self.lock();
         let now = observed.now;
+        observed.log(now, || format!("node {node} exits"));
         observed.reachability.ended(now, node);
         observed.present.remove(&node);
     }

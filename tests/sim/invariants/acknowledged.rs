@@ -4,12 +4,15 @@
 //! Each key has one writer, which writes 1, 2, 3 and so on, and tries each number once. A write with an
 //! unknown outcome may be applied at any later time, since its request may be queued at a paused process.
 
+use crate::host::Moment;
 use raft::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub(crate) struct Acknowledged {
     keys: BTreeMap<String, Numbers>,
+    /// When each node last restarted with permission to serve stale data.
+    restarted: BTreeMap<NodeId, Moment>,
     pub(crate) writes: u64,
 }
 
@@ -38,12 +41,21 @@ impl Acknowledged {
         numbers.tried
     }
 
-    pub(crate) fn wrote(&mut self, key: &str, node: NodeId, number: u64) {
+    /// Records the acknowledgment of a write that was sent at `sent`.
+    pub(crate) fn wrote(&mut self, key: &str, node: NodeId, sent: Moment, number: u64) {
         self.writes += 1;
         let numbers = self.keys.entry(key.into()).or_default();
         numbers.acknowledged = numbers.acknowledged.max(number);
         numbers.unknown.remove(&number);
-        let by_node = numbers.by_node.entry(node).or_default();
+        self.returned(key, node, sent, number);
+    }
+
+    /// Raises the minimum for the node's later reads, unless the response came from before its restart.
+    fn returned(&mut self, key: &str, node: NodeId, sent: Moment, number: u64) {
+        if self.restarted.get(&node).is_some_and(|restarted| sent < *restarted) {
+            return;
+        }
+        let by_node = self.keys.entry(key.into()).or_default().by_node.entry(node).or_default();
         *by_node = number.max(*by_node);
     }
 
@@ -56,22 +68,29 @@ impl Acknowledged {
     }
 
     /// Forgets what a restarted node returned before.
-    pub(crate) fn started(&mut self, node: NodeId) {
+    pub(crate) fn started(&mut self, now: Moment, node: NodeId) {
+        self.restarted.insert(node, now);
         for numbers in self.keys.values_mut() {
             numbers.by_node.retain(|other, _| *other != node);
         }
     }
 
     /// Checks a read that returned `number` (0 for no value). `minimum` is from [`Self::at_least`].
-    pub(crate) fn read(&mut self, key: &str, node: NodeId, minimum: u64, number: u64) -> Result<(), String> {
-        let Some(numbers) = self.keys.get_mut(key) else { return Ok(()) };
+    pub(crate) fn read(
+        &mut self,
+        key: &str,
+        node: NodeId,
+        sent: Moment,
+        minimum: u64,
+        number: u64,
+    ) -> Result<(), String> {
+        let Some(numbers) = self.keys.get(key) else { return Ok(()) };
         if !numbers.is_valid(number, minimum) {
             return Err(format!(
                 "node {node} returned {number} for {key}, expected at least {minimum}: {numbers:?}"
             ));
         }
-        let by_node = numbers.by_node.entry(node).or_default();
-        *by_node = number.max(*by_node);
+        self.returned(key, node, sent, number);
         Ok(())
     }
 
@@ -85,4 +104,18 @@ impl Acknowledged {
         }
         Ok(())
     }
+}
+
+#[test]
+fn delayed_response_does_not_bind_the_next_process() {
+    let ms = Moment::from_millis;
+    let mut acknowledged = Acknowledged::default();
+    let number = acknowledged.next_write("k");
+    acknowledged.started(ms(1_000), 3);
+    acknowledged.wrote("k", 3, ms(800), number);
+    acknowledged.read("k", 3, ms(900), 0, number).unwrap();
+    assert_eq!(acknowledged.at_least("k", 3, false), 0);
+    assert_eq!(acknowledged.at_least("k", 3, true), number);
+    acknowledged.read("k", 3, ms(1_100), 0, number).unwrap();
+    assert_eq!(acknowledged.at_least("k", 3, false), number);
 }

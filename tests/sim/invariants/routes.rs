@@ -110,13 +110,17 @@ impl Routes {
         self.readiness.recovery_wait.is_some_and(waited)
     }
 
+    /// Returns when the node's current process started, unless the lookup went to an earlier one. The network
+    /// can delay a response until its node has restarted.
+    fn responder_started(&self, lookup: &Lookup) -> Option<Moment> {
+        self.started.get(&lookup.node).copied().filter(|started| *started <= lookup.at)
+    }
+
     /// Whether the node had to know the master at the time of the lookup.
     fn must_know(&self, now: Moment, lookup: &Lookup) -> bool {
         let Some(known) = self.known.get(&lookup.master) else { return false };
         let had = self.at.get(&(lookup.node, lookup.master.clone())).is_some_and(|at| *at <= lookup.at);
-        // A lookup that was sent before the restart may have been answered by the previous process.
-        let known_before_start =
-            self.started.get(&lookup.node).is_some_and(|started| *known < *started && *started <= lookup.at);
+        let known_before_start = self.responder_started(lookup).is_some_and(|started| *known < started);
         let caught_up = known_before_start && !self.may_be_stale(now, lookup.node);
         had && *known <= lookup.at || caught_up || lookup.linearizable && *known <= lookup.at
     }
@@ -144,9 +148,8 @@ impl Routes {
         }
         // The node has had no contact since it started.
         let never_had_contact = self
-            .started
-            .get(&lookup.node)
-            .is_some_and(|started| isolated_since <= *started + SAMPLE_TOLERANCE);
+            .responder_started(lookup)
+            .is_some_and(|started| isolated_since <= started + SAMPLE_TOLERANCE);
         never_had_contact.then(|| format!("{text} it has been isolated since it started"))
     }
 
@@ -200,4 +203,18 @@ fn masters_of(route: &Value) -> Option<Vec<&str>> {
     let complete = queues.iter().all(|queue| names.contains(&&queue["brokerName"]))
         && brokers.iter().all(|broker| broker["brokerAddrs"].as_object().is_some_and(|all| !all.is_empty()));
     complete.then(|| brokers.iter().filter_map(|broker| broker["brokerAddrs"]["0"].as_str()).collect())
+}
+
+#[test]
+fn delayed_response_is_not_attributed_to_the_next_process() {
+    let ms = Duration::from_millis;
+    let mut routes = Routes::default();
+    routes.started(ms(1_000), 3);
+    let violation = |at| {
+        let master = BrokerKey { cluster: "C".into(), address: "10.1.0.0:10911".into() };
+        let lookup = Lookup { at, node: 3, master, name: "b0".into(), topic: 0, linearizable: false };
+        routes.staleness_violation(ms(1_100), &lookup, 0, Some(ms(1_000)))
+    };
+    assert_eq!(violation(ms(800)), None);
+    assert!(violation(ms(1_050)).is_some(), "the new process responded without any contact");
 }

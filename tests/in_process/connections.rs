@@ -220,7 +220,7 @@ async fn repeated_heartbeats_are_all_counted() {
     let idle_ms = |broker: &Broker| {
         let key =
             BrokerKey { cluster: broker.cluster.as_str().into(), address: broker.address.as_str().into() };
-        node.running.liveness.idle_ms(&key).unwrap()
+        node.running.liveness.idle_ms(&key)
     };
     let counted = || {
         let requests = node.running.server.counters().requests.iter();
@@ -229,8 +229,9 @@ async fn repeated_heartbeats_are_all_counted() {
     };
     let (beats, heartbeats) = counted();
     for (round, sends) in (1..).zip([0, 0, 0, 0, 1, 1, 1, 0]) {
-        until("both brokers are briefly idle", async || brokers.iter().all(|broker| idle_ms(broker) >= 40))
-            .await;
+        // A broker has no idle time until liveness has processed its registration, which may follow the reply.
+        let is_idle = |broker| idle_ms(broker).is_some_and(|ms| ms >= 40);
+        until("both brokers are briefly idle", async || brokers.iter().all(is_idle)).await;
         // Each round uses a new `opaque` id. The last frame is split in two and follows a lookup.
         let frame = bytes_of(&brokers[sends].heartbeat().oneway());
         let lookup = request(code::GET_NAMESRV_CONFIG, &[]);
@@ -241,7 +242,7 @@ async fn repeated_heartbeats_are_all_counted() {
         client.send_bytes(&frame[frame.len() - 1..]).await;
         client.done(&request(code::GET_NAMESRV_CONFIG, &[])).await;
         assert_eq!(counted(), (beats + 3 * round, heartbeats + 3 * round));
-        assert!(idle_ms(&brokers[sends]) < idle_ms(&brokers[1 - sends]), "round {round}");
+        assert!(idle_ms(&brokers[sends]).unwrap() < idle_ms(&brokers[1 - sends]).unwrap(), "round {round}");
     }
     node.stop().await;
 }

@@ -46,8 +46,10 @@ fn broker_idle_time_grows_until_the_next_heartbeat() {
     let at = node.at();
     let mut broker = Client::connect(node.address).unwrap();
     broker.call_ok(&registration("g", "0", "10.0.0.1:10911", &["t0", "t1"]));
-    let idle_ms = || json_of(&["brokers", "--json", "-n", &at])[0]["idleMs"].as_u64().unwrap();
-    until("the broker has been idle for a second", || idle_ms() >= 1_000);
+    let known_idle_ms = || json_of(&["brokers", "--json", "-n", &at])[0]["idleMs"].as_u64();
+    // The idle time is null until liveness has processed the registration, which may follow the reply.
+    until("the broker has been idle for a second", || known_idle_ms().is_some_and(|ms| ms >= 1_000));
+    let idle_ms = || known_idle_ms().unwrap();
     let before = idle_ms();
     let table = stdout_of(&["brokers", "-n", &at]);
     let after = idle_ms();

@@ -58,7 +58,6 @@ fn kept(node: &Stopped) -> Vec<PathBuf> {
         .filter(|path| path.is_dir() && path.extension().is_none())
         .collect();
     kept.sort();
-    assert_eq!(kept.len(), 2, "{kept:?}");
     kept
 }
 
@@ -69,10 +68,6 @@ fn damage(snapshot: &Path) {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     std::fs::write(path, bytes).unwrap();
-}
-
-fn move_to(snapshot: &Path, away: &TempDir) {
-    std::fs::rename(snapshot, away.path().join(snapshot.file_name().unwrap())).unwrap();
 }
 
 /// The older snapshot plus the log reproduce the same tables. If the older snapshot is missing too, the node
@@ -92,13 +87,12 @@ async fn damaged_newest_snapshot_can_be_moved_away() {
         (table.revision(), table.state_hash())
     };
     let stopped = node.stop().await;
-    let snapshots = kept(&stopped);
-    damage(&snapshots[1]);
+    let [_, newest]: [PathBuf; 2] = kept(&stopped).try_into().unwrap();
+    damage(&newest);
     let why = stopped.refusal().await;
-    assert!(why.contains("damaged") && why.contains(snapshots[1].to_str().unwrap()), "{why}");
+    assert!(why.contains("damaged") && why.contains(newest.to_str().unwrap()), "{why}");
 
-    let away = TempDir::new().unwrap();
-    move_to(&snapshots[1], &away);
+    std::fs::remove_dir_all(newest).unwrap();
     let node = stopped.start().await;
     node.ready().await;
     let table = node.running.node.table();
@@ -110,7 +104,10 @@ async fn damaged_newest_snapshot_can_be_moved_away() {
     drop(table);
 
     let stopped = node.stop().await;
-    move_to(&snapshots[0], &away);
+    // The node may have replaced the damaged snapshot by now.
+    for snapshot in kept(&stopped) {
+        std::fs::remove_dir_all(snapshot).unwrap();
+    }
     let marker = || Marker::decode(&std::fs::read(stopped.data().join("marker")).unwrap()).unwrap();
     let before = marker();
     let why = stopped.refusal().await;
@@ -165,13 +162,14 @@ async fn node_refuses_to_start_without_its_received_snapshot() {
         .await;
     let stopped = back.stop().await;
 
-    let moved = TempDir::new().unwrap();
-    let snapshots = kept(&stopped);
-    move_to(&snapshots[1], &moved);
+    let away = TempDir::new().unwrap();
+    let moved = away.path().join("snapshot");
+    let [_, received]: [PathBuf; 2] = kept(&stopped).try_into().unwrap();
+    std::fs::rename(&received, &moved).unwrap();
     let why = stopped.refusal().await;
     assert!(why.contains("entries are missing between") && why.contains("damaged-snapshot.md"), "{why}");
     // With the snapshot restored, the node starts.
-    std::fs::rename(moved.path().join(snapshots[1].file_name().unwrap()), &snapshots[1]).unwrap();
+    std::fs::rename(moved, received).unwrap();
     let back = stopped.start().await;
     back.ready().await;
     for node in nodes.into_iter().chain([back]) {

@@ -8,6 +8,8 @@ JAVA_RELEASE ?= 5.5.0
 COUNT ?= 1000
 FIRST ?= 0
 SEED ?=
+# More arguments for the test executable of `make sim`, such as --include-ignored.
+SIM_ARGS ?=
 # How long `make chaos` injects faults, and `make fuzz` tries each target, seconds.
 DURATION_S ?= 60
 # How long messages flow in `make soak`.
@@ -61,7 +63,7 @@ fix: ## let the tools rewrite what they can
 .PHONY: sim
 sim: ## simulated clusters under faults, COUNT=n seeds; SEED=n runs one again and tells what happens
 	RUSTFLAGS="--cfg tokio_unstable" SIM_COUNT=$(COUNT) SIM_FIRST=$(FIRST) SIM_SEED=$(SEED) \
-	  $(CARGO) test --release --target-dir target/sim --test sim -- --nocapture
+	  $(CARGO) test --workspace --locked --profile sim --test sim -- --nocapture $(SIM_ARGS)
 
 .PHONY: soak soak-raft soak-brokers
 soak: soak-raft soak-brokers ## both soak tests

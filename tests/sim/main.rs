@@ -38,7 +38,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use storage::deliberate_bug::Bug;
 use world::{Outcome, World};
 
-/// Number of seeds in a plain test run. CI continues with the next seed (`.ci/run`).
+/// Number of seeds in a plain test run. CI runs more with `make sim`.
 const SEEDS: u64 = 20;
 /// Number of seeds that run in parallel.
 const THREADS: usize = 2;

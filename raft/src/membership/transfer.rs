@@ -50,7 +50,24 @@ impl LeadershipTransfer {
             Reply::Transferred { leader } => Ok(leader),
             other => Err(other),
         };
-        self.leader.ask(deadline, here, request, done).await.into_result()
+        let before = self.monitor.leadership();
+        let outcome = self.leader.ask(deadline, here, request, done).await;
+        // The election can overtake the reply, or the reply can be lost. The new leader shows the outcome.
+        if matches!(outcome, ProposalOutcome::Unknown(_)) {
+            let elected = tokio::select! {
+                biased;
+                elected = self.elected_after(before.term, deadline) => elected,
+                () = self.monitor.leaderless() => None,
+            };
+            let is_wanted = |leader: &NodeId| match to {
+                Some(to) => *leader == to,
+                None => before.leader.is_some_and(|former| former != *leader),
+            };
+            if let Some(leader) = elected.filter(is_wanted) {
+                return Ok(leader);
+            }
+        }
+        outcome.into_result()
     }
 
     /// Transfers this node's own leadership. Continues if the caller is cancelled.
@@ -87,16 +104,18 @@ impl LeadershipTransfer {
         if let Err(e) = self.raft.trigger().transfer_leader(successor).await {
             return ProposalOutcome::refused(e.to_string());
         }
-        let mut changes = self.monitor.subscribe_leadership();
-        let elected = changes.wait_for(|now| now.term > before.term && now.leader.is_some());
-        match timeout_at(deadline, elected).await {
-            Ok(Ok(now)) => match now.leader {
-                Some(leader) if leader == successor => ProposalOutcome::Done(leader),
-                Some(other) => ProposalOutcome::refused(format!("node {other} was elected instead")),
-                None => ProposalOutcome::Unknown("no leader is known".into()),
-            },
-            _ => ProposalOutcome::Unknown(format!("node {successor} was not elected in time")),
+        match self.elected_after(before.term, deadline).await {
+            Some(leader) if leader == successor => ProposalOutcome::Done(leader),
+            Some(other) => ProposalOutcome::refused(format!("node {other} was elected instead")),
+            None => ProposalOutcome::Unknown(format!("node {successor} was not elected in time")),
         }
+    }
+
+    /// Waits for the leader of a term after `term`.
+    async fn elected_after(&self, term: u64, deadline: Instant) -> Option<NodeId> {
+        let mut changes = self.monitor.subscribe_leadership();
+        let elected = changes.wait_for(|now| now.term > term && now.leader.is_some());
+        timeout_at(deadline, elected).await.ok()?.ok()?.leader
     }
 
     /// Picks a reachable voter: `wanted`, or else the one with the longest log. Skips diverged nodes, which

@@ -242,6 +242,25 @@ async fn large_entries_are_sent_in_bounded_pieces() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn transfer_succeeds_when_its_reply_is_lost() {
+    for names_successor in [true, false] {
+        let cluster = Cluster::started(3, |_| ()).await;
+        let old = cluster.leader().await;
+        let asker = cluster.follower_of(old);
+        cluster.node(asker).propose(put("k", "v"), in_secs(5)).await.unwrap();
+        // The request contains no text, so it is recognized by the bytes of its timeout.
+        let timeout = Duration::from_millis(u64::from_le_bytes(*b"xyz\0\0\0\0\0"));
+        cluster.partitions.lose_answer(asker, "xyz");
+        let to = names_successor.then_some(asker);
+        let new = cluster.node(asker).transfer(to, Instant::now() + timeout).await.unwrap();
+        assert_eq!(cluster.partitions.times_sent(), 1);
+        assert_eq!(cluster.leader().await, new);
+        assert!(new != old && to.is_none_or(|to| to == new), "from {old} to {new}, wanted {to:?}");
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn leadership_is_transferred_to_the_wanted_voter() {
     let cluster = Cluster::started(3, |_| ()).await;
     let old = cluster.leader().await;

@@ -10,5 +10,5 @@ mod vote_latency;
 pub(crate) use alerts::Alerts;
 pub(crate) use incarnations::{Incarnation, IncarnationRefusal, Incarnations, ProcessClaim};
 pub(crate) use members::{Contact, MemberSet, MemberView, Members};
-pub(crate) use node::LocalNode;
+pub(crate) use node::{Lifecycle, LocalNode};
 pub(crate) use vote_latency::{VOTE_TIMEOUT, VoteLatency};

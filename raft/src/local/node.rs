@@ -2,9 +2,10 @@
 
 use super::{Alerts, Incarnation, Incarnations, MemberView, VoteLatency};
 use crate::api::{AlertKey, Directory, Member, Metrics, NodeId, Options, check_peer_address};
-use crate::util::WarnLimits;
+use crate::util::{WarnLimits, blocking};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use storage::disk::SpaceLevel;
@@ -65,6 +66,16 @@ impl LocalNode {
             diverged: AtomicBool::new(false),
             differing: Mutex::default(),
         }
+    }
+
+    /// Persists the cluster id. Shutdown waits for the write, even if the caller is cancelled.
+    pub(crate) async fn save_cluster_id(&self, cluster_id: u128) -> io::Result<()> {
+        let (directory, task) = (Arc::clone(&self.directory), self.lifecycle.tasks.token());
+        blocking(move || {
+            let _task = task;
+            directory.save_cluster_id(cluster_id)
+        })
+        .await
     }
 
     /// Logs a warning that peers can cause at will, rate-limited per `kind`. Long text is truncated.

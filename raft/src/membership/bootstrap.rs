@@ -14,7 +14,6 @@ use crate::peer::connection::Limit;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{BootstrapInfo, Dial, Reply, Request};
 use crate::peer::peers::Peers;
-use crate::util::blocking;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -237,8 +236,7 @@ impl Bootstrap {
             return Ok(saved);
         }
         let generated = self.local.runtime.random_id();
-        let directory = Arc::clone(&self.local.directory);
-        blocking(move || directory.save_cluster_id(generated)).await?;
+        self.local.save_cluster_id(generated).await?;
         Ok(generated)
     }
 

@@ -43,8 +43,10 @@ use crate::rpc_handlers::raft::RaftRpc;
 use crate::rpc_handlers::snapshot::SnapshotRpc;
 use crate::snapshots::driver::SnapshotDriver;
 use crate::snapshots::installer::SnapshotInstaller;
+use crate::snapshots::stoppable::StoppableSnapshots;
 use std::sync::Arc;
 use storage::format;
+use storage::snapshots::Snapshots;
 use tokio::sync::{Notify, mpsc};
 
 /// A running node, with the components that unit tests call directly.
@@ -62,6 +64,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
     let fingerprint = fingerprint(&options)?;
     let config = config::check(&options)?;
     let local = Arc::new(LocalNode::new(options, directory_id, directory, log.clone(), runtime.clone()));
+    let snapshots: Arc<dyn Snapshots> = Arc::new(StoppableSnapshots::new(snapshots, &local.lifecycle));
     truncated_tail::report(&local);
     incarnation::report_if_fenced(&local);
 

@@ -9,9 +9,7 @@ use super::stream::BoxedStream;
 use super::tls::{self, CallerCertificate};
 use crate::api::AlertKey;
 use crate::local::LocalNode;
-use crate::util::blocking;
 use std::io;
-use std::sync::Arc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -153,6 +151,5 @@ async fn join_cluster(local: &LocalNode, caller: &NodeInfo, request: &Connection
         return Ok(());
     }
     tracing::info!("node {} is adding this node to cluster {cluster_id:032x}", caller.node_id);
-    let directory = Arc::clone(&local.directory);
-    blocking(move || directory.save_cluster_id(cluster_id)).await
+    local.save_cluster_id(cluster_id).await
 }

@@ -1,5 +1,5 @@
-//! Tests consensus through its public API with in-process nodes. All tests except `real_disk` run on paused
-//! time. The tests share one binary because openraft's generics dominate the build time.
+//! Tests consensus through its public API with in-process nodes. All tests except `real_disk` and `shutdown`
+//! run on paused time. The tests share one binary because openraft's generics dominate the build time.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
@@ -17,6 +17,7 @@ mod lost_messages;
 mod member_addresses;
 mod members;
 mod real_disk;
+mod shutdown;
 mod single;
 mod slow_disks;
 mod three;

@@ -228,6 +228,11 @@ impl Cluster {
 
     /// Starts a node and returns its peer address.
     pub async fn start(&mut self, id: NodeId) -> String {
+        self.start_with(id, |_| ()).await
+    }
+
+    /// Like [`Self::start`], with some parts replaced.
+    pub async fn start_with(&mut self, id: NodeId, replace: impl FnOnce(&mut Parts)) -> String {
         let at = id as usize - 1;
         let address = self.address(id);
         if let Some(dying) = self.dying.remove(&id) {
@@ -236,7 +241,7 @@ impl Cluster {
         let disk = &self.disks[at];
         let unplugged = CancellationToken::new();
         let starts = disk.directory.starts.fetch_add(1, Ordering::Relaxed);
-        let parts = Parts {
+        let mut parts = Parts {
             log: disk.log.clone() as Arc<dyn Log>,
             snapshots: Arc::new(disk.snapshots.clone()) as Arc<dyn Snapshots>,
             runtime: Arc::new(SeededRuntime::new((disk.directory_id as u64) << 32 | starts)),
@@ -245,6 +250,7 @@ impl Cluster {
             directory: disk.directory.clone(),
             messages: Arc::new(Echo),
         };
+        replace(&mut parts);
         let node = Node::open(self.options[at].clone(), parts).await.unwrap();
         self.nodes[at] = Some(Running { node, unplugged });
         address

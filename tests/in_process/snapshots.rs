@@ -35,6 +35,16 @@ async fn until_status(node: &Node, what: &str, condition: impl Fn(&Status) -> bo
     }
 }
 
+/// Returns the number of entries applied since the newest snapshot.
+fn ahead(status: &Status) -> u64 {
+    let index = |id: Option<storage::LogId>| id.map_or(0, |id| id.index);
+    index(status.applied).saturating_sub(index(status.snapshot))
+}
+
+async fn until_no_snapshot_is_due(node: &Node) {
+    until_status(node, "the due snapshot is taken", |status| ahead(status) < ENTRIES).await;
+}
+
 /// Writes until there are two snapshots and the log is purged up to the older one.
 async fn put_until_purged(client: &mut Client, nodes: &[Node]) {
     let begun = Instant::now();
@@ -86,6 +96,7 @@ async fn damaged_newest_snapshot_can_be_moved_away() {
         let table = node.running.node.table();
         (table.revision(), table.state_hash())
     };
+    until_no_snapshot_is_due(&node).await;
     let stopped = node.stop().await;
     let [_, newest]: [PathBuf; 2] = kept(&stopped).try_into().unwrap();
     damage(&newest);
@@ -103,8 +114,8 @@ async fn damaged_newest_snapshot_can_be_moved_away() {
     assert!(matches!(now.differing(&hash)[..], [] | ["history"]), "{:?}", now.differing(&hash));
     drop(table);
 
+    until_no_snapshot_is_due(&node).await;
     let stopped = node.stop().await;
-    // The node may have replaced the damaged snapshot by now.
     for snapshot in kept(&stopped) {
         std::fs::remove_dir_all(snapshot).unwrap();
     }
@@ -125,15 +136,10 @@ async fn node_refuses_to_start_without_its_received_snapshot() {
     let mut nodes = nodes::cluster_with(3, frequent_snapshots).await;
     let mut client = Client::connect(nodes[0].address()).await;
     put_until_purged(&mut client, &nodes).await;
-    let ahead = |node: &Node| {
-        let status = node.running.node.status();
-        let index = |id: Option<storage::LogId>| id.map_or(0, |id| id.index);
-        index(status.applied).saturating_sub(index(status.snapshot))
-    };
     nodes::same_revision(&nodes).await;
     let away = nodes.pop().unwrap();
     // Otherwise the node would take its own snapshot as soon as it rejoins.
-    until_status(&away, "the due snapshot is taken", |_| ahead(&away) < ENTRIES).await;
+    until_no_snapshot_is_due(&away).await;
     let before = away.revision();
     let away = away.stop().await;
     let begun = Instant::now();
@@ -145,11 +151,11 @@ async fn node_refuses_to_start_without_its_received_snapshot() {
     }
     // Write until no snapshot is due, so that the returning node installs the leader's and does not take its
     // own. Writes pause while a snapshot is due.
-    while !nodes.iter().all(|node| ahead(node) < ENTRIES * 3 / 4) {
+    while !nodes.iter().all(|node| ahead(&node.running.node.status()) < ENTRIES * 3 / 4) {
         put(&mut client, n).await;
         n += 1;
         for node in &nodes {
-            until_status(node, "the due snapshot is taken", |_| ahead(node) < ENTRIES).await;
+            until_no_snapshot_is_due(node).await;
         }
     }
     let target_revision = nodes::same_revision(&nodes).await;

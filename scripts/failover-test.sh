@@ -45,10 +45,6 @@ build_java
 [ "$scenario" = import ] || export RAFT_NAMESRV_ENABLE_CONTROLLER_IN_NAMESRV=true
 if [ "$secure" = yes ]; then
   start_secured_nodes
-  go_on
-  export CLIENT_SECRET=sesame-client
-  java_options+=(-Dtls.enable=true "-Dtls.config.file=$work/tls.properties")
-  mqadmin_signs admin sesame-admin
 else
   # Otherwise each broker generates RSA keys at startup, which takes many seconds on a busy machine.
   java_options+=(-Dtls.server.mode=disabled)

@@ -4,10 +4,6 @@
 check_secure() {
   [ "$nameserver" = ours ] || die "Java's nameserver checks no signatures"
   start_secured_nodes
-  go_on
-  export CLIENT_SECRET=sesame-client
-  java_options+=(-Dtls.enable=true "-Dtls.config.file=$work/tls.properties")
-  mqadmin_signs admin sesame-admin
   start_client
   start_signing_broker broker-a 0 sesame-broker
   await_broker broker-a-0
@@ -25,6 +21,7 @@ issue() {
     && openssl pkcs8 -topk8 -v2 aes-256-cbc -in "$work/plain.key" -passout pass:server -out "$work/own.key"
 }
 
+# Starts nodes that require TLS and signatures, and configures the clients and mqadmin for them.
 start_secured_nodes() {
   local side role
   check 'an authority is made' openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=ca -keyout "$work/ca.key" -out "$work/ca.pem"
@@ -42,6 +39,10 @@ start_secured_nodes() {
     echo "sesame-$role" >"$work/$role.secret"
     check "user $role is added" soon over_http users put "$role" --role "$role" --secret-from "$work/$role.secret"
   done
+  go_on
+  export CLIENT_SECRET=sesame-client
+  java_options+=(-Dtls.enable=true "-Dtls.config.file=$work/tls.properties")
+  mqadmin_signs admin sesame-admin
 }
 
 over_http() { "$BIN" "$@" --http "127.0.0.1:$((base_port + 200))"; }

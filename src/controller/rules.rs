@@ -198,7 +198,11 @@ fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStat
     if matches!(group.phase, GroupPhase::Restored { .. }) {
         return failed(OUTDATED);
     }
-    if set.members == group.sync_state_set {
+    // The master has seen changes that we lack, so our set may name a replica that has fallen behind.
+    let is_ahead = (group.master, group.master_epoch) == (Some(master), master_epoch)
+        && set.epoch > group.set_epoch
+        && set.epoch < i32::MAX;
+    if set.members == group.sync_state_set && !is_ahead {
         return failed("The newSyncStateSet is equal with oldSyncStateSet, no needed to update syncStateSet");
     }
     if group.master != Some(master) {
@@ -210,7 +214,7 @@ fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStat
         let why = format!("the current master epoch is:{{{}}}, not {{{master_epoch}}}", group.master_epoch);
         return reject(result::CONTROLLER_FENCED_MASTER_EPOCH, why);
     }
-    if group.set_epoch != set.epoch {
+    if group.set_epoch != set.epoch && !is_ahead {
         let why = format!("the current syncStateSet epoch is:{{{}}}, not {{{}}}", group.set_epoch, set.epoch);
         return reject(result::CONTROLLER_FENCED_SET_EPOCH, why);
     }
@@ -218,7 +222,8 @@ fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStat
         if !group.replicas.contains_key(id) {
             return reject(result::CONTROLLER_INVALID_REPLICAS, format!("the replicas {{{id}}} don't exist"));
         }
-        if !seen.is_alive(*id) {
+        // A refusal keeps the replicas that the master drops electable, so only a certain newcomer is checked.
+        if !is_ahead && !group.sync_state_set.contains(id) && !seen.is_alive(*id) {
             return reject(result::CONTROLLER_BROKER_NOT_ALIVE, format!("the replicas {{{id}}} don't alive"));
         }
     }
@@ -230,7 +235,7 @@ fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStat
 }
 
 fn alter_set(group: &ControlledGroup, set: &SyncStateSet) -> Decision {
-    let set_epoch = group.set_epoch.saturating_add(1);
+    let set_epoch = set.epoch.saturating_add(1);
     let group = ControlledGroup { sync_state_set: set.members.clone(), set_epoch, ..group.clone() };
     let reply = replies::with_set(&group).with("newSyncStateSetEpoch", &set_epoch.to_string());
     Decision::updating(reply, group, GroupChange::SetChanged { members: set.members.clone(), set_epoch })
@@ -264,6 +269,10 @@ fn clean(seen: &Observed<'_>, named: &BTreeSet<i64>, even_if_alive: bool) -> Dec
         let mut group = if loses_master { election::without_master(before) } else { before.clone() };
         group.replicas.retain(|id, _| !ids.contains(id));
         group.sync_state_set.retain(|id| !ids.contains(id));
+        // A master takes a set only with a higher set epoch.
+        if group.sync_state_set != before.sync_state_set {
+            group.set_epoch = group.set_epoch.saturating_add(1);
+        }
         group
     };
     Decision::updating(Reply::success(), group, GroupChange::Cleaned { ids })

@@ -1,5 +1,7 @@
 //! Tests of the pure rules, on observations that the test sets. `tests/in_process/controller` runs whole clusters.
 
+mod set;
+
 use super::contact_address;
 use super::notifier::Notifier;
 use super::observed::Observed;
@@ -114,14 +116,18 @@ impl Fleet {
         rule(&Observed::new(&self.table, &self.names[0], &self.survey(NOW, sightings)))
     }
 
+    fn ask(&self, request: &GroupRequest, sightings: &[Sighting]) -> Decision {
+        self.apply(sightings, |seen| rules::decide(seen, request))
+    }
+
     fn register(&self, id: i64, address: Name, sightings: &[Sighting]) -> Decision {
         let request = GroupRequest::Register { cluster: "c".into(), id: Some(id), address };
-        self.apply(sightings, |seen| rules::decide(seen, &request))
+        self.ask(&request, sightings)
     }
 
     /// Returns the master and its epoch, if this replica's request causes an election.
     fn elect(&self, id: i64, sightings: &[Sighting]) -> Option<(i64, i32)> {
-        let group = self.apply(sightings, |seen| rules::decide(seen, &GroupRequest::Elect(id))).update?.group;
+        let group = self.ask(&GroupRequest::Elect(id), sightings).update?.group;
         Some((group.master?, group.master_epoch))
     }
 

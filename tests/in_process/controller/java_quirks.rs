@@ -43,9 +43,9 @@ async fn cleaning_living_brokers_removes_only_the_named_ones() {
     let nodes = cluster(1).await;
     let [master, _kept, removed] = group(&nodes).await;
     let clean = master.identity().request(CLEAN).with("isCleanLivingBroker", "true");
-    for (ids, left) in [("9", &[1, 2, 3][..]), ("3", &[1, 2])] {
+    for (ids, left, set_epoch) in [("9", &[1, 2, 3][..], 2), ("3", &[1, 2], 3)] {
         master.done(&clean.clone().with("brokerControllerIdsToClean", ids)).await;
-        assert_eq!(state(&nodes[0]).await, State::new(Some(1), 1, left, 2));
+        assert_eq!(state(&nodes[0]).await, State::new(Some(1), 1, left, set_epoch));
     }
     assert_eq!(removed.ask(&removed.identity().register()).await.code, 2010);
 }
@@ -74,5 +74,5 @@ async fn cleaning_the_last_member_of_the_set_elects_no_one() {
     until_master(&nodes[0], None).await;
     slave.done(&slave.identity().request(CLEAN).with("brokerControllerIdsToClean", "1")).await;
     assert_eq!(slave.ask(&slave.identity().elect()).await.code, 2012);
-    assert_eq!(state(&nodes[0]).await, State::new(None, 2, &[], 3));
+    assert_eq!(state(&nodes[0]).await, State::new(None, 2, &[], 4));
 }

@@ -46,6 +46,8 @@ pub(super) struct Step {
     pub(super) variants: BTreeMap<String, Frame>,
     /// Our response, where it deliberately differs from Java's.
     pub(super) ours: Option<Ours>,
+    /// Why the step is not replayed, and which test covers it.
+    pub(super) skipped: Option<String>,
     /// Hex-encoded chunks, written one at a time.
     #[serde(default)]
     pub(super) parts: Vec<String>,

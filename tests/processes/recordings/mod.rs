@@ -5,7 +5,7 @@
 //! differs), and `tests/recordings/rocketmq` from one that writes binary headers. `tests/recordings/controller`
 //! was recorded from Apache RocketMQ's controller 5.5.0; its replies to code 1010 are reduced to the settings
 //! that we share. `tests/recordings/captures` holds frames from real brokers, clients and tools. A step's `ours`
-//! field marks a deliberate difference from Java.
+//! field marks a deliberate difference from Java, and `skipped` one that would change all later answers.
 
 mod codec;
 mod compare;

@@ -31,7 +31,7 @@ pub(super) async fn replay(recording: &Recording, servers: &[SocketAddr]) -> Vec
     let mut replay = Replay::new(servers);
     let mut differences = Vec::new();
     let mut failed_steps = 0;
-    for (number, step) in recording.steps.iter().enumerate() {
+    for (number, step) in recording.steps.iter().enumerate().filter(|(_, step)| step.skipped.is_none()) {
         if failed_steps == FAILED_STEPS_MAX {
             differences.push("the remaining steps were skipped".to_owned());
             break;

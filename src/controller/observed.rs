@@ -16,7 +16,7 @@ pub(super) struct Observed<'a> {
     pub(super) broker: &'a Name,
     pub(super) group: Arc<ControlledGroup>,
     pub(super) table: &'a RouteInfo,
-    pub(super) sightings: &'a [Sighting],
+    sightings: &'a [Sighting],
     /// See [`Survey::in_service`].
     in_service: Duration,
     /// See [`Survey::is_partial`].
@@ -46,10 +46,28 @@ impl<'a> Observed<'a> {
         Self { group, ..*self }
     }
 
+    /// Returns whether a broker belongs to another RocketMQ cluster, and merely has the same broker name. The
+    /// recorded master never does, since earlier releases could elect such a broker.
+    pub(super) fn is_stranger(&self, cluster: &Name, address: &Name) -> bool {
+        let group = &*self.group;
+        !group.is_absent() && group.cluster != *cluster && group.master_address() != Some(address)
+    }
+
+    /// Returns the cluster that the broker at this address says it is in.
+    pub(super) fn cluster_at(&self, address: &Name) -> Option<Name> {
+        let heard = self.sightings.iter().find(|s| is_fresh(s) && s.heartbeat.address == *address);
+        let registered = || Some(self.table.broker_key(self.broker, address)?.cluster);
+        heard.map(|sighting| sighting.heartbeat.cluster.clone()).or_else(registered)
+    }
+
+    fn sightings(&self) -> impl Iterator<Item = &'a Sighting> + Clone {
+        self.sightings.iter().filter(|s| !self.is_stranger(&s.heartbeat.cluster, &s.heartbeat.address))
+    }
+
     /// Returns the sightings of a replica. A process with its id at another address is not that replica.
     pub(super) fn sightings_of(&self, id: i64) -> impl Iterator<Item = &'a Sighting> + Clone {
         let address = self.group.address(id);
-        self.sightings.iter().filter(move |s| s.heartbeat.id == id && Some(&s.heartbeat.address) == address)
+        self.sightings().filter(move |s| s.heartbeat.id == id && Some(&s.heartbeat.address) == address)
     }
 
     pub(super) fn presence(&self, id: i64) -> Presence {
@@ -89,7 +107,7 @@ impl<'a> Observed<'a> {
     pub(super) fn timeout(&self, id: i64) -> Duration {
         let timeout = |sighting: &Sighting| sighting.heartbeat.timeout;
         let own = self.sightings_of(id).min_by_key(|sighting| sighting.age).map(timeout);
-        own.or_else(|| self.sightings.iter().map(timeout).max()).unwrap_or(TIMEOUT_DEFAULT)
+        own.or_else(|| self.sightings().map(timeout).max()).unwrap_or(TIMEOUT_DEFAULT)
     }
 
     /// Returns the in-service time since any node has heard a replica.
@@ -143,28 +161,35 @@ impl<'a> Observed<'a> {
     }
 
     /// Returns the current sightings of all processes with this broker name, known to the group or not.
-    pub(super) fn fresh_sightings(&self) -> impl Iterator<Item = &'a Sighting> + use<'a> {
-        self.sightings.iter().filter(|sighting| is_fresh(sighting))
+    pub(super) fn fresh_sightings(&self) -> impl Iterator<Item = &'a Sighting> {
+        self.sightings().filter(|sighting| is_fresh(sighting))
     }
 
     /// Returns the brokers that are in the routes under this broker name, with their addresses.
-    pub(super) fn registrations(&self) -> impl Iterator<Item = (&'a Name, &'a BrokerLiveInfo)> + use<'a> {
+    pub(super) fn registrations(&self) -> impl Iterator<Item = (&'a Name, &'a BrokerLiveInfo)> {
         let (table, broker) = (self.table, self.broker);
         let slots = table.group(broker).into_iter().flat_map(|routed| routed.brokers.iter());
-        slots.filter_map(move |(_, address)| Some((address, table.registered_at(broker, address)?)))
+        slots.filter_map(move |(_, address)| {
+            table.broker_key(broker, address).filter(|key| !self.is_stranger(&key.cluster, address))?;
+            Some((address, table.registered_at(broker, address)?))
+        })
+    }
+
+    /// Returns a replica's entry in the routes.
+    pub(super) fn registration(&self, id: i64) -> Option<&'a BrokerLiveInfo> {
+        let own = self.group.address(id)?;
+        self.registrations().find_map(|(address, live)| (address == own).then_some(live))
     }
 
     /// Returns the highest master epoch that a replica has shown, by registration or by heartbeat.
     pub(super) fn shown_epoch(&self, id: i64) -> i32 {
-        let registered =
-            self.group.address(id).and_then(|address| self.table.registered_at(self.broker, address));
         let stored = self.sightings_of(id).map(|sighting| sighting.heartbeat.epoch);
-        stored.chain(registered.map(registered_epoch)).max().unwrap_or(0)
+        stored.chain(self.registration(id).map(registered_epoch)).max().unwrap_or(0)
     }
 
     /// Returns the highest master epoch that any process with this broker name shows.
     pub(super) fn highest_shown_epoch(&self) -> i32 {
-        let stored = self.sightings.iter().map(|sighting| sighting.heartbeat.epoch);
+        let stored = self.sightings().map(|sighting| sighting.heartbeat.epoch);
         stored.chain(self.registrations().map(|(_, live)| registered_epoch(live))).max().unwrap_or(0)
     }
 

@@ -1,7 +1,7 @@
 //! Rebuilds a group's state from outside sources: another controller, or the brokers themselves.
 
 use super::election::{self, NoElection, Update};
-use super::observed::{Observed, registered_epoch};
+use super::observed::{Observed, Presence, registered_epoch};
 use super::replies::ReplicasInfo;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -31,10 +31,27 @@ pub(crate) struct ForeignGroup {
 /// Returns the update that copies a group, or `None` if this controller already has it.
 ///
 /// # Errors
-/// The source is invalid, or older than what this controller or the brokers know.
+/// The source is invalid, describes other brokers, or is older than what this controller or the brokers know.
 pub(super) fn import(seen: &Observed<'_>, source: &ForeignGroup) -> Result<Option<Update>, String> {
     let before = &*seen.group;
-    let group = imported_state(before, source)?;
+    let mut group = imported_state(before, source)?;
+    if let Some((id, address)) = living_master(seen)
+        && group.address(id) != Some(address)
+    {
+        return Err(format!(
+            "the group's master, replica {id}, is running at {address}, and the source lacks it; check that the \
+             source is the controller of these brokers"
+        ));
+    }
+    // Under a mistyped cluster name, all slaves would be strangers.
+    if let Some(cluster) = group.master_address().and_then(|address| seen.cluster_at(address))
+        && cluster != group.cluster
+    {
+        return Err(format!(
+            "the master is in cluster {cluster}, not {}; import it as {cluster}/{}",
+            group.cluster, seen.broker
+        ));
+    }
     if !before.may_become(&group) {
         return Err(format!(
             "this controller has master epoch {} and set epoch {}, which the source's {} and {} would contradict",
@@ -50,11 +67,24 @@ pub(super) fn import(seen: &Observed<'_>, source: &ForeignGroup) -> Result<Optio
     }
     // An active group may have gained replicas here, which the source lacks.
     let has_same_epochs = (before.master_epoch, before.set_epoch) == (group.master_epoch, group.set_epoch);
-    if *before == group || before.phase == GroupPhase::Active && has_same_epochs {
+    if before.phase == GroupPhase::Active && has_same_epochs {
+        group = ControlledGroup { cluster: group.cluster, ..before.clone() };
+    }
+    if *before == group {
         return Ok(None);
     }
     let change = GroupChange::Imported { master: group.master, master_epoch: group.master_epoch };
     Ok(Some(Update { group, change }))
+}
+
+/// Returns the recorded master, if it may be running. An imported one may so far show only in the routes.
+fn living_master<'a>(seen: &'a Observed<'_>) -> Option<(i64, &'a Name)> {
+    let id = seen.group.master?;
+    let is_living = match seen.group.phase {
+        GroupPhase::Imported => seen.is_alive(id) || seen.registration(id).is_some(),
+        _ => seen.master_presence() == Some(Presence::Alive),
+    };
+    is_living.then_some((id, seen.group.address(id)?))
 }
 
 fn imported_state(before: &ControlledGroup, source: &ForeignGroup) -> Result<ControlledGroup, String> {

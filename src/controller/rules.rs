@@ -28,11 +28,13 @@ pub(super) struct Decision {
 }
 
 /// Why a broker cannot join.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Refusal {
     /// It has an id or an epoch from another controller.
     UnknownIdentity,
     OldProtocol,
+    /// See [`Observed::is_stranger`].
+    OtherCluster,
 }
 
 impl From<Reply> for Decision {
@@ -64,7 +66,9 @@ pub(super) fn decide(seen: &Observed<'_>, request: &GroupRequest) -> Decision {
         GroupRequest::ApplyId { cluster, id, check_code } => {
             named(apply_id(seen, cluster, *id, check_code), cluster)
         }
-        GroupRequest::Register { cluster, id, address } => named(register(seen, *id, address), cluster),
+        GroupRequest::Register { cluster, id, address } => {
+            named(register(seen, cluster, *id, address), cluster)
+        }
         GroupRequest::ReplicaInfo => replica_info(seen).into(),
         GroupRequest::Elect(id) => election_result(seen, election::requested(seen, *id)),
         GroupRequest::Designate(id) => election_result(seen, election::designated(seen, Some(*id))),
@@ -78,7 +82,20 @@ pub(super) fn decide(seen: &Observed<'_>, request: &GroupRequest) -> Decision {
     }
 }
 
+fn refuse_stranger(seen: &Observed<'_>, cluster: &Name, code: i32) -> Decision {
+    let remark = format!(
+        "{} belongs to cluster {}, not {cluster}; correct this broker's brokerClusterName, brokerName or \
+         controllerAddr",
+        seen.broker, seen.group.cluster
+    );
+    Decision::refusing(Reply::refused(code, remark), Refusal::OtherCluster)
+}
+
 fn apply_id(seen: &Observed<'_>, cluster: &Name, id: i64, check_code: &Name) -> Decision {
+    let address = Name::from(check_code.split(';').next().unwrap_or_default());
+    if seen.is_stranger(cluster, &address) {
+        return refuse_stranger(seen, cluster, result::CONTROLLER_BROKER_ID_INVALID);
+    }
     let broker = seen.broker;
     let invalid = |remark: String| Reply::refused(result::CONTROLLER_BROKER_ID_INVALID, remark);
     let taken = || invalid(format!("Fail to apply brokerId: {id} in broker-set: {broker}")).into();
@@ -104,17 +121,19 @@ fn apply_id(seen: &Observed<'_>, cluster: &Name, id: i64, check_code: &Name) -> 
     if group.is_absent() {
         group.cluster = cluster.clone();
     }
-    let address = Name::from(check_code.split(';').next().unwrap_or_default());
     group.replicas.insert(id, Replica { address: address.clone(), check_code: check_code.clone() });
     group.last_id = group.last_id.max(id);
     Decision::updating(Reply::success(), group, GroupChange::IdAssigned { id, address })
 }
 
-fn register(seen: &Observed<'_>, id: Option<i64>, address: &Name) -> Decision {
+fn register(seen: &Observed<'_>, cluster: &Name, id: Option<i64>, address: &Name) -> Decision {
     let Some(id) = id else {
         let reply = Reply::refused(result::CONTROLLER_INVALID_REQUEST, OLD_PROTOCOL);
         return Decision::refusing(reply, Refusal::OldProtocol);
     };
+    if seen.is_stranger(cluster, address) {
+        return refuse_stranger(seen, cluster, result::CONTROLLER_INVALID_REQUEST);
+    }
     let broker = seen.broker;
     let mut group = (*seen.group).clone();
     let change = match group.replicas.get_mut(&id) {

@@ -4,7 +4,7 @@ use super::observed::{Observed, Presence};
 use super::rules::Refusal;
 use raft::{Alert, AlertKey};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Name;
@@ -150,7 +150,7 @@ pub(crate) struct Summary {
     pub(crate) suspended: Vec<Name>,
     /// Broker names whose brokers this node has refused lately.
     pub(crate) refused: Vec<Name>,
-    has_old_brokers: bool,
+    refusals: BTreeSet<Refusal>,
 }
 
 impl Troubles {
@@ -192,7 +192,7 @@ impl Troubles {
                     || self.held.binary_search(name).is_ok()
             }),
             refused: refused().map(|(name, _)| name.clone()).collect(),
-            has_old_brokers: refused().any(|(_, (_, refusal))| *refusal == Refusal::OldProtocol),
+            refusals: refused().map(|(_, (_, refusal))| *refusal).collect(),
         }
     }
 }
@@ -200,11 +200,14 @@ impl Troubles {
 impl Summary {
     pub(crate) fn alerts(&self) -> Vec<Alert> {
         const STATUS: &str = "See `raft-namesrv controller status`";
-        let refused_advice = if self.has_old_brokers {
-            "Upgrade brokers older than 5.1.3"
-        } else {
-            "They have ids from another controller; see `raft-namesrv docs controller`"
-        };
+        let advice = self.refusals.iter().map(|refusal| match refusal {
+            Refusal::UnknownIdentity => {
+                "They have ids from another controller; see `raft-namesrv docs controller`"
+            }
+            Refusal::OldProtocol => "Upgrade brokers older than 5.1.3",
+            Refusal::OtherCluster => "Correct brokers whose brokerClusterName is not that of their group",
+        });
+        let refused_advice = advice.collect::<Vec<_>>().join(". ");
         let all = [
             (AlertKey::NoMaster, &self.without_master, "no living master", STATUS),
             (
@@ -225,7 +228,7 @@ impl Summary {
                 "automatic failover is suspended after an import, a restore, or the silence of most masters",
                 STATUS,
             ),
-            (AlertKey::RefusedBrokers, &self.refused, "the controller refuses brokers", refused_advice),
+            (AlertKey::RefusedBrokers, &self.refused, "the controller refuses brokers", &refused_advice),
         ];
         let raised = all.into_iter().filter(|(_, brokers, ..)| !brokers.is_empty());
         raised

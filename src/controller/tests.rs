@@ -1,6 +1,7 @@
 //! Tests of the pure rules, on observations that the test sets. `tests/in_process/controller` runs whole clusters.
 
 mod set;
+mod strangers;
 
 use super::contact_address;
 use super::notifier::Notifier;
@@ -12,7 +13,7 @@ use super::watchdog::{Pass, Watchdog};
 use crate::liveness::{Heartbeat, Link, Sighting, Survey};
 use serde_json::json;
 use std::time::Duration;
-use storage::command::{Name, Origin, UpdateSettings};
+use storage::command::{Name, Origin, Registration, UpdateSettings};
 use storage::controller::{ControlledGroup, GroupChange, GroupPhase, Replica, UpdateGroup};
 use storage::{Change, ClusterVersion, Command, LogId, RouteInfo};
 
@@ -32,6 +33,7 @@ fn address(id: i64) -> Name {
 fn three() -> ControlledGroup {
     let replica = |id| (id, Replica { address: address(id), check_code: Name::default() });
     ControlledGroup {
+        cluster: "c".into(),
         replicas: [1, 2, 3].map(replica).into(),
         master: Some(1),
         master_epoch: 1,
@@ -95,6 +97,17 @@ impl Fleet {
         }
         let (watchdog, notifier) = (Watchdog::new(ms(0)), Notifier::default());
         Self { names, table, watchdog, notifier, is_partial: false, other_masters: 0 }
+    }
+
+    /// Puts a broker of the first group into the routes, under the id `role`.
+    fn route(&mut self, cluster: &str, id: i64, role: i64, state_version: i64) {
+        let mut registration = Registration::of_master(cluster.into(), self.names[0].clone(), address(id));
+        registration.id = role;
+        registration.data_version.state_version = state_version;
+        let origin = Origin { node: 1, peer: Name::default(), unix_ms: 0 };
+        let command = Command { origin, change: Change::RegisterBroker(registration.into()) };
+        self.table.apply_entry(LogId { term: 1, index: 100 + id.unsigned_abs() }, &[command]);
+        assert!(self.table.registered_at(&self.names[0], &address(id)).is_some());
     }
 
     fn survey(&self, now: u64, sightings: &[Sighting]) -> Survey {
@@ -303,18 +316,21 @@ fn restoring_one_backup_twice_does_not_repeat_a_set_epoch() {
     assert!(rebuilt(first, 0) > first + 1_000_000, "with a clock that is wrong");
 }
 
+/// Returns another controller's group, whose only replica is the master in epoch 1.
+fn source(cluster: &str, address: &str, set_epoch: i32) -> ForeignGroup {
+    let master = json!({"brokerName": "g0", "brokerId": 1, "brokerAddress": address, "alive": true});
+    let state = json!({
+        "masterBrokerId": 1, "masterAddress": address, "masterEpoch": 1, "syncStateSetEpoch": set_epoch,
+        "inSyncReplicas": [master], "notInSyncReplicas": [],
+    });
+    serde_json::from_value(json!({"cluster": cluster, "nextId": 2, "state": state})).unwrap()
+}
+
 #[test]
 fn repeated_import_keeps_the_ids_that_were_assigned_since() {
     let fleet = Fleet::new(1, &ControlledGroup { last_id: 3, sync_state_set: [1].into(), ..three() });
-    let import = |set_epoch: i32| {
-        let master = json!({"brokerName": "g0", "brokerId": 1, "brokerAddress": "b1", "alive": true});
-        let state = json!({
-            "masterBrokerId": 1, "masterAddress": "b1", "masterEpoch": 1, "syncStateSetEpoch": set_epoch,
-            "inSyncReplicas": [master], "notInSyncReplicas": [],
-        });
-        let source: ForeignGroup =
-            serde_json::from_value(json!({"cluster": "c", "nextId": 2, "state": state})).unwrap();
-        fleet.apply(&[heard(1, 0)], |seen| recovery::import(seen, &source)).unwrap()
+    let import = |set_epoch| {
+        fleet.apply(&[heard(1, 0)], |seen| recovery::import(seen, &source("c", "b1", set_epoch))).unwrap()
     };
     assert_eq!(import(0), None);
     assert_eq!(import(1).unwrap().group.last_id, 3);

@@ -104,7 +104,7 @@ fn name_bytes(broker: &str, heartbeat: &Heartbeat) -> usize {
     broker.len() + heartbeat.address.len() + heartbeat.cluster.len()
 }
 
-/// The replicas that this node has heard from. A replica is identified by broker name, id and address.
+/// The replicas that this node has heard from. A replica is identified by cluster, broker name, id and address.
 #[derive(Debug, Default)]
 pub(super) struct Replicas {
     groups: BTreeMap<Name, Vec<Tracked>>,
@@ -127,7 +127,10 @@ impl Replicas {
             self.sweep(now.in_service);
         }
         let is_sender = |tracked: &Tracked| {
-            tracked.heartbeat.id == heartbeat.id && tracked.heartbeat.address == heartbeat.address
+            let known = &tracked.heartbeat;
+            known.id == heartbeat.id
+                && known.address == heartbeat.address
+                && known.cluster == heartbeat.cluster
         };
         let names = self.connections.get(&session);
         if names.is_some_and(|names| names.len() >= BROKERS_PER_CONNECTION_MAX && !names.contains(broker)) {
@@ -139,8 +142,7 @@ impl Replicas {
                 if gap >= heartbeat.gap_max() || tracked.link == Link::ClosedByPeer {
                     tracked.steady_since = now.in_service;
                 }
-                // The cluster name stays, because its size is already counted.
-                tracked.heartbeat = Heartbeat { cluster: tracked.heartbeat.cluster.clone(), ..heartbeat };
+                tracked.heartbeat = heartbeat;
                 tracked.connections.insert(session);
                 tracked.link = Link::Open;
                 tracked.heard = now;

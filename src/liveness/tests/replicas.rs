@@ -112,3 +112,13 @@ fn node_without_a_leader_does_not_keep_a_silent_replica_alive() {
     world.run(secs(9));
     assert!(world.tracker(3).survey(&["g".into()]).of("g")[0].idle >= secs(8));
 }
+
+#[test]
+fn replica_whose_cluster_name_was_corrected_is_seen_with_it() {
+    let mut table = Table::new();
+    let mistyped = Heartbeat { cluster: "typo".into(), ..heartbeat(1) };
+    table.replicas.heartbeat(table.moment(), SessionId(1), &"0".into(), mistyped).unwrap();
+    assert!(table.heartbeat(2, 0, 1));
+    let sightings = table.replicas.sightings(table.moment(), &["0".into()]);
+    assert!(sightings["0"].iter().any(|sighting| sighting.heartbeat == heartbeat(1)));
+}

@@ -1,12 +1,10 @@
 //! The rules of elections.
 
-use super::observed::{Observed, Presence};
+use super::observed::Observed;
+use super::replacement::{Objection, may_replace};
 use std::collections::BTreeSet;
 use storage::controller::{ControlledGroup, Election, ElectionReason, GroupChange, GroupPhase};
 use storage::deliberate_bug::Bug;
-
-/// When a master's silence may not be its own fault, it gets this many times its timeout.
-pub(super) const DOUBTFUL_SILENCE_TIMEOUTS: u32 = 3;
 
 /// A group's next state, and its description for the history.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,20 +84,14 @@ pub(super) fn requested(seen: &Observed<'_>, requester: i64) -> Result<Update, N
         seen.group.address(requester).ok_or(NoElection::NoCandidate)?;
         return Ok(elect(seen, requester, ElectionReason::First));
     }
-    let reason = match seen.group.master.zip(seen.master_presence()) {
-        Some((master, _)) if master == requester => return restarted(seen, master),
-        Some((_, Presence::Alive)) => return Err(NoElection::MasterStays),
-        Some((_, Presence::Disconnected)) => ElectionReason::Disconnected,
-        // Silence is normally for the watchdog to judge. But a starting broker may send too few heartbeats to be
-        // its witness.
-        Some((master, Presence::Silent)) => {
-            if seen.is_partial || seen.silence(master) < seen.timeout(master) * DOUBTFUL_SILENCE_TIMEOUTS {
-                return Err(NoElection::NoCandidate);
-            }
-            ElectionReason::TimedOut
-        }
-        None => ElectionReason::NoMaster,
-    };
+    if seen.group.master == Some(requester) {
+        return restarted(seen, requester);
+    }
+    let reason = may_replace(seen, None).map_err(|objection| match objection {
+        Objection::Alive => NoElection::MasterStays,
+        // The broker asks again. If it were told of the master, it would follow one that may be dead.
+        _ => NoElection::NoCandidate,
+    })?;
     Ok(elect(seen, successor(seen).ok_or(NoElection::NoCandidate)?, reason))
 }
 

@@ -10,6 +10,7 @@
 //!
 //! - `request`, `replies`: the wire format.
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
+//! - `replacement`: whether a master may be replaced.
 //! - `rules`, `election`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
 //! - `operations`, `status`: commands, status and alerts for operators.
@@ -22,6 +23,7 @@ mod notifier;
 mod observed;
 mod operations;
 mod recovery;
+mod replacement;
 mod replies;
 mod request;
 mod rules;

@@ -125,13 +125,6 @@ impl<'a> Observed<'a> {
         self.sightings_of(id).any(|sighting| is_fresh(sighting) && sighting.steady >= duration)
     }
 
-    /// Returns whether another replica has been heard throughout the master's timeout. Otherwise the master's
-    /// silence may be an outage that affects all brokers.
-    pub(super) fn has_witness(&self, master: i64) -> bool {
-        let timeout = self.timeout(master);
-        self.group.replicas.keys().any(|id| *id != master && self.is_steady(*id, timeout))
-    }
-
     /// Returns whether a master that is starting may be given its current epoch. A broker that takes the role
     /// records the end of its log as the start of the epoch. If that differs from what its slaves have recorded,
     /// they discard the epoch's messages, or never replicate again.

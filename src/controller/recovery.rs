@@ -68,7 +68,16 @@ pub(super) fn import(seen: &Observed<'_>, source: &ForeignGroup) -> Result<Optio
     // An active group may have gained replicas here, which the source lacks.
     let has_same_epochs = (before.master_epoch, before.set_epoch) == (group.master_epoch, group.set_epoch);
     if before.phase == GroupPhase::Active && has_same_epochs {
-        group = ControlledGroup { cluster: group.cluster, ..before.clone() };
+        // An unheard master may have gone back to the source.
+        let is_unheard = before.master.is_some_and(|id| !seen.is_alive(id));
+        let phase = if is_unheard { GroupPhase::Imported } else { GroupPhase::Active };
+        group = ControlledGroup { cluster: group.cluster, phase, ..before.clone() };
+    }
+    if before.phase == GroupPhase::Imported && has_same_epochs {
+        // The runbook repeats an import, and those replicas must survive that too.
+        for (id, replica) in before.replicas.iter().filter(|(_, replica)| !replica.check_code.is_empty()) {
+            group.replicas.entry(*id).or_insert_with(|| replica.clone());
+        }
     }
     if *before == group {
         return Ok(None);

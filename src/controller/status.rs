@@ -1,6 +1,7 @@
 //! What operators see of the controller: each group's status, and the alerts.
 
 use super::observed::{Observed, Presence};
+use super::replacement::{Objection, may_replace};
 use super::rules::Refusal;
 use raft::{Alert, AlertKey};
 use serde::{Deserialize, Serialize};
@@ -120,7 +121,13 @@ fn problem(seen: &Observed<'_>) -> Option<(&'static str, String)> {
             ("electing", "an in-sync replica is back; its broker asks for an election within 5 s".to_owned())
         }
         (GroupPhase::Active, Some(_)) if is_any_member_alive => {
-            ("electing", "the master is dead, and an in-sync replica is about to replace it".to_owned())
+            let text = if may_replace(seen, None) == Err(Objection::NoWitness) {
+                "the master is not heard, but the other replicas were interrupted too; it is replaced once one of \
+                 them has been heard for a whole heartbeat timeout"
+            } else {
+                "the master is dead, and an in-sync replica is about to replace it"
+            };
+            ("electing", text.to_owned())
         }
         (GroupPhase::Active, _) => (
             "no-in-sync-replica",

@@ -247,12 +247,42 @@ fn disconnect_is_doubted_while_a_node_that_heard_the_master_later_is_missing() {
 }
 
 #[test]
-fn request_deposes_a_silent_master_only_beyond_doubt() {
+fn request_leaves_silence_and_partial_surveys_to_the_watchdog() {
     let mut fleet = Fleet::new(1, &three());
-    assert_eq!(fleet.elect(2, &[heard(1, 3 * TIMEOUT - 1), heard(2, 0)]), None);
-    assert_eq!(fleet.elect(2, &[heard(1, 3 * TIMEOUT), heard(2, 0)]), Some((2, 2)));
+    assert_eq!(fleet.elect(2, &[heard(1, 9 * TIMEOUT), heard(2, 0)]), None);
+    assert_eq!(fleet.elect(2, &[closed(1), heard(2, 0)]), Some((2, 2)));
     fleet.is_partial = true;
-    assert_eq!(fleet.elect(2, &[heard(1, 3 * TIMEOUT), heard(2, 0)]), None);
+    assert_eq!(fleet.elect(2, &[closed(1), heard(2, 0)]), None);
+}
+
+#[test]
+fn disconnect_counts_only_if_another_replica_stayed_connected() {
+    // The second is the sighting of a node of an earlier release.
+    for (steady, idle) in [(300, 900), (NOW, 300)] {
+        let master = Sighting { link: Link::ClosedByPeer, steady: ms(steady), ..heard(1, idle) };
+        for (connected_for, is_replaced) in [(299, false), (300, true)] {
+            let sightings = [master.clone(), Sighting { steady: ms(connected_for), ..heard(2, 0) }];
+            let mut fleet = Fleet::new(1, &three());
+            assert_eq!(fleet.decide(NOW, &sightings) == [Some(2)], is_replaced);
+            assert_eq!(fleet.elect(2, &sightings).is_some(), is_replaced);
+            let problem = fleet.apply(&sightings, super::GroupStatus::of).problem.unwrap();
+            assert_eq!(problem.text.contains("interrupted too"), !is_replaced);
+        }
+    }
+}
+
+#[test]
+fn repeated_import_holds_failover_while_the_master_is_unheard() {
+    let import = |group: &ControlledGroup| {
+        Fleet::new(1, group)
+            .apply(&[heard(2, 0)], |seen| recovery::import(seen, &source("c", "b1", 0)))
+            .unwrap()
+    };
+    let mut active = ControlledGroup { last_id: 3, sync_state_set: [1].into(), ..three() };
+    active.replicas.values_mut().skip(1).for_each(|joined| joined.check_code = "assigned here".into());
+    let held = import(&active).unwrap().group;
+    assert_eq!((held.phase, &held.replicas), (GroupPhase::Imported, &active.replicas));
+    assert_eq!(import(&ControlledGroup { version: active.version, ..held }), None);
 }
 
 /// Returns the first heartbeat of a master that has restarted with a log of this length.

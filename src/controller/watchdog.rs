@@ -1,14 +1,15 @@
 //! The leader's failure detector, as a pure state machine. It derives what is due from the current state on
 //! every pass, so a decision that fails to commit is simply made again.
 
-use super::election::{self, DOUBTFUL_SILENCE_TIMEOUTS, Update};
+use super::election::{self, Update};
 use super::observed::{Observed, Presence};
 use super::recovery;
+use super::replacement::{Memory, Objection, may_replace};
 use crate::liveness::Link;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::command::Name;
-use storage::controller::{ElectionReason, GroupPhase};
+use storage::controller::GroupPhase;
 
 /// A mass silence involves at least this many masters, and more than half of all.
 const MASS_SILENCE_MIN: usize = 5;
@@ -95,31 +96,20 @@ impl Watchdog {
 
     fn check_master(&mut self, seen: &Observed<'_>, heard_at: Duration, pass: Pass) -> Option<Update> {
         let master = seen.group.master?;
-        let timeout = seen.timeout(master);
-        // A node that is missing now may have heard the master well after it closed its other connections.
-        let was_heard_later = pass.now.saturating_sub(heard_at) + timeout / 4 < seen.silence(master);
-        // Before this term, the missing node may have been the only one to hear the master.
-        let heard_at = if seen.is_partial { heard_at.max(self.leading_since) } else { heard_at };
-        let silent_for = pass.now.saturating_sub(heard_at);
-        let reason = match seen.master_presence()? {
-            Presence::Disconnected if seen.is_partial && was_heard_later => return None,
-            Presence::Disconnected => ElectionReason::Disconnected,
-            Presence::Silent if silent_for >= timeout => ElectionReason::TimedOut,
-            Presence::Silent | Presence::Alive => return None,
+        let since = |time: Duration| pass.now.saturating_sub(time);
+        let memory = Memory {
+            unheard_for: since(heard_at),
+            leading_for: since(self.leading_since),
+            since_mass_silence: self.mass_silence_at.map(since),
         };
-        self.dead_masters.push(seen.broker.clone());
-        if reason == ElectionReason::TimedOut {
-            if !seen.has_witness(master) {
-                return None;
-            }
-            // Masters also return one after another, so the last ones get another timeout.
-            let is_mass_silence = self.mass_silence_at.is_some_and(|at| pass.now < at + timeout);
-            if is_mass_silence && silent_for < timeout * DOUBTFUL_SILENCE_TIMEOUTS {
-                self.held.push(seen.broker.clone());
-                return None;
-            }
+        let verdict = may_replace(seen, Some(memory));
+        if !matches!(verdict, Err(Objection::Alive | Objection::MayHaveBeenHeard)) {
+            self.dead_masters.push(seen.broker.clone());
         }
-        election::fail_over(seen, master, reason)
+        if verdict == Err(Objection::MassSilence) {
+            self.held.push(seen.broker.clone());
+        }
+        election::fail_over(seen, master, verdict.ok()?)
     }
 }
 

@@ -7,6 +7,7 @@ use super::{ClosedBy, SessionId, SessionsFull};
 use crate::limits::{BROKERS_PER_CONNECTION_MAX, SESSION_NAMES_BYTES_MAX, TRACKED_REPLICAS_MAX};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 use storage::command::Name;
 use storage::limits::REPLICAS_MAX;
@@ -14,6 +15,9 @@ use tokio::time::Instant;
 
 /// How often replicas that have no connection and have timed out are dropped.
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
+
+/// A broker that has no role yet sends one heartbeat per attempt to get one, 5 to 8 s apart.
+const STARTING_GAPS: Range<Duration> = Duration::from_millis(4_500)..Duration::from_secs(9);
 
 /// The contents of a replica's heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,7 +59,8 @@ pub(crate) struct Sighting {
     pub(crate) idle: Duration,
     /// Real time since the last heartbeat.
     pub(crate) age: Duration,
-    /// In-service time since the heartbeats started, or resumed after a gap or a disconnect.
+    /// In-service time since the heartbeats started, or resumed after a gap or a disconnect. While the link is
+    /// [`Link::ClosedByPeer`], the time since the close.
     pub(crate) steady: Duration,
 }
 
@@ -96,8 +101,24 @@ struct Tracked {
     connections: BTreeSet<SessionId>,
     link: Link,
     heard: Moment,
-    /// In-service time of the first heartbeat since the last interruption.
+    /// See [`Sighting::steady`].
     steady_since: Duration,
+    /// Whether two heartbeats since then were closer together than a starting broker's.
+    is_regular: bool,
+}
+
+impl Tracked {
+    /// Accounts for the gap before a heartbeat that arrives `now`.
+    fn note_gap(&mut self, now: Moment) {
+        let gap = now.real.saturating_duration_since(self.heard.real);
+        let is_starting = !self.is_regular && STARTING_GAPS.contains(&gap);
+        if self.link == Link::ClosedByPeer || gap >= self.heartbeat.gap_max() && !is_starting {
+            self.steady_since = now.in_service;
+            self.is_regular = false;
+        } else {
+            self.is_regular |= gap < STARTING_GAPS.start;
+        }
+    }
 }
 
 fn name_bytes(broker: &str, heartbeat: &Heartbeat) -> usize {
@@ -138,11 +159,8 @@ impl Replicas {
         }
         match self.groups.get_mut(broker).and_then(|group| group.iter_mut().find(|t| is_sender(t))) {
             Some(tracked) => {
-                let gap = now.real.saturating_duration_since(tracked.heard.real);
-                if gap >= heartbeat.gap_max() || tracked.link == Link::ClosedByPeer {
-                    tracked.steady_since = now.in_service;
-                }
                 tracked.heartbeat = heartbeat;
+                tracked.note_gap(now);
                 tracked.connections.insert(session);
                 tracked.link = Link::Open;
                 tracked.heard = now;
@@ -175,6 +193,7 @@ impl Replicas {
             link: Link::Open,
             heard: now,
             steady_since: now.in_service,
+            is_regular: false,
         });
         Ok(())
     }
@@ -195,14 +214,23 @@ impl Replicas {
 
     /// Closes a connection. Returns whether a replica thereby closed its last one. For `trust_after`, see
     /// [`InServiceClock::trust_disconnects_after`](super::clock::InServiceClock::trust_disconnects_after).
-    pub(super) fn close(&mut self, session: SessionId, by: ClosedBy, trust_after: Duration) -> bool {
+    pub(super) fn close(
+        &mut self,
+        in_service: Duration,
+        session: SessionId,
+        by: ClosedBy,
+        trust_after: Duration,
+    ) -> bool {
         let mut is_disconnect = false;
         for broker in self.connections.remove(&session).unwrap_or_default() {
             for tracked in self.groups.get_mut(&broker).into_iter().flatten() {
                 if tracked.connections.remove(&session) && tracked.connections.is_empty() {
                     let by_peer = by == ClosedBy::Peer && tracked.heard.in_service >= trust_after;
                     tracked.link = if by_peer { Link::ClosedByPeer } else { Link::Lost };
-                    is_disconnect |= by_peer;
+                    if by_peer {
+                        tracked.steady_since = in_service;
+                        is_disconnect = true;
+                    }
                 }
             }
         }

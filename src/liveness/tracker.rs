@@ -166,7 +166,7 @@ impl Tracker {
 
     /// Records a closed connection for the replicas. Returns whether one of them has disconnected.
     pub(super) fn close_replicas(&mut self, session: SessionId, by: ClosedBy) -> bool {
-        self.replicas.close(session, by, self.clock.trust_disconnects_after())
+        self.replicas.close(self.moment().in_service, session, by, self.clock.trust_disconnects_after())
     }
 
     /// Returns what this node has seen of these controlled groups.

@@ -52,9 +52,9 @@ impl Table {
 fn only_the_last_connection_disconnects_a_replica() {
     let mut table = Table::new();
     assert!(table.heartbeat(1, 0, 1) && table.heartbeat(2, 0, 1));
-    assert!(!table.replicas.close(SessionId(1), ClosedBy::Peer, secs(0)));
+    assert!(!table.replicas.close(secs(table.now), SessionId(1), ClosedBy::Peer, secs(0)));
     assert_eq!(table.sighting().link, Link::Open);
-    assert!(table.replicas.close(SessionId(2), ClosedBy::Peer, secs(0)));
+    assert!(table.replicas.close(secs(table.now), SessionId(2), ClosedBy::Peer, secs(0)));
     assert_eq!(table.sighting().link, Link::ClosedByPeer);
 }
 
@@ -63,7 +63,7 @@ fn close_by_this_node_or_right_after_its_pause_is_no_disconnect() {
     for (by, trust_after) in [(ClosedBy::ThisNode, 0), (ClosedBy::Peer, 1)] {
         let mut table = Table::new();
         assert!(table.heartbeat(1, 0, 1));
-        assert!(!table.replicas.close(SessionId(1), by, secs(trust_after)));
+        assert!(!table.replicas.close(secs(table.now), SessionId(1), by, secs(trust_after)));
         assert_eq!(table.sighting().link, Link::Lost);
     }
 }
@@ -71,14 +71,26 @@ fn close_by_this_node_or_right_after_its_pause_is_no_disconnect() {
 #[test]
 fn gap_or_disconnect_restarts_the_steady_time() {
     let mut table = Table::new();
-    for (now, steady) in [(0, 0), (5, 5), (10, 10), (16, 0), (17, 1)] {
+    for (now, steady) in [(0, 0), (1, 1), (5, 5), (10, 10), (16, 0), (17, 1)] {
         table.now = now;
         assert!(table.heartbeat(1, 0, 1));
         assert_eq!(table.sighting().steady, secs(steady));
     }
-    table.replicas.close(SessionId(1), ClosedBy::Peer, secs(0));
+    table.replicas.close(secs(table.now), SessionId(1), ClosedBy::Peer, secs(0));
+    table.now = 19;
+    assert_eq!(table.sighting().steady, secs(2));
     assert!(table.heartbeat(2, 0, 1));
     assert_eq!(table.sighting().steady, secs(0));
+}
+
+#[test]
+fn gaps_of_a_starting_broker_interrupt_only_a_regular_one() {
+    let mut table = Table::new();
+    for (now, steady) in [(0, 0), (5, 5), (13, 13), (14, 14), (22, 0), (30, 8), (39, 0)] {
+        table.now = now;
+        assert!(table.heartbeat(1, 0, 1));
+        assert_eq!(table.sighting().steady, secs(steady), "at {now} s");
+    }
 }
 
 #[test]
@@ -95,7 +107,7 @@ fn groups_and_connections_are_limited() {
 fn full_table_serves_known_replicas_and_frees_the_slots_of_dead_ones() {
     let mut table = Table::new();
     assert!((0..TRACKED_REPLICAS_MAX).all(|n| table.heartbeat(n, n, 1)));
-    table.replicas.close(SessionId(7), ClosedBy::Peer, secs(0));
+    table.replicas.close(secs(table.now), SessionId(7), ClosedBy::Peer, secs(0));
     assert!(!table.heartbeat(0, 0, 2));
     assert!(table.heartbeat(0, 0, 1));
     table.now = 10;

@@ -112,3 +112,34 @@ async fn every_node_names_itself_and_only_the_leader_claims_to_lead() {
         assert_eq!(reply.field("isLeader"), Some(&*(at == leader).to_string()));
     }
 }
+
+/// As when a proxy in front of the nodes restarts.
+#[tokio::test(start_paused = true)]
+async fn master_stays_if_all_connections_close_and_a_slave_returns_first() {
+    let nodes = cluster(3).await;
+    let [master, slave] = group(&nodes).await;
+    for away in [super::TIMEOUT / 8, super::TIMEOUT * 4] {
+        slave.kill().await;
+        master.kill().await;
+        sleep(away).await;
+        slave.resume().await;
+        assert_eq!(slave.ask(&slave.identity().elect()).await.code, 2012);
+        sleep(super::TIMEOUT / 2).await;
+        master.resume().await;
+        assert_no_election(&nodes[0]).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn starting_slave_is_elected_while_a_node_is_down() {
+    let mut nodes = cluster(3).await;
+    let [master, slave] = group(&nodes).await;
+    slave.kill().await;
+    master.kill().await;
+    let _killed = nodes.remove(2).kill().await;
+    for _ in 0..3 {
+        slave.done(&slave.identity().heartbeat()).await;
+        sleep(Duration::from_secs(5)).await;
+    }
+    assert_eq!(super::state(&nodes[0]).await, State::new(Some(2), 2, &[2], 3));
+}

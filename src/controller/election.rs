@@ -1,9 +1,10 @@
 //! The rules of elections.
 
+use super::candidacy::{self, Target, may_win, ranked};
 use super::observed::Observed;
 use super::replacement::{Objection, may_replace};
 use std::collections::BTreeSet;
-use storage::controller::{ControlledGroup, Election, ElectionReason, GroupChange, GroupPhase};
+use storage::controller::{Candidate, ControlledGroup, Election, ElectionReason, GroupChange, GroupPhase};
 use storage::deliberate_bug::Bug;
 
 /// A group's next state, and its description for the history.
@@ -21,6 +22,8 @@ pub(super) enum NoElection {
     Outdated,
     MasterStays,
     NoCandidate,
+    /// The replica with this id may not win a switchover.
+    Unfit(i64, candidacy::Objection),
 }
 
 /// Makes `id` the master in the next epoch.
@@ -41,25 +44,24 @@ pub(super) fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Upd
         master_epoch: group.master_epoch,
         reason,
         is_unclean: reason != ElectionReason::First && !before.sync_state_set.contains(&id),
-        candidates: seen.candidates(),
+        candidates: ranked(seen),
     };
     Update { group, change: GroupChange::MasterElected(election) }
 }
 
 /// Returns the replicas that may win, best first.
-fn eligible(seen: &Observed<'_>) -> impl Iterator<Item = i64> {
+fn eligible(seen: &Observed<'_>) -> impl Iterator<Item = Candidate> {
     let allows_any = seen.group.phase == GroupPhase::New
         || seen.table.settings().allows_unclean_election()
         || Bug::ElectionOutsideSet.is_on();
-    seen.candidates().into_iter().filter(move |c| c.is_in_sync || allows_any).map(|c| c.id)
+    ranked(seen).into_iter().filter(move |c| c.is_in_sync || allows_any)
 }
 
 /// Returns the best replacement for the master.
-fn successor(seen: &Observed<'_>) -> Option<i64> {
-    let group = &seen.group;
-    let best = eligible(seen).find(|id| Some(*id) != group.master)?;
+fn successor(seen: &Observed<'_>) -> Option<Candidate> {
+    let best = eligible(seen).find(|c| Some(c.id) != seen.group.master)?;
     // A member that is merely late with its heartbeat is still better than losing messages.
-    (group.sync_state_set.contains(&best) || !has_living_member(seen)).then_some(best)
+    (best.is_in_sync || !has_living_member(seen)).then_some(best)
 }
 
 /// Returns whether a member of the SyncStateSet other than the master is alive.
@@ -92,7 +94,7 @@ pub(super) fn requested(seen: &Observed<'_>, requester: i64) -> Result<Update, N
         // The broker asks again. If it were told of the master, it would follow one that may be dead.
         _ => NoElection::NoCandidate,
     })?;
-    Ok(elect(seen, successor(seen).ok_or(NoElection::NoCandidate)?, reason))
+    Ok(elect(seen, successor(seen).ok_or(NoElection::NoCandidate)?.id, reason))
 }
 
 /// Starts a new epoch for a master that has restarted, or for a replica that has messages which it lost.
@@ -100,7 +102,7 @@ fn restarted(seen: &Observed<'_>, master: i64) -> Result<Update, NoElection> {
     if seen.may_resume_epoch(master) {
         return Err(NoElection::MasterStays);
     }
-    let candidates = seen.candidates();
+    let candidates = ranked(seen);
     let own = candidates.iter().find(|candidate| candidate.id == master).ok_or(NoElection::NoCandidate)?;
     let ahead =
         candidates.iter().find(|c| c.is_in_sync && (c.epoch, c.max_offset) > (own.epoch, own.max_offset));
@@ -109,24 +111,47 @@ fn restarted(seen: &Observed<'_>, master: i64) -> Result<Update, NoElection> {
     Ok(elect(seen, ahead.unwrap_or(own).id, ElectionReason::Restarted))
 }
 
-/// Holds an operator's switchover to `wanted`, or to the best other replica.
-pub(super) fn designated(seen: &Observed<'_>, wanted: Option<i64>) -> Result<Update, NoElection> {
+/// Holds an operator's switchover to `wanted`, or to the best other replica. `requested` is the target at the time
+/// of the request, if that was earlier.
+pub(super) fn designated(
+    seen: &Observed<'_>,
+    wanted: Option<i64>,
+    requested: Option<Target>,
+) -> Result<Update, NoElection> {
     check(seen)?;
     let winner = match wanted {
-        Some(wanted) => eligible(seen).find(|id| *id == wanted),
+        Some(wanted) => eligible(seen).find(|c| c.id == wanted),
         None => successor(seen),
     };
-    match winner.ok_or(NoElection::NoCandidate)? {
-        id if Some(id) == seen.group.master => Err(NoElection::MasterStays),
-        id if seen.group.phase == GroupPhase::New => Ok(elect(seen, id, ElectionReason::First)),
-        id => Ok(elect(seen, id, ElectionReason::Designated)),
+    let reason =
+        if seen.group.phase == GroupPhase::New { ElectionReason::First } else { ElectionReason::Designated };
+    switch_over(seen, &winner.ok_or(NoElection::NoCandidate)?, requested, reason)
+}
+
+/// Elects an operator's choice, unless the group has a living master and there is an objection.
+pub(super) fn switch_over(
+    seen: &Observed<'_>,
+    winner: &Candidate,
+    requested: Option<Target>,
+    reason: ElectionReason,
+) -> Result<Update, NoElection> {
+    if Some(winner.id) == seen.group.master {
+        return Err(NoElection::MasterStays);
     }
+    if let Some(current) = Target::of(seen) {
+        let target =
+            requested.filter(|target| target.master_epoch == current.master_epoch).unwrap_or(current);
+        let may_lag = reason == ElectionReason::Forced || seen.table.settings().allows_unclean_election();
+        may_win(seen, winner, (!may_lag).then_some(target))
+            .map_err(|why| NoElection::Unfit(winner.id, why))?;
+    }
+    Ok(elect(seen, winner.id, reason))
 }
 
 /// Replaces a dead master, or records that the group has none. Does nothing while no replica is running, so
 /// that a group that was unreachable as a whole keeps its master.
 pub(super) fn fail_over(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Option<Update> {
-    if let Some(id) = successor(seen) {
+    if let Some(Candidate { id, .. }) = successor(seen) {
         return Some(elect(seen, id, reason));
     }
     if has_living_member(seen) || seen.candidates().is_empty() {

@@ -10,13 +10,14 @@
 //!
 //! - `request`, `replies`: the wire format.
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
-//! - `replacement`: whether a master may be replaced.
+//! - `replacement`, `candidacy`: whether a master may be replaced, and whether a replica may win.
 //! - `rules`, `election`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
 //! - `operations`, `status`: commands, status and alerts for operators.
 //!
 //! `docs/design/controller.md` gives the reasons.
 
+mod candidacy;
 mod election;
 mod leader;
 mod notifier;
@@ -186,11 +187,14 @@ impl Controller {
         request: &GroupRequest,
         caller: &Caller<'_>,
     ) -> Result<Reply, Error> {
-        if let GroupRequest::Elect(id) = request {
-            self.await_heartbeat(broker, *id).await;
+        let mut target = None;
+        match request {
+            GroupRequest::Elect(id) => self.await_heartbeat(broker, *id).await,
+            GroupRequest::Designate(id) => target = self.await_catch_up(broker, Some(*id), caller).await?,
+            _ => {}
         }
         let decide = |seen: &Observed<'_>| {
-            let decision = rules::decide(seen, request);
+            let decision = rules::decide(seen, request, target);
             ((decision.reply, decision.refusal), decision.update)
         };
         let (reply, refusal) = self.transact(broker, request.needs_survey(), caller, decide).await?;

@@ -2,7 +2,6 @@
 
 use super::request::TIMEOUT_DEFAULT;
 use crate::liveness::{Heartbeat, Link, Sighting, Survey};
-use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::RouteInfo;
@@ -134,7 +133,7 @@ impl<'a> Observed<'a> {
         self.sightings_of(master).any(is_fresh) && !in_sync.any(|sighting| has_messages(&sighting.heartbeat))
     }
 
-    /// Returns the replicas that could take over right now, best first.
+    /// Returns the replicas that could take over right now.
     pub(super) fn candidates(&self) -> Vec<Candidate> {
         let candidate = |id: &i64| {
             // A node that was paused reads old heartbeats last, so the newest is not always the best.
@@ -148,9 +147,7 @@ impl<'a> Observed<'a> {
                 is_in_sync: self.group.sync_state_set.contains(id),
             })
         };
-        let mut all: Vec<Candidate> = self.group.replicas.keys().filter_map(candidate).collect();
-        all.sort_by_key(|c| (Reverse((c.is_in_sync, c.epoch, c.max_offset)), c.priority, c.id));
-        all
+        self.group.replicas.keys().filter_map(candidate).collect()
     }
 
     /// Returns the current sightings of all processes with this broker name, known to the group or not.

@@ -1,13 +1,14 @@
 //! The operator's commands: status, switchover and import.
 
+use super::candidacy::{NEXT_HEARTBEAT_WITHIN, Objection, Target};
 use super::election::{self, NoElection, Update};
 use super::observed::Observed;
 use super::recovery::{self, ForeignGroup};
 use super::status::GroupStatus;
-use super::{Caller, Controller, Error};
+use super::{Caller, Controller, Error, RETRY_DELAY};
 use storage::command::Name;
 use storage::controller::GroupChange;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 impl Controller {
     /// Returns the status of all groups, including unknown ones whose brokers this node refuses.
@@ -29,11 +30,12 @@ impl Controller {
         force: bool,
         caller: &Caller<'_>,
     ) -> Result<Option<GroupChange>, Error> {
+        let target = if force { None } else { self.await_catch_up(broker, id, caller).await? };
         let decide = |seen: &Observed<'_>| {
             let result = if force {
                 recovery::force_election(seen, id, self.runtime.unix_ms())
             } else {
-                election::designated(seen, id)
+                election::designated(seen, id, target)
             };
             match result {
                 Ok(update) => (Ok(Some(update.change.clone())), Some(update)),
@@ -42,6 +44,28 @@ impl Controller {
             }
         };
         self.transact(broker, true, caller, decide).await?
+    }
+
+    /// Gives the winner of a switchover time to report the offset that the master has now, and returns that.
+    pub(super) async fn await_catch_up(
+        &self,
+        broker: &Name,
+        wanted: Option<i64>,
+        caller: &Caller<'_>,
+    ) -> Result<Option<Target>, Error> {
+        let until = Instant::now() + NEXT_HEARTBEAT_WITHIN;
+        let table = self.fresh_table(caller.deadline).await?;
+        let mut target = None;
+        loop {
+            let survey = self.survey(std::slice::from_ref(broker), caller.deadline).await?;
+            let seen = Observed::new(&table, broker, &survey);
+            target = target.or_else(|| Target::of(&seen));
+            let result = election::designated(&seen, wanted, target);
+            if !matches!(result, Err(NoElection::Unfit(_, Objection::Behind(_)))) || Instant::now() >= until {
+                return Ok(target);
+            }
+            sleep(RETRY_DELAY).await;
+        }
     }
 
     /// Copies a group from another controller. Returns `None` if this one already has it.
@@ -65,6 +89,7 @@ impl Controller {
 
 fn explain(why: NoElection, broker: &str, id: Option<i64>, force: bool) -> String {
     let what = match (why, id, force) {
+        (NoElection::Unfit(id, why), ..) => return why.explain(broker, id),
         (NoElection::UnknownGroup, ..) => format!("the controller has no group named {broker}"),
         (NoElection::Outdated, ..) => {
             format!("the brokers of {broker} may know of elections that the controller lacks")

@@ -1,5 +1,6 @@
 //! Rebuilds a group's state from outside sources: another controller, or the brokers themselves.
 
+use super::candidacy::ranked;
 use super::election::{self, NoElection, Update};
 use super::observed::{Observed, Presence, registered_epoch};
 use super::replies::ReplicasInfo;
@@ -135,21 +136,26 @@ pub(super) fn confirm_import(seen: &Observed<'_>) -> Option<Update> {
     Some(Update { change: GroupChange::Confirmed { id, master_epoch: group.master_epoch }, group })
 }
 
-/// Adopts the broker that acts as the master of an outdated group, if nothing contradicts it. Brokers cannot
-/// confirm a SyncStateSet, so it restarts with the master alone.
+/// Adopts the broker that acts as the master of an outdated group, if nothing contradicts it.
 pub(super) fn adopt_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
-    let since = match seen.group.phase {
-        GroupPhase::Restored { revision } => revision,
-        GroupPhase::Active | GroupPhase::Imported => 0,
-        // Only an operator can tell whether another controller is still in charge.
-        GroupPhase::New => return None,
-    };
+    // Only an operator can tell whether another controller is still in charge.
+    if seen.group.phase == GroupPhase::New {
+        return None;
+    }
+    // A newer master may not have reached the nodes yet.
+    keep_running_master(seen, unix_ms)
+        .filter(|update| update.group.master.is_some_and(|id| seen.has_waited_for(id)))
+}
+
+/// Records the registered, running master with its own epoch: a new one can make 5.3.3 slaves cut their logs.
+/// Brokers cannot confirm a SyncStateSet, so it restarts with the master alone.
+fn keep_running_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
+    let since = if let GroupPhase::Restored { revision } = seen.group.phase { revision } else { 0 };
     let (address, live) =
         seen.registrations().find(|(_, live)| live.id == MASTER_ID && live.incarnation.index > since)?;
     let master_epoch = registered_epoch(live);
     let id = seen.fresh_sightings().find(|sighting| sighting.heartbeat.address == *address)?.heartbeat.id;
-    // A newer master may not have reached the nodes yet.
-    if master_epoch < seen.highest_shown_epoch().max(1) || !seen.has_waited_for(id) {
+    if master_epoch < seen.highest_shown_epoch().max(1) {
         return None;
     }
     let group = ControlledGroup {
@@ -162,7 +168,8 @@ pub(super) fn adopt_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> 
     is_valid.then_some(Update { group, change: GroupChange::Confirmed { id, master_epoch } })
 }
 
-/// Elects `wanted`, or the best running replica, whether or not it has all acknowledged messages.
+/// Elects `wanted`, or the best running replica, whether or not it has all acknowledged messages. An unknown
+/// or outdated group keeps its running master, unless another replica is wanted.
 pub(super) fn force_election(
     seen: &Observed<'_>,
     wanted: Option<i64>,
@@ -170,21 +177,20 @@ pub(super) fn force_election(
 ) -> Result<Update, NoElection> {
     let mut group = (*seen.group).clone();
     if group.is_absent() || seen.is_outdated() {
+        if let Some(kept) = keep_running_master(seen, unix_ms)
+            && (wanted.is_none() || wanted == kept.group.master)
+        {
+            return Ok(kept);
+        }
         let master_epoch =
             group.master_epoch.max(seen.highest_shown_epoch()).saturating_add(MASTER_EPOCH_MARGIN);
         let rebuilt = rebuilt(seen, unix_ms);
         group = ControlledGroup { master: None, master_epoch, sync_state_set: BTreeSet::new(), ..rebuilt };
     }
     let seen = seen.with_group(Arc::new(group));
-    let mut running = seen.candidates().into_iter().map(|candidate| candidate.id);
-    let winner = match wanted {
-        Some(wanted) => running.find(|id| *id == wanted),
-        None => running.find(|id| Some(*id) != seen.group.master),
-    };
-    match winner.ok_or(NoElection::NoCandidate)? {
-        id if Some(id) == seen.group.master => Err(NoElection::MasterStays),
-        id => Ok(election::elect(&seen, id, ElectionReason::Forced)),
-    }
+    let is_wanted = |id: i64| wanted.map_or(Some(id) != seen.group.master, |wanted| id == wanted);
+    let winner = ranked(&seen).into_iter().find(|c| is_wanted(c.id)).ok_or(NoElection::NoCandidate)?;
+    election::switch_over(&seen, &winner, None, ElectionReason::Forced)
 }
 
 /// Returns the group with all running brokers as replicas, and with unused ids and an unused set epoch.

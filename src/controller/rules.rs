@@ -1,6 +1,7 @@
 //! The rules of the requests about one group, as pure functions. Remarks that Java also has are worded as in
 //! Java, and its checks are made in the same order.
 
+use super::candidacy::Target;
 use super::election::{self, NoElection, Update};
 use super::observed::{Observed, Presence};
 use super::replies;
@@ -53,7 +54,8 @@ impl Decision {
     }
 }
 
-pub(super) fn decide(seen: &Observed<'_>, request: &GroupRequest) -> Decision {
+/// For `target`, see [`election::designated`].
+pub(super) fn decide(seen: &Observed<'_>, request: &GroupRequest, target: Option<Target>) -> Decision {
     let named = |decision: Decision, cluster: &str| Decision {
         reply: decision.reply.with("clusterName", cluster).with("brokerName", seen.broker),
         ..decision
@@ -71,7 +73,7 @@ pub(super) fn decide(seen: &Observed<'_>, request: &GroupRequest) -> Decision {
         }
         GroupRequest::ReplicaInfo => replica_info(seen).into(),
         GroupRequest::Elect(id) => election_result(seen, election::requested(seen, *id)),
-        GroupRequest::Designate(id) => election_result(seen, election::designated(seen, Some(*id))),
+        GroupRequest::Designate(id) => election_result(seen, election::designated(seen, Some(*id), target)),
         GroupRequest::AlterSet { master, master_epoch, set } => {
             match check_set(seen, *master, *master_epoch, set) {
                 Ok(()) => alter_set(&seen.group, set),
@@ -189,13 +191,14 @@ fn replica_info(seen: &Observed<'_>) -> Reply {
 
 fn election_result(seen: &Observed<'_>, result: Result<Update, NoElection>) -> Decision {
     let failed =
-        |remark: &'static str| Reply::refused(result::CONTROLLER_ELECT_MASTER_FAILED, remark).with_ext();
+        |remark: &str| Reply::refused(result::CONTROLLER_ELECT_MASTER_FAILED, remark.to_owned()).with_ext();
     match result {
         Ok(Update { group, change }) => {
             Decision::updating(replies::elected(seen.broker, &group), group, change)
         }
         Err(NoElection::MasterStays) => replies::master_stays(seen.broker, &seen.group).into(),
         Err(NoElection::NoCandidate) => failed("Failed to elect a new master").into(),
+        Err(NoElection::Unfit(id, why)) => failed(&why.explain(seen.broker, id)).into(),
         Err(NoElection::Outdated) => Decision::refusing(failed(OUTDATED), Refusal::UnknownIdentity),
         Err(NoElection::UnknownGroup) => {
             Reply::refused(result::CONTROLLER_NEED_TO_BE_REGISTERED, "Broker hasn't been registered")

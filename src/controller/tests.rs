@@ -1,7 +1,9 @@
 //! Tests of the pure rules, on observations that the test sets. `tests/in_process/controller` runs whole clusters.
 
+mod adoption;
 mod set;
 mod strangers;
+mod winners;
 
 use super::contact_address;
 use super::notifier::Notifier;
@@ -130,7 +132,7 @@ impl Fleet {
     }
 
     fn ask(&self, request: &GroupRequest, sightings: &[Sighting]) -> Decision {
-        self.apply(sightings, |seen| rules::decide(seen, request))
+        self.apply(sightings, |seen| rules::decide(seen, request, None))
     }
 
     fn register(&self, id: i64, address: Name, sightings: &[Sighting]) -> Decision {

@@ -31,8 +31,8 @@ enum Action {
         /// Replica id of the new master [default: the best other replica]
         #[arg(long, value_name = "ID")]
         id: Option<i64>,
-        /// Allow a replica outside the SyncStateSet, or a group that is restored or unknown; may lose
-        /// acknowledged messages
+        /// Allow a replica that is behind or outside the SyncStateSet, or a group that is restored or unknown; may
+        /// lose acknowledged messages
         #[arg(long)]
         force: bool,
         #[command(flatten)]

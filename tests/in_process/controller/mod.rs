@@ -7,6 +7,7 @@ mod java_quirks;
 mod reported_faults;
 mod requests;
 mod routes;
+mod switchover;
 mod upgrade;
 
 use crate::client::request;

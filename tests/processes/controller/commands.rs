@@ -23,6 +23,7 @@ async fn status_shows_the_lag_and_elect_switches_over_within_the_set() {
     for (replica, offset) in [(&master, 1000), (&slave, 1000), (&behind, 400)] {
         replica.update(|me| me.max_offset = offset).await;
     }
+    assert!(refusal(&node, &["elect", NAME, "--id", "3"]).contains("600 bytes behind the master"));
     master.sync(&[1, 2]).await;
     let shown = status(&node);
     let fields = ["master", "masterAddress", "masterEpoch", "syncStateSet", "syncStateSetEpoch", "problem"];

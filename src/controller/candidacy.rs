@@ -1,0 +1,89 @@
+//! Whether a running replica may win. In a failover an objection only lowers its rank, because any member of the
+//! set is better than no master. In a switchover the group has a master, so an objection refuses.
+
+use super::observed::Observed;
+use std::cmp::Reverse;
+use std::time::Duration;
+use storage::controller::Candidate;
+
+/// A running broker sends a heartbeat every second, so its next one arrives within this time.
+pub(super) const NEXT_HEARTBEAT_WITHIN: Duration = Duration::from_millis(1_500);
+
+/// Why a replica should not win.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Objection {
+    /// It is absent from the routes, while another replica is there. A stopping broker unregisters first.
+    Unregistered,
+    /// Its heartbeats have been missing for this long.
+    Unheard(Duration),
+    /// Its log ends this many bytes before the [`Target`].
+    Behind(i64),
+}
+
+impl Objection {
+    pub(super) fn explain(self, broker: &str, id: i64) -> String {
+        let why = match self {
+            Self::Unregistered => {
+                "is not in the routes, so it is starting or stopping; try again once it has registered"
+                    .to_owned()
+            }
+            Self::Unheard(idle) => {
+                format!("has sent no heartbeat for {} ms; check that it is running", idle.as_millis())
+            }
+            Self::Behind(bytes) => format!(
+                "is {bytes} bytes behind the master; try again once it has caught up, or give up those messages \
+                 with `raft-namesrv controller elect --force`"
+            ),
+        };
+        format!("replica {id} of {broker} {why}")
+    }
+}
+
+/// The end of the master's log when a switchover was requested. Under load, a slave never reaches the current end.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Target {
+    pub(super) master_epoch: i32,
+    offset: i64,
+}
+
+impl Target {
+    /// Returns `None` without a living master, which makes an operator's election a failover.
+    pub(super) fn of(seen: &Observed<'_>) -> Option<Self> {
+        let master = seen.group.master.filter(|id| seen.is_alive(*id))?;
+        let recent = seen.sightings_of(master).filter(|sighting| sighting.idle < sighting.heartbeat.timeout);
+        let offset = recent.map(|sighting| sighting.heartbeat.max_offset).max()?;
+        Some(Self { master_epoch: seen.group.master_epoch, offset })
+    }
+}
+
+/// Returns the first objection to a candidate. Without a `target`, its offset is not checked.
+pub(super) fn may_win(
+    seen: &Observed<'_>,
+    candidate: &Candidate,
+    target: Option<Target>,
+) -> Result<(), Objection> {
+    let is_registered = |id: &i64| seen.registration(*id).is_some();
+    // If none is, the brokers may use other nameservers.
+    if !is_registered(&candidate.id) && seen.group.replicas.keys().any(is_registered) {
+        return Err(Objection::Unregistered);
+    }
+    let silence = seen.silence(candidate.id);
+    if silence >= (seen.timeout(candidate.id) / 4).max(NEXT_HEARTBEAT_WITHIN) {
+        return Err(Objection::Unheard(silence));
+    }
+    match target.map(|target| target.offset.saturating_sub(candidate.max_offset)) {
+        Some(bytes @ 1..) => Err(Objection::Behind(bytes)),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the running replicas, best first. Outside the set, a longer log may have more acknowledged messages,
+/// so objections do not count there.
+pub(super) fn ranked(seen: &Observed<'_>) -> Vec<Candidate> {
+    let mut all = seen.candidates();
+    all.sort_by_cached_key(|c| {
+        let is_preferred = c.is_in_sync && may_win(seen, c, None).is_ok();
+        (Reverse((c.is_in_sync, c.epoch, is_preferred, c.max_offset)), c.priority, c.id)
+    });
+    all
+}

@@ -1,0 +1,52 @@
+//! Objections to a winner.
+
+use super::{Fleet, NOW, TIMEOUT, closed, decide, heard, ms, three};
+use crate::controller::candidacy::Objection;
+use crate::controller::election::{NoElection, designated};
+use crate::controller::recovery::force_election;
+use crate::liveness::Sighting;
+
+fn at(offset: i64, mut sighting: Sighting) -> Sighting {
+    sighting.heartbeat.max_offset = offset;
+    sighting
+}
+
+/// Returns the objection to an operator's election of replica 2, without and with `--force`.
+fn objections(fleet: &Fleet, sightings: &[Sighting]) -> [Option<Objection>; 2] {
+    let results =
+        fleet.apply(sightings, |seen| [designated(seen, Some(2), None), force_election(seen, Some(2), 0)]);
+    results.map(|result| match result {
+        Ok(update) if update.group.master == Some(2) => None,
+        Err(NoElection::Unfit(2, why)) => Some(why),
+        other => panic!("{other:?}"),
+    })
+}
+
+#[test]
+fn objections_rank_members_ahead_of_the_offset_but_prevent_no_failover() {
+    let longest = |idle| at(900, heard(2, idle));
+    assert_eq!(decide(&[closed(1), longest(TIMEOUT / 4 - 1), heard(3, 0)]), [Some(2)]);
+    assert_eq!(decide(&[closed(1), longest(TIMEOUT / 4), heard(3, 0)]), [Some(3)]);
+    let mut fleet = Fleet::new(1, &three());
+    fleet.route("c", 3, 3, 1);
+    assert_eq!(fleet.decide(NOW, &[closed(1), longest(0), heard(3, 0)]), [Some(3)]);
+    assert_eq!(fleet.decide(NOW, &[closed(1), longest(TIMEOUT / 4)]), [Some(2)]);
+    assert_eq!(objections(&fleet, &[closed(1), at(0, heard(2, 0))]), [None; 2]);
+}
+
+#[test]
+fn objections_refuse_a_switchover_and_force_overrides_only_a_lag() {
+    let mut fleet = Fleet::new(1, &three());
+    assert_eq!(objections(&fleet, &[heard(1, 0), heard(2, 0)]), [None; 2]);
+    assert_eq!(objections(&fleet, &[heard(1, 0), at(99, heard(2, 0))]), [Some(Objection::Behind(1)), None]);
+    assert_eq!(objections(&fleet, &[heard(1, 0), heard(2, 2_500)]), [Some(Objection::Unheard(ms(2_500))); 2]);
+    fleet.route("c", 1, 0, 1);
+    assert_eq!(objections(&fleet, &[heard(1, 0), heard(2, 0)]), [Some(Objection::Unregistered); 2]);
+}
+
+#[test]
+fn short_timeout_still_allows_for_the_heartbeat_interval() {
+    let mut slave = heard(2, 1_499);
+    slave.heartbeat.timeout = ms(3_000);
+    assert_eq!(objections(&Fleet::new(1, &three()), &[heard(1, 0), slave]), [None; 2]);
+}

@@ -153,8 +153,17 @@ fn keep_running_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
     let since = if let GroupPhase::Restored { revision } = seen.group.phase { revision } else { 0 };
     let (address, live) =
         seen.registrations().find(|(_, live)| live.id == MASTER_ID && live.incarnation.index > since)?;
-    let master_epoch = registered_epoch(live);
-    let id = seen.fresh_sightings().find(|sighting| sighting.heartbeat.address == *address)?.heartbeat.id;
+    let heartbeats = seen.fresh_sightings().map(|sighting| &sighting.heartbeat);
+    let heartbeat = heartbeats.filter(|h| h.address == *address).max_by_key(|h| h.epoch)?;
+    let id = heartbeat.id;
+    let master_epoch = match (registered_epoch(live), seen.group.phase) {
+        // These phases ignore a registration that contradicts them, so this broker may have become a slave since.
+        (0, GroupPhase::Active | GroupPhase::Imported) => return None,
+        // Some brokers reset `stateVersion` with every topic change. Heartbeats can miss the epochs of an idle group.
+        (0, _) if seen.group.master == Some(id) => heartbeat.epoch.max(seen.group.master_epoch),
+        (0, _) => heartbeat.epoch,
+        (registered, _) => registered,
+    };
     if master_epoch < seen.highest_shown_epoch().max(1) {
         return None;
     }

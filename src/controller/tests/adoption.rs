@@ -1,8 +1,8 @@
 //! Running masters that this controller did not elect.
 
-use super::{Fleet, in_epoch};
+use super::{Fleet, in_epoch, three};
 use crate::controller::recovery;
-use storage::controller::ControlledGroup;
+use storage::controller::{ControlledGroup, GroupPhase};
 
 #[test]
 fn force_keeps_the_running_master_of_an_unknown_group() {
@@ -16,4 +16,21 @@ fn force_keeps_the_running_master_of_an_unknown_group() {
     assert_eq!([force(None, 7), force(Some(2), 7)], [(2, 7); 2]);
     assert_eq!(force(Some(1), 7), (1, 1_008));
     assert_eq!(force(None, 8), (1, 1_009), "the registered master has been deposed");
+}
+
+#[test]
+fn master_without_a_state_version_is_adopted_with_the_epoch_of_its_heartbeats() {
+    let adopt = |phase, registered, [first, second]: [i32; 2]| {
+        let mut fleet = Fleet::new(1, &ControlledGroup { phase, master_epoch: 3, ..three() });
+        fleet.route("c", registered, 0, 0);
+        let sightings = [in_epoch(1, first), in_epoch(2, second)];
+        let group = fleet.apply(&sightings, |seen| recovery::adopt_master(seen, 0))?.group;
+        Some((group.master?, group.master_epoch))
+    };
+    let restored = GroupPhase::Restored { revision: 9 };
+    assert_eq!(adopt(restored, 2, [5, 5]), Some((2, 5)));
+    assert_eq!(adopt(restored, 1, [2, 2]), Some((1, 3)), "an idle group shows an earlier epoch");
+    assert_eq!(adopt(restored, 1, [3, 4]), None, "it has been deposed");
+    assert_eq!(adopt(restored, 2, [3, 3]), None, "that epoch has another master");
+    assert_eq!(adopt(GroupPhase::Active, 1, [5, 5]), None, "it may be a slave by now");
 }

@@ -33,6 +33,12 @@ pub trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
     fn local_address(&self) -> Option<SocketAddr> {
         None
     }
+
+    /// Returns whether the peer's close has arrived, even behind unread data.
+    #[doc(hidden)]
+    fn is_closed_by_peer(&self) -> bool {
+        false
+    }
 }
 
 impl ClientStream for TcpStream {
@@ -54,6 +60,13 @@ impl ClientStream for TcpStream {
 
     fn local_address(&self) -> Option<SocketAddr> {
         self.local_addr().ok().map(super::dual_stack::canonical)
+    }
+
+    /// Asks the kernel, because tokio's readiness lags. A peek would miss a close behind TLS's closing alert.
+    #[cfg(target_os = "linux")]
+    fn is_closed_by_peer(&self) -> bool {
+        use rustix::event::{PollFd, PollFlags, Timespec, poll};
+        poll(&mut [PollFd::new(self, PollFlags::RDHUP)], Some(&Timespec::default())) == Ok(1)
     }
 }
 

@@ -1,7 +1,7 @@
 //! A delayed broker request must not override later ones. A node cannot see when a request was sent, so these
 //! tests simulate a delay by sending the request on an old connection.
 
-use crate::client::{Broker, Client, request};
+use crate::client::{Broker, Client, bytes_of, request};
 use crate::nodes::{self, Node, simulated};
 use raft_namesrv::wire::RemotingCommand;
 use raft_namesrv::wire::codes::request as code;
@@ -251,4 +251,22 @@ async fn a_late_topic_registration_does_not_undo_a_newer_one() {
     assert_eq!(late.ask(&with_queues(2)).await.code, 1);
     late.done(&with_queues(8)).await;
     assert_eq!(topics(&nodes).await[0], (8, 6));
+}
+
+#[tokio::test(start_paused = true)]
+async fn close_that_arrives_with_a_request_counts_before_it_is_read() {
+    let nodes = simulated::cluster(1).await;
+    let _alive = registered(&nodes, 0, &at("alive:1", 0)).await;
+    let counters = nodes[0].running.server.counters();
+    for (late, count) in [at("dead:1", 0).register(), at("alive:1", 0).unregister()].iter().zip(1..) {
+        let mut dead = Client::connect(nodes[0].address()).await;
+        // The node stops reading at the broken frame, so the worker always wins its race with the next read.
+        dead.send_bytes(&[bytes_of(late), vec![0xff; 8]].concat()).await;
+        drop(dead);
+        nodes::until("the request has ended", async || {
+            counters.closed_broken_frame.get() == count && counters.connections_now.get() == 1
+        })
+        .await;
+        assert_eq!(members(&nodes).await, [(0, "alive:1".into())]);
+    }
 }

@@ -174,6 +174,10 @@ impl<S: ClientStream> Connection<S> {
             Progress::Done(reply) => reply,
             progress => match self.context.admission.request(&self.permit, bytes) {
                 Some(permit) => {
+                    // The worker may judge the request before this task reads again.
+                    if may_be_late(code) && self.stream.socket.is_closed_by_peer() {
+                        session.record_close_by_peer();
+                    }
                     let context = RequestContext {
                         opaque,
                         permit,
@@ -251,6 +255,11 @@ impl<S: ClientStream> Connection<S> {
         // The permits bound the channel. The worker lives as long as this sender.
         let _ = tasks.send(task);
     }
+}
+
+/// Whether a request is refused if its sender has gone.
+fn may_be_late(code: i32) -> bool {
+    matches!(code, request::REGISTER_BROKER | request::UNREGISTER_BROKER | request::REGISTER_TOPIC_IN_NAMESRV)
 }
 
 /// `None` for a oneway request.

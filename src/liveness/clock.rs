@@ -56,6 +56,8 @@ pub(super) struct InServiceClock {
     /// Running time of the last contact with a majority of the voters.
     majority_contact: Option<Duration>,
     trust_disconnects_after: Duration,
+    /// Running time at which the last partition or long pause ended.
+    recovered_at: Duration,
     /// Running time until which requests queued during a long pause may still be read.
     backlog_until: Duration,
     /// The number of pauses detected.
@@ -73,6 +75,7 @@ impl InServiceClock {
             leader_contact: None,
             majority_contact: None,
             trust_disconnects_after: Duration::ZERO,
+            recovered_at: Duration::ZERO,
             backlog_until: Duration::ZERO,
             pauses: 0,
             has_been_read: false,
@@ -124,7 +127,13 @@ impl InServiceClock {
         self.majority_contact.is_some_and(|at| self.now.running > at + CONTACT_TIMEOUT)
     }
 
+    /// Returns whether this node has been neither partitioned nor paused for long since that reading.
+    pub(super) fn is_undisturbed_since(&self, then: Now) -> bool {
+        !self.lost_majority() && then.running >= self.recovered_at
+    }
+
     fn distrust_disconnects_for(&mut self, time: Duration) {
+        self.recovered_at = self.now.running;
         self.trust_disconnects_after = self.trust_disconnects_after.max(self.now.in_service + time);
     }
 

@@ -170,8 +170,7 @@ impl Liveness {
     /// Records that a connection has closed. All of its in-flight registrations must have completed.
     pub fn close(&self, session: SessionId, by: ClosedBy) {
         self.driver.with(|tracker| {
-            tracker.close(session, by);
-            if tracker.close_replicas(session, by) {
+            if tracker.close(session, by) {
                 self.driver.replica_disconnected.notify_one();
             }
         });

@@ -1,7 +1,7 @@
 //! All liveness state as one synchronous state machine. The driver advances its clock before each input.
 //! Nothing here waits, reads a clock or sends messages.
 
-use super::clock::InServiceClock;
+use super::clock::{InServiceClock, Now};
 use super::disconnects::is_current;
 use super::guard::Guard;
 use super::leader::{Leader, applied_index};
@@ -25,6 +25,9 @@ use storage::{Change, Position, RouteInfo};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+/// If a broker gave up on a connection during this node's absence, the close follows its old heartbeats this soon.
+const OLD_CLOSE_WITHIN: Duration = Duration::from_secs(1);
+
 /// This node's table, if the node has a valid quorum lease and has applied an entry of its own term. It must
 /// be read while the tracker is locked, so that a removal is visible in the table before it stops being in
 /// flight.
@@ -40,6 +43,8 @@ pub(super) struct Tracker {
     pub(super) clock: InServiceClock,
     sessions: Sessions,
     replicas: Replicas,
+    /// See [`Tracker::note_first_heartbeat`].
+    first_heartbeats: BTreeMap<SessionId, Now>,
     pub(super) reporter: Reporter,
     pub(super) peers: Peers,
     guard: Guard,
@@ -65,6 +70,7 @@ impl Tracker {
             clock: InServiceClock::new(now),
             sessions: Sessions::new(KeyedHasher(process), options.sessions_max),
             replicas: Replicas::default(),
+            first_heartbeats: BTreeMap::new(),
             reporter: Reporter::new(process),
             peers: Peers::default(),
             guard: Guard::new(options),
@@ -141,6 +147,7 @@ impl Tracker {
         let change = self.sessions.heartbeat(now.in_service, session, broker, strength, incarnation);
         self.counters.sessions_refused += u64::from(change.is_err());
         self.changed(change?);
+        self.note_first_heartbeat(session);
         self.counters.heartbeats += 1;
         if let Some(leader) = &mut self.leader {
             leader.heartbeat(now, self.node_id, broker, 0);
@@ -161,12 +168,18 @@ impl Tracker {
     ) -> Result<(), SessionsFull> {
         let noted = self.replicas.heartbeat(self.moment(), session, broker, heartbeat);
         self.counters.sessions_refused += u64::from(noted.is_err());
-        noted
+        noted.map(|()| self.note_first_heartbeat(session))
     }
 
-    /// Records a closed connection for the replicas. Returns whether one of them has disconnected.
-    pub(super) fn close_replicas(&mut self, session: SessionId, by: ClosedBy) -> bool {
-        self.replicas.close(self.moment().in_service, session, by, self.clock.trust_disconnects_after())
+    /// Notes a connection's first heartbeat since a recovery, for as long as closes are distrusted.
+    fn note_first_heartbeat(&mut self, session: SessionId) {
+        let now = self.clock.now;
+        if now.in_service < self.clock.trust_disconnects_after() && self.clock.is_undisturbed_since(now) {
+            let first = self.first_heartbeats.entry(session).or_insert(now);
+            if !self.clock.is_undisturbed_since(*first) {
+                *first = now;
+            }
+        }
     }
 
     /// Returns what this node has seen of these controlled groups.
@@ -179,10 +192,16 @@ impl Tracker {
         Survey { groups, in_service: self.clock.now.in_service_for(), is_partial: false }
     }
 
-    /// Records that a local connection has closed.
-    pub(super) fn close(&mut self, session: SessionId, by: ClosedBy) {
-        let changes = self.sessions.close(session, by, self.clock.trust_disconnects_after());
+    /// Records that a local connection has closed. Returns whether a replica has thereby disconnected.
+    pub(super) fn close(&mut self, session: SessionId, by: ClosedBy) -> bool {
+        let now = self.clock.now.in_service;
+        let has_survived = self.first_heartbeats.remove(&session).is_some_and(|first| {
+            self.clock.is_undisturbed_since(first) && now >= first.in_service + OLD_CLOSE_WITHIN
+        });
+        let trust_after = if has_survived { Duration::ZERO } else { self.clock.trust_disconnects_after() };
+        let changes = self.sessions.close(session, by, trust_after);
         self.changed(changes);
+        self.replicas.close(now, session, by, trust_after)
     }
 
     /// Passes local session changes to the leader.

@@ -359,10 +359,38 @@ fn disconnects_are_distrusted_for_ten_seconds_after_a_partition() {
         }
         world.run(secs(3));
         world.cut.clear();
+        world.hang(0);
         world.run(secs(after));
+        // TCP retransmits an old heartbeat together with the close.
+        world.heartbeat(0, 3, Strength::Weak).unwrap();
         world.close(0, 3, ClosedBy::Peer);
         world.run(secs(2));
         assert_eq!(!world.has(0), trusted, "all cut: {all_cut}, {after} s after");
+    }
+}
+
+#[test]
+fn disconnect_is_trusted_once_its_connection_has_outlived_a_heartbeat_since_the_recovery() {
+    for (open_for, is_cut_again, trusted) in
+        [(900, false, false), (1_000, false, true), (15_000, false, true), (1_000, true, false)]
+    {
+        let mut world = registered(secs(120), &[3]);
+        world.hang(0);
+        let partition = |world: &mut super::world::World| {
+            world.cut_off(3);
+            world.run(secs(3));
+            world.cut.clear();
+            world.run(secs(2));
+        };
+        partition(&mut world);
+        world.heartbeat(0, 3, Strength::Strong).unwrap();
+        world.run(ms(open_for));
+        if is_cut_again {
+            partition(&mut world);
+        }
+        world.close(0, 3, ClosedBy::Peer);
+        world.run(secs(2));
+        assert_eq!(!world.has(0), trusted, "open for {open_for} ms, cut again: {is_cut_again}");
     }
 }
 

@@ -236,16 +236,18 @@ async fn an_increment_that_failed_without_a_majority_is_repaired() {
     assert_eq!(topics(&nodes).await, [(2, 6), (16, 6)]);
 }
 
+/// Returns a REGISTER_TOPIC_IN_NAMESRV for `b_t0`.
+fn with_queues(queues: i32) -> RemotingCommand {
+    let queues = json!({"brokerName": "b", "perm": 6, "readQueueNums": queues, "writeQueueNums": queues});
+    let body = json!({"queueDatas": [queues]}).to_string();
+    request(code::REGISTER_TOPIC_IN_NAMESRV, &[("topic", "b_t0")]).with_body(body.into_bytes())
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_late_topic_registration_does_not_undo_a_newer_one() {
     let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
     let mut late = registered(&nodes, 0, &broker).await;
     let mut prompt = registered(&nodes, 1, &broker).await;
-    let with_queues = |queues: i32| {
-        let queues = json!({"brokerName": "b", "perm": 6, "readQueueNums": queues, "writeQueueNums": queues});
-        let body = json!({"queueDatas": [queues]}).to_string();
-        request(code::REGISTER_TOPIC_IN_NAMESRV, &[("topic", "b_t0")]).with_body(body.into_bytes())
-    };
     prompt.done(&with_queues(2)).await;
     prompt.done(&with_queues(8)).await;
     assert_eq!(late.ask(&with_queues(2)).await.code, 1);
@@ -268,5 +270,44 @@ async fn close_that_arrives_with_a_request_counts_before_it_is_read() {
         })
         .await;
         assert_eq!(members(&nodes).await, [(0, "alive:1".into())]);
+    }
+}
+
+/// Sends a request whose last byte arrives only after `meanwhile`, and returns its result code.
+async fn delayed(
+    node: &Node,
+    connection: &mut Client,
+    command: &RemotingCommand,
+    meanwhile: impl Future,
+) -> i32 {
+    let (frame, received) = (bytes_of(command), &node.running.server.counters().received_bytes);
+    let (most, last) = frame.split_at(frame.len() - 1);
+    let before = received.get();
+    connection.send_bytes(most).await;
+    nodes::until("the frame has begun", async || received.get() > before).await;
+    meanwhile.await;
+    connection.send_bytes(last).await;
+    connection.next().await.unwrap().code
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleted_topic_returns_only_by_a_request_that_follows_the_deletion() {
+    let (nodes, broker) = (simulated::cluster(1).await, at("a:1", 0));
+    let mut connection = registered(&nodes, 0, &broker).await;
+    let mut admin = Client::connect(nodes[0].address()).await;
+    let delete = request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", "b_t0")]);
+    admin.done(&delete).await;
+    assert_eq!(connection.ask(&broker.register()).await.code, 1);
+    assert_eq!(admin.route("b_t0").await, Err(17));
+    connection.done(&broker.register()).await;
+
+    let version = |counter| Broker { counter, ..broker.clone() }.register();
+    for (recreation, late) in [(version(2), version(3)), (with_queues(2), with_queues(3))] {
+        admin.done(&delete).await;
+        connection.done(&recreation).await;
+        assert!(admin.route("b_t0").await.is_ok());
+        assert_eq!(delayed(&nodes[0], &mut connection, &late, admin.done(&delete)).await, 1);
+        assert_eq!(admin.route("b_t0").await, Err(17));
+        connection.done(&late).await;
     }
 }

@@ -24,7 +24,11 @@ pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Re
     let holder = table.group(&sent.broker).and_then(|group| group.address(sent.id));
     let holder = holder.filter(|address| **address != sent.address);
     let holder = holder.and_then(|address| table.registered_at(&sent.broker, address));
+    // A newer version may be recreating a topic that was deleted since the connection's last answer.
+    let is_old = own.is_some_and(|own| !is_newer(sent.data_version, own.data_version));
+    let since = if is_old { sender.age.sent_after } else { sender.age.arrived_after };
     sender.session.is_closed_by_peer()
+        || sent.topics.iter().any(|config| was_deleted(table, &config.topic, &sent.broker, since))
         || own
             .map_or_else(|| was_removed(sender.age, table, &key), |own| is_overtaken(sender, &key, sent, own))
         || holder.is_some_and(|holder| is_succeeded(sender, &key, sent, holder))
@@ -62,12 +66,21 @@ pub(super) fn is_late_topic(sender: &Sender, table: &RouteInfo, sent: &RegisterT
     let mut by_others =
         table.audit_after(sender.age.sent_after).filter(|record| record.origin.peer != origin);
     sender.session.is_closed_by_peer()
+        || sent
+            .queues
+            .iter()
+            .any(|(broker, _)| was_deleted(table, &sent.topic, broker, sender.age.arrived_after))
         || by_others.any(|record| match &record.event {
             Event::TopicNew { topic, broker, .. } | Event::TopicChanged { topic, broker, .. } => {
                 *topic == sent.topic && overwrites(broker)
             }
             _ => false,
         })
+}
+
+/// Returns whether adding a topic to a broker name would undo a deletion after revision `since`.
+fn was_deleted(table: &RouteInfo, topic: &str, broker: &str, since: u64) -> bool {
+    table.deleted_at(topic) > since && table.queue(topic, broker).is_none()
 }
 
 /// Returns whether the table's registration for the same address may be newer.

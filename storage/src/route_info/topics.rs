@@ -195,6 +195,13 @@ impl RouteInfo {
         Outcome::Done { changed: true }
     }
 
+    /// Returns the revision at which an operator last deleted a topic, or 0 if that is not on record.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn deleted_at(&self, topic: &str) -> u64 {
+        self.deleted.get(topic).map_or(0, |at| at.index)
+    }
+
     fn remember_deleted(&mut self, at: Position, topic: &Name) {
         if self.deleted.len() >= DELETED_TOPICS_MAX && !self.deleted.contains_key(topic) {
             let oldest = self.deleted.iter().min_by_key(|(_, position)| **position);

@@ -311,3 +311,48 @@ async fn deleted_topic_returns_only_by_a_request_that_follows_the_deletion() {
         connection.done(&late).await;
     }
 }
+
+/// Registers enough topics to push all earlier records out of the change feed.
+async fn turn_feed_over(node: &Node, connection: &mut Client) {
+    let before = node.revision();
+    while node.running.node.table().history_complete_after() <= before {
+        connection.done(&Broker::new(&format!("f{}", node.revision()), 500).register()).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn removal_counts_after_the_feed_has_dropped_it() {
+    let nodes = [Node::alone().await];
+    let (node, broker) = (&nodes[0], at("a:1", 0));
+    let mut prompt = registered(&nodes, 0, &broker).await;
+    let mut late = Client::connect(node.address()).await;
+    // The second time, nothing is removed: the broker only waits among a starting fleet.
+    for expected in [1, 0] {
+        let meanwhile = async {
+            prompt.done(&broker.unregister()).await;
+            turn_feed_over(node, &mut prompt).await;
+        };
+        assert_eq!(delayed(node, &mut late, &broker.register(), meanwhile).await, expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn topic_change_counts_although_the_feed_lacks_it() {
+    let (nodes, broker) = ([Node::alone().await], at("a:1", 0));
+    let mut late = registered(&nodes, 0, &broker).await;
+    let mut prompt = registered(&nodes, 0, &broker).await;
+    let mut admin = Client::connect(nodes[0].address()).await;
+    // The feed lists only the first topics of a command.
+    let (mut large, _) = changed(&broker, 0, 5);
+    large.topics.extend(Broker::new("a", 600).topics);
+    prompt.done(&large.register()).await;
+    assert_eq!(late.ask(&with_queues(2)).await.code, 1);
+
+    prompt.done(&with_queues(8)).await;
+    turn_feed_over(&nodes[0], &mut prompt).await;
+    assert_eq!(late.ask(&with_queues(2)).await.code, 1);
+    turn_feed_over(&nodes[0], &mut prompt).await;
+    late.done(&with_queues(2)).await;
+    admin.done(&with_queues(3)).await;
+    assert_eq!(topics(&nodes).await[0], (3, 6));
+}

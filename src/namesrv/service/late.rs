@@ -13,7 +13,7 @@ use storage::RouteInfo;
 use storage::command::{Cause, DataVersion, Name, RegisterTopic, Registration};
 use storage::deliberate_bug::Bug;
 use storage::outcome::{Event, RemovedBy};
-use storage::route_info::{BrokerKey, BrokerLiveInfo, RegistrationCheck};
+use storage::route_info::{BrokerKey, BrokerLiveInfo, RegistrationCheck, may_lack_topics};
 
 pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Registration) -> bool {
     if Bug::LateRegistration.is_on() {
@@ -57,25 +57,35 @@ pub(super) fn is_late_unregister(sender: &Sender, key: &BrokerKey, live: &Broker
 
 /// Returns whether a REGISTER_TOPIC_IN_NAMESRV is late. It carries no version, so this relies on the history.
 pub(super) fn is_late_topic(sender: &Sender, table: &RouteInfo, sent: &RegisterTopic) -> bool {
-    let overwrites = |broker: &Name| {
-        sent.queues
-            .iter()
-            .any(|(name, queues)| name == broker && table.queue(&sent.topic, name) != Some(*queues))
-    };
+    let Age { sent_after, arrived_after, .. } = sender.age;
+    // An admin tool's connection may have been idle for a long time.
+    let since = if sender.session.is_from_broker() { sent_after } else { arrived_after };
+    let records: Vec<_> = table.audit_after(since).collect();
+    let is_complete = table.history_complete_after() <= since && !may_lack_topics(&records);
     let origin = sender.origin();
-    let mut by_others =
-        table.audit_after(sender.age.sent_after).filter(|record| record.origin.peer != origin);
-    sender.session.is_closed_by_peer()
-        || sent
-            .queues
-            .iter()
-            .any(|(broker, _)| was_deleted(table, &sent.topic, broker, sender.age.arrived_after))
-        || by_others.any(|record| match &record.event {
+    let was_changed = |name: &Name| {
+        if !is_complete {
+            return may_have_changed(table, &sent.topic, name, since);
+        }
+        records.iter().filter(|record| record.origin.peer != origin).any(|record| match &record.event {
             Event::TopicNew { topic, broker, .. } | Event::TopicChanged { topic, broker, .. } => {
-                *topic == sent.topic && overwrites(broker)
+                *topic == sent.topic && broker == name
             }
             _ => false,
         })
+    };
+    let mut overwritten =
+        sent.queues.iter().filter(|(broker, queues)| table.queue(&sent.topic, broker) != Some(*queues));
+    sender.session.is_closed_by_peer()
+        || overwritten
+            .any(|(broker, _)| was_deleted(table, &sent.topic, broker, arrived_after) || was_changed(broker))
+}
+
+/// Returns whether the queues that a topic has on a broker name may have been set after revision `since`. That
+/// advances the versions of both.
+pub(super) fn may_have_changed(table: &RouteInfo, topic: &str, broker: &str, since: u64) -> bool {
+    table.group_version(broker).index > since
+        && table.topic_row(topic).is_some_and(|row| row.version.index > since && row.queue(broker).is_some())
 }
 
 /// Returns whether adding a topic to a broker name would undo a deletion after revision `since`.
@@ -110,7 +120,7 @@ fn is_succeeded(sender: &Sender, key: &BrokerKey, sent: &Registration, holder: &
 
 /// Returns whether the broker was removed while its registration was waiting on this node.
 fn was_removed(age: Age, table: &RouteInfo, key: &BrokerKey) -> bool {
-    table.audit_after(age.arrived_after).any(|record| match &record.event {
+    table.may_have_removed(age.arrived_after, |event| match event {
         Event::BrokerRemoved { address, cause, .. } if *address == key.address => {
             // In all other cases, the registration is fresh and disproves the expiry or disconnect.
             age.waited_through_pause || *cause == RemovedBy::Removal(Cause::Asked)

@@ -91,6 +91,11 @@ impl Session {
         self.has_heartbeats.load(Ordering::Relaxed)
     }
 
+    /// Returns whether the connection has carried a heartbeat or an accepted registration.
+    pub(super) fn is_from_broker(&self) -> bool {
+        self.has_heartbeats() || !self.claims().is_empty()
+    }
+
     pub(super) fn record_heartbeat(&self) {
         self.has_heartbeats.store(true, Ordering::Relaxed);
     }

@@ -43,6 +43,16 @@ impl RouteInfo {
         horizons.max_by_key(|record| record.at).or_else(|| self.history.iter().min_by_key(|record| record.at))
     }
 
+    /// Returns whether a record of a removal after `revision` matches, or may have before it was evicted. Before
+    /// cluster version 6 only a match counts, because any starting fleet turns the feed over.
+    #[doc(hidden)]
+    pub fn may_have_removed(&self, revision: u64, matches: impl Fn(&Event) -> bool) -> bool {
+        let ring = if self.has_history() { self.history.section(Section::Removals) } else { &self.audit };
+        let is_later = |record: &&AuditRecord| record.at.index > revision;
+        self.history.horizon(Section::Removals).as_ref().is_some_and(is_later)
+            || ring.iter().rev().take_while(is_later).any(|record| matches(&record.event))
+    }
+
     fn has_history(&self) -> bool {
         self.cluster_version >= ClusterVersion::SIXTH
     }

@@ -163,3 +163,19 @@ async fn failed_read_is_an_error_not_the_end_of_the_log() {
     assert!(store.try_get_log_entries(0..3).await.is_err());
     assert!(store.limited_get_log_entries(0, 3).await.is_err());
 }
+
+#[tokio::test]
+async fn replication_reads_no_entries_from_a_purged_range() {
+    async fn check(mut store: LogStore) {
+        let id = |index| raft_log_id(storage::LogId { term: 1, index });
+        let entries = (0..5).map(|index| RaftEntry { log_id: id(index), payload: EntryPayload::Blank });
+        store.append(entries, IOFlushed::noop()).await.unwrap();
+        store.purge(id(2)).await.unwrap();
+        for (start, end, count) in [(0, 2, 0), (2, 5, 0), (3, 5, 2)] {
+            assert_eq!(store.limited_get_log_entries(start, end).await.unwrap().len(), count);
+        }
+    }
+    check(InMemory.build().await.unwrap().1.store).await;
+    let (_directory, on_disk, _) = OnDisk.build().await.unwrap();
+    check(on_disk.store).await;
+}

@@ -9,7 +9,7 @@ use serde_json::json;
 
 /// Registers the broker with node `at`, waits until all nodes have applied the registration, and returns the
 /// connection.
-async fn registered(nodes: &[Node], at: usize, broker: &Broker) -> Client {
+pub(crate) async fn registered(nodes: &[Node], at: usize, broker: &Broker) -> Client {
     let mut connection = Client::connect(nodes[at].address()).await;
     connection.done(&broker.register()).await;
     nodes::same_revision(nodes).await;
@@ -25,18 +25,18 @@ async fn members(nodes: &[Node]) -> Vec<(i64, String)> {
 }
 
 /// Returns the read queue count and permission for `b_t0` and `b_t1`, once all nodes agree.
-async fn topics(nodes: &[Node]) -> [(i32, i32); 2] {
+pub(crate) async fn topics(nodes: &[Node]) -> [(i32, i32); 2] {
     nodes::same_revision(nodes).await;
     let table = nodes[0].running.node.table();
     ["b_t0", "b_t1"].map(|topic| table.queue(topic, "b").map(|queues| (queues.read, queues.perm)).unwrap())
 }
 
-fn at(address: &str, id: i64) -> Broker {
+pub(crate) fn at(address: &str, id: i64) -> Broker {
     Broker { address: address.into(), id, ..Broker::new("b", 2) }
 }
 
 /// Changes one topic. Returns the updated broker and the incremental registration for the change.
-fn changed(broker: &Broker, topic: usize, queues: i32) -> (Broker, RemotingCommand) {
+pub(crate) fn changed(broker: &Broker, topic: usize, queues: i32) -> (Broker, RemotingCommand) {
     let mut after = Broker { counter: broker.counter + 1, ..broker.clone() };
     after.topics[topic].1 = queues;
     let increment = Broker { topics: vec![after.topics[topic].clone()], ..after.clone() }.register();
@@ -237,7 +237,7 @@ async fn an_increment_that_failed_without_a_majority_is_repaired() {
 }
 
 /// Returns a REGISTER_TOPIC_IN_NAMESRV for `b_t0`.
-fn with_queues(queues: i32) -> RemotingCommand {
+pub(crate) fn with_queues(queues: i32) -> RemotingCommand {
     let queues = json!({"brokerName": "b", "perm": 6, "readQueueNums": queues, "writeQueueNums": queues});
     let body = json!({"queueDatas": [queues]}).to_string();
     request(code::REGISTER_TOPIC_IN_NAMESRV, &[("topic", "b_t0")]).with_body(body.into_bytes())

@@ -8,6 +8,7 @@ mod broker_reactions;
 mod client;
 mod connections;
 mod controller;
+mod convergence;
 mod embedding;
 mod lagging_node;
 mod late_requests;

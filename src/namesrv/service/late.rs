@@ -83,7 +83,7 @@ pub(super) fn is_late_topic(sender: &Sender, table: &RouteInfo, sent: &RegisterT
 
 /// Returns whether the queues that a topic has on a broker name may have been set after revision `since`. That
 /// advances the versions of both.
-pub(super) fn may_have_changed(table: &RouteInfo, topic: &str, broker: &str, since: u64) -> bool {
+fn may_have_changed(table: &RouteInfo, topic: &str, broker: &str, since: u64) -> bool {
     table.group_version(broker).index > since
         && table.topic_row(topic).is_some_and(|row| row.version.index > since && row.queue(broker).is_some())
 }
@@ -104,7 +104,7 @@ fn is_overtaken(sender: &Sender, key: &BrokerKey, sent: &Registration, own: &Bro
     {
         return true;
     }
-    let since = sender.age.sent_after.max(claim.map_or(0, |claim| claim.revision));
+    let since = sender.sent_after(key);
     own.incarnation.index > since
         && !(own.broker == sent.broker && is_newer(sent.data_version, own.data_version))
 }

@@ -6,7 +6,6 @@
 //! - `sender` records where a write came from, and `late` decides whether it is too old to apply.
 //! - `controller` passes on the requests of brokers in controller mode.
 //! - `operations` executes an operator's commands, and `address_view` selects the addresses that a client sees.
-//! - `repairs` remembers topic changes that this node failed to apply.
 //! - `readiness` decides whether this node may serve lookups.
 
 mod address_view;
@@ -18,7 +17,6 @@ mod proposer;
 mod reader;
 mod readiness;
 mod registration;
-mod repairs;
 mod sender;
 mod session;
 
@@ -181,7 +179,6 @@ impl Service {
             budgets: Arc::clone(&budgets),
             views: ViewSelector::default(),
             started: Instant::now(),
-            repairs: Arc::clone(&registrar.repairs),
             has_large_routes: AtomicBool::new(false),
             has_large_lists: AtomicBool::new(false),
         };

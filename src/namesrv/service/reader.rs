@@ -3,8 +3,7 @@
 use super::address_view::{ViewSelector, Viewer};
 use super::adoption::Adoption;
 use super::readiness::ReadGate;
-use super::repairs::Repairs;
-use super::session::Session;
+use super::session::{Coverage, Session};
 use super::{Progress, revision_of, with_revision};
 use crate::liveness::Liveness;
 use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};
@@ -18,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use storage::RouteInfo;
-use storage::command::Name;
+use storage::command::{MASTER_ID, Name};
 use storage::route_info::BrokerKey;
 use tokio::time::{Instant, timeout_at};
 
@@ -32,7 +31,6 @@ pub(super) struct Reader {
     pub(super) views: ViewSelector,
     pub(super) budgets: Arc<Budgets>,
     pub(super) started: Instant,
-    pub(super) repairs: Arc<Repairs>,
     /// Set by the first large route. Until then, lookups skip the size estimate.
     pub(super) has_large_routes: AtomicBool,
     /// Set by the first large reply of any other kind.
@@ -112,7 +110,7 @@ impl Reader {
             routes: &self.routes,
             node: &self.settings,
             uptime: if waits_for_service { self.started.elapsed() } else { Duration::MAX },
-            broker_not_registered: self.needs_registration(request, table),
+            broker_not_registered: self.needs_registration(request, viewer, table),
         };
         let view = match self.views.select(viewer, request, table) {
             Ok(view) => view,
@@ -136,10 +134,16 @@ impl Reader {
 
     /// Returns whether a broker that queries its version must register even if the version matches. With
     /// `forceRegister=false`, it registers only when told to.
-    fn needs_registration(&self, request: &Request<'_>, table: &RouteInfo) -> bool {
+    fn needs_registration(&self, request: &Request<'_>, viewer: Viewer<'_>, table: &RouteInfo) -> bool {
         let Request::QueryDataVersion(ask) = request else { return false };
         let broker = BrokerKey { cluster: ask.cluster.into(), address: ask.address.into() };
-        self.liveness.needs_registration(&broker) || self.repairs.is_pending(table, &broker)
+        // An equal version does not show that every change before it has arrived.
+        let master = table.live(&broker).filter(|live| live.id == MASTER_ID);
+        let is_unconfirmed = master.is_some() && viewer.session.coverage(table, &broker) == Coverage::Unknown;
+        if is_unconfirmed && !viewer.command.is_oneway() {
+            viewer.session.record_ask_to_register();
+        }
+        is_unconfirmed || self.liveness.needs_registration(&broker)
     }
 
     /// Waits until this node can serve the requested read mode, then answers.

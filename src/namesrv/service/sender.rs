@@ -96,6 +96,11 @@ impl Sender {
         self.session.claim(broker).filter(|claim| claim.number < self.number)
     }
 
+    /// Returns the earliest revision at which this broker could have sent the write.
+    pub(super) fn sent_after(&self, broker: &BrokerKey) -> u64 {
+        self.age.sent_after.max(self.claim(broker).map_or(0, |claim| claim.revision))
+    }
+
     /// Returns the sender's name as recorded in the history.
     pub(super) fn origin(&self) -> Name {
         let peer = &self.session.peer;

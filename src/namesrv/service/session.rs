@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use storage::Position;
 use storage::command::Name;
 use storage::route_info::BrokerKey;
+use storage::{Position, RouteInfo};
 use tokio::sync::Semaphore;
 
 /// A client connection.
@@ -28,6 +28,7 @@ pub(crate) struct Session {
     closed_by_peer: AtomicBool,
     has_heartbeats: AtomicBool,
     is_exempt: AtomicBool,
+    is_asked_to_register: AtomicBool,
     /// The result of [`Session::is_mapped`] in the lowest bit, and above it the revision that it holds for.
     mapped: AtomicU64,
     claims: Mutex<BTreeMap<BrokerKey, Claim>>,
@@ -42,6 +43,18 @@ pub(super) struct Claim {
     pub(super) state_version: i64,
     /// A revision at which the table matched the registration.
     pub(super) revision: u64,
+    pub(super) digest: u128,
+    pub(super) coverage: Coverage,
+}
+
+/// How many of a broker's topics a registration has confirmed. Nothing on the wire marks one as partial.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Coverage {
+    Unknown,
+    /// The broker has sent the same bytes twice in a row, which it does only with all of its topics.
+    Repeated,
+    /// It listed every topic that the table has for the broker.
+    Complete,
 }
 
 impl Session {
@@ -58,6 +71,7 @@ impl Session {
             closed_by_peer: AtomicBool::new(false),
             has_heartbeats: AtomicBool::new(false),
             is_exempt: AtomicBool::new(false),
+            is_asked_to_register: AtomicBool::new(false),
             mapped: AtomicU64::new(0),
             claims: Mutex::default(),
         }
@@ -130,6 +144,25 @@ impl Session {
 
     pub(super) fn claim(&self, broker: &BrokerKey) -> Option<Claim> {
         self.claims().get(broker).copied()
+    }
+
+    /// Returns the coverage of the broker's last registration, unless its group has changed since.
+    pub(super) fn coverage(&self, table: &RouteInfo, broker: &BrokerKey) -> Coverage {
+        match self.claim(broker).zip(table.live(broker)) {
+            Some((claim, live)) if table.group_version(&live.broker).index <= claim.revision => {
+                claim.coverage
+            }
+            _ => Coverage::Unknown,
+        }
+    }
+
+    pub(super) fn record_ask_to_register(&self) {
+        self.is_asked_to_register.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether a registration was asked for since the last call.
+    pub(super) fn take_ask_to_register(&self) -> bool {
+        self.is_asked_to_register.swap(false, Ordering::Relaxed)
     }
 
     pub(super) fn record_claim(&self, broker: &BrokerKey, claim: Claim) {

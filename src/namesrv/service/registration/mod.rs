@@ -22,12 +22,13 @@
 //!
 //! `pending` implements these steps, `received` and `parsed` process the body, and `digest_cache` remembers
 //! no-op registrations. A follower lets the leader parse a large body, since both receive the same bytes, and
-//! asks for the result by digest (`leader_digests`).
+//! asks for the result by digest (`leader_digests`). `mismatch` finds topic changes that were lost.
 
 mod conflict_log;
 mod digest_cache;
 mod implausible_addresses;
 mod leader_digests;
+mod mismatch;
 mod parsed;
 mod pending;
 mod received;
@@ -36,7 +37,6 @@ mod topic_flapping;
 pub(super) use pending::{Arrival, begin};
 
 use super::proposer::Proposer;
-use super::repairs::Repairs;
 use crate::liveness::Liveness;
 use crate::remoting::protocol::registration::RegistrationLimits;
 use crate::security::access::AuditLog;
@@ -58,7 +58,6 @@ pub(super) struct Registrar {
     limits: RegistrationLimits,
     budgets: Arc<Budgets>,
     digests: Arc<DigestCache>,
-    pub(super) repairs: Arc<Repairs>,
     counters: Arc<RegistrationCounters>,
     audit: Arc<AuditLog>,
     conflicts: ConflictLog,
@@ -86,7 +85,6 @@ impl Registrar {
             limits,
             budgets,
             digests,
-            repairs: Arc::default(),
             counters,
             audit,
             conflicts: ConflictLog::default(),

@@ -1,6 +1,7 @@
 //! Drives one registration from arrival to reply.
 
 use super::Registrar;
+use super::mismatch::{Remedy, invalidation};
 use super::parsed::ParsedRegistration;
 use super::received::ReceivedRegistration;
 use crate::liveness::{RegistrationStatus, Strength};
@@ -10,15 +11,15 @@ use crate::namesrv::service::late::{is_late_registration, is_superseded};
 use crate::namesrv::service::proposer::refuse_late;
 use crate::namesrv::service::reader::charged;
 use crate::namesrv::service::sender::Sender;
-use crate::namesrv::service::session::Claim;
-use crate::namesrv::service::{Progress, repairs, revision_of, with_revision};
+use crate::namesrv::service::session::{Claim, Coverage};
+use crate::namesrv::service::{Progress, revision_of, with_revision};
 use crate::remoting::protocol::registration::RegistrationHeader;
 use crate::remoting::protocol::{ReadOptions, Reply};
 use crate::remoting::wire::codes::{request, result};
 use crate::security::access::{self, AuditedRequest};
 use bytes::Bytes;
 use std::sync::Arc;
-use storage::command::{Basis, Change, DataVersion, Name, Registration};
+use storage::command::{Change, Name, Registration};
 use storage::outcome::ConflictKind;
 use storage::route_info::RegistrationCheck;
 use storage::{ClusterVersion, Outcome, Position, RouteInfo};
@@ -38,12 +39,15 @@ pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Ar
     let Arrival { sender, header, body, options, deadline } = arrival;
     let pending = PendingRegistration {
         registrar: Arc::clone(registrar),
+        must_parse: sender.session.take_ask_to_register(),
         unregister_count: sender.session.unregister_count(),
         sender,
         received: ReceivedRegistration::new(header, body),
         options,
         deadline,
         is_superseded: false,
+        topic_count: None,
+        remedy: None,
     };
     // A large body may have to wait, and may end up with SYSTEM_BUSY. Most brokers send no other heartbeat,
     // and must not expire just because this node is overloaded.
@@ -67,6 +71,12 @@ struct PendingRegistration {
     unregister_count: u64,
     /// The registration is late, but the table already contains all of it.
     is_superseded: bool,
+    /// The node needs to know which topics the body lists, so its digest is not enough.
+    must_parse: bool,
+    /// The number of topics in the body, if it was parsed.
+    topic_count: Option<usize>,
+    /// Set if the last comparison found a mismatch.
+    remedy: Option<Remedy>,
 }
 
 /// The result of reconciling a registration with the table.
@@ -85,7 +95,7 @@ impl PendingRegistration {
         if let Err(reply) = self.received.check_key() {
             return self.refuse(reply);
         }
-        if !self.needs_repair() {
+        if !self.must_parse {
             if let Some(version) = self.received.known_at(&self.registrar) {
                 self.registrar.counters.known_digest.add_one();
                 return self.unchanged(version);
@@ -102,18 +112,12 @@ impl PendingRegistration {
         self.parse_and_apply().await
     }
 
-    /// Returns whether the table may be missing a change from this broker. If so, even a body with a known
-    /// digest must be parsed, because it may contain that change.
-    fn needs_repair(&self) -> bool {
-        self.registrar.repairs.is_pending(&self.registrar.table(), self.received.key())
-    }
-
     /// Parses the registration, and brings the table in line with it.
     async fn parse_and_apply(mut self) -> Progress {
         if let Err(reply) = self.received.charge(&self.registrar, self.deadline).await {
             return self.refuse(reply);
         }
-        let parsed = if self.needs_repair() {
+        let parsed = if self.must_parse {
             self.received.parse_whole(&self.registrar).await
         } else if let Some(version) = self.received.known_at(&self.registrar) {
             // Another node applied it while this copy was waiting for the budget.
@@ -127,6 +131,7 @@ impl PendingRegistration {
             Ok(parsed) => Arc::new(parsed),
             Err(reply) => return self.refuse(reply),
         };
+        self.topic_count = Some(parsed.topic_count());
         self.received.release_charge_if_mostly_skipped(&parsed);
         match self.compare_and_propose(&mut parsed).await {
             Ok(Verdict::Unchanged(version)) => {
@@ -148,16 +153,21 @@ impl PendingRegistration {
     async fn compare_and_propose(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
         // A group version observed on the leader after this registration arrived.
         let mut at_leader = None;
+        let mut has_invalidated = false;
         loop {
             let comparison = self.received.compare(&self.registrar, parsed, self.deadline).await?;
             let version = comparison.version;
-            if let Some(invalidation) = self.repair(parsed, version) {
-                if matches!(
-                    self.propose(Change::RegisterBroker(invalidation)).await?,
-                    (Outcome::Done { .. }, _)
-                ) {
-                    self.registrar.repairs.forget(self.received.key());
-                }
+            self.remedy = comparison.mismatch.map(|mismatch| {
+                mismatch.remedy(
+                    &self.sender,
+                    &self.registrar.table(),
+                    self.received.key(),
+                    parsed.registration(),
+                )
+            });
+            if self.remedy == Some(Remedy::Repair) && !has_invalidated {
+                let change = Change::RegisterBroker(invalidation(parsed.registration(), version));
+                has_invalidated = !matches!(self.propose(change).await?, (Outcome::Conflict { .. }, _));
                 continue;
             }
             let difference = match comparison.check {
@@ -194,7 +204,7 @@ impl PendingRegistration {
                     at_leader = Some(group_version);
                 }
                 (Outcome::Done { changed }, position) => {
-                    if changed {
+                    if changed && self.remedy.is_none() {
                         self.received.remember(&self.registrar, position, parsed, sets_all_topics).await;
                     }
                     return Ok(Verdict::Accepted(position.index));
@@ -204,30 +214,6 @@ impl PendingRegistration {
         }
     }
 
-    /// If this registration shows that an earlier change was lost, returns a command that only invalidates
-    /// the table's DataVersion. The versions then differ, so all topics are compared.
-    fn repair(&self, parsed: &ParsedRegistration, group_version: Position) -> Option<Box<Registration>> {
-        let table = self.registrar.table();
-        let key = self.received.key();
-        let sent = parsed.registration();
-        let live = table.live(key)?;
-        let is_needed = parsed.is_whole()
-            && (&live.broker, live.id, live.data_version) == (&sent.broker, sent.id, sent.data_version)
-            && self.registrar.repairs.is_pending(&table, key)
-            && !is_late_registration(&self.sender, &table, sent)
-            && self.registrar.repairs.is_needed_by(key, sent);
-        let timestamp = sent.data_version.timestamp.wrapping_sub(1);
-        is_needed.then(|| {
-            Box::new(Registration {
-                data_version: DataVersion { timestamp, ..sent.data_version },
-                topics: Vec::new(),
-                static_infos: Vec::new(),
-                basis: Basis::Difference { group_version, topic_count: 0, absent: Vec::new() },
-                ..sent.clone()
-            })
-        })
-    }
-
     /// Discards a late registration. Succeeds only if the table already contains all of it.
     fn drop_late(&mut self, table: &RouteInfo, difference: &Registration) -> Result<(), Reply> {
         let key = self.received.key();
@@ -235,7 +221,6 @@ impl PendingRegistration {
             self.is_superseded = true;
             return Ok(());
         }
-        self.registrar.repairs.remember(table, key, repairs::suspects(table, difference));
         self.registrar.counters.refused.add_one();
         Err(replies::of_propose_error(&refuse_late(&self.sender)))
     }
@@ -247,18 +232,15 @@ impl PendingRegistration {
             self.registrar.flapping.check(key, &difference);
         }
         self.registrar.counters.differences.add_one();
-        let suspects = repairs::suspects(&table, &difference);
-        let change = if table.cluster_version() >= ClusterVersion::FOURTH {
+        let change = if table.cluster_version() >= ClusterVersion::FOURTH && self.remedy.is_none() {
             Change::RegisterBrokerWithDigest(difference, self.received.digest())
         } else {
             Change::RegisterBroker(difference)
         };
         drop(table);
         let proposed = self.propose(change).await;
-        match proposed {
-            Ok((Outcome::Done { changed: true }, _)) => self.audit_change(),
-            Ok(_) => {}
-            Err(_) => self.registrar.repairs.remember(&self.registrar.table(), key, suspects),
+        if matches!(proposed, Ok((Outcome::Done { changed: true }, _))) {
+            self.audit_change();
         }
         proposed
     }
@@ -359,12 +341,30 @@ impl PendingRegistration {
         let key = self.received.key();
         if let Some(live) = table.live(key).filter(|_| !self.is_superseded) {
             let state_version = live.data_version.state_version;
-            let claim = Claim { number: self.sender.number, id: live.id, state_version, revision };
+            let claim = Claim {
+                number: self.sender.number,
+                id: live.id,
+                state_version,
+                revision,
+                digest: self.received.digest(),
+                coverage: self.coverage(&table),
+            };
             self.sender.session.record_claim(key, claim);
         }
         let reply = charged(broker::registered(&table, key), &self.registrar.budgets);
         let reply = with_revision(reply, self.options, Some(revision));
         self.finish(reply)
+    }
+
+    fn coverage(&self, table: &RouteInfo) -> Coverage {
+        let repeated =
+            self.sender.claim(self.received.key()).filter(|last| last.digest == self.received.digest());
+        match self.remedy {
+            Some(Remedy::Repair | Remedy::Wait) => Coverage::Unknown,
+            Some(Remedy::Ignore) => Coverage::Complete,
+            None if self.topic_count >= Some(table.topic_count(self.received.broker())) => Coverage::Complete,
+            None => repeated.map_or(Coverage::Unknown, |last| last.coverage.max(Coverage::Repeated)),
+        }
     }
 
     fn refused_by_table(self, outcome: &Outcome, parsed: &ParsedRegistration) -> Progress {

@@ -194,7 +194,7 @@ impl ReceivedRegistration {
                 *parsed = Arc::new(self.parse_whole(registrar).await?);
                 continue;
             };
-            if comparison.check == RegistrationCheck::Unchanged {
+            if comparison.check == RegistrationCheck::Unchanged && comparison.mismatch.is_none() {
                 let table = registrar.table();
                 let topics = comparison.known_topics.take();
                 registrar.digests.insert(&table, self.key(), self.digest(), comparison.version, topics);

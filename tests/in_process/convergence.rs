@@ -1,0 +1,79 @@
+//! The table converges on the brokers' topics, although no node saw them change.
+
+use crate::client::{Broker, Client, request};
+use crate::late_requests::{at, changed, registered, topics, with_queues};
+use crate::nodes::{self, simulated};
+use raft_namesrv::wire::codes::request as code;
+use serde_json::{Value, json};
+
+/// Acts as a broker with `forceRegister=false` until the node is satisfied. Returns the number of registrations.
+async fn register_while_asked(connection: &mut Client, broker: &Broker) -> usize {
+    for count in 0..5 {
+        if connection.done(&broker.query_data_version()).await.field("changed") == Some("false") {
+            return count;
+        }
+        connection.done(&broker.register()).await;
+    }
+    panic!("the node keeps asking for a registration");
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_that_no_node_received_is_repaired() {
+    // The next change arrives on the same connection, or only at another node.
+    for receiver in [0, 1] {
+        let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
+        let mut connections = [registered(&nodes, 0, &broker).await, registered(&nodes, 1, &broker).await];
+        let (broker, _lost) = changed(&broker, 0, 2);
+        let (broker, next) = changed(&broker, 1, 16);
+        connections[receiver].done(&next).await;
+        assert_eq!(topics(&nodes).await, [(4, 6), (16, 6)]);
+        register_while_asked(&mut connections[0], &broker).await;
+        assert_eq!(topics(&nodes).await, [(2, 6), (16, 6)]);
+
+        let revision = nodes::same_revision(&nodes).await;
+        register_while_asked(&mut connections[1], &broker).await;
+        assert_eq!(register_while_asked(&mut connections[0], &broker).await, 0);
+        assert_eq!(nodes::same_revision(&nodes).await, revision);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_static_mapping_is_repaired() {
+    let (nodes, broker) = (simulated::cluster(1).await, at("a:1", 0));
+    let mut connection = registered(&nodes, 0, &broker).await;
+    let (broker, next) = changed(&broker, 1, 16);
+    connection.done(&next).await;
+    let mut body: Value = serde_json::from_slice(&broker.body()).unwrap();
+    body["topicConfigSerializeWrapper"]["topicQueueMappingInfoMap"]["b_t0"] =
+        json!({"bname": "b", "epoch": 7});
+    connection.done(&broker.register_with(body.to_string().into_bytes())).await;
+    assert_eq!(nodes[0].running.node.table().static_topic("b_t0").unwrap()["b"].epoch, 7);
+}
+
+#[tokio::test(start_paused = true)]
+async fn repair_does_not_undo_a_change_that_may_be_newer() {
+    let (nodes, broker) = (simulated::cluster(1).await, at("a:1", 0));
+    let mut late = registered(&nodes, 0, &broker).await;
+    let mut prompt = registered(&nodes, 0, &broker).await;
+    prompt.done(&with_queues(8)).await;
+    for queues in [8, 4] {
+        late.done(&broker.register()).await;
+        assert_eq!(topics(&nodes).await[0], (queues, 6));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wiped_permission_is_no_mismatch_until_the_master_joins_again() {
+    let (nodes, broker) = (simulated::cluster(1).await, at("a:1", 0));
+    let mut first = registered(&nodes, 0, &broker).await;
+    first.done(&request(code::WIPE_WRITE_PERM_OF_BROKER, &[("brokerName", "b")])).await;
+    let _second = registered(&nodes, 0, &broker).await;
+    assert_eq!(topics(&nodes).await, [(4, 4); 2]);
+
+    first.done(&broker.unregister()).await;
+    let read_only = String::from_utf8(broker.body()).unwrap().replace(r#""perm":6"#, r#""perm":4"#);
+    first.done(&broker.register_with(read_only.into_bytes())).await;
+    assert_eq!(topics(&nodes).await, [(4, 4); 2]);
+    let _restarted = registered(&nodes, 0, &broker).await;
+    assert_eq!(topics(&nodes).await, [(4, 6); 2]);
+}

@@ -27,8 +27,10 @@ impl ClusterVersion {
     pub const FIFTH: Self = Self(5);
     /// Adds drains, address views, evictions and the history's sections.
     pub const SIXTH: Self = Self(6);
+    /// Adds the removal of topics that a master no longer lists, and conflicts for more delayed registrations.
+    pub const SEVENTH: Self = Self(7);
     /// The highest version that this build supports.
-    pub const KNOWN: Self = Self::SIXTH;
+    pub const KNOWN: Self = Self::SEVENTH;
 
     /// Returns the highest version that all members support, if it is above `self`.
     ///

@@ -173,7 +173,7 @@ pub(super) fn other_change() -> impl Strategy<Value = Change> {
         2 => permission,
         1 => put,
         1 => delete,
-        1 => Just(Change::RaiseClusterVersion(crate::ClusterVersion::SIXTH)),
+        1 => (6..=crate::ClusterVersion::KNOWN.0).prop_map(|to| Change::RaiseClusterVersion(crate::ClusterVersion(to))),
         1 => settings().prop_map(Change::UpdateSettings),
         1 => any::<bool>().prop_map(|active| Change::SetEvictionGuard(SetEvictionGuard { active })),
     ]

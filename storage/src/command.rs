@@ -213,8 +213,8 @@ pub enum Basis {
         group_version: Position,
         /// Number of topics in the body.
         topic_count: u32,
-        /// Sorted topics that the tables list for this broker group but the body does not. They are removed
-        /// only if `deleteTopicWithBrokerRegistration` is set.
+        /// Sorted topics that the tables list for this broker group but the body does not. Before cluster
+        /// version 7, they are removed only if `deleteTopicWithBrokerRegistration` is set.
         absent: Vec<Name>,
     },
 }

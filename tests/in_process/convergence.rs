@@ -2,9 +2,10 @@
 
 use crate::client::{Broker, Client, request};
 use crate::late_requests::{at, changed, registered, topics, with_queues};
-use crate::nodes::{self, simulated};
+use crate::nodes::{self, Node, simulated};
 use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
+use storage::ClusterVersion;
 
 /// Acts as a broker with `forceRegister=false` until the node is satisfied. Returns the number of registrations.
 async fn register_while_asked(connection: &mut Client, broker: &Broker) -> usize {
@@ -76,4 +77,69 @@ async fn wiped_permission_is_no_mismatch_until_the_master_joins_again() {
     assert_eq!(topics(&nodes).await, [(4, 4); 2]);
     let _restarted = registered(&nodes, 0, &broker).await;
     assert_eq!(topics(&nodes).await, [(4, 6); 2]);
+}
+
+/// Returns master `b` with these topics.
+fn listing(names: &str, counter: i64) -> Broker {
+    Broker { topics: names.split(' ').map(|name| (name.to_owned(), 4)).collect(), counter, ..at("a:1", 0) }
+}
+
+async fn routed(nodes: &[Node]) -> String {
+    nodes::assert_hashes_agree(nodes).await;
+    nodes[0].running.node.table().topic_rows().map(|row| &**row.name).collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test(start_paused = true)]
+async fn topics_of_an_earlier_process_are_dropped_once_all_members_are_upgraded() {
+    let mut nodes = simulated::cluster_with(3, |config| config.known_version = ClusterVersion::SIXTH).await;
+    let mut connections = vec![registered(&nodes, 0, &listing("b gone kept", 9)).await];
+    let restarted = listing("b kept", 1);
+    for expected in ["b gone kept", "b gone kept", "b kept"] {
+        nodes::upgrade_next(&mut nodes).await;
+        if expected == "b kept" {
+            nodes[2].settled().await;
+        }
+        let mut connection = Client::connect(nodes[2].address()).await;
+        assert_eq!(register_while_asked(&mut connection, &restarted).await, 3);
+        assert_eq!(routed(&nodes).await, expected);
+
+        let known = &nodes[2].running.service.registrations.known_digest;
+        let before = known.get();
+        connection.done(&restarted.register()).await;
+        assert_eq!(known.get(), before + 1, "the census is over");
+        connections.push(connection);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn partial_registrations_on_a_new_connection_keep_all_topics_of_the_broker() {
+    let nodes = simulated::cluster(1).await;
+    let _old = registered(&nodes, 0, &listing("b c d e gone", 1)).await;
+    let mut connection = Client::connect(nodes[0].address()).await;
+    // Updates of single topics, the end of a round, and rounds whose part with `e` is damaged twice.
+    let parts = ["b", "b", "b", "b c", "b d", "damaged", "b d", "damaged", "b d", "c e", "b d", "c e"];
+    for (names, counter) in parts.into_iter().zip(2..) {
+        let is_damaged = names == "damaged";
+        let part = listing(names, counter).register();
+        let reply = connection.ask(&if is_damaged { part.with("bodyCrc32", "7") } else { part }).await;
+        assert_eq!(
+            (reply.code, &*routed(&nodes).await),
+            (i32::from(is_damaged), "b c d e gone"),
+            "version {counter}"
+        );
+    }
+    connection.done(&listing("b d", 99).register()).await;
+    assert_eq!(routed(&nodes).await, "b c d e");
+}
+
+#[tokio::test(start_paused = true)]
+async fn census_ends_early_if_all_topics_are_listed_or_the_marker_never_is() {
+    let nodes = simulated::cluster(1).await;
+    let mut connections = vec![registered(&nodes, 0, &listing("b c d", 1)).await];
+    for (names, registrations) in [("b c d", 1), ("c d", 2)] {
+        let mut connection = Client::connect(nodes[0].address()).await;
+        assert_eq!(register_while_asked(&mut connection, &listing(names, 1)).await, registrations);
+        assert_eq!(routed(&nodes).await, "b c d");
+        connections.push(connection);
+    }
 }

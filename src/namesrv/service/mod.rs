@@ -179,6 +179,7 @@ impl Service {
             budgets: Arc::clone(&budgets),
             views: ViewSelector::default(),
             started: Instant::now(),
+            censuses: Arc::clone(&registrar.censuses),
             has_large_routes: AtomicBool::new(false),
             has_large_lists: AtomicBool::new(false),
         };

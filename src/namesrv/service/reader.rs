@@ -3,6 +3,7 @@
 use super::address_view::{ViewSelector, Viewer};
 use super::adoption::Adoption;
 use super::readiness::ReadGate;
+use super::registration::Censuses;
 use super::session::{Coverage, Session};
 use super::{Progress, revision_of, with_revision};
 use crate::liveness::Liveness;
@@ -31,6 +32,7 @@ pub(super) struct Reader {
     pub(super) views: ViewSelector,
     pub(super) budgets: Arc<Budgets>,
     pub(super) started: Instant,
+    pub(super) censuses: Arc<Censuses>,
     /// Set by the first large route. Until then, lookups skip the size estimate.
     pub(super) has_large_routes: AtomicBool,
     /// Set by the first large reply of any other kind.
@@ -143,7 +145,9 @@ impl Reader {
         if is_unconfirmed && !viewer.command.is_oneway() {
             viewer.session.record_ask_to_register();
         }
-        is_unconfirmed || self.liveness.needs_registration(&broker)
+        is_unconfirmed
+            || master.is_some_and(|live| self.censuses.is_running(viewer.session, &live.broker))
+            || self.liveness.needs_registration(&broker)
     }
 
     /// Waits until this node can serve the requested read mode, then answers.

@@ -2,12 +2,12 @@
 //! check before proposing.
 
 use super::{BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
-use crate::Position;
 use crate::command::{
     Basis, HEARTBEAT_TIMEOUT_DEFAULT_MS, MASTER_ID, Name, PERM_WRITE, QueueConfig, Registration,
     StaticTopicInfo, TopicConfig,
 };
 use crate::outcome::{Outcome, RemovedBy};
+use crate::{ClusterVersion, Position};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The changes that a registration would make, excluding anything already in the tables.
@@ -192,10 +192,9 @@ impl RouteInfo {
     }
 
     fn topics_to_drop(&self, r: &Registration, topics: &[&TopicConfig], rule: &TopicRule) -> Vec<Name> {
-        let deletes = rule.sets_topics
-            && self.settings.delete_topic_with_broker_registration
-            && r.static_infos.is_empty();
-        if !deletes {
+        let by_setting = self.settings.delete_topic_with_broker_registration && r.static_infos.is_empty();
+        let by_name = self.cluster_version >= ClusterVersion::SEVENTH && r.basis != Basis::Whole;
+        if !(rule.sets_topics && (by_setting || by_name)) {
             return Vec::new();
         }
         match &r.basis {

@@ -105,11 +105,20 @@ fn is_explained(changes: &[bool], sent: QueueConfig, held: QueueConfig) -> bool 
 /// Returns a command that only alters the stored version, so that `sent` then overwrites known topics.
 pub(super) fn invalidation(sent: &Registration, group_version: Position) -> Box<Registration> {
     let timestamp = sent.data_version.timestamp.wrapping_sub(1);
-    Box::new(Registration {
-        data_version: DataVersion { timestamp, ..sent.data_version },
+    let data_version = DataVersion { timestamp, ..sent.data_version };
+    Box::new(Registration { data_version, ..without_topics(sent, group_version, Vec::new()) })
+}
+
+/// Returns a difference that sets none of the topics of `sent`, and drops those in `absent`.
+pub(super) fn without_topics(
+    sent: &Registration,
+    group_version: Position,
+    absent: Vec<Name>,
+) -> Registration {
+    Registration {
         topics: Vec::new(),
         static_infos: Vec::new(),
-        basis: Basis::Difference { group_version, topic_count: 0, absent: Vec::new() },
+        basis: Basis::Difference { group_version, topic_count: 0, absent },
         ..sent.clone()
-    })
+    }
 }

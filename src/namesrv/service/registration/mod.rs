@@ -22,7 +22,8 @@
 //!
 //! `pending` implements these steps, `received` and `parsed` process the body, and `digest_cache` remembers
 //! no-op registrations. A follower lets the leader parse a large body, since both receive the same bytes, and
-//! asks for the result by digest (`leader_digests`). `mismatch` finds topic changes that were lost.
+//! asks for the result by digest (`leader_digests`). `mismatch` finds topic changes that were lost, and
+//! `unlisted` topics that a master no longer has.
 
 mod conflict_log;
 mod digest_cache;
@@ -33,8 +34,10 @@ mod parsed;
 mod pending;
 mod received;
 mod topic_flapping;
+mod unlisted;
 
 pub(super) use pending::{Arrival, begin};
+pub(super) use unlisted::Censuses;
 
 use super::proposer::Proposer;
 use crate::liveness::Liveness;
@@ -58,6 +61,7 @@ pub(super) struct Registrar {
     limits: RegistrationLimits,
     budgets: Arc<Budgets>,
     digests: Arc<DigestCache>,
+    pub(super) censuses: Arc<Censuses>,
     counters: Arc<RegistrationCounters>,
     audit: Arc<AuditLog>,
     conflicts: ConflictLog,
@@ -85,6 +89,7 @@ impl Registrar {
             limits,
             budgets,
             digests,
+            censuses: Arc::default(),
             counters,
             audit,
             conflicts: ConflictLog::default(),

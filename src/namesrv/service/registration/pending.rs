@@ -1,9 +1,10 @@
 //! Drives one registration from arrival to reply.
 
 use super::Registrar;
-use super::mismatch::{Remedy, invalidation};
+use super::mismatch::{Remedy, invalidation, without_topics};
 use super::parsed::ParsedRegistration;
 use super::received::ReceivedRegistration;
+use super::unlisted::Ticket;
 use crate::liveness::{RegistrationStatus, Strength};
 use crate::namesrv::event_log::describe_conflict;
 use crate::namesrv::handlers::{ReplyShape, broker, replies};
@@ -37,12 +38,15 @@ pub(in crate::namesrv::service) struct Arrival {
 /// Starts processing a registration.
 pub(in crate::namesrv::service) fn begin(registrar: &Arc<Registrar>, arrival: Arrival) -> Progress {
     let Arrival { sender, header, body, options, deadline } = arrival;
+    let received = ReceivedRegistration::new(header, body);
+    let census = received.join_census(registrar, &sender);
     let pending = PendingRegistration {
         registrar: Arc::clone(registrar),
-        must_parse: sender.session.take_ask_to_register(),
+        must_parse: sender.session.take_ask_to_register() || census.is_some(),
+        census,
         unregister_count: sender.session.unregister_count(),
         sender,
-        received: ReceivedRegistration::new(header, body),
+        received,
         options,
         deadline,
         is_superseded: false,
@@ -77,14 +81,15 @@ struct PendingRegistration {
     topic_count: Option<usize>,
     /// Set if the last comparison found a mismatch.
     remedy: Option<Remedy>,
+    census: Option<Ticket>,
 }
 
 /// The result of reconciling a registration with the table.
 enum Verdict {
     /// The registration changes nothing at this group version, subject to the leader's confirmation.
     Unchanged(Position),
-    /// The leader has confirmed that the table matches the registration at this revision.
-    Accepted(u64),
+    /// The leader has confirmed that the table matches the registration at this position.
+    Accepted(Position),
     /// The table refuses the registration.
     Refused(Outcome),
 }
@@ -133,20 +138,49 @@ impl PendingRegistration {
         };
         self.topic_count = Some(parsed.topic_count());
         self.received.release_charge_if_mostly_skipped(&parsed);
-        match self.compare_and_propose(&mut parsed).await {
+        match self.reconcile(&mut parsed).await {
             Ok(Verdict::Unchanged(version)) => {
                 self.received.release_charge();
                 self.registrar.counters.unchanged.add_one();
                 self.unchanged(version)
             }
-            Ok(Verdict::Accepted(revision)) => {
+            Ok(Verdict::Accepted(position)) => {
                 // Proposing already opened the session, so this cannot fail.
                 let _ = self.heartbeat(Strength::Strong);
-                self.accept(revision)
+                self.accept(position.index)
             }
             Ok(Verdict::Refused(outcome)) => self.refused_by_table(&outcome, &parsed),
             Err(reply) => self.finish(reply),
         }
+    }
+
+    /// Applies what the registration lists, and then drops what its census has found unlisted. If that fails, the
+    /// next registration tries again.
+    async fn reconcile(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
+        let Some(ticket) = self.census.take() else { return self.compare_and_propose(parsed).await };
+        let absent = self.received.count(&self.registrar, ticket.clone(), parsed).await;
+        let verdict = self.compare_and_propose(parsed).await?;
+        let table = self.registrar.table();
+        let version = table.group_version(self.received.broker());
+        let is_current = match verdict {
+            Verdict::Unchanged(at) => at == version && !self.is_superseded,
+            Verdict::Accepted(at) => at == version,
+            Verdict::Refused(_) => false,
+        };
+        if absent.is_empty() || !is_current || self.sender.session.is_closed_by_peer() {
+            return Ok(verdict);
+        }
+        if table.cluster_version() < ClusterVersion::SEVENTH {
+            ticket.end();
+            return Ok(verdict);
+        }
+        drop(table);
+        let removal = Box::new(without_topics(parsed.registration(), version, absent));
+        let Ok((Outcome::Done { .. }, at)) = self.propose_difference(removal).await else {
+            return Ok(verdict);
+        };
+        ticket.end();
+        Ok(Verdict::Accepted(at))
     }
 
     /// Proposes the difference from the table, retrying after each conflict until the deadline.
@@ -174,7 +208,7 @@ impl PendingRegistration {
                 // Another copy was applied first.
                 RegistrationCheck::Unchanged if at_leader == Some(version) => {
                     self.registrar.counters.unchanged.add_one();
-                    return Ok(Verdict::Accepted(version.index));
+                    return Ok(Verdict::Accepted(version));
                 }
                 RegistrationCheck::Unchanged => return Ok(Verdict::Unchanged(version)),
                 RegistrationCheck::Refused(outcome) if at_leader.is_some() => {
@@ -207,7 +241,7 @@ impl PendingRegistration {
                     if changed && self.remedy.is_none() {
                         self.received.remember(&self.registrar, position, parsed, sets_all_topics).await;
                     }
-                    return Ok(Verdict::Accepted(position.index));
+                    return Ok(Verdict::Accepted(position));
                 }
                 (outcome, _) => return Ok(Verdict::Refused(outcome)),
             }

@@ -5,7 +5,9 @@ use super::Registrar;
 use super::digest_cache::InProgress;
 use super::leader_digests;
 use super::parsed::{Comparison, KnownTopics, ParsedRegistration};
+use super::unlisted::Ticket;
 use crate::namesrv::service::is_key_too_long;
+use crate::namesrv::service::sender::Sender;
 use crate::remoting::protocol::registration::{RegistrationHeader, inflated_bytes};
 use crate::remoting::protocol::{Reply, remarks};
 use crate::util::budget::Charge;
@@ -13,7 +15,7 @@ use bytes::Bytes;
 use raft::util::{Cost, Priority, offload};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::thread::available_parallelism;
-use storage::command::Name;
+use storage::command::{MASTER_ID, Name};
 use storage::limits::BROKER_KEY_BYTES_MAX;
 use storage::route_info::{BrokerKey, RegistrationCheck};
 use storage::{Position, RouteInfo};
@@ -174,6 +176,35 @@ impl ReceivedRegistration {
         let limits = registrar.limits;
         let parse = move || ParsedRegistration::new(&header, &body, None, limits);
         compute(self.parse_cost(), parse).await?
+    }
+
+    /// Returns this registration's ticket for a census, which a master's first one on a connection starts.
+    pub(super) fn join_census(&self, registrar: &Registrar, sender: &Sender) -> Option<Ticket> {
+        if self.header.id != Some(MASTER_ID) {
+            return None;
+        }
+        if sender.claim(self.key()).is_none_or(|claim| claim.id != MASTER_ID) {
+            let table = registrar.table();
+            // The node that has just applied its own copy takes the census, so a starting fleet is parsed only once.
+            let is_recent =
+                table.live(self.key()).is_some_and(|live| live.incarnation.index > sender.age.sent_after);
+            if !(is_recent && table.unchanged_by(self.key(), self.digest()).is_some()) {
+                registrar.censuses.start(&table, &sender.session, self.broker());
+            }
+        }
+        registrar.censuses.ticket(&sender.session, self.broker())
+    }
+
+    /// See [`Ticket::count`].
+    pub(super) async fn count(
+        &self,
+        registrar: &Registrar,
+        ticket: Ticket,
+        parsed: &Arc<ParsedRegistration>,
+    ) -> Vec<Name> {
+        let (table, parsed, digest) = (registrar.table(), Arc::clone(parsed), self.digest());
+        let cost = Cost::rows(table.rows_on(self.broker()));
+        compute(cost, move || ticket.count(&table, parsed.registration(), digest)).await.unwrap_or_default()
     }
 
     /// Compares the registration with the table, and caches its digest if it is a no-op. Reparses the body in

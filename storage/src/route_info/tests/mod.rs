@@ -16,4 +16,5 @@ mod overrides;
 mod properties;
 mod sections;
 mod topic_changes;
+mod version_7;
 mod world;

@@ -78,6 +78,9 @@ pub enum Change {
     SetAddressView(Box<SetAddressView>),
     /// Adds an event of the nameserver cluster to the history.
     RecordClusterEvent(Box<ClusterEvent>),
+    /// REGISTER_TOPIC_IN_NAMESRV, which conflicts if one of its broker groups has a later version than this.
+    #[doc(hidden)]
+    RegisterTopicAt(RegisterTopic, Position),
     /// A test-only variant that version 1 builds do not support. It must stay last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
@@ -112,6 +115,7 @@ impl Change {
             Self::SetDrain(_) | Self::SetAddressView(_) | Self::RecordClusterEvent(_) => {
                 ClusterVersion::SIXTH
             }
+            Self::RegisterTopicAt(..) => ClusterVersion::SEVENTH,
             // A node that does not support the version must stop at this entry.
             Self::RaiseClusterVersion(to) => *to,
             #[cfg(any(test, feature = "test-kit"))]
@@ -130,7 +134,9 @@ impl Change {
                 registration.topics.len() + ids.sum::<usize>()
             }
             Self::RemoveBrokers(removal) => removal.brokers.len(),
-            Self::RegisterTopic(registration) => registration.queues.len(),
+            Self::RegisterTopic(registration) | Self::RegisterTopicAt(registration, _) => {
+                registration.queues.len()
+            }
             Self::SetAddressView(set) => set.view.as_ref().map_or(1, |view| 1 + view.addresses.len()),
             _ => 1,
         }

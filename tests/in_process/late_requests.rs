@@ -356,3 +356,21 @@ async fn topic_change_counts_although_the_feed_lacks_it() {
     admin.done(&with_queues(3)).await;
     assert_eq!(topics(&nodes).await[0], (3, 6));
 }
+
+#[tokio::test(start_paused = true)]
+async fn topic_registration_is_checked_again_if_it_is_overtaken_on_its_way_to_the_log() {
+    for (deleted, expected) in [("b_t0", (1, false)), ("b_t1", (0, true))] {
+        let nodes = simulated::cluster(1).await;
+        let mut broker = registered(&nodes, 0, &at("a:1", 0)).await;
+        let mut admin = Client::connect(nodes[0].address()).await;
+        nodes[0].hang_disk(true);
+        let delete = request(code::DELETE_TOPIC_IN_NAMESRV, &[("topic", deleted)]);
+        for (connection, write) in [(&mut admin, delete), (&mut broker, with_queues(8))] {
+            connection.send(&write).await;
+            // Paused time advances only once the node has nothing left to do.
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        }
+        nodes[0].hang_disk(false);
+        assert_eq!((broker.next().await.unwrap().code, broker.route("b_t0").await.is_ok()), expected);
+    }
+}

@@ -6,7 +6,7 @@ use raft::{Node, NodeId, ProposeError, Proposed, WarnLimit};
 use std::sync::Arc;
 use storage::command::{Change, Origin, RemoveBrokers};
 use storage::runtime::Runtime;
-use storage::{Command, Outcome, Position, RouteInfo};
+use storage::{ClusterVersion, Command, Outcome, Position, RouteInfo};
 use tokio::time::Instant;
 
 /// Proposes changes on behalf of this node.
@@ -25,6 +25,24 @@ impl Proposer {
     /// Proposes a change and waits until this node has applied it. Refuses the change if the sender has lost
     /// its permission or the request is late. For registrations, the caller checks lateness.
     pub(super) async fn propose(
+        &self,
+        sender: &Sender,
+        change: Change,
+        deadline: Instant,
+    ) -> Result<Proposed, ProposeError> {
+        if !matches!(change, Change::RegisterTopic(_)) {
+            return self.propose_once(sender, change, deadline).await;
+        }
+        // After a conflict, the next check decides whether the request has become late.
+        loop {
+            let done = self.propose_once(sender, change.clone(), deadline).await?;
+            if !matches!(done.outcome, Outcome::Conflict { .. }) || Instant::now() >= deadline {
+                return Ok(done);
+            }
+        }
+    }
+
+    async fn propose_once(
         &self,
         sender: &Sender,
         mut change: Change,
@@ -71,6 +89,10 @@ fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Opti
     }
     match change {
         Change::RegisterTopic(topic) if late::is_late_topic(sender, table, topic) => Err(refuse_late(sender)),
+        Change::RegisterTopic(topic) if table.cluster_version() >= ClusterVersion::SEVENTH => {
+            *change = Change::RegisterTopicAt(topic.clone(), table.topic_basis(topic));
+            Ok(None)
+        }
         Change::RemoveBrokers(removals) if is_unregister(removals) => {
             bind_incarnations(sender, removals, table)?;
             let position = Position { index: revision_of(table), number: 0 };

@@ -1,8 +1,9 @@
 //! Lets the receiving node skip no-op registrations and propose only the difference for the rest.
 
-use super::{RegistrationCheck, RouteInfo};
-use crate::Position;
+use super::{BrokerKey, RegistrationCheck, RouteInfo, Section};
 use crate::command::{Basis, Name, Registration, TopicConfig};
+use crate::outcome::Event;
+use crate::{ClusterVersion, Position};
 
 impl RouteInfo {
     /// Predicts the effect of a full registration, using the same rules as apply.
@@ -35,12 +36,44 @@ impl RouteInfo {
                 .map(|(topic, queues)| TopicConfig { topic: (*topic).clone(), queues: *queues })
                 .collect(),
             basis: Basis::Difference {
-                group_version: self.group_version(&whole.broker),
+                group_version: self.basis_of(whole),
                 topic_count: plan.topic_count,
                 absent: plan.absent,
             },
             static_infos: plan.static_infos.into_iter().cloned().collect(),
         }))
+    }
+
+    /// Returns the version to compute a difference against.
+    ///
+    /// A name can be unknown both before and after a broker's whole life, so its version moves with whatever a
+    /// first registration could undo. It is not simply the revision, because the leader merges the nodes' copies
+    /// only if they are equal.
+    fn basis_of(&self, r: &Registration) -> Position {
+        let version = self.group_version(&r.broker);
+        let Some(touched) = self.unknown_name_touched_at(r) else { return version };
+        let removed = self.history_section(Section::Removals).next_back().map_or(0, |record| record.at.index);
+        Position { index: touched.max(removed), ..version }
+    }
+
+    /// Returns whether a difference against `basis` still applies. The removal of other brokers does not matter.
+    pub(super) fn is_current_basis(&self, r: &Registration, basis: Position) -> bool {
+        let version = self.group_version(&r.broker);
+        let Some(touched) = self.unknown_name_touched_at(r) else { return basis == version };
+        let is_own = |event: &Event| matches!(event, Event::BrokerRemoved { broker, address, .. } if *broker == r.broker || *address == r.address);
+        let was_unknown = basis.number == version.number;
+        was_unknown && touched <= basis.index && !self.may_have_removed(basis.index, is_own)
+    }
+
+    /// Returns the last revision that changed a relevant setting, deleted one of the topics or registered the
+    /// address. `None` for a known name, and before cluster version 7.
+    fn unknown_name_touched_at(&self, r: &Registration) -> Option<u64> {
+        if self.cluster_version < ClusterVersion::SEVENTH || self.groups.contains_key(&r.broker) {
+            return None;
+        }
+        let holder = self.live.get(&BrokerKey { cluster: r.cluster.clone(), address: r.address.clone() });
+        let deletions = r.topics.iter().map(|config| self.deleted_at(&config.topic));
+        deletions.chain(holder.map(|live| live.incarnation.index)).chain([self.settings_version.index]).max()
     }
 
     /// Returns the topics whose queues on `broker` may have changed since group version `version`, or `None`

@@ -30,7 +30,7 @@ impl RouteInfo {
             Change::DeleteTopic(delete) => {
                 1 + self.deleted.len() + self.topic_row(&delete.topic).map_or(0, |topic| topic.ids.len())
             }
-            Change::RegisterTopic(register) => {
+            Change::RegisterTopic(register) | Change::RegisterTopicAt(register, _) => {
                 change.parts() + self.topic_row(&register.topic).map_or(0, |topic| topic.ids.len())
             }
             _ => change.parts(),

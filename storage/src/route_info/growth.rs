@@ -83,7 +83,7 @@ impl RouteInfo {
             Change::PutKv(put) => {
                 kv::entry_bytes(&put.key, put.value.as_ref()) > self.kv_entry_bytes(&put.namespace, &put.key)
             }
-            Change::RegisterTopic(topic) => {
+            Change::RegisterTopic(topic) | Change::RegisterTopicAt(topic, _) => {
                 topic.queues.iter().any(|(broker, queue)| adds_queues(&topic.topic, broker, *queue))
             }
             Change::RegisterBroker(r) | Change::RegisterBrokerWithDigest(r, _) => {

@@ -70,7 +70,10 @@ impl RouteInfo {
             return;
         }
         let joined = events.iter().any(|event| is_arrival(event, events));
-        let is_about_one_topic = matches!(command.change, Change::RegisterTopic(_) | Change::DeleteTopic(_));
+        let is_about_one_topic = matches!(
+            command.change,
+            Change::RegisterTopic(_) | Change::RegisterTopicAt(..) | Change::DeleteTopic(_)
+        );
         let is_bulk = joined
             || (!is_about_one_topic
                 && events.iter().filter(|e| is_topic_event(e)).nth(LISTED_TOPICS_MAX).is_some());

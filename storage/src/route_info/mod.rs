@@ -127,7 +127,10 @@ impl RouteInfo {
                 self.register(position, registration, Some(*digest), events)
             }
             Change::RemoveBrokers(removals) => self.remove_brokers(at, removals, events),
-            Change::RegisterTopic(topic) => self.register_topic(position, topic, events),
+            Change::RegisterTopic(topic) => self.register_topic(position, topic, None, events),
+            Change::RegisterTopicAt(topic, basis) => {
+                self.register_topic(position, topic, Some(*basis), events)
+            }
             Change::DeleteTopic(topic) => self.delete_topic(position, topic, events),
             Change::SetWritePermission(permission) => self.set_write_permission(position, permission, events),
             Change::PutKv(put) => self.put_kv(position, put, events),

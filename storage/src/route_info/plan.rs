@@ -94,11 +94,10 @@ impl RouteInfo {
     /// # Errors
     /// Returns the outcome if the registration is rejected.
     pub(super) fn plan_registration<'a>(&self, r: &'a Registration) -> Result<Plan<'a>, Outcome> {
-        if let Basis::Difference { group_version, .. } = r.basis {
-            let current = self.group_version(&r.broker);
-            if current != group_version {
-                return Err(Outcome::Conflict { group_version: current });
-            }
+        if let Basis::Difference { group_version, .. } = r.basis
+            && !self.is_current_basis(r, group_version)
+        {
+            return Err(Outcome::Conflict { group_version: self.group_version(&r.broker) });
         }
         if self.contradicts_controller(r) {
             return Err(Outcome::Outdated);

@@ -19,10 +19,8 @@ impl RouteInfo {
                     Err(rejected) => Some(rejected),
                 }
             }
-            Change::RegisterTopic(topic) => match self.plan_register_topic(topic) {
-                Ok(put) => put.is_empty().then_some(Outcome::Done { changed: false }),
-                Err(rejected) => Some(rejected),
-            },
+            Change::RegisterTopic(topic) => self.plan_register_topic(topic, None).err(),
+            Change::RegisterTopicAt(topic, basis) => self.plan_register_topic(topic, Some(*basis)).err(),
             Change::DeleteTopic(topic) => {
                 self.plan_delete_topic(topic).is_empty().then_some(Outcome::Done { changed: false })
             }

@@ -108,17 +108,33 @@ impl RouteInfo {
     /// Returns the queues that REGISTER_TOPIC would set. If a broker name is repeated, the last one wins.
     ///
     /// # Errors
-    /// Fails if a broker name is unknown.
+    /// Returns the outcome if a broker name is unknown, nothing would change, or a group has changed since `basis`.
     pub(super) fn plan_register_topic<'a>(
         &self,
         command: &'a RegisterTopic,
+        basis: Option<Position>,
     ) -> Result<BTreeMap<&'a Name, QueueConfig>, Outcome> {
         if let Some((broker, _)) = command.queues.iter().find(|(name, _)| !self.groups.contains_key(name)) {
             return Err(Outcome::UnknownBroker { broker: broker.clone() });
         }
         let mut put: BTreeMap<&Name, QueueConfig> = command.queues.iter().map(|(n, q)| (n, *q)).collect();
         put.retain(|broker, queue| self.queue(&command.topic, broker) != Some(*queue));
+        if put.is_empty() {
+            return Err(Outcome::Done { changed: false });
+        }
+        let group_version = self.topic_basis(command);
+        if basis.is_some_and(|basis| group_version > basis) {
+            return Err(Outcome::Conflict { group_version });
+        }
         Ok(put)
+    }
+
+    /// Returns the latest version of the known groups that a topic registration names.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn topic_basis(&self, command: &RegisterTopic) -> Position {
+        let groups = command.queues.iter().filter_map(|(name, _)| self.groups.get(name));
+        groups.map(|group| group.version).max().unwrap_or_default()
     }
 
     /// Applies REGISTER_TOPIC atomically.
@@ -126,15 +142,13 @@ impl RouteInfo {
         &mut self,
         at: Position,
         command: &RegisterTopic,
+        basis: Option<Position>,
         events: &mut Vec<Event>,
     ) -> Outcome {
-        let put = match self.plan_register_topic(command) {
+        let put = match self.plan_register_topic(command, basis) {
             Ok(put) => put,
             Err(outcome) => return outcome,
         };
-        if put.is_empty() {
-            return Outcome::Done { changed: false };
-        }
         // The topic is being recreated on purpose, so later registrations do not count as resurrecting it.
         self.deleted.remove(&command.topic);
         let before = self.topic_row(&command.topic);

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 const FIRST: ClusterVersion = ClusterVersion::FIRST;
 const NEXT: ClusterVersion = ClusterVersion::KNOWN;
 /// The highest cluster version that has fixtures.
-const NEWEST_FIXTURE: u8 = 6;
+const NEWEST_FIXTURE: u8 = 7;
 
 fn command(change: Change) -> Command {
     Command { origin: Origin::default(), change }
@@ -209,7 +209,16 @@ fn assert_fixture_state(table: &RouteInfo, version: u8) {
     }
     if version >= 6 {
         assert_overrides(table);
-        assert_history_sections(table);
+        assert_history_sections(table, if version == 6 { 6 } else { 8 });
+    }
+    if version >= 7 {
+        let events: Vec<_> = table.history_section(Section::Topics).map(|record| &record.event).collect();
+        assert!(
+            events.contains(&&Event::TopicGone { topic: "unlisted".into(), broker: Some("broker-g".into()) })
+        );
+        assert!(
+            events.iter().any(|event| matches!(event, Event::TopicNew { topic, .. } if topic == "single"))
+        );
     }
 }
 
@@ -227,9 +236,9 @@ fn assert_overrides(table: &RouteInfo) {
     }
 }
 
-fn assert_history_sections(table: &RouteInfo) {
+fn assert_history_sections(table: &RouteInfo, removals: usize) {
     let events = |section| table.history_section(section).map(|record| &record.event);
-    assert_eq!((events(Section::Admin).count(), events(Section::Removals).count()), (14, 6));
+    assert_eq!((events(Section::Admin).count(), events(Section::Removals).count()), (14, removals));
     let drained = Event::Cluster(Box::new(ClusterEvent::NodeDrained { node: 1, drained: true }));
     assert_eq!(events(Section::Cluster).nth(2), Some(&drained));
     let is_summary =

@@ -67,6 +67,14 @@ fn directory_and_backup_of_version_6_are_served_with_their_overrides() {
     });
 }
 
+#[test]
+fn directory_and_backup_of_version_7_are_served_with_their_history() {
+    serve_directory_and_backup(7, "839d86bb795ce5e8c85df219537f7ce5", |node, _| {
+        let events = get(node, "history?section=topics");
+        assert!(events.to_string().contains("unlisted"), "{events}");
+    });
+}
+
 /// Verifies both fixtures of a cluster version, and calls `check` with a ready node on each. Its second argument
 /// is true for the restored backup.
 fn serve_directory_and_backup(version: u32, state_hash: &str, check: impl Fn(&Node, bool)) {

@@ -6,6 +6,7 @@
 //! - `sender` records where a write came from, and `late` decides whether it is too old to apply.
 //! - `controller` passes on the requests of brokers in controller mode.
 //! - `operations` executes an operator's commands, and `address_view` selects the addresses that a client sees.
+//! - `unlisted` finds the topics that a master no longer has.
 //! - `readiness` decides whether this node may serve lookups.
 
 mod address_view;
@@ -19,6 +20,7 @@ mod readiness;
 mod registration;
 mod sender;
 mod session;
+mod unlisted;
 
 pub use adoption::Adoption;
 pub(crate) use readiness::{Conditions, NotReady};

@@ -3,8 +3,8 @@
 use super::address_view::{ViewSelector, Viewer};
 use super::adoption::Adoption;
 use super::readiness::ReadGate;
-use super::registration::Censuses;
 use super::session::{Coverage, Session};
+use super::unlisted::Censuses;
 use super::{Progress, revision_of, with_revision};
 use crate::liveness::Liveness;
 use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};

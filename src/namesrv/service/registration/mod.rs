@@ -22,8 +22,7 @@
 //!
 //! `pending` implements these steps, `received` and `parsed` process the body, and `digest_cache` remembers
 //! no-op registrations. A follower lets the leader parse a large body, since both receive the same bytes, and
-//! asks for the result by digest (`leader_digests`). `mismatch` finds topic changes that were lost, and
-//! `unlisted` topics that a master no longer has.
+//! asks for the result by digest (`leader_digests`). `mismatch` finds topic changes that were lost.
 
 mod conflict_log;
 mod digest_cache;
@@ -34,12 +33,11 @@ mod parsed;
 mod pending;
 mod received;
 mod topic_flapping;
-mod unlisted;
 
 pub(super) use pending::{Arrival, begin};
-pub(super) use unlisted::Censuses;
 
 use super::proposer::Proposer;
+use super::unlisted::Censuses;
 use crate::liveness::Liveness;
 use crate::remoting::protocol::registration::RegistrationLimits;
 use crate::security::access::AuditLog;

@@ -4,7 +4,7 @@
 //! as a new connection, and nothing marks a registration as partial. But every complete round lists the *marker*:
 //! the topic that has the broker's name. So a *census* follows a master's first registrations on a connection.
 
-use crate::namesrv::service::session::Session;
+use super::session::Session;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -17,7 +17,7 @@ const MARKERS_NEEDED: u32 = 3;
 
 /// The running censuses by broker name. With one per name, the table bounds their size.
 #[derive(Debug, Default)]
-pub(in crate::namesrv::service) struct Censuses(Mutex<HashMap<Name, Arc<Census>>>);
+pub(super) struct Censuses(Mutex<HashMap<Name, Arc<Census>>>);
 
 #[derive(Debug, Default)]
 struct Census {
@@ -58,7 +58,7 @@ impl Censuses {
         }
     }
 
-    pub(in crate::namesrv::service) fn is_running(&self, session: &Session, broker: &Name) -> bool {
+    pub(super) fn is_running(&self, session: &Session, broker: &Name) -> bool {
         self.running(session, broker).is_some()
     }
 

@@ -2,9 +2,9 @@
 
 use super::{Alerts, Incarnation, Incarnations, MemberView, VoteLatency};
 use crate::api::{AlertKey, Directory, Member, Metrics, NodeId, Options, check_peer_address};
-use crate::util::{WarnLimits, blocking};
+use crate::util::{Lookups, WarnLimits, blocking};
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -31,6 +31,9 @@ pub(crate) struct LocalNode {
     pub(crate) incarnations: Incarnations,
     /// How long this node took to sync its last vote.
     pub(crate) vote_sync: Arc<VoteLatency>,
+    pub(crate) lookups: Lookups,
+    /// The host that each member last connected from. It stands in for a name that has never resolved.
+    pub(crate) caller_hosts: Mutex<BTreeMap<NodeId, String>>,
     warnings: WarnLimits,
     diverged: AtomicBool,
     differing: Mutex<BTreeSet<NodeId>>,
@@ -62,6 +65,8 @@ impl LocalNode {
             lifecycle,
             incarnations,
             vote_sync: Arc::default(),
+            lookups: Lookups::default(),
+            caller_hosts: Mutex::default(),
             warnings: WarnLimits::default(),
             diverged: AtomicBool::new(false),
             differing: Mutex::default(),

@@ -71,7 +71,8 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
     // openraft installs the newest snapshot, and applies the entries that are known to be committed.
     let applied = Arc::new(AppliedStatePublisher::default());
     let log = LogStore::new(log, local.metrics.clone(), local.vote_sync.clone());
-    let peers = Arc::new(Peers::new(Dialer::new(Connector::new(local.clone(), network.clone()))));
+    let connector = Connector::new(local.clone(), network.clone());
+    let peers = Arc::new(Peers::new(Dialer::new(connector.clone())));
     let snapshot_due = Arc::new(Notify::new());
     let raft_network = Network {
         local: local.clone(),
@@ -238,6 +239,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         tasks.spawn(bootstrap.run());
         tasks.spawn(announcement.run());
         tasks.spawn(changes.clone().finish_replacements());
+        tasks.spawn(connector.refresh_names());
         tasks.spawn(joint_end.run());
         tasks.spawn(version_raise.run());
         tasks.spawn(server::run(local.clone(), network, rpc.clone() as Arc<dyn RpcHandler>));

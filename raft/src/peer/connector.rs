@@ -6,11 +6,19 @@ use super::stream::{BoxedStream, PeerNetwork};
 use super::tls;
 use crate::api::NodeId;
 use crate::local::LocalNode;
+use core::net::SocketAddr;
+use futures_util::future::join_all;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout, timeout_at};
 
-/// The timeout for a DNS lookup.
+/// How often the names of all members are resolved.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
+const MEMBERS_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a connection waits for a DNS lookup if the name has resolved before. An election must not wait for DNS.
+const RESOLVE_AGAIN_MAX: Duration = Duration::from_millis(100);
+/// How long it waits otherwise. A later attempt gets the answer.
 const RESOLVE_MAX: Duration = Duration::from_secs(2);
 /// The connect timeout per address. It is short because there may be more addresses to try.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
@@ -49,10 +57,53 @@ impl Connector {
         &self.local
     }
 
-    /// Resolves `host:port` to all of its addresses.
+    /// Resolves `host:port` to all of its addresses. If DNS is slow or fails, returns the last known ones.
     pub(super) async fn resolve(&self, name: &str) -> Result<Vec<String>, HandshakeError> {
-        let resolved = timeout(RESOLVE_MAX, self.network.resolve(name)).await;
-        Ok(resolved.map_err(|_| broken("DNS lookup timed out"))??)
+        if name.parse::<SocketAddr>().is_ok() {
+            return Ok(self.network.resolve(name).await?);
+        }
+        let (Self { local, network }, owned) = (self.clone(), name.to_owned());
+        let mut lookup = self.local.lookups.get(name, async move {
+            let resolved = local.lifecycle.stop.run_until_cancelled(network.resolve(&owned)).await;
+            resolved.ok_or(io::ErrorKind::Interrupted)?.inspect_err(|error| {
+                local.warn(
+                    "DNS",
+                    format!("DNS lookup of {owned} failed; its last address, if any, stays in use: {error}"),
+                );
+            })
+        });
+        let previous = lookup.previous.take();
+        let patience = if previous.is_some() { RESOLVE_AGAIN_MAX } else { RESOLVE_MAX };
+        match (timeout_at(lookup.started + patience, lookup.addresses()).await, previous) {
+            (Ok(Ok(addresses)), _) | (_, Some(addresses)) => Ok(addresses),
+            (Ok(Err(error)), None) => Err(error.into()),
+            (Err(_), None) => {
+                self.local.warn("slow DNS", format!("DNS is slow to resolve {name}; check the DNS servers"));
+                Err(broken("DNS has not answered yet"))
+            }
+        }
+    }
+
+    /// Keeps the members' addresses known until the node stops. Followers dial each other only for an election,
+    /// and DNS may have failed together with the leader.
+    pub(crate) async fn refresh_names(self) {
+        let names = || -> Vec<String> {
+            let others = self.local.members.load().ids().into_iter().filter(|id| *id != self.local.id());
+            others.flat_map(|id| self.local.addresses(id)).collect()
+        };
+        let refresh = async {
+            loop {
+                let current = names();
+                join_all(current.iter().map(|name| self.resolve(name))).await;
+                let changed = async {
+                    while names() == current {
+                        sleep(MEMBERS_POLL_INTERVAL).await;
+                    }
+                };
+                let _ = timeout(REFRESH_INTERVAL, changed).await;
+            }
+        };
+        self.local.lifecycle.stop.run_until_cancelled(refresh).await;
     }
 
     /// Connects to `address`, which `name` resolved to, and verifies that the peer is `target`.
@@ -101,5 +152,5 @@ impl Connector {
 
 /// Creates a [`HandshakeError::Broken`] from a message.
 pub(super) fn broken(why: &str) -> HandshakeError {
-    std::io::Error::other(why).into()
+    io::Error::other(why).into()
 }

@@ -66,7 +66,7 @@ impl Dialer {
         names.sort_by_key(|name| last_good.as_ref().is_none_or(|last_good| last_good.name != *name));
         let mut failed = Vec::new();
         for name in names {
-            match self.try_name(Target { id: target, channel, directory }, &name).await {
+            match self.try_member(Target { id: target, channel, directory }, &name).await {
                 Ok(connection) => {
                     local.alerts.clear(&AlertKey::VersionOf(target));
                     local.alerts.clear(&AlertKey::Peer(target));
@@ -102,6 +102,21 @@ impl Dialer {
             _ => None,
         });
         own.map(|info| (**info).clone()).ok_or_else(|| text(&failed))
+    }
+
+    /// Like [`Dialer::try_name`], but without DNS it tries the host that the member has connected from.
+    async fn try_member(&self, target: Target, name: &str) -> Result<Connection, Vec<DialFailure>> {
+        let host = self.local().caller_hosts.lock().get(&target.id).cloned();
+        if let Some((host, (_, port))) = host.zip(name.rsplit_once(':'))
+            && self.connector.resolve(name).await.is_err()
+        {
+            let guess = Endpoint { name: name.to_owned(), address: format!("{host}:{port}") };
+            // Behind NAT the guess is wrong, which is not worth an alert.
+            if let Ok(connection) = self.try_address(target, &guess).await {
+                return Ok(connection);
+            }
+        }
+        self.try_name(target, name).await
     }
 
     /// Tries all addresses that `name` resolves to.

@@ -184,6 +184,12 @@ pub(super) async fn exchange_with_client(
         return Err(HandshakeError::OwnIncarnationRefused(refusal));
     }
     let checked = check(connector, conn, &stated, Location::ConnectsFrom(from)).await?;
+    if checked.is_ok()
+        && is_member(local, &conn.info)
+        && let Some((host, _)) = from.rsplit_once(':')
+    {
+        local.caller_hosts.lock().insert(conn.info.node_id, host.to_owned());
+    }
     let verdict = ServerVerdict { refused: checked.as_ref().err().copied() };
     send(&mut conn.stream, &conn.session, &verdict).await?;
     checked.map_err(HandshakeError::PeerIncarnationRefused)

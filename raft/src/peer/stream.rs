@@ -23,8 +23,8 @@ pub type NetworkFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Sen
 
 /// Opens and accepts connections between nodes.
 pub trait PeerNetwork: Send + Sync + 'static {
-    /// Resolves `host:port` to its addresses, in the order to try them. Results are not cached. The default
-    /// returns the address unchanged.
+    /// Resolves `host:port` to its addresses, in the order to try them. The node reuses a result briefly, and
+    /// while later lookups fail. The default returns the address unchanged.
     fn resolve<'a>(&'a self, address: &'a str) -> NetworkFuture<'a, Vec<String>> {
         Box::pin(async move { Ok(vec![address.to_owned()]) })
     }

@@ -3,6 +3,7 @@
 mod clock;
 mod eviction_queue;
 mod histogram;
+mod lookups;
 mod niceness;
 mod offload;
 mod slow_log;
@@ -11,6 +12,7 @@ mod warn_limit;
 pub use clock::RunningClock;
 pub use eviction_queue::{EvictionQueue, Ticket};
 pub use histogram::Histogram;
+pub use lookups::{Lookup, Lookups};
 pub use niceness::{niceness, set_niceness};
 pub use offload::{Cost, Priority, background, blocking, offload};
 pub use slow_log::SlowLog;

@@ -11,6 +11,7 @@ mod counted_starts;
 mod deposed_leader;
 mod disk_faults;
 mod divergence;
+mod dns;
 mod leaderless;
 mod limits;
 mod lost_messages;

@@ -5,7 +5,7 @@ use crate::common::{Cluster, eventually, free_address, in_secs, put};
 use raft::{Member, MemberChange, NodeId, Phase, ProposeError};
 
 /// Creates a cluster whose `--members` addresses come from `named` rather than from where the nodes listen.
-fn cluster_at(count: usize, named: impl Fn(&Cluster, NodeId) -> String) -> Cluster {
+pub(crate) fn cluster_at(count: usize, named: impl Fn(&Cluster, NodeId) -> String) -> Cluster {
     let mut cluster = Cluster::new(count, |_| ());
     for id in (1..).take(count) {
         cluster.listens.insert(id, cluster.address(id));
@@ -33,7 +33,7 @@ async fn refused(cluster: &Cluster, at: NodeId, change: MemberChange) -> String 
     }
 }
 
-async fn all_propose(cluster: &Cluster) {
+pub(crate) async fn all_propose(cluster: &Cluster) {
     for id in cluster.running() {
         cluster.node(id).propose(put(&format!("by-{id}"), "v"), in_secs(10)).await.unwrap();
     }

@@ -8,6 +8,7 @@ use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -20,6 +21,15 @@ pub struct Partitions {
     losing: Mutex<Option<LostReply>>,
     ports: Mutex<BTreeMap<String, Port>>,
     names: Mutex<BTreeMap<String, Vec<String>>>,
+    pub dns: Mutex<Dns>,
+}
+
+/// How the names of [`Partitions::name`] resolve.
+#[derive(Default, Clone, Copy)]
+pub struct Dns {
+    pub delay: Duration,
+    pub fails: bool,
+    pub queries: u64,
 }
 
 /// A node's listening port.
@@ -132,7 +142,13 @@ struct FaultyNetwork {
 impl PeerNetwork for FaultyNetwork {
     fn resolve<'a>(&'a self, address: &'a str) -> NetworkFuture<'a, Vec<String>> {
         let known = self.partitions.names.lock().unwrap().get(address).cloned();
-        Box::pin(async move { Ok(known.unwrap_or_else(|| vec![address.to_owned()])) })
+        Box::pin(async move {
+            let Some(known) = known else { return Ok(vec![address.to_owned()]) };
+            self.partitions.dns.lock().unwrap().queries += 1;
+            let dns = *self.partitions.dns.lock().unwrap();
+            tokio::time::sleep(dns.delay).await;
+            if dns.fails { Err(io::Error::other("temporary failure")) } else { Ok(known) }
+        })
     }
 
     fn connect<'a>(&'a self, address: &'a str) -> NetworkFuture<'a, BoxedStream> {

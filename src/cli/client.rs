@@ -10,6 +10,7 @@ use crate::remoting::protocol::{ADDRESSES_ONLY, ReadMode, properties, remarks};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
 use crate::security::access::{explained, is_change};
+use crate::util::dns;
 use bytes::Buf;
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -28,6 +29,7 @@ impl Client {
     /// Fails if the connection fails or times out.
     pub(crate) async fn connect(address: &str, timeout: Duration) -> Result<Self, Failure> {
         Self::check(address)?;
+        dns::prefetch(address).await;
         let (why, cause) =
             match tokio::time::timeout(timeout, Connection::open(address, identity::get())).await {
                 Ok(Ok(connection)) => return Ok(Self { address: address.to_owned(), connection, timeout }),

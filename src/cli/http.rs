@@ -9,6 +9,7 @@ use crate::node::DIRECTORY_ID_KEY;
 use crate::node::client::http::{HttpResponse, collect, connect, request};
 use crate::node::client::within;
 use crate::node::config::{HTTP_ADDRESS_KEY, HTTP_PORT_DISTANCE, HTTP_PORT_KEY, NODE_ID_KEY};
+use crate::util::dns;
 use futures_util::future::select_ok;
 use http_body_util::BodyExt;
 use hyper::{Method, StatusCode};
@@ -39,6 +40,7 @@ pub(crate) async fn send(
         let (response, _connection) = request(stream, identity::get(), address, method, path, body).await?;
         collect(response).await
     };
+    dns::prefetch(address).await;
     within(timeout, exchange).await.map_err(|why| {
         if is_change && is_sent.load(Ordering::Relaxed) {
             return Failure::refused(format!("{address}: {why}{MAY_HAVE_BEEN_APPLIED}"))
@@ -266,6 +268,7 @@ pub(crate) async fn download(
     let sent = async {
         request(connect(&http, identity).await?, identity, &http, Method::GET, path, String::new()).await
     };
+    dns::prefetch(&http).await;
     let sent = within(timeout, sent).await;
     let (mut response, _connection) = sent.map_err(|why| failed(why).with(Some(Cause::PortClosed)))?;
     if response.status() != StatusCode::OK {

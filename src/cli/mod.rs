@@ -43,6 +43,7 @@ mod watch;
 mod why;
 
 use crate::node::logging::{self, LogFormat};
+use crate::util::dns;
 use crate::util::printable::{Keep, printable};
 use clap::{CommandFactory, Parser, Subcommand};
 pub(crate) use failure::Failure;
@@ -131,6 +132,7 @@ enum Command {
 /// Parses the command line and runs it.
 #[must_use]
 pub fn main() -> ExitCode {
+    dns::wait_at_startup(output::warning);
     let command = match invocation::parse(std::env::args_os().collect()) {
         Ok(command) => command,
         Err(StartError::Usage(error)) => {

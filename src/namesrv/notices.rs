@@ -3,6 +3,7 @@
 use crate::remoting::wire::{RemotingCommand, Serialization, encode};
 use crate::security::credentials::{Current, tls};
 use crate::util::counter::Counter;
+use crate::util::dns;
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt};
 use parking_lot::{Mutex, MutexGuard};
@@ -138,6 +139,7 @@ impl Sender {
 
 async fn send(target: &str, frame: &[u8], tls: Option<Arc<ClientConfig>>) -> io::Result<()> {
     let is_encrypted = tls.is_some();
+    dns::prefetch(target).await;
     let mut stream = tokio::time::timeout(STEP_TIMEOUT, tls::connect(target, tls)).await??;
     tokio::time::timeout(STEP_TIMEOUT, async {
         stream.write_all(frame).await?;

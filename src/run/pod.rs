@@ -9,6 +9,7 @@ use crate::admin::api::{MemberChangeRequest, MemberView, StatusView};
 use crate::node::RunError;
 use crate::node::client::{Identity, http, within};
 use crate::node::config::{Config, POD_ID_STEP};
+use crate::util::dns;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hyper::{Method, StatusCode};
@@ -147,6 +148,7 @@ impl Pod {
                 http::request(stream, &self.identity, address, method, path, body).await?;
             http::collect(response).await
         };
+        dns::prefetch(address).await;
         let answer = within(timeout, exchange).await.map_err(|why| format!("{address}: {why}"))?;
         if answer.status == StatusCode::OK { Ok(answer.body) } else { Err(answer.describe(address)) }
     }

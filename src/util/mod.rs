@@ -2,6 +2,7 @@
 
 pub mod budget;
 pub mod counter;
+pub(crate) mod dns;
 pub(crate) mod phrases;
 pub(crate) mod printable;
 pub(crate) mod text;

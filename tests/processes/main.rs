@@ -22,6 +22,7 @@ mod conflicts;
 mod controller;
 mod debug_bundle;
 mod dev;
+mod dns;
 mod docs;
 mod drop_in;
 mod full_disk;

@@ -1,8 +1,9 @@
 //! Address parsing, and the default ports of a node.
 
+use crate::util::dns;
 use crate::util::text::{ascii_punctuation, list};
 use raft::{check_address, check_peer_address};
-use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr};
 
 /// The standard RocketMQ nameserver port.
 pub const DEFAULT_PORT: u16 = 9876;
@@ -21,11 +22,14 @@ pub fn parse_listen(text: &str) -> Result<SocketAddr, String> {
         return Ok(address);
     }
     check_address(text)?;
-    let found = text.to_socket_addrs().map_err(|e| format!("'{text}' cannot be resolved: {e}"))?;
-    let found: Vec<SocketAddr> = found.collect();
+    let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let (host, port) = parts.ok_or_else(|| format!("'{text}' is not HOST:PORT"))?;
+    let found = dns::own_addresses(host).map_err(|e| format!("'{text}' cannot be resolved by DNS: {e}"))?;
     // RocketMQ brokers and clients use IPv4 by default.
     let chosen = found.iter().find(|address| address.is_ipv4()).or(found.first());
-    chosen.copied().ok_or_else(|| format!("'{text}' does not resolve to any address"))
+    chosen
+        .map(|ip| SocketAddr::new(*ip, port))
+        .ok_or_else(|| format!("'{text}' does not resolve to any address"))
 }
 
 /// Parses an advertised address. An empty string means none. The hostname is left for clients to resolve.

@@ -3,6 +3,7 @@
 use super::certificates::Trust;
 use super::provider::provider;
 use super::verifier::Verifier;
+use crate::util::dns;
 use raft::BoxedStream;
 use rustls::client::Resumption;
 use rustls::crypto::ring::sign::any_supported_type;
@@ -119,11 +120,12 @@ pub(super) fn for_channel_binding() -> Result<(ClientConfig, ServerConfig), Stri
 
 /// Connects to `host:port`, over TLS if `tls` is set. The caller must flush its writes.
 pub(crate) async fn connect(address: &str, tls: Option<Arc<ClientConfig>>) -> io::Result<BoxedStream> {
-    let stream = TcpStream::connect(address).await.map_err(|error| match error.kind() {
-        // Strip the "(os error 111)" suffix.
-        io::ErrorKind::ConnectionRefused => error.kind().into(),
-        _ => error,
-    })?;
+    let stream =
+        TcpStream::connect(&*dns::resolve(address).await?).await.map_err(|error| match error.kind() {
+            // Strip the "(os error 111)" suffix.
+            io::ErrorKind::ConnectionRefused => error.kind().into(),
+            _ => error,
+        })?;
     // Otherwise Nagle's algorithm delays a small request until the previous one is acknowledged.
     stream.set_nodelay(true)?;
     let Some(config) = tls else { return Ok(Box::new(stream)) };

@@ -111,6 +111,8 @@ pub enum AlertKey {
     StateOf(NodeId),
     /// A key from a newer release.
     Unknown(String),
+    /// This node leads and a majority responds, but its entries are not committed.
+    CommitsStalled,
 }
 
 const CREDENTIALS: &str = "credentials";
@@ -127,6 +129,7 @@ impl AlertKey {
         match self {
             Self::NoLeader => Alert::NO_LEADER,
             Self::Unreached => Alert::UNREACHED,
+            Self::CommitsStalled => "commits stalled",
             Self::SlowDisks => "slow disks",
             Self::StateLimit => Alert::STATE_LIMIT,
             Self::Joint => Alert::JOINT,
@@ -183,7 +186,7 @@ impl AlertKey {
         candidates.find(|key| key.to_string() == encoded).unwrap_or_else(|| Self::Unknown(encoded.to_owned()))
     }
 
-    fn all(id: NodeId, credentials: &str) -> [Self; 31] {
+    fn all(id: NodeId, credentials: &str) -> [Self; 32] {
         [
             Self::NoLeader,
             Self::Unreached,
@@ -216,6 +219,7 @@ impl AlertKey {
             Self::DirectoryOf(id),
             Self::IncarnationOf(id),
             Self::StateOf(id),
+            Self::CommitsStalled,
         ]
     }
 }
@@ -245,7 +249,7 @@ mod tests {
              tail,directory,outdated directory,eviction guard,adoption,no users,no master,single \
              copy,unclean election,failover suspended,refused brokers,credentials peer \
              secret,node 7,version of node 7,refused by node 7,directory of node 7,start of node 7,state of \
-             7"
+             7,commits stalled"
         );
         assert_eq!(encoded.map(|key| AlertKey::decode(&key)), keys);
         assert_eq!(AlertKey::decode("moon phase 3"), AlertKey::Unknown("moon phase 3".into()));

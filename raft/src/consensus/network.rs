@@ -23,6 +23,7 @@ use openraft::raft::{
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use storage::limits::SNAPSHOT_MESSAGE_BYTES;
 use storage::snapshots::{SnapshotMeta, SnapshotReader, Snapshots};
@@ -112,6 +113,10 @@ impl PeerClient {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RpcError> {
         let leader = vote(&request.vote);
+        // Reads and retries renew the lease too, so switching openraft's heartbeats off would not be enough.
+        if leader.term == self.local.silent_term.load(Ordering::Relaxed) {
+            return Err(unreachable("this leader is giving way".into()));
+        }
         let last = request.entries.last().map(|entry| log_id(&entry.log_id));
         let append = conversions::append(request).map_err(|e| unreachable(e.to_string()))?;
         let request = Request::Append(append);
@@ -124,7 +129,9 @@ impl PeerClient {
                 self.peer.pace.note_heartbeat(round_trip);
                 answered
             }
-            channel => self.long(channel, request).await?,
+            channel => {
+                self.long(channel, request).await.inspect_err(|_| self.peer.pace.note_lost_append())?
+            }
         };
         match reply {
             Reply::Append(appended) => {

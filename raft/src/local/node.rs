@@ -7,7 +7,7 @@ use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use storage::disk::SpaceLevel;
 use storage::limits::ALERT_BYTES_MAX;
 use storage::log::Log;
@@ -34,6 +34,8 @@ pub(crate) struct LocalNode {
     pub(crate) lookups: Lookups,
     /// The host that each member last connected from. It stands in for a name that has never resolved.
     pub(crate) caller_hosts: Mutex<BTreeMap<NodeId, String>>,
+    /// The term in which this leader sends nothing, so that the others elect a new one; otherwise 0.
+    pub(crate) silent_term: AtomicU64,
     warnings: WarnLimits,
     diverged: AtomicBool,
     differing: Mutex<BTreeSet<NodeId>>,
@@ -67,6 +69,7 @@ impl LocalNode {
             vote_sync: Arc::default(),
             lookups: Lookups::default(),
             caller_hosts: Mutex::default(),
+            silent_term: AtomicU64::new(0),
             warnings: WarnLimits::default(),
             diverged: AtomicBool::new(false),
             differing: Mutex::default(),

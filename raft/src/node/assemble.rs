@@ -11,6 +11,7 @@ use crate::consensus::raft::Raft;
 use crate::consensus::runtime::with_randomness;
 use crate::consensus::state_machine::StateMachine;
 use crate::consensus::types::member_set;
+use crate::health::commit_watch::CommitWatch;
 use crate::health::disk_watch::{self, DiskWatch};
 use crate::health::member_watch::MemberWatch;
 use crate::health::state_check::StateCheck;
@@ -173,6 +174,12 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         .map_err(|e| OpenError::Failed(format!("failed to start the disk watchdog: {e}")))?;
     let disk_watch =
         DiskWatch::new(local.clone(), raft.clone(), monitor.clone(), transfer.clone(), peers.clone());
+    let commit_watch = CommitWatch {
+        local: local.clone(),
+        raft: raft.clone(),
+        monitor: monitor.clone(),
+        peers: peers.clone(),
+    };
     let member_watch = Arc::new(MemberWatch::new(local.clone(), raft.clone(), monitor.clone()));
     let state_check = Arc::new(StateCheck {
         local: local.clone(),
@@ -234,6 +241,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         tasks.spawn(batcher.run());
         tasks.spawn(snapshot_driver.run());
         tasks.spawn(disk_watch.run(watchdog));
+        tasks.spawn(commit_watch.run());
         tasks.spawn(member_watch.run());
         tasks.spawn(state_check.run());
         tasks.spawn(bootstrap.run());

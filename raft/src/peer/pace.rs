@@ -21,6 +21,7 @@ pub(crate) struct Pace(Mutex<LastEvents>);
 struct LastEvents {
     acknowledged: Option<Instant>,
     slow_append: Option<Instant>,
+    lost_append: Option<Instant>,
     quick_heartbeat: Option<Instant>,
 }
 
@@ -33,6 +34,18 @@ impl Pace {
         if now - began > election_timeout {
             last.slow_append = Some(now);
         }
+    }
+
+    /// Records that entries did not get through. A slow disk never causes that, since the peer reports that it is
+    /// working.
+    pub(crate) fn note_lost_append(&self) {
+        self.lock().lost_append = Some(Instant::now());
+    }
+
+    /// Whether entries were lost after `since`, and none were acknowledged afterward.
+    pub(crate) fn loses_appends(&self, since: Instant) -> bool {
+        let last = self.lock();
+        last.lost_append > last.acknowledged.max(Some(since))
     }
 
     /// Whether a recent append took longer than an election timeout.

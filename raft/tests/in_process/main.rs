@@ -21,6 +21,7 @@ mod real_disk;
 mod shutdown;
 mod single;
 mod slow_disks;
+mod stalled_commits;
 mod three;
 mod unauthenticated_peers;
 mod versions;

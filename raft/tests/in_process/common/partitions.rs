@@ -22,6 +22,8 @@ pub struct Partitions {
     ports: Mutex<BTreeMap<String, Port>>,
     names: Mutex<BTreeMap<String, Vec<String>>>,
     pub dns: Mutex<Dns>,
+    /// The node whose link drops large packets.
+    pub small_mtu: Mutex<Option<NodeId>>,
 }
 
 /// How the names of [`Partitions::name`] resolve.
@@ -183,12 +185,14 @@ struct FaultyStream {
     /// The number of writes so far. The connecting side writes once for the handshake.
     writes: usize,
     loses_answer: bool,
+    /// A packet was dropped, and TCP delivers nothing behind it.
+    is_jammed: bool,
 }
 
 impl FaultyStream {
     fn new(network: &FaultyNetwork, b: Option<NodeId>, stream: BoxedStream) -> Self {
         let partitions = Arc::clone(&network.partitions);
-        Self { a: network.id, b, partitions, stream, writes: 0, loses_answer: false }
+        Self { a: network.id, b, partitions, stream, writes: 0, loses_answer: false, is_jammed: false }
     }
 
     /// Returns whether incoming data is dropped.
@@ -232,6 +236,11 @@ impl AsyncRead for FaultyStream {
 impl AsyncWrite for FaultyStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         self.check()?;
+        let small_mtu = *self.partitions.small_mtu.lock().unwrap();
+        self.is_jammed |= buf.len() > 1_400 && small_mtu.is_some_and(|id| id == self.a || Some(id) == self.b);
+        if self.is_jammed {
+            return Poll::Ready(Ok(buf.len()));
+        }
         let polled = Pin::new(&mut self.stream).poll_write(cx, buf);
         if polled.is_ready() {
             self.writes += 1;

@@ -21,6 +21,7 @@ mod compatibility;
 mod conflicts;
 mod controller;
 mod debug_bundle;
+mod deleted_files;
 mod dev;
 mod dns;
 mod docs;

@@ -242,6 +242,10 @@ impl Node {
         self.http.to_string()
     }
 
+    pub(crate) fn data(&self) -> &Path {
+        &self.data
+    }
+
     /// The process id.
     pub(crate) fn pid(&self) -> u32 {
         self.child.id()

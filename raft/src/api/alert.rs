@@ -67,7 +67,7 @@ pub enum AlertKey {
     InitialCommands,
     /// Peers cannot reach this node at its configured address.
     OwnAddress,
-    /// The disk is hung.
+    /// The disk is hung, or files were deleted from it.
     Disk,
     /// The disk is nearly full.
     DiskSpace,

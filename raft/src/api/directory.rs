@@ -1,6 +1,7 @@
 //! The interface to the data directory.
 
 use std::io;
+use std::path::Path;
 use storage::disk::SpaceLevel;
 use storage::log_place::TruncatedTail;
 use storage::marker::{MarkerFile, OutdatedStart, SeenStart};
@@ -69,6 +70,13 @@ pub trait Directory: Send + Sync + 'static {
     /// The write failed. After a restart, the node then has to learn from its peers that it is fenced.
     fn save_outdated(&self, _at: OutdatedStart) -> io::Result<()> {
         Ok(())
+    }
+
+    /// A file that the next start needs, and that was deleted. The node then accepts neither commands nor entries.
+    /// Called often, so it must not do I/O.
+    #[doc(hidden)]
+    fn lost_file(&self) -> Option<&Path> {
+        None
     }
 
     /// The free space on the disk. At `Low` a leader rejects commands and transfers leadership. At `Min` the

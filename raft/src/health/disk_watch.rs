@@ -1,13 +1,17 @@
-//! Reacts to a hung or full disk: the node refuses commands, transfers leadership and, as a last resort,
-//! exits.
+//! Reacts to a hung or full disk, and to deleted files: the node refuses commands, transfers leadership and, as a
+//! last resort, exits.
 
-use crate::api::AlertKey;
+use crate::api::{AlertKey, NodeId};
 use crate::consensus::raft::{Raft, committed, matched};
 use crate::local::LocalNode;
 use crate::membership::transfer::LeadershipTransfer;
 use crate::monitor::Monitor;
+use crate::peer::connection::Limit;
+use crate::peer::handshake::ChannelKind;
+use crate::peer::message::{Reply, Request};
 use crate::peer::peers::Peers;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::LogId;
@@ -29,6 +33,8 @@ const SILENT_TIMEOUTS: u32 = 3;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay between attempts to transfer leadership while the disk is nearly full.
 const TRANSFER_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// A cleanup job may have hit all nodes, and each has noticed within this time.
+const LOSS_NOTICED_WITHIN: Duration = Duration::from_secs(3);
 
 /// Starts the watchdog on its own thread, because a hung disk can stall the whole runtime.
 pub(crate) fn watchdog(local: &LocalNode) -> io::Result<Watchdog> {
@@ -80,6 +86,10 @@ impl DiskWatch {
     pub(crate) async fn run(mut self, watchdog: Watchdog) {
         let mut levels = watchdog.levels();
         loop {
+            if let Some(path) = self.local.directory.lost_file() {
+                self.local.lifecycle.stop.run_until_cancelled(self.withdraw(path)).await;
+                return;
+            }
             let level = *levels.borrow_and_update();
             if level == WriteLevel::Dead {
                 self.local.lifecycle.fail("the disk has stopped responding".into());
@@ -94,6 +104,48 @@ impl DiskWatch {
                 () = self.local.lifecycle.stop.cancelled() => return,
             }
         }
+    }
+
+    /// Keeps a node that has lost a file out of the leadership. It stays up, since its memory may be the last copy.
+    async fn withdraw(&self, lost: &Path) {
+        let text = format!(
+            "{} was deleted, so this node accepts no more writes. Do not restart it before you have run \
+             `raft-namesrv backup`; see `raft-namesrv docs data-directory`",
+            lost.display()
+        );
+        self.local.alerts.raise(AlertKey::Disk, text);
+        self.raft.runtime_config().elect(false);
+        loop {
+            sleep(LOSS_NOTICED_WITHIN).await;
+            if !self.monitor.leadership().leading {
+                continue;
+            }
+            match self.intact_successor().await {
+                Some(successor) => self.transfer_leadership(Some(successor)).await,
+                None => self.local.warn(
+                    "lost files",
+                    "this node stays the leader for reads and backups: no majority has its files".into(),
+                ),
+            }
+        }
+    }
+
+    /// Returns a voter to hand over to, if a majority has its files. Otherwise no successor could commit its first
+    /// entry, and reads and backups would lose their leader.
+    async fn intact_successor(&self) -> Option<NodeId> {
+        let members = self.local.members.snapshot();
+        let mut voters = matched(&self.raft);
+        voters.retain(|(id, _)| *id != self.local.id() && members.is_voter(*id));
+        voters.sort_by_key(|(_, last)| *last);
+        let mut intact = Vec::new();
+        for (id, _) in voters {
+            let limit = Limit::Deadline(Instant::now() + TRANSFER_TIMEOUT);
+            let reply = self.peers.peer(id).call(ChannelKind::Control, &Request::HasLostFiles, limit).await;
+            if !matches!(reply, Ok(Reply::HasLostFiles(true)) | Err(_)) {
+                intact.push(id);
+            }
+        }
+        intact.last().copied().filter(|_| members.effective.is_majority(|id| intact.contains(&id)))
     }
 
     async fn watch_writes(&mut self, level: WriteLevel) {
@@ -120,7 +172,7 @@ impl DiskWatch {
         if should_yield && !was_hung {
             self.hung_since = Some(Instant::now());
             if leads {
-                self.transfer_leadership().await;
+                self.transfer_leadership(None).await;
             }
         }
         self.stop_heartbeats_if(should_yield && leads);
@@ -188,12 +240,12 @@ impl DiskWatch {
         }
         self.low_since = Some(Instant::now());
         if self.monitor.leadership().leading {
-            self.transfer_leadership().await;
+            self.transfer_leadership(None).await;
         }
     }
 
-    async fn transfer_leadership(&self) {
-        match self.transfer.transfer(None, Instant::now() + TRANSFER_TIMEOUT).await {
+    async fn transfer_leadership(&self, to: Option<NodeId>) {
+        match self.transfer.transfer(to, Instant::now() + TRANSFER_TIMEOUT).await {
             Ok(leader) => {
                 tracing::warn!("transferred leadership to node {leader} because of a disk problem")
             }

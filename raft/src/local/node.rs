@@ -239,12 +239,19 @@ impl DiskState {
         self.hung.load(Ordering::Acquire)
     }
 
+    pub(crate) fn has_lost_files(&self) -> bool {
+        self.directory.lost_file().is_some()
+    }
+
     pub(crate) fn space(&self) -> SpaceLevel {
         self.directory.space()
     }
 
     /// Returns the reason if this node, as the leader, must not append.
     pub(crate) fn refuses_appends(&self) -> Option<String> {
+        if self.has_lost_files() {
+            return Some("files were deleted from the leader's data directory".into());
+        }
         if self.is_hung() {
             return Some("the leader's disk is not responding".into());
         }

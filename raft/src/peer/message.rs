@@ -51,6 +51,8 @@ pub(crate) enum Request {
     Outvoted { index: u64 },
     /// Asks for the term of the node's last vote. An older build replies [`Reply::Unavailable`].
     Term,
+    /// Asks whether files were deleted from the data directory. An older build replies [`Reply::Unavailable`].
+    HasLostFiles,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,6 +96,8 @@ pub(crate) enum Reply {
     /// To [`Request::ChangeMembers`]: this learner cannot be promoted yet. Sent only to nodes that advertise
     /// [`super::node_info::TYPED_REFUSALS`].
     NotCaughtUp(u64),
+    /// To [`Request::HasLostFiles`].
+    HasLostFiles(bool),
 }
 
 /// Log entries to append.

@@ -31,7 +31,9 @@ impl RaftRpc {
             Request::Append(append) => self.append(append).await,
             Request::Vote(request) => self.vote(request, false).await,
             Request::PreVote(request) => self.vote(request, true).await,
-            Request::TimeoutNow { .. } if self.local.is_diverged() => Reply::TimeoutNow(false),
+            Request::TimeoutNow { .. } if self.local.is_diverged() || self.local.disk.has_lost_files() => {
+                Reply::TimeoutNow(false)
+            }
             Request::TimeoutNow { from, to, last } => {
                 let request = TransferLeaderRequest::new(raft_vote(from), to, last.map(raft_log_id));
                 match self.raft.handle_transfer_leader(request).await {
@@ -39,6 +41,7 @@ impl RaftRpc {
                     Err(e) => unavailable(e),
                 }
             }
+            Request::HasLostFiles => Reply::HasLostFiles(self.local.disk.has_lost_files()),
             Request::Term => Reply::Term(self.local.stored_term()),
             _ => wrong_channel(),
         }
@@ -74,6 +77,9 @@ impl RaftRpc {
         // Entries that cannot be written must not reach openraft. Heartbeats and votes still work.
         if self.local.disk.space() == SpaceLevel::Min {
             return Reply::Unavailable("the disk is full".into());
+        }
+        if self.local.disk.has_lost_files() {
+            return Reply::Unavailable("files were deleted from the data directory".into());
         }
         if let Some((id, needed)) = append.first_beyond(self.local.options.known_version) {
             return self.not_known(id, needed);

@@ -56,6 +56,8 @@ pub(super) async fn watch(mut guard: DiskGuard, level: SharedLevel, free_bytes: 
                     }
                 }
             }
+            // A deleted directory has an alert of its own.
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
             Err(error) => tracing::warn!(%error, "failed to query free disk space"),
         }
         sleep(SAMPLE_INTERVAL).await;

@@ -1,5 +1,6 @@
 //! Records the newest durable snapshot in the marker file, so that a node that has lost it refuses to start.
 
+use super::lost_files::LostFile;
 use std::io;
 use std::sync::Arc;
 use storage::marker::MarkerFile;
@@ -10,11 +11,12 @@ use storage::{ClusterVersion, LogId};
 pub(super) struct MarkedSnapshots {
     snapshots: SledSnapshots,
     marker: Arc<MarkerFile>,
+    lost: LostFile,
 }
 
 impl MarkedSnapshots {
-    pub(super) fn new(snapshots: SledSnapshots, marker: Arc<MarkerFile>) -> Self {
-        Self { snapshots, marker }
+    pub(super) fn new(snapshots: SledSnapshots, marker: Arc<MarkerFile>, lost: LostFile) -> Self {
+        Self { snapshots, marker, lost }
     }
 }
 
@@ -28,6 +30,10 @@ impl Snapshots for MarkedSnapshots {
     }
 
     fn begin(&self, meta: SnapshotMeta) -> io::Result<Box<dyn SnapshotWriter>> {
+        // The purge that follows would fail and end the process, which may have the only copy of the tables.
+        if let Some(path) = self.lost.get() {
+            return Err(io::Error::other(format!("{} was deleted", path.display())));
+        }
         let last = meta.last;
         let writer = self.snapshots.begin(meta)?;
         Ok(Box::new(MarkedWriter {

@@ -4,6 +4,7 @@
 mod access;
 mod disk_space;
 mod inspection;
+mod lost_files;
 mod marked_snapshots;
 mod new_cluster;
 mod raft_directory;
@@ -14,6 +15,7 @@ pub(crate) use access::give_to_owner_of;
 
 use crate::node::RunError;
 use disk_space::SharedLevel;
+use lost_files::{LostFile, NeededFiles};
 use marked_snapshots::MarkedSnapshots;
 use raft::NodeId;
 use raft_directory::RaftDirectory;
@@ -24,6 +26,7 @@ use storage::directory::{Directory, OpenError, Opened};
 use storage::disk::{DiskGuard, FileSystemSpace, SpaceLimits};
 use storage::files::SystemFiles;
 use storage::log::{Log, LogOptions, LogState};
+use storage::marker::MARKER_FILE;
 use storage::runtime::Runtime;
 use storage::snapshots::{RUNBOOK, SledSnapshots, SnapshotError, Snapshots};
 use storage::{ClusterVersion, LogId};
@@ -47,6 +50,7 @@ pub(crate) struct DataDirectory {
     /// The most recent free space sample.
     pub(crate) free_bytes: watch::Receiver<Option<u64>>,
     _space_watch: AbortOnDropHandle<()>,
+    files_watch: AbortOnDropHandle<()>,
 }
 
 /// Opens a node's data directory, creating it if necessary.
@@ -70,7 +74,7 @@ pub(crate) async fn open(
         };
         let opening = tokio::task::spawn_blocking(opening).await;
         match opening.map_err(|error| RunError::Failed(error.to_string()))?? {
-            Some(opening) => return Ok(opening.start()),
+            Some(opening) => return Ok(opening.start(data)),
             None => sleep(LOCK_PAUSE).await,
         }
     }
@@ -79,6 +83,7 @@ pub(crate) async fn open(
 impl DataDirectory {
     /// Stops the log writer.
     pub(crate) async fn close(&self) {
+        self.files_watch.abort();
         let log = Arc::clone(&self.log);
         let _ = tokio::task::spawn_blocking(move || log.close()).await;
     }
@@ -116,17 +121,24 @@ impl OpenedFiles {
         Ok(Some(Self { opened, snapshots, guard }))
     }
 
-    fn start(self) -> DataDirectory {
+    fn start(self, path: &Path) -> DataDirectory {
         let Self { opened, snapshots, guard } = self;
         let level = SharedLevel::new(guard.level());
         let marker = Arc::clone(opened.directory.marker());
         let (samples, free_bytes) = watch::channel(None);
+        let lost = LostFile::default();
+        let needed = NeededFiles {
+            marker: path.join(MARKER_FILE),
+            log: Arc::clone(&opened.log),
+            snapshots: snapshots.clone(),
+        };
         DataDirectory {
             id: opened.directory.id(),
             log: opened.log,
-            snapshots: Arc::new(MarkedSnapshots::new(snapshots, Arc::clone(&marker))),
-            state: Arc::new(RaftDirectory::new(marker, level.clone())),
+            snapshots: Arc::new(MarkedSnapshots::new(snapshots, Arc::clone(&marker), Arc::clone(&lost))),
+            state: Arc::new(RaftDirectory::new(marker, level.clone(), Arc::clone(&lost))),
             _space_watch: AbortOnDropHandle::new(tokio::spawn(disk_space::watch(guard, level, samples))),
+            files_watch: AbortOnDropHandle::new(tokio::spawn(needed.watch(lost))),
             free_bytes,
         }
     }

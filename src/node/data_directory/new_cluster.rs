@@ -116,7 +116,7 @@ fn write(path: &Path, cluster: NewCluster) -> io::Result<u128> {
     let Opened { directory, log, .. } = opened.map_err(io::Error::other)?;
     let snapshots = SledSnapshots::open(&directory.snapshots())?;
     let snapshots: Arc<dyn Snapshots> =
-        Arc::new(MarkedSnapshots::new(snapshots, Arc::clone(directory.marker())));
+        Arc::new(MarkedSnapshots::new(snapshots, Arc::clone(directory.marker()), Arc::default()));
     cluster.write(directory.id(), &*log, &snapshots, SystemRuntime.unix_ms())?;
     let cluster_id = SystemRuntime.random_id();
     directory.marker().set_cluster_id(cluster_id).map(|()| cluster_id)

@@ -1,7 +1,9 @@
 //! Implements [`raft::Directory`] for the data directory.
 
 use super::disk_space::SharedLevel;
+use super::lost_files::LostFile;
 use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::disk::SpaceLevel;
 use storage::log_place::TruncatedTail;
@@ -11,11 +13,12 @@ use storage::marker::{MarkerFile, OutdatedStart, SeenStart};
 pub(super) struct RaftDirectory {
     marker: Arc<MarkerFile>,
     level: SharedLevel,
+    lost: LostFile,
 }
 
 impl RaftDirectory {
-    pub(super) fn new(marker: Arc<MarkerFile>, level: SharedLevel) -> Self {
-        Self { marker, level }
+    pub(super) fn new(marker: Arc<MarkerFile>, level: SharedLevel, lost: LostFile) -> Self {
+        Self { marker, level, lost }
     }
 }
 
@@ -58,6 +61,10 @@ impl raft::Directory for RaftDirectory {
 
     fn save_outdated(&self, at: OutdatedStart) -> io::Result<()> {
         self.marker.save_outdated(at)
+    }
+
+    fn lost_file(&self) -> Option<&Path> {
+        self.lost.get().map(PathBuf::as_path)
     }
 
     fn space(&self) -> SpaceLevel {

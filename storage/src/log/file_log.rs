@@ -95,6 +95,18 @@ impl FileLog {
         if self.mode == WriterMode::Thread { 0 } else { self.shared.step() }
     }
 
+    /// Returns the log's files. Blocks until the current write has ended.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn paths(&self) -> Vec<PathBuf> {
+        let paths = self.shared.writer.lock().paths();
+        // A call that found the writer locked has left its request in the queue.
+        if self.mode == WriterMode::Inline {
+            self.shared.step();
+        }
+        paths
+    }
+
     /// Applies `change` to the index, so that the effect is visible immediately, and queues the request.
     fn submit(
         &self,

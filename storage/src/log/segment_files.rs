@@ -56,6 +56,11 @@ impl SegmentFiles {
         self.used.back()
     }
 
+    /// Returns the files that the next start needs.
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
+        self.used.iter().chain(&self.spares).map(|segment| segment.path.clone()).collect()
+    }
+
     pub(crate) fn current_mut(&mut self) -> Option<&mut Segment> {
         self.used.back_mut()
     }

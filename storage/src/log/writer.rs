@@ -11,6 +11,7 @@ use crate::entry::needed_version;
 use crate::log_place::LogPlace;
 use crate::{ClusterVersion, LogId, Vote};
 use std::io;
+use std::path::PathBuf;
 
 /// The write buffer is flushed when it reaches this size.
 const WRITE_BYTES: usize = 4 << 20;
@@ -88,6 +89,11 @@ impl Writer {
     /// Returns the segments activated since the last call, for readers.
     pub(crate) fn take_opened(&mut self) -> Vec<Segment> {
         self.segments.take_opened()
+    }
+
+    /// See [`SegmentFiles::paths`].
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
+        self.segments.paths()
     }
 
     /// Writes and syncs a batch. Returns the positions of its entries.

@@ -109,6 +109,15 @@ impl SledSnapshots {
         SealedSnapshot::open(folder.to_owned(), 0).map(|snapshot| (snapshot.pointer.meta.clone(), snapshot))
     }
 
+    /// Returns the main files of the newest snapshot.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn newest_paths(&self) -> Vec<PathBuf> {
+        let state = self.shared.state();
+        let newest = state.kept.last().into_iter();
+        newest.flat_map(|kept| [seal::SEAL, "conf", "db"].map(|name| kept.directory.join(name))).collect()
+    }
+
     /// Reads every chunk of every retained snapshot.
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 use twox_hash::XxHash3_128;
 
-const SEAL: &str = "seal";
+pub(super) const SEAL: &str = "seal";
 
 /// Upper bound on the size of a valid seal.
 const SEAL_BYTES_MAX: u64 = 64 << 10;

@@ -57,7 +57,7 @@ pub enum AlertKey {
     StateLimit,
     /// A change of voters is incomplete.
     Joint,
-    /// This node is waiting for a cluster.
+    /// This node is waiting for a cluster, or its member list names nodes of another one.
     Bootstrap,
     /// The cluster ID cannot be saved.
     ClusterId,

@@ -6,6 +6,7 @@
 //! directory ID. An empty node that finds an existing cluster writes nothing and waits to be added.
 
 use super::addresses::{AddressProof, prefix_with_address};
+use super::member_list;
 use crate::api::{AlertKey, Member, NodeId};
 use crate::consensus::raft::Raft;
 use crate::local::{Contact, LocalNode};
@@ -74,6 +75,7 @@ impl Bootstrap {
             biased;
             () = self.probe_while_leaderless() => {}
             () = self.recheck_members() => {}
+            () = member_list::watch(&self.local, &self.monitor, &self.peers) => {}
             () = stop.cancelled() => {}
         }
     }

@@ -5,6 +5,7 @@
 //! - [`bootstrap`]: forms a cluster from empty nodes.
 //! - [`changes`]: adds, promotes, removes and replaces members, and updates addresses.
 //! - [`joint`]: completes abandoned joint configurations.
+//! - [`member_list`]: reports entries of `--members` that have no effect.
 //! - [`transfer`]: transfers leadership to another voter.
 //! - [`version_raise`]: raises the cluster version to the highest that all members support.
 
@@ -13,6 +14,7 @@ pub(crate) mod announcement;
 pub(crate) mod bootstrap;
 pub(crate) mod changes;
 pub(crate) mod joint;
+pub(crate) mod member_list;
 pub(crate) mod transfer;
 pub(crate) mod version_raise;
 

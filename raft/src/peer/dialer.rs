@@ -104,6 +104,13 @@ impl Dialer {
         own.map(|info| (**info).clone()).ok_or_else(|| text(&failed))
     }
 
+    /// Returns whether the node at an address refuses this one, and belongs to another cluster. Raises no alert.
+    pub(crate) async fn is_in_other_cluster(&self, target: NodeId, address: &str) -> bool {
+        let own = self.local().directory.cluster_id();
+        let failed = self.try_name(call_target(target), address).await.err().unwrap_or_default();
+        failed.iter().any(|failed| matches!(&failed.error, HandshakeError::Refused(_, info) if info.cluster_id.is_some() && info.cluster_id != own))
+    }
+
     /// Like [`Dialer::try_name`], but without DNS it tries the host that the member has connected from.
     async fn try_member(&self, target: Target, name: &str) -> Result<Connection, Vec<DialFailure>> {
         let host = self.local().caller_hosts.lock().get(&target.id).cloned();

@@ -139,6 +139,11 @@ impl Peers {
         self.dialer.probe(id, address).await
     }
 
+    /// See [`Dialer::is_in_other_cluster`].
+    pub(crate) async fn is_in_other_cluster(&self, id: NodeId, address: &str) -> bool {
+        self.dialer.is_in_other_cluster(id, address).await
+    }
+
     /// Runs a handshake on a new connection, to find out whether the peer refuses this node.
     pub(crate) async fn shake_hands(&self, id: NodeId) {
         let directory = self.dialer.local().members.load().contact(id).map(|contact| contact.directory_id);

@@ -201,3 +201,31 @@ async fn two_wiped_members_of_three_form_no_cluster() {
     assert_eq!(cluster.node(3).leadership().borrow().leader, None);
     cluster.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn nodes_that_ran_alone_report_that_their_member_list_has_no_effect() {
+    let mut cluster = Cluster::new(2, |_| ());
+    let list = cluster.options[0].members.clone();
+    for (at, id) in [(0, 1), (1, 2)] {
+        cluster.options[at].members.retain(|member| member.id == id);
+        cluster.start(id).await;
+        cluster.leader_among(&[id]).await;
+        cluster.kill(id);
+        cluster.options[at].members.clone_from(&list);
+        cluster.start(id).await;
+    }
+    for id in [1, 2] {
+        eventually("the alert is raised", || {
+            cluster.node(id).status().alerts.contains("--members has no effect")
+        })
+        .await;
+    }
+
+    cluster.kill(2);
+    cluster.disks[1] = Disk::new(7);
+    cluster.start(2).await;
+    eventually("a node that waits to join is harmless", || cluster.node(1).status().alerts.is_empty()).await;
+    cluster.node(1).change_members(MemberChange::AddLearner(list[1].clone()), in_secs(10)).await.unwrap();
+    assert_eq!(cluster.leader().await, 1);
+    cluster.stop().await;
+}

@@ -183,6 +183,10 @@ fn state_mismatch(a: &StatusView, b: &StatusView) -> Option<AlertView> {
 
 fn same_address(a: &StatusView, b: &StatusView) -> Option<AlertView> {
     let address = a.client_address.as_ref().filter(|_| a.client_address == b.client_address)?;
+    // A node that waits to join has published nothing, and shows the address that it listens on.
+    if address.parse::<std::net::SocketAddr>().is_ok_and(|address| address.ip().is_unspecified()) {
+        return None;
+    }
     let text = format!(
         "nodes {} and {} both publish {address} for clients: give each its own advertiseAddress",
         a.node_id, b.node_id
@@ -271,5 +275,7 @@ mod tests {
         assert_eq!(of(|s| s.state_hash = Some(s.node_id.to_string())).0, "state-mismatch");
         assert_eq!(of(|s| (s.state_hash, s.revision) = (Some(s.node_id.to_string()), Some(s.node_id))).0, "");
         assert_eq!(of(|s| s.client_address = Some("a:1".into())).0, "same-address");
+        assert_eq!(of(|s| s.client_address = Some("0.0.0.0:9876".into())).0, "");
+        assert_eq!(of(|s| s.client_address = Some("[::]:9876".into())).0, "");
     }
 }

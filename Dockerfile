@@ -23,10 +23,20 @@ RUN groupadd --system --gid 9876 raft-namesrv \
  && useradd --system --uid 9876 --gid raft-namesrv --no-create-home --shell /usr/sbin/nologin raft-namesrv \
  && install -d -o raft-namesrv -g raft-namesrv -m 0750 /var/lib/raft-namesrv /etc/raft-namesrv
 COPY --from=binary /out/raft-namesrv /usr/local/bin/raft-namesrv
+# Compose files for Java's image run `sh mqnamesrv`. That command gets a working directory with the script, in which the default
+# data directory is the volume. The scripts are written here, because a prebuilt context has only the binary.
+RUN printf '%s\n' '#!/bin/sh' 'exec bash -c '\''exec -a mqnamesrv raft-namesrv "$@"'\'' mqnamesrv "$@"' >/usr/local/bin/mqnamesrv \
+ && printf '%s\n' '#!/bin/bash' \
+      'case ${1##*/} in sh | bash | mqnamesrv) cd /opt/raft-namesrv && exec "$@" ;; esac' \
+      'exec raft-namesrv "$@"' >/usr/local/bin/entrypoint \
+ && chmod 755 /usr/local/bin/mqnamesrv /usr/local/bin/entrypoint \
+ && mkdir -p /opt/raft-namesrv \
+ && ln -s /usr/local/bin/mqnamesrv /usr/local/bin /opt/raft-namesrv/ \
+ && ln -s /var/lib/raft-namesrv /opt/raft-namesrv/data
 USER raft-namesrv
 VOLUME /var/lib/raft-namesrv
 # RocketMQ, peers, HTTP. The last is on loopback until RAFT_NAMESRV_HTTP_LISTEN=0.0.0.0:10076.
 EXPOSE 9876 9976 10076
 HEALTHCHECK --interval=5s --timeout=3s --start-period=30s --retries=3 CMD ["raft-namesrv", "probe"]
-ENTRYPOINT ["raft-namesrv"]
+ENTRYPOINT ["entrypoint"]
 CMD ["serve", "--data", "/var/lib/raft-namesrv"]

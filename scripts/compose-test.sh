@@ -183,6 +183,11 @@ check 'a container gets another HTTP port' docker run --detach --name other-port
 check '  and its health check follows' wait_until 60 is_healthy other-port
 docker rm --force --volumes other-port >/dev/null
 
+check "a container starts with Java's command" docker run --detach --name drop-in --network none raft-namesrv sh mqnamesrv
+check '  and becomes healthy' wait_until 60 is_healthy drop-in
+check '  with its data in the volume' docker exec drop-in test -f /var/lib/raft-namesrv/marker
+docker rm --force --volumes drop-in >/dev/null
+
 check 'compose takes everything down' compose down --volumes
 check '  and leaves nothing' nothing_left
 

@@ -29,6 +29,7 @@ collect_files() {
   local manual=$stage/share/doc/raft-namesrv
   rm -rf "$stage"
   install -D --strip "$BIN" "$stage/bin/raft-namesrv"
+  install scripts/mqnamesrv "$stage/bin/"
   install -D -m 0644 deploy/debian/namesrv.properties "$stage/etc/namesrv.properties"
   "$BIN" man "$stage/share/man/man1"
   completions bash bash-completion/completions/raft-namesrv

@@ -96,6 +96,7 @@ try_tarball() {
   check '  fish has completions' grep -m 1 '^complete -c raft-namesrv' "$top/share/fish/vendor_completions.d/raft-namesrv.fish"
   check '  the sample config is valid' prints '^dataDirectory=/var/lib/raft-namesrv' \
     "$top/bin/raft-namesrv" serve --config "$top/etc/namesrv.properties" -p
+  check '  sh mqnamesrv works' prints '^listenPort=9876' sh "$top/bin/mqnamesrv" -p
   check '  the runbooks are there' test -s "$top/share/doc/raft-namesrv/docs/runbooks/README.md"
   check '  links in the manual are valid' links_are_valid "$top/share/doc/raft-namesrv"
   check_binary "$top/bin/raft-namesrv"

@@ -48,7 +48,7 @@ go_vet() {
 
 for language in "$@"; do
   case "$language" in
-    shell) lint "$(files '*.sh' .ci/run)" shellcheck -x ;;
+    shell) lint "$(files '*.sh' .ci/run scripts/mqnamesrv)" shellcheck -x ;;
     python)
       lint "$(files '*.py')" ruff check --no-cache
       lint "$(files '*.py' ':!tests/')" mypy --strict --allow-untyped-calls --follow-imports=silent --cache-dir=/dev/null

@@ -148,3 +148,18 @@ fn probe_finds_the_configured_http_address() {
         assert_eq!(printed(program().envs([variable]).arg("probe")).0, "ready\n");
     }
 }
+
+#[test]
+fn wrapper_runs_through_a_shell() {
+    let dir = tempfile::tempdir().unwrap();
+    let bin = dir.path().join("with space");
+    std::fs::create_dir(&bin).unwrap();
+    std::fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/mqnamesrv"), bin.join("mqnamesrv")).unwrap();
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_raft-namesrv"), bin.join("raft-namesrv")).unwrap();
+    std::fs::write(bin.join("name srv.conf"), "listenPort=9911").unwrap();
+    for shell in ["sh", "bash"] {
+        let arguments = ["mqnamesrv", "-n", "a:1", "-c", "name srv.conf", "-p"];
+        let (shown, _) = printed(command_for(shell).current_dir(&bin).args(arguments));
+        assert!(shown.contains("listenPort=9911"), "{shown}");
+    }
+}

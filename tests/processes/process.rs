@@ -295,6 +295,12 @@ impl Node {
     pub(crate) fn pause(&self, paused: bool) {
         let signal = if paused { rustix::process::Signal::STOP } else { rustix::process::Signal::CONT };
         rustix::process::kill_process(rustix::process::Pid::from_child(&self.child), signal).unwrap();
+        // The other threads keep serving until the one that got the signal is scheduled.
+        if paused {
+            use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+            let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            rustix::io::retry_on_intr(|| waitid(WaitId::Pid(Pid::from_child(&self.child)), options)).unwrap();
+        }
     }
 
     /// The RocketMQ address, in the form that `-n` accepts.

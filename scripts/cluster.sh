@@ -98,17 +98,19 @@ stop_node() {
   # A paused node cannot handle SIGTERM.
   [ "$signal" = KILL ] || resume_node "$node"
   kill -s "$signal" "$pid"
-  wait_until 10 gone "$pid" || die "node $node (pid $pid) does not end"
+  wait_until 60 gone "$pid" || die "node $node (pid $pid) does not end"
   echo "stopped node $node (pid $pid) with SIG$signal"
 }
 
 is_paused() { grep -qs '^State:.T' "/proc/$1/status"; }
 
+all_threads_paused() { is_paused "$1" && ! grep -qs '^State:.[^T]' "/proc/$1"/task/*/status; }
+
 pause_node() {
   local pid
   pid=$(pid_of "$1")
   kill -s STOP "$pid"
-  wait_until 10 is_paused "$pid" || die "node $1 (pid $pid) does not pause"
+  wait_until 60 all_threads_paused "$pid" || die "node $1 (pid $pid) does not pause"
   echo "paused node $1 (pid $pid)"
 }
 

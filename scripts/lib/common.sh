@@ -92,8 +92,12 @@ end_all() {
   done
 }
 
-# A child that nobody has waited for yet stays as a zombie: that is gone, too.
-gone() { [ ! -e "/proc/$1" ] || grep -q '^State:[[:space:]]*Z' "/proc/$1/status" 2>/dev/null; }
+# A zombie counts, but only once its other threads have ended: one that is still in fsync keeps the ports and files open.
+gone() {
+  local status
+  status=$(cat "/proc/$1/status" 2>/dev/null) || return 0
+  [[ $status == *$'\nState:\tZ'*$'\nThreads:\t1\n'* ]]
+}
 
 # --- conditions
 

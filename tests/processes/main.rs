@@ -54,6 +54,7 @@ mod registration_load;
 mod replacement;
 mod runbook_commands;
 mod scheduled_backups;
+mod scripts;
 mod security;
 mod serving;
 mod settings;

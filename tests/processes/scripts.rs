@@ -1,0 +1,46 @@
+//! The shell scripts that users run.
+
+use std::io::Read;
+use std::process::{Command, Stdio};
+
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scripts");
+
+/// Like a killed node with one thread still in fsync: the main thread is a zombie, and the files stay open.
+const OUTLIVES_MAIN_THREAD: &str = r#"
+#include <pthread.h>
+#include <unistd.h>
+pthread_t first, second;
+void *linger(void *unused) {
+    char byte;
+    pthread_join(first, 0);
+    _exit(write(1, "x", 1) != 1 || read(0, &byte, 1) != 0);
+}
+int main(void) {
+    first = pthread_self();
+    pthread_create(&second, 0, linger, 0);
+    pthread_exit(0);
+}
+"#;
+
+fn holds(condition: &str) -> bool {
+    let script = format!(". \"$0/lib/common.sh\"; {condition}");
+    Command::new("bash").args(["-c", &script, SCRIPTS]).status().unwrap().success()
+}
+
+#[test]
+fn process_is_gone_only_when_its_last_thread_is() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("main.c"), OUTLIVES_MAIN_THREAD).unwrap();
+    assert!(Command::new("cc").args(["-pthread", "main.c"]).current_dir(&dir).status().unwrap().success());
+    let mut program = Command::new(dir.path().join("a.out"));
+    let mut child = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    child.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+    let pid = child.id();
+
+    assert!(holds(&format!("wait_until 60 grep '^State:.Z' /proc/{pid}/status")));
+    assert!(!holds(&format!("gone {pid}")));
+    drop(child.stdin.take());
+    assert!(holds(&format!("wait_until 60 gone {pid}")), "a zombie is gone");
+    child.wait().unwrap();
+    assert!(holds(&format!("gone {pid}")));
+}

@@ -70,7 +70,7 @@ pub(crate) struct Target {
     /// Print one JSON document instead of a table
     #[arg(long)]
     json: bool,
-    /// Timeout for each request, including connecting, in milliseconds [default: 3000]
+    /// Timeout for each request, including connecting but not DNS, in milliseconds [default: 3000]
     #[arg(long, value_name = "MS")]
     timeout_ms: Option<u64>,
 }

@@ -3,7 +3,7 @@
 use super::{Error, Node};
 use crate::node::client::ClientCredentials;
 use crate::node::config::{
-    Config, Flags, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings,
+    Config, Flags, NODE_ID_KEY, POD_NAME_KEY, PropertiesFile, parse_listen, parse_replicated, settings,
 };
 use crate::run::Launch;
 use std::fmt::{self, Display};
@@ -44,10 +44,22 @@ impl Node {
     }
 }
 
+/// The keys that [`NodeBuilder::listen`] sets.
+const LISTEN_KEYS: [&str; 2] = ["bindAddress", "listenPort"];
+/// The keys that [`Node::builder`] sets.
+const BUILDER_KEYS: [&str; 2] = [NODE_ID_KEY, "dataDirectory"];
+
 impl NodeBuilder {
+    /// The id given to [`Node::builder`].
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
     /// Sets `host:port` for brokers and clients, by default `0.0.0.0:9876`. Port 0 picks free ports for all
     /// three listeners.
-    pub fn listen(self, address: impl Display) -> Self {
+    pub fn listen(mut self, address: impl Display) -> Self {
+        self.settings.retain(|(key, _)| !LISTEN_KEYS.contains(&key.as_str()));
         Self { listen: Some(address.to_string()), ..self }
     }
 
@@ -116,7 +128,7 @@ impl NodeBuilder {
         Ok(Launch::prepare(config, identity).await?)
     }
 
-    fn config(&self) -> Result<Config, String> {
+    pub(super) fn config(&self) -> Result<Config, String> {
         let mut file = self.config_file.as_deref().map(PropertiesFile::read).transpose()?.unwrap_or_default();
         for (key, value) in &self.settings {
             // In a file, these mistakes only cause warnings, because Java accepts such a file.
@@ -134,7 +146,27 @@ impl NodeBuilder {
             listen: self.listen.as_deref().map(parse_listen).transpose()?,
             ..Flags::default()
         };
-        Config::new(flags, file)
+        let config = Config::new(flags, file)?;
+        self.check_not_overridden(&config, LISTEN_KEYS, "listen")?;
+        self.check_not_overridden(&config, BUILDER_KEYS, "Node::builder")?;
+        Ok(config)
+    }
+
+    /// Refuses a value of [`NodeBuilder::set`] that `method` has made ineffective.
+    fn check_not_overridden(&self, config: &Config, keys: [&str; 2], method: &str) -> Result<(), String> {
+        for setting in settings().filter(|setting| keys.contains(&setting.key)) {
+            let Some((key, value)) = self.settings.iter().rfind(|(key, _)| key == setting.key) else {
+                continue;
+            };
+            let mut wanted = config.clone();
+            setting.set(&mut wanted, value)?;
+            if setting.get(&wanted) != setting.get(config) {
+                return Err(format!(
+                    "{key}={value} contradicts the argument of `{method}`; remove the setting"
+                ));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -171,7 +171,7 @@ impl Setting {
     ///
     /// # Errors
     /// The value is invalid. The message names the key, the value and the expected format.
-    pub(super) fn set(&self, config: &mut Config, text: &str) -> Result<Option<String>, String> {
+    pub(crate) fn set(&self, config: &mut Config, text: &str) -> Result<Option<String>, String> {
         let syntax = (self.slot)(config).syntax();
         value::parse(self.key, text::trim(text), syntax, |normalized| self.write(config, normalized))
             .map(|((), warning)| warning)

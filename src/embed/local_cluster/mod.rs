@@ -1,12 +1,12 @@
 //! A cluster on loopback, for tests.
 
+mod member;
+
 use super::node::POLL_INTERVAL;
 use super::{Error, Node, NodeBuilder};
-use crate::node::Listeners;
-use crate::server::Port;
 use futures_util::future::join_all;
+use member::Member;
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -40,16 +40,6 @@ pub struct LocalCluster {
     directory: Arc<TempDir>,
 }
 
-#[derive(Debug)]
-struct Member {
-    builder: NodeBuilder,
-    /// The RocketMQ, peer and HTTP addresses.
-    addresses: [SocketAddr; 3],
-    node: Option<Node>,
-    /// Reserves the ports of a stopped node. The reserved ports refuse connections.
-    reserved: Vec<Port>,
-}
-
 impl LocalCluster {
     /// Starts `size` nodes, and waits until all are ready.
     ///
@@ -59,7 +49,8 @@ impl LocalCluster {
         Self::start_with(size, |builder| builder).await
     }
 
-    /// Like [`LocalCluster::start`], but calls `configure` on each node's builder.
+    /// Like [`LocalCluster::start`], but calls `configure` on each node's builder. For a fixed port,
+    /// pass one that depends on [`NodeBuilder::id`] to [`NodeBuilder::listen`].
     ///
     /// # Errors
     /// See [`LocalCluster::start`].
@@ -73,23 +64,15 @@ impl LocalCluster {
         let directory = TempDir::with_prefix("raft-namesrv-");
         let directory = directory
             .map_err(|error| Error::Invalid(format!("cannot create a temporary directory: {error}")))?;
-        let mut ports = BTreeMap::new();
+        let mut members = BTreeMap::new();
         for id in 1..=size {
-            let any = || {
-                Port::bind((Ipv4Addr::LOCALHOST, 0).into()).map_err(|error| Error::Listen(error.to_string()))
-            };
-            ports.insert(id, [any()?, any()?, any()?]);
+            let builder = Node::builder(id, directory.path().join(id.to_string()));
+            let builder = Member::on_free_ports(builder).set("httpTrustLoopback", true);
+            members.insert(id, Member::reserve(id, configure(builder))?);
         }
-        let peers: Vec<_> = ports.iter().map(|(id, [_, peer, _])| (*id, peer.address())).collect();
-        let member = |(id, ports): (u64, [Port; 3])| {
-            let addresses @ [client, peer, http] = ports.each_ref().map(Port::address);
-            let builder = Node::builder(id, directory.path().join(id.to_string())).members(peers.clone());
-            let builder =
-                builder.listen(client).peer_listen(peer).http_listen(http).set("httpTrustLoopback", true);
-            (id, Member { builder: configure(builder), addresses, node: None, reserved: ports.into() })
-        };
-        let mut cluster =
-            Self { members: ports.into_iter().map(member).collect(), directory: Arc::new(directory) };
+        let peers: Vec<_> = members.iter().map(|(id, member)| (*id, member.peer_address())).collect();
+        members.values_mut().for_each(|member| member.default_members(&peers));
+        let mut cluster = Self { members, directory: Arc::new(directory) };
         let directory = &cluster.directory;
         join_all(cluster.members.values_mut().map(|member| member.start(directory)))
             .await
@@ -102,7 +85,7 @@ impl LocalCluster {
     /// The RocketMQ addresses of all nodes, running or not, in the format of `namesrvAddr`.
     #[must_use]
     pub fn namesrv_addr(&self) -> String {
-        let address = |Member { addresses: [client, ..], .. }: &Member| client.to_string();
+        let address = |member: &Member| member.address().to_string();
         self.members.values().map(address).collect::<Vec<_>>().join(";")
     }
 
@@ -175,25 +158,6 @@ impl LocalCluster {
     /// A node had failed.
     pub async fn shutdown(mut self) -> Result<(), Error> {
         join_all(self.members.values_mut().map(Member::stop)).await.into_iter().collect()
-    }
-}
-
-impl Member {
-    async fn start(&mut self, directory: &Arc<TempDir>) -> Result<(), Error> {
-        let launch = self.builder.prepare().await?;
-        self.reserved.clear();
-        let [client, peer, http] = self.addresses;
-        let listeners = Listeners::bind(client, peer, http)?;
-        self.node = Some(Node::spawn(launch, listeners, Arc::clone(directory)).await?);
-        Ok(())
-    }
-
-    async fn stop(&mut self) -> Result<(), Error> {
-        let Some(node) = self.node.take() else { return Ok(()) };
-        let result = node.shutdown().await;
-        // If another process grabbed the port first, the next restart reports it.
-        self.reserved = self.addresses.iter().filter_map(|address| Port::bind(*address).ok()).collect();
-        result
     }
 }
 

@@ -95,6 +95,9 @@ async fn invalid_settings_are_reported_before_anything_is_created() {
         (on_free_ports(&data).set("orderMessageEnable", "ture"), "is not true or false"),
         (on_free_ports(&data).members([(1, "nowhere")]), "is not host:port"),
         (on_free_ports(&data).peer_listen("0.0.0.0:0"), "insecurePeers"),
+        (on_free_ports(&data).set("listenPort", 1234), "listenPort=1234 contradicts"),
+        (on_free_ports(&data).set("nodeId", 2), "nodeId=2 contradicts"),
+        (on_free_ports(&data).set("dataDirectory", dir.path().display()), "contradicts"),
         (Node::builder(0, &data), "node id 0"),
     ] {
         let error = builder.start().await.unwrap_err();
@@ -153,4 +156,23 @@ async fn local_cluster_survives_restarts_and_a_watch_resumes_elsewhere() {
     assert_eq!(cluster.namesrv_addr(), addresses);
     assert!(matches!(cluster.stop(4).await, Err(Error::Invalid(_))));
     cluster.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn local_cluster_listens_where_it_is_told() {
+    // An address of this process's own, on which fixed ports are free.
+    let [_, high, middle, low] = std::process::id().to_be_bytes();
+    let host = format!("127.{}.{middle}.{low}", 128 | high);
+    let cluster = LocalCluster::start_with(2, |node| match node.id() {
+        1 => node.listen(format!("{host}:9001")).peer_listen(format!("{host}:9101")),
+        _ => node.set("bindAddress", &host).set("listenPort", 9002).http_listen(format!("{host}:9202")),
+    });
+    let cluster = cluster.await.unwrap();
+    assert_eq!(cluster.namesrv_addr(), format!("{host}:9001;{host}:9002"));
+    assert_eq!(cluster.node(1).unwrap().peer_address().to_string(), format!("{host}:9101"));
+    assert_eq!(cluster.node(2).unwrap().http_address().to_string(), format!("{host}:9202"));
+    cluster.shutdown().await.unwrap();
+
+    let shared = LocalCluster::start_with(2, |node| node.listen(format!("{host}:9003"))).await;
+    assert!(matches!(&shared, Err(Error::Listen(why)) if why.starts_with("node 2 on")), "{shared:?}");
 }

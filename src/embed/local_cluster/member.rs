@@ -1,0 +1,97 @@
+//! One node of a local cluster, which keeps its ports and its data while it is stopped.
+
+use crate::embed::{Error, Node, NodeBuilder};
+use crate::server::Port;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use tempfile::TempDir;
+
+const FREE_PORT: &str = "127.0.0.1:0";
+/// Stands in the member list until all ports are bound. Nothing connects to it.
+const UNBOUND: &str = "127.0.0.1:1";
+
+#[derive(Debug)]
+pub(super) struct Member {
+    builder: NodeBuilder,
+    /// The RocketMQ, peer and HTTP addresses.
+    addresses: [SocketAddr; 3],
+    /// Whether the program gave a member list, for example to put proxies between the nodes.
+    has_member_list: bool,
+    pub(super) node: Option<Node>,
+    /// Reserves the ports of a stopped node. The reserved ports refuse connections.
+    reserved: Vec<Port>,
+}
+
+impl Member {
+    /// Sets the defaults that [`Member::reserve`] expects.
+    pub(super) fn on_free_ports(builder: NodeBuilder) -> NodeBuilder {
+        let alone = [(builder.id(), UNBOUND)];
+        // With `listen`, the program could not set these two keys.
+        let builder = builder.set("bindAddress", Ipv4Addr::LOCALHOST).set("listenPort", 0);
+        builder.peer_listen(FREE_PORT).http_listen(FREE_PORT).members(alone)
+    }
+
+    /// Binds the ports that `builder` asks for.
+    pub(super) fn reserve(id: u64, builder: NodeBuilder) -> Result<Self, Error> {
+        let config = builder.config().map_err(Error::Invalid)?;
+        if config.node.node_id != id {
+            return Err(Error::Invalid(format!(
+                "the settings change the id of node {id}; leave it as it is"
+            )));
+        }
+        let bind = |address| {
+            Port::bind(address).map_err(|error| Error::Listen(format!("node {id} on {address}: {error}")))
+        };
+        let ports = [bind(config.listen)?, bind(config.peer_listen)?, bind(config.http_listen)?];
+        let addresses @ [client, peer, http] = ports.each_ref().map(Port::address);
+        Ok(Self {
+            builder: builder.listen(client).peer_listen(peer).http_listen(http),
+            addresses,
+            has_member_list: config.node.members.iter().any(|member| member.address != UNBOUND),
+            node: None,
+            reserved: ports.into(),
+        })
+    }
+
+    pub(super) fn default_members(&mut self, peers: &[(u64, SocketAddr)]) {
+        if !self.has_member_list {
+            self.builder = self.builder.clone().members(peers.iter().copied());
+        }
+    }
+
+    pub(super) fn address(&self) -> SocketAddr {
+        reachable(self.addresses[0])
+    }
+
+    pub(super) fn peer_address(&self) -> SocketAddr {
+        reachable(self.addresses[1])
+    }
+
+    pub(super) async fn start(&mut self, directory: &Arc<TempDir>) -> Result<(), Error> {
+        let launch = self.builder.prepare().await?;
+        self.reserved.clear();
+        let listeners = launch.bind()?;
+        self.node = Some(Node::spawn(launch, listeners, Arc::clone(directory)).await?);
+        Ok(())
+    }
+
+    pub(super) async fn stop(&mut self) -> Result<(), Error> {
+        let Some(node) = self.node.take() else { return Ok(()) };
+        let result = node.shutdown().await;
+        // If another process grabbed the port first, the next restart reports it.
+        self.reserved = self.addresses.iter().filter_map(|address| Port::bind(*address).ok()).collect();
+        result
+    }
+}
+
+/// Replaces a wildcard with loopback.
+fn reachable(mut address: SocketAddr) -> SocketAddr {
+    if address.ip().is_unspecified() {
+        address.set_ip(if address.is_ipv4() {
+            Ipv4Addr::LOCALHOST.into()
+        } else {
+            Ipv6Addr::LOCALHOST.into()
+        });
+    }
+    address
+}

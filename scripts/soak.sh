@@ -57,7 +57,7 @@ start_chaos() {
 
 chaos_has_booted_or_ended() { grep -q '^Running for' "$work/chaos.out" || gone "${pids[chaos]}"; }
 
-# It heals the faults, checks the history and stops its nodes, which SIGKILL would leave behind.
+# It heals the faults, checks the history and stops its nodes.
 stop_chaos() {
   local pid=${pids[chaos]:-}
   [ -n "$pid" ] || return 0

@@ -1,10 +1,10 @@
 //! `dev`: runs a local cluster with one process per node.
 
 use super::Failure;
+use super::child::{self, fitting_connection_limit};
 use super::output::{self, shell_word};
 use crate::node::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::node::logging::LOG_VARIABLE;
-use crate::node::{NodeConfig, fit_open_files, raise_open_files};
 use futures_util::future::{join_all, select_all};
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -156,20 +156,13 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
     flags.extend(fitting_connection_limit());
     let words: Vec<_> = flags.iter().map(|flag| shell_word(flag)).collect();
     let command_line = format!("{} {}", shell_word(&program.to_string_lossy()), words.join(" "));
-    let mut command = Command::new(program);
+    let failed = |e| Failure::refused(format!("cannot start node {id} ({command_line}): {e}"));
+    let mut command = child::command(program, None).map_err(failed)?;
     if std::env::var_os(LOG_VARIABLE).is_none() {
         // Keep the nodes' logs from drowning out this command's output.
         command.env(LOG_VARIABLE, "warn");
     }
-    let child = command
-        .args(&flags)
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        // Only this process receives Ctrl-C, and it then stops the nodes gracefully.
-        .process_group(0)
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(|e| Failure::refused(format!("cannot start node {id} ({command_line}): {e}")))?;
+    let child = command.args(&flags).stdout(Stdio::piped()).spawn().map_err(failed)?;
     Ok(NodeProcess { id, address, http_address, command_line, child, pid_file: PathBuf::new() })
 }
 
@@ -179,15 +172,6 @@ fn write_pid_file(node: &mut NodeProcess, data: &Path) {
     if let Some(Err(error)) = node.child.id().map(|pid| std::fs::write(&node.pid_file, format!("{pid}\n"))) {
         output::warning(&format!("cannot write {}: {error}", node.pid_file.display()));
     }
-}
-
-/// Returns a flag that lowers `connectionsMax` to fit the open-file limit. Without it, every node would log a
-/// warning that is irrelevant here.
-pub(super) fn fitting_connection_limit() -> Option<String> {
-    let mut config = NodeConfig::new(1, PathBuf::new());
-    fit_open_files(&mut config, raise_open_files()).ok()??;
-    let is_unset = std::env::var_os("RAFT_NAMESRV_CONNECTIONS_MAX").is_none();
-    is_unset.then(|| format!("-DconnectionsMax={}", config.server.limits.connections))
 }
 
 /// Prints the nodes and example commands. The commands use this program's path, so they work anywhere.
@@ -285,9 +269,6 @@ async fn stop_all(nodes: Vec<NodeProcess>) {
 }
 
 async fn stop_node(mut node: NodeProcess) {
-    let pid = node.child.id().and_then(|id| i32::try_from(id).ok()).and_then(rustix::process::Pid::from_raw);
-    if let Some(pid) = pid {
-        let _gone_already = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
-    }
+    child::signal(&node.child, rustix::process::Signal::TERM);
     drop(node.child.wait().await);
 }

@@ -7,6 +7,7 @@ mod bench;
 mod brokers;
 mod cause;
 mod chaos;
+mod child;
 pub(crate) mod client;
 mod controller;
 mod data;

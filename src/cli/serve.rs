@@ -86,6 +86,7 @@ pub(crate) struct Args {
 /// Fails if the data or settings are invalid, a port cannot be bound, or Raft or the disk fails. Each case
 /// has its own exit code.
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    super::child::exit_with_parent();
     let log_format = args.log_format;
     serve(args).await.map_err(|failure| Failure { log_format, ..failure })
 }

@@ -195,3 +195,23 @@ fn restart_command_works_in_any_directory() {
     let data = dir.path().canonicalize().unwrap().join("my data/node-1");
     assert!(String::from_utf8(shown).unwrap().contains(&format!("dataDirectory={}\n", data.display())));
 }
+
+#[test]
+fn nodes_of_dev_and_chaos_end_with_their_killed_parent() {
+    let dir = tempfile::tempdir().unwrap();
+    let dev = (20..25).find_map(|attempt| Dev::try_start(&dir.path().join(attempt.to_string()), attempt));
+    let mut dev = dev.expect("no free ports");
+    kill_process(Pid::from_raw(dev.nodes()[0][1].parse().unwrap()).unwrap(), Signal::STOP).unwrap();
+    dev.child.kill().unwrap();
+    until("the nodes have ended, the paused one too", || processes_with(dir.path()) == 0);
+    assert!(dev.data.join("node-1").exists());
+
+    let out = dir.path().join("chaos");
+    let mut chaos = program();
+    let mut chaos =
+        chaos.args(["chaos", "--faults", "none", "--out"]).arg(&out).stdout(Stdio::null()).spawn().unwrap();
+    until("the nodes run", || processes_with(&out.join("data")) == 3);
+    chaos.kill().unwrap();
+    chaos.wait().unwrap();
+    until("the nodes have ended", || processes_with(dir.path()) == 0);
+}

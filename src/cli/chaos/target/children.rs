@@ -4,17 +4,17 @@ use super::network::Network;
 use crate::cli::Failure;
 use crate::cli::chaos::history::{Note, Record, Slot};
 use crate::cli::chaos::recorder::{Recorder, lock};
-use crate::cli::dev::fitting_connection_limit;
+use crate::cli::child::{self, fitting_connection_limit};
 use crate::node::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::time::timeout;
 
 /// The RocketMQ port of the first node. It is below the ephemeral ports, so it stays free while the node is
@@ -86,7 +86,7 @@ impl Children {
         }
         let spawn = || {
             let log = File::options().create(true).append(true).open(self.log(node.id))?;
-            Command::new(std::env::current_exe()?)
+            child::command(&std::env::current_exe()?, None)?
                 .args(["serve", "-DhttpTrustLoopback=true", "-DenableControllerInNamesrv=true", "--data"])
                 .arg(self.data_of(node.id))
                 .arg(format!("--node-id={}", node.id))
@@ -95,12 +95,8 @@ impl Children {
                 .arg(format!("--peer-listen={}", socket(self.host, slot, PEER_PORT_DISTANCE)))
                 .arg(format!("--http-listen={}", socket(self.host, slot, HTTP_PORT_DISTANCE)))
                 .args(fitting_connection_limit())
-                .stdin(Stdio::null())
                 .stdout(log.try_clone()?)
                 .stderr(log)
-                // Ctrl-C must reach only this process, which still needs the nodes for its last checks.
-                .process_group(0)
-                .kill_on_drop(true)
                 .spawn()
         };
         node.process = Some(spawn().map_err(|e| format!("cannot start node {slot}: {e}"))?);
@@ -108,10 +104,8 @@ impl Children {
     }
 
     pub(super) fn signal(&self, slot: Slot, signal: Signal) {
-        let nodes = lock(&self.nodes);
-        let id = nodes[slot - 1].process.as_ref().and_then(Child::id);
-        if let Some(pid) = id.and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)) {
-            let _already_gone = kill_process(pid, signal);
+        if let Some(process) = &lock(&self.nodes)[slot - 1].process {
+            child::signal(process, signal);
         }
     }
 

@@ -86,7 +86,9 @@ fn encode(
     permit: SemaphorePermit<'static>,
 ) -> io::Result<mpsc::Receiver<Option<Vec<u8>>>> {
     let (sender, frames) = mpsc::channel(FRAMES_MAX);
+    let span = tracing::Span::current();
     std::thread::Builder::new().name("backup".into()).spawn(move || {
+        let _entered = span.enter();
         raft::set_niceness(NICENESS.max(raft::niceness()));
         let send =
             |frame| sender.blocking_send(frame).map_err(|_| io::Error::other("the client stopped reading"));

@@ -1,5 +1,6 @@
 //! Collects the settings for an embedded node.
 
+use super::threads::Resources;
 use super::{Error, Node};
 use crate::node::client::ClientCredentials;
 use crate::node::config::{
@@ -9,6 +10,7 @@ use crate::run::Launch;
 use std::fmt::{self, Display};
 use std::path::PathBuf;
 use storage::settings::{SettingKind, Settings};
+use tokio::runtime::Handle;
 
 /// Settings for a node that has not started yet. [`Node::builder`] returns one.
 ///
@@ -111,15 +113,14 @@ impl NodeBuilder {
         self
     }
 
-    /// Binds the ports, opens the data directory and starts the node on the current tokio runtime. Does not
-    /// wait until it is [ready](Node::ready).
+    /// Binds the ports, opens the data directory and starts the node on threads of its own, with as many workers
+    /// as the current tokio runtime has. Does not wait until it is [ready](Node::ready).
     ///
     /// # Errors
     /// [`Error::Invalid`], [`Error::Listen`] or [`Error::Failed`].
     pub async fn start(self) -> Result<Node, Error> {
-        let launch = self.prepare().await?;
-        let listeners = launch.bind()?;
-        Node::spawn(launch, listeners, ()).await
+        let workers = Handle::current().metrics().num_workers();
+        Node::spawn(self.prepare().await?, Resources { workers, ..Resources::default() }).await
     }
 
     pub(super) async fn prepare(&self) -> Result<Launch, Error> {

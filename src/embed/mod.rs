@@ -1,10 +1,13 @@
 //! The API for programs that embed nodes.
 
+mod access;
 mod builder;
 mod error;
 mod local_cluster;
+mod log_context;
 mod node;
 mod route;
+mod threads;
 mod watch;
 
 pub use builder::NodeBuilder;

@@ -1,110 +1,83 @@
 //! A handle to an embedded node.
 
+use super::access::Access;
+use super::threads::{Resources, Threads};
 use super::{Error, Route, Watch};
 use crate::admin::api::{Readiness, StatusView};
-use crate::node::{Listeners, RunningNode};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
 use crate::run::Launch;
-use rustix::process::{Resource, getrlimit};
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 
 /// Readiness has several sources, so it is polled.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A node that runs in this process. [`Node::builder`] starts one.
 ///
-/// Dropping the handle stops the node in the background, and then releases its ports and its data directory.
-/// [`Node::shutdown`] waits for that.
-pub struct Node {
-    running: Arc<RunningNode>,
-    /// Stops the node when dropped.
-    stop: oneshot::Sender<()>,
-    ended: Ended,
-}
-
-/// The result of the node's task, once it has finished.
+/// Clones refer to the same node. Dropping the last one stops the node in the background, and then releases
+/// its ports and its data directory. [`Node::shutdown`] waits for that.
 #[derive(Clone)]
-struct Ended(watch::Receiver<Option<Result<(), Error>>>);
-
-impl Ended {
-    async fn wait(mut self) -> Result<(), Error> {
-        let result = self.0.wait_for(Option::is_some).await.ok().and_then(|result| result.clone());
-        result.unwrap_or_else(|| Err(Error::Failed("the node's task was cancelled or panicked".to_owned())))
-    }
-
-    /// The error for a request to a stopped node.
-    async fn error(self) -> Error {
-        self.wait().await.err().unwrap_or(Error::Stopped)
-    }
+pub struct Node {
+    id: u64,
+    /// The RocketMQ, peer and HTTP addresses.
+    addresses: [SocketAddr; 3],
+    pub(super) access: Access,
+    pub(super) threads: Arc<Threads>,
 }
 
 impl Node {
-    /// Runs a node in its own task. `guard` is dropped when the node has stopped.
-    pub(super) async fn spawn(
-        launch: Launch,
-        listeners: Listeners,
-        guard: impl Send + 'static,
-    ) -> Result<Self, Error> {
-        launch.log_warnings();
-        let (stop, stopped) = oneshot::channel();
+    pub(super) async fn spawn(launch: Launch, resources: Resources) -> Result<Self, Error> {
+        let id = launch.config.node.node_id;
         let (started, starting) = oneshot::channel();
-        let (end, ended) = watch::channel(None);
-        // The host program controls the limit, so do not raise it.
-        let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-        tokio::spawn(async move {
-            let shutdown = async { drop(stopped.await) };
-            let run =
-                launch.run(listeners, open_files, shutdown, |running| drop(started.send(running.clone())));
-            let result = Box::pin(run).await;
-            drop(guard);
-            end.send_replace(Some(result.map_err(Error::from)));
-        });
+        let (threads, access) = Threads::spawn(launch, resources, |running| {
+            // Only `run` can start a node without an HTTP port.
+            let http = running.http_address.unwrap_or(running.address);
+            let _cancelled = started.send([running.address, running.peer_address, http]);
+        })?;
         match starting.await {
-            Ok(running) => Ok(Self { running: Arc::new(running), stop, ended: Ended(ended) }),
-            Err(_) => Err(Ended(ended).error().await),
+            Ok(addresses) => Ok(Self { id, addresses, access, threads: Arc::new(threads) }),
+            Err(_) => Err(access.error().await),
         }
     }
 
     /// The node's id.
     #[must_use]
     pub fn id(&self) -> u64 {
-        self.running.node.status().node_id
+        self.id
     }
 
     /// The address for brokers and clients. It refuses connections while the node is not ready.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
-        self.running.address
+        self.addresses[0]
     }
 
     /// The address for the other nodes.
     #[must_use]
     pub fn peer_address(&self) -> SocketAddr {
-        self.running.peer_address
+        self.addresses[1]
     }
 
     /// The address for probes, metrics, the web page and the HTTP API.
     #[must_use]
     pub fn http_address(&self) -> SocketAddr {
-        // Only `run` can start a node without that port.
-        self.running.http_address.unwrap_or(self.running.address)
+        self.addresses[2]
     }
 
     /// Whether the node is serving clients, as reported by `/readyz`.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        Readiness::of(&self.running).ready
+        self.access.read(|running| Readiness::of(running).ready).unwrap_or(false)
     }
 
     /// Whether the node is the leader and in contact with a majority.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.running.node.status().leadership.leading
+        self.access.read(|running| running.node.status().leadership.leading).unwrap_or(false)
     }
 
     /// Waits until the node [is ready](Node::is_ready). There is no timeout, because a new cluster must wait
@@ -116,7 +89,7 @@ impl Node {
         while !self.is_ready() {
             tokio::select! {
                 biased;
-                error = self.ended.clone().error() => return Err(error),
+                error = self.access.error() => return Err(error),
                 () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
         }
@@ -126,12 +99,15 @@ impl Node {
     /// The last applied revision.
     #[must_use]
     pub fn revision(&self) -> u64 {
-        self.running.service.revision()
+        self.access
+            .read(|running| running.service.revision())
+            .unwrap_or_else(|| self.access.last_status().revision.unwrap_or(0))
     }
 
     /// Returns the node's role, leader, members and alerts, as reported by `/api/v1/status`.
     pub async fn status(&self) -> StatusView {
-        StatusView::of(&self.running, false).await
+        let status = self.access.call(async |running| StatusView::of(&running, false).await);
+        status.await.unwrap_or_else(|_| self.access.last_status())
     }
 
     /// Returns the route that a client of this node would get, or `None` if the topic does not exist. An
@@ -144,7 +120,9 @@ impl Node {
     pub async fn route(&self, topic: &str) -> Result<Option<Route>, Error> {
         let lookup = RemotingCommand::request(request::GET_ROUTEINFO_BY_TOPIC, 0);
         let lookup = lookup.with("topic", topic).with("acceptStandardJsonOnly", "true");
-        let reply = self.running.service.read_locally(lookup, self.address()).await;
+        let reply =
+            self.access.call(async |running| running.service.read_locally(lookup, running.address).await);
+        let reply = reply.await?;
         match reply.code {
             result::SUCCESS => Route::parse(&reply.body).map(Some),
             result::TOPIC_NOT_EXIST => Ok(None),
@@ -158,23 +136,23 @@ impl Node {
     /// A node that is cut off from the leader reports no changes until it reconnects.
     #[must_use]
     pub fn watch(&self, revision: u64) -> Watch {
-        Watch::new(&self.running, revision, self.ended.clone().error())
+        Watch::new(self.access.clone(), revision)
     }
 
     /// Waits until the node stops on its own, and returns why. A program should then drop it and start it
     /// again.
     pub async fn failed(&self) -> Error {
-        self.ended.clone().error().await
+        self.access.error().await
     }
 
-    /// Transfers leadership, lets clients finish, and stops the node. Its ports and data directory are free
-    /// afterward.
+    /// Transfers leadership, lets clients finish, and stops the node for all clones. Its ports and data directory
+    /// are free afterward.
     ///
     /// # Errors
     /// The node had failed.
     pub async fn shutdown(self) -> Result<(), Error> {
-        drop(self.stop);
-        self.ended.wait().await
+        self.threads.stop();
+        self.access.ended().await
     }
 }
 

@@ -2,19 +2,19 @@
 //! behind.
 
 use super::Error;
+use super::access::Access;
 use crate::admin::watch::is_from_before_restore;
 use crate::node::RunningNode;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::task::{Context, Poll};
+use storage::RouteInfo;
 use storage::controller::{Election, GroupChange};
 use storage::outcome::Event as Recorded;
 use storage::route_info::may_lack_topics;
-use storage::{LogId, RouteInfo};
-use tokio::sync::watch;
 
 /// The changes in one revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -112,29 +112,14 @@ impl Event {
 pub struct Watch(BoxStream<'static, Result<Changes, Error>>);
 
 struct Cursor {
-    /// Weak, so that a watch does not keep the data directory of a stopped node open.
-    node: Weak<RunningNode>,
-    applied: watch::Receiver<Option<LogId>>,
     revision: u64,
 }
 
 impl Watch {
-    /// `ended` resolves when the node has stopped.
-    pub(super) fn new(
-        node: &Arc<RunningNode>,
-        revision: u64,
-        ended: impl Future<Output = Error> + Send + 'static,
-    ) -> Self {
-        let cursor = Cursor { node: Arc::downgrade(node), applied: node.node.applied(), revision };
-        let changes = stream::unfold(Some((cursor, Box::pin(ended))), async |state| {
-            let (mut cursor, mut ended) = state?;
-            let next = tokio::select! {
-                biased;
-                next = cursor.next() => next,
-                error = &mut ended => Err(error),
-            };
-            let state = next.is_ok().then_some((cursor, ended));
-            Some((next, state))
+    pub(super) fn new(access: Access, revision: u64) -> Self {
+        let changes = stream::try_unfold((access, Cursor { revision }), async |(access, cursor)| {
+            let (changes, cursor) = access.call(|running| cursor.next(running)).await??;
+            Ok(Some((changes, (access, cursor))))
         });
         Self(changes.fuse().boxed())
     }
@@ -149,15 +134,14 @@ impl Watch {
 }
 
 impl Cursor {
-    async fn next(&mut self) -> Result<Changes, Error> {
+    async fn next(mut self, running: Arc<RunningNode>) -> Result<(Changes, Self), Error> {
+        let mut applied = running.node.applied();
         loop {
-            self.applied.mark_unchanged();
-            let table = self.node.upgrade().ok_or(Error::Stopped)?.node.table();
-            if let Some(changes) = self.step(&table)? {
-                return Ok(changes);
+            applied.mark_unchanged();
+            if let Some(changes) = self.step(&running.node.table())? {
+                return Ok((changes, self));
             }
-            drop(table);
-            self.applied.changed().await.map_err(|_| Error::Stopped)?;
+            applied.changed().await.map_err(|_| Error::Stopped)?;
         }
     }
 

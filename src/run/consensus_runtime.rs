@@ -10,31 +10,43 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 /// Niceness of the consensus thread. Lowering it requires `CAP_SYS_NICE`.
 const NICENESS: i32 = -10;
 
-/// A runtime with one worker thread, shut down on drop.
+/// The runtime that Raft runs on.
 pub(super) struct ConsensusRuntime {
     /// `None` if the caller's runtime is single-threaded. Raft then shares that runtime.
+    handle: Option<Handle>,
+    /// Shut down on drop.
     runtime: Option<Runtime>,
 }
 
+/// Builds a runtime with one worker thread of high priority. Each of its threads first calls `on_start`.
+pub(crate) fn build(
+    builder: &mut Builder,
+    on_start: impl Fn() + Send + Sync + 'static,
+) -> Result<Runtime, RunError> {
+    // The worker starts first. Blocking threads start later, and would inherit its priority.
+    let own = niceness();
+    let is_first = AtomicBool::new(true);
+    builder
+        .worker_threads(1)
+        .thread_name("consensus")
+        .on_thread_start(move || {
+            on_start();
+            let is_worker = is_first.swap(false, Ordering::Relaxed);
+            set_niceness(if is_worker { NICENESS.min(own) } else { own });
+        })
+        .enable_all()
+        .build()
+        .map_err(|e| RunError::Failed(format!("failed to start the consensus thread: {e}")))
+}
+
 impl ConsensusRuntime {
-    pub(super) fn start() -> Result<Self, RunError> {
-        if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
-            return Ok(Self { runtime: None });
+    /// Starts a runtime, unless the caller provides one.
+    pub(super) fn start(provided: Option<Handle>) -> Result<Self, RunError> {
+        if provided.is_some() || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+            return Ok(Self { handle: provided, runtime: None });
         }
-        // The worker starts first. Blocking threads start later, and would inherit its priority.
-        let own = niceness();
-        let is_first = AtomicBool::new(true);
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(1)
-            .thread_name("consensus")
-            .on_thread_start(move || {
-                let is_worker = is_first.swap(false, Ordering::Relaxed);
-                set_niceness(if is_worker { NICENESS.min(own) } else { own });
-            })
-            .enable_all()
-            .build()
-            .map_err(|e| RunError::Failed(format!("failed to start the consensus thread: {e}")))?;
-        Ok(Self { runtime: Some(runtime) })
+        let runtime = build(&mut Builder::new_multi_thread(), || ())?;
+        Ok(Self { handle: Some(runtime.handle().clone()), runtime: Some(runtime) })
     }
 
     /// Runs a task to completion on this runtime.
@@ -42,7 +54,7 @@ impl ConsensusRuntime {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, RunError> {
-        let Some(runtime) = &self.runtime else { return Ok(task.await) };
+        let Some(runtime) = &self.handle else { return Ok(task.await) };
         runtime.spawn(task).await.map_err(|e| RunError::Failed(e.to_string()))
     }
 }

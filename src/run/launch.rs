@@ -1,6 +1,7 @@
 //! Starts a node from its settings, for both `serve` and embedders. Validates the settings, assigns a pod its
 //! id, and sends the node's requests to other pods and to old nameservers.
 
+use super::Host;
 use super::adoption::OldNameservers;
 use super::pod::{self, Pod};
 use crate::node::client::Identity;
@@ -11,6 +12,7 @@ use tokio::sync::oneshot;
 /// A node whose settings are validated and whose id is final.
 pub(crate) struct Launch {
     pub(crate) config: Config,
+    pub(crate) host: Host,
     pod: Option<Pod>,
     identity: Identity,
 }
@@ -29,7 +31,7 @@ impl Launch {
         if let Some(pod) = &pod {
             pod.choose_id(&mut config).await;
         }
-        Ok(Self { config, pod, identity })
+        Ok(Self { config, host: Host::default(), pod, identity })
     }
 
     pub(crate) fn log_warnings(&self) {
@@ -48,7 +50,7 @@ impl Launch {
         shutdown: impl Future<Output = ()>,
         started: impl FnOnce(&RunningNode),
     ) -> Result<(), RunError> {
-        let Self { mut config, pod, identity } = self;
+        let Self { mut config, host, pod, identity } = self;
         let old_nameservers = OldNameservers::of(&config, identity);
         config.node.service.adopting = old_nameservers.is_some();
         let mut node = config.into_node(&listeners)?;
@@ -80,7 +82,7 @@ impl Launch {
             tracing::info!(address = %running.address, peers = %running.peer_address, %http, "running");
             started(running);
         };
-        super::run(node, listeners, Box::pin(shutdown), started).await?;
+        super::run_on(host, node, listeners, Box::pin(shutdown), started).await?;
         tracing::info!("stopped");
         result
     }

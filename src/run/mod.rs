@@ -2,7 +2,7 @@
 
 mod adoption;
 mod background;
-mod consensus_runtime;
+pub(crate) mod consensus_runtime;
 mod launch;
 mod pod;
 mod publication;
@@ -29,6 +29,7 @@ use std::time::Duration;
 use storage::log::LogOptions;
 use storage::runtime::{Runtime, SystemRuntime};
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -48,7 +49,24 @@ pub async fn run(
     shutdown: impl Future<Output = ()>,
     started: impl FnOnce(&RunningNode),
 ) -> Result<(), RunError> {
-    let node = Started::new(config, listeners).await?;
+    run_on(Host::default(), config, listeners, shutdown, started).await
+}
+
+/// What an embedder provides in place of the node's defaults.
+#[derive(Default)]
+pub(crate) struct Host {
+    /// The runtime for Raft, from [`consensus_runtime::build`].
+    pub(crate) consensus: Option<Handle>,
+}
+
+async fn run_on(
+    host: Host,
+    config: NodeConfig,
+    listeners: Listeners,
+    shutdown: impl Future<Output = ()>,
+    started: impl FnOnce(&RunningNode),
+) -> Result<(), RunError> {
+    let node = Started::new(host, config, listeners).await?;
     started(&node.running);
     let failure = tokio::select! {
         biased;
@@ -69,12 +87,23 @@ struct Started {
     directory: DataDirectory,
 }
 
+impl Drop for Started {
+    fn drop(&mut self) {
+        // Liveness and the Raft node refer to each other, which would keep the log and the peer port open.
+        self.running.liveness.stop();
+    }
+}
+
 // `run` is generic, so each calling crate compiles it. Boxed futures keep the rest of the server in this
 // crate.
 impl Started {
     #[inline(never)]
-    fn new(config: NodeConfig, listeners: Listeners) -> BoxFuture<'static, Result<Self, RunError>> {
-        Box::pin(start(config, listeners))
+    fn new(
+        host: Host,
+        config: NodeConfig,
+        listeners: Listeners,
+    ) -> BoxFuture<'static, Result<Self, RunError>> {
+        Box::pin(start(host, config, listeners))
     }
 
     /// Stops the node: gracefully, unless Raft or the disk has failed.
@@ -98,7 +127,7 @@ impl Started {
     }
 }
 
-async fn start(mut config: NodeConfig, listeners: Listeners) -> Result<Started, RunError> {
+async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Result<Started, RunError> {
     let runtime: Arc<dyn Runtime> = Arc::new(SystemRuntime);
     let credentials = load_credentials(&mut config)?;
     let peer_address = local(&listeners.peers)?;
@@ -111,7 +140,7 @@ async fn start(mut config: NodeConfig, listeners: Listeners) -> Result<Started, 
     let parts = Liveness::new(config.liveness.clone(), Arc::clone(&runtime));
     let liveness::Parts { liveness, messages, expired } = parts;
     let (messages, questions) = member_status::dispatcher(messages);
-    let consensus = ConsensusRuntime::start()?;
+    let consensus = ConsensusRuntime::start(host.consensus)?;
     let peers = consensus.run(async { adopt(listeners.peers).map(TcpPeers::new).map(Arc::new) }).await??;
     let parts = raft_parts(&directory, Arc::clone(&runtime), Arc::clone(&peers), messages);
     let opening = raft::Node::open(raft_options(&config, &credentials, peer_address), parts);

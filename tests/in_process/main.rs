@@ -16,6 +16,7 @@ mod limits;
 mod liveness;
 mod nodes;
 mod overrides;
+mod own_process;
 mod public_paths;
 mod readiness;
 mod reads;

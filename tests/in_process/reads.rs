@@ -143,23 +143,15 @@ async fn large_topic_list_is_complete() {
 
 /// The number of restarts.
 const ROUNDS: usize = 20;
-/// The environment variable that marks the child process.
-const CHILD_ENV: &str = "STARTS_AGAIN_ALONE";
 
 /// Repeated restarts on the same ports and directory leak nothing and lose no data. Runs in a child process,
 /// so that other tests do not affect the file and thread counts.
 #[test]
 fn restarts_keep_all_data_and_leak_nothing() {
-    if std::env::var_os(CHILD_ENV).is_some() {
+    crate::own_process::run(|| {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-        return runtime.unwrap().block_on(restart_repeatedly());
-    }
-    let test_name = "reads::restarts_keep_all_data_and_leak_nothing";
-    let mut alone = std::process::Command::new(std::env::current_exe().unwrap());
-    let alone = alone.args([test_name, "--exact", "--nocapture"]).env(CHILD_ENV, "1").output().unwrap();
-    let stdout = String::from_utf8_lossy(&alone.stdout);
-    let failed = String::from_utf8_lossy(&alone.stderr);
-    assert!(alone.status.success() && stdout.contains("1 passed"), "{stdout}\n{failed}");
+        runtime.unwrap().block_on(restart_repeatedly());
+    });
 }
 
 async fn restart_repeatedly() {

@@ -85,6 +85,8 @@ pub async fn offload<T: Send + 'static>(
     if !cost.is_high() || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
         return Ok(work());
     }
+    let span = tracing::Span::current();
+    let work = move || span.in_scope(work);
     let task = match (priority == Priority::Low).then(pool).flatten() {
         Some(pool) => pool.spawn(async move { work() }),
         None => tokio::task::spawn_blocking(work),

@@ -1,5 +1,6 @@
 //! One node of a local cluster, which keeps its ports and its data while it is stopped.
 
+use crate::embed::threads::Resources;
 use crate::embed::{Error, Node, NodeBuilder};
 use crate::server::Port;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -69,18 +70,31 @@ impl Member {
 
     pub(super) async fn start(&mut self, directory: &Arc<TempDir>) -> Result<(), Error> {
         let launch = self.builder.prepare().await?;
-        self.reserved.clear();
-        let listeners = launch.bind()?;
-        self.node = Some(Node::spawn(launch, listeners, Arc::clone(directory)).await?);
+        let reserved = std::mem::take(&mut self.reserved);
+        let resources = Resources { workers: 1, reserved, directory: Some(Arc::clone(directory)) };
+        self.node = Some(Node::spawn(launch, resources).await?);
         Ok(())
     }
 
     pub(super) async fn stop(&mut self) -> Result<(), Error> {
-        let Some(node) = self.node.take() else { return Ok(()) };
+        let Some(node) = self.node.clone() else { return Ok(()) };
         let result = node.shutdown().await;
+        self.kill();
+        result
+    }
+
+    pub(super) fn kill(&mut self) {
+        let Some(node) = self.node.take() else { return };
+        node.threads.kill();
         // If another process grabbed the port first, the next restart reports it.
         self.reserved = self.addresses.iter().filter_map(|address| Port::bind(*address).ok()).collect();
-        result
+    }
+}
+
+/// A stop in the background could not delete the data before a test process exits.
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.kill();
     }
 }
 

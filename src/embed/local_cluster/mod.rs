@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// An in-process cluster with node ids 1 to `size`, free loopback ports and temporary directories. Dropping
-/// it stops the nodes and deletes their data.
+/// it kills the nodes, and blocks until their ports are free and their data is deleted.
 ///
 /// ```
 /// use raft_namesrv::LocalCluster;

@@ -323,7 +323,9 @@ impl FileLogInner {
 /// Spawns the writer thread, which exits once the log is closed.
 fn spawn(shared: &Arc<FileLogInner>) -> io::Result<JoinHandle<()>> {
     let shared = Arc::clone(shared);
+    let span = tracing::Span::current();
     std::thread::Builder::new().name("log-writer".into()).spawn(move || {
+        let _entered = span.enter();
         let guard = ThreadGuard(&shared);
         shared.lock().writer_thread = Some(std::thread::current().id());
         loop {

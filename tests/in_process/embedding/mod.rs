@@ -1,5 +1,7 @@
 //! Tests the embedding API through its public interface.
 
+mod host;
+
 use crate::client::{Broker, Client, request};
 use crate::nodes::{PATIENCE, until};
 use raft_namesrv::wire::codes::request as code;

@@ -1,0 +1,122 @@
+//! What nodes leave in the process that embeds them.
+
+use super::{alone, on_free_ports, register};
+use crate::client::Broker;
+use crate::nodes::{PATIENCE, until};
+use crate::own_process;
+use parking_lot::Mutex;
+use raft_namesrv::{Error, LocalCluster};
+use std::fs;
+use std::sync::Arc;
+use tokio::runtime::{Builder, Runtime};
+
+fn small_runtime() -> Runtime {
+    Builder::new_current_thread().enable_all().build().unwrap()
+}
+
+/// The process's open files, and its threads except the two pools that all nodes share.
+fn files_and_threads() -> Vec<String> {
+    let entries =
+        |what| fs::read_dir(format!("/proc/self/{what}")).unwrap().flatten().map(|entry| entry.path());
+    let files = entries("fd").filter_map(|path| Some(fs::read_link(path).ok()?.display().to_string()));
+    let threads = entries("task").filter_map(|path| fs::read_to_string(path.join("comm")).ok());
+    files
+        .chain(threads.filter(|name| !name.starts_with("sled-io") && !name.starts_with("background")))
+        .collect()
+}
+
+fn assert_leaves_nothing(work: impl FnOnce()) {
+    let runtime = small_runtime();
+    let before = files_and_threads();
+    work();
+    runtime.block_on(async {
+        let released = until("all is released", async || files_and_threads() == before);
+        let released = tokio::time::timeout(PATIENCE / 2, released).await;
+        assert!(released.is_ok(), "{before:?} became {:?}", files_and_threads());
+    });
+}
+
+#[test]
+fn node_dropped_with_its_runtime_leaves_nothing() {
+    own_process::run(|| {
+        let dir = tempfile::tempdir().unwrap();
+        for runtime in [small_runtime, || Runtime::new().unwrap()] {
+            assert_leaves_nothing(|| drop(runtime().block_on(alone(on_free_ports(dir.path())))));
+        }
+    });
+}
+
+#[test]
+fn clusters_dropped_with_their_runtimes_leave_nothing() {
+    let clusters = std::env::var("CLUSTERS").map_or(6, |count| count.parse().unwrap());
+    let use_one = async |round: usize| {
+        let entries = [1, 1000][round % 2];
+        let cluster = LocalCluster::start_with(3, |node| node.set("snapshotEntries", entries)).await.unwrap();
+        let node = cluster.node(1).unwrap().clone();
+        let _connection = register(&node, &Broker::new("b", 2)).await;
+        until("a snapshot exists", async || entries > 1 || node.status().await.snapshot_index.is_some())
+            .await;
+        drop(cluster);
+        (node.watch(0), node)
+    };
+    own_process::run(|| {
+        let mut handles = Vec::new();
+        assert_leaves_nothing(|| {
+            for round in 0..clusters {
+                handles.push(small_runtime().block_on(use_one(round)));
+                assert_eq!(fs::read_dir(std::env::temp_dir()).unwrap().count(), 0);
+            }
+        });
+    });
+}
+
+#[tokio::test]
+async fn clones_share_a_node_and_do_not_hold_a_stopped_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = alone(on_free_ports(dir.path())).await;
+    let clone = node.clone();
+    tokio::spawn(async move { clone.status().await }).await.unwrap();
+    let _connection = register(&node, &Broker::new("b", 2)).await;
+    let revision = node.revision();
+
+    node.clone().shutdown().await.unwrap();
+    assert_eq!(node.route("b_t0").await, Err(Error::Stopped));
+    assert!(
+        !node.is_ready() && !node.is_leader() && !node.status().await.ready && node.revision() >= revision
+    );
+    alone(on_free_ports(dir.path())).await.shutdown().await.unwrap();
+}
+
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<Vec<u8>>>);
+
+impl std::io::Write for Log {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0.lock().write(bytes)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn log_lines_name_their_node() {
+    own_process::run(|| {
+        let log = Log::default();
+        tracing_subscriber::fmt().with_ansi(false).with_writer(std::sync::Mutex::new(log.clone())).init();
+        small_runtime().block_on(async {
+            let cluster = LocalCluster::start_with(2, |node| node.set("snapshotEntries", 1)).await.unwrap();
+            let node = cluster.node(1).unwrap();
+            let _connection = register(node, &Broker::new("b", 2)).await;
+            until("a snapshot exists", async || node.status().await.snapshot_index.is_some()).await;
+            cluster.shutdown().await.unwrap();
+        });
+        let log = String::from_utf8(log.0.lock().clone()).unwrap();
+        let lines = log.lines().filter(|line| line.starts_with("20"));
+        assert_eq!(lines.filter(|line| !line.contains(" node{id=")).collect::<Vec<_>>(), [""; 0]);
+        for id in [1, 2] {
+            assert!(log.contains(&format!("node{{id={id}}}: raft_namesrv::run::launch: running")), "{log}");
+        }
+    });
+}

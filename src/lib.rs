@@ -21,7 +21,7 @@
 //! # }
 //! ```
 //!
-//! The library installs no allocator, signal handler or tracing subscriber, prints nothing, and never exits the process.
+//! The library installs no allocator, panic hook, signal handler or tracing subscriber, prints nothing, and never exits the process.
 //! It logs through [`tracing`]. With `default-features = false`, the command line and its dependencies are left out.
 //!
 //! # Internals

@@ -15,7 +15,7 @@ use std::time::Duration;
 use storage::RouteInfo;
 use storage::backup::{self, BackupHead};
 use storage::runtime::{Runtime, SystemRuntime};
-use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 
 /// Timeout for the read barrier.
@@ -26,8 +26,6 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const FRAMES_MAX: usize = 4;
 /// Niceness of the thread that hashes and compresses, so that lookups have priority.
 const NICENESS: i32 = 10;
-
-static BACKUPS: Semaphore = Semaphore::const_new(BACKUPS_MAX);
 
 #[derive(Debug, Deserialize)]
 pub(super) struct BackupQuery {
@@ -41,19 +39,20 @@ pub(super) async fn get(
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
     Query(query): Query<BackupQuery>,
 ) -> Response {
-    match begin(&running.node, query.stale, peer).await {
+    match begin(&running, query.stale, peer).await {
         Ok(body) => ([(header::CONTENT_TYPE, "application/octet-stream")], body).into_response(),
         Err(error) => error.into_response(),
     }
 }
 
-async fn begin(node: &raft::Node, stale: bool, peer: SocketAddr) -> Result<Body, ApiError> {
+async fn begin(running: &RunningNode, stale: bool, peer: SocketAddr) -> Result<Body, ApiError> {
+    let node = &running.node;
     let unavailable = |message| ApiError::refused(StatusCode::SERVICE_UNAVAILABLE, message);
     let no_tables =
         || unavailable("this node has not received the tables of a cluster yet; ask another node".to_owned());
     let status = node.status();
     let cluster_id = status.cluster_id.ok_or_else(no_tables)?;
-    let permit = BACKUPS.try_acquire().map_err(|_| {
+    let permit = Arc::clone(&running.backups).try_acquire_owned().map_err(|_| {
         unavailable(format!("this node is already sending {BACKUPS_MAX} backups; try again later"))
     })?;
     if !stale {
@@ -83,7 +82,7 @@ fn encode(
     head: BackupHead,
     table: Arc<RouteInfo>,
     peer: SocketAddr,
-    permit: SemaphorePermit<'static>,
+    permit: OwnedSemaphorePermit,
 ) -> io::Result<mpsc::Receiver<Option<Vec<u8>>>> {
     let (sender, frames) = mpsc::channel(FRAMES_MAX);
     let span = tracing::Span::current();

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use storage::command::MemberAddresses;
 use storage::runtime::{Runtime, SystemRuntime};
 use storage::snapshots::Snapshots;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, Semaphore, watch};
 
 /// A running node. Cheap to clone.
 #[derive(Clone)]
@@ -34,6 +34,8 @@ pub struct RunningNode {
     pub(crate) snapshots: Arc<dyn Snapshots>,
     /// Held during a leadership transfer, so that only one successor is chosen.
     pub(crate) resigning: Arc<Mutex<()>>,
+    /// One permit for each backup that the node may send at a time.
+    pub(crate) backups: Arc<Semaphore>,
     /// Whether the node runs as a Kubernetes pod.
     pub(crate) is_pod: bool,
     /// The settings of this node, as `serve -p` prints them.

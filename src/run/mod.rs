@@ -11,6 +11,7 @@ mod settings_mismatch;
 pub(crate) use launch::Launch;
 
 use crate::admin::{drain, member_status};
+use crate::limits::BACKUPS_MAX;
 use crate::liveness::{self, Liveness};
 use crate::namesrv::service::Service;
 use crate::node::config::POD_NAME_KEY;
@@ -30,6 +31,7 @@ use storage::log::LogOptions;
 use storage::runtime::{Runtime, SystemRuntime};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -162,6 +164,7 @@ async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Resu
         advertised: Arc::new(config.advertised.clone()),
         disk_free_bytes: directory.free_bytes.clone(),
         snapshots: Arc::clone(&directory.snapshots),
+        backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
         resigning: Arc::default(),
         server: Server::new(Arc::clone(&service), config.server.clone()),
         service,

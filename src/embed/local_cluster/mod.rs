@@ -164,3 +164,23 @@ impl LocalCluster {
 fn unknown(id: u64) -> Error {
     Error::Invalid(format!("the cluster has no node {id}"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::client::{Identity, http};
+    use hyper::Method;
+
+    #[tokio::test]
+    async fn each_node_has_its_own_backup_limit() {
+        let cluster = LocalCluster::start(2).await.unwrap();
+        cluster.node(1).unwrap().access.read(|running| running.backups.forget_permits(usize::MAX)).unwrap();
+        for (node, status) in cluster.nodes().zip([503, 200]) {
+            let (address, identity) = (node.http_address().to_string(), Identity::default());
+            let stream = http::connect(&address, &identity).await.unwrap();
+            let path = "/api/v1/backup?stale=true";
+            let sent = http::request(stream, &identity, &address, Method::GET, path, String::new());
+            assert_eq!(sent.await.unwrap().0.status(), status);
+        }
+    }
+}

@@ -89,6 +89,7 @@ pub(crate) fn start(format: LogFormat, node_id: u64) -> Result<Logging, String> 
     }
     // The default panic hook would block on stderr.
     panic::set_hook(Box::new(|panic| tracing::error!("{panic}")));
+    storage::snapshots::sled_store::mute_guarded_panics();
     Ok(Logging(Some(guard)))
 }
 

@@ -120,3 +120,19 @@ fn log_lines_name_their_node() {
         }
     });
 }
+
+#[test]
+fn panic_hook_stays_the_programs() {
+    own_process::run(|| {
+        let name = String::from("the program's hook");
+        let hook = Box::new(move |panic: &std::panic::PanicHookInfo<'_>| tracing::error!("{name}: {panic}"));
+        let address = std::ptr::from_ref(&*hook).addr();
+        std::panic::set_hook(hook);
+        small_runtime().block_on(async {
+            let cluster = LocalCluster::start_with(1, |node| node.set("snapshotEntries", 1)).await.unwrap();
+            let node = cluster.node(1).unwrap();
+            until("sled was used", async || node.status().await.snapshot_index.is_some()).await;
+        });
+        assert_eq!(std::ptr::from_ref(&*std::panic::take_hook()).addr(), address);
+    });
+}

@@ -1,10 +1,9 @@
-//! sled panics on some kinds of corruption. This module turns such panics into errors and suppresses their
+//! sled panics on some kinds of corruption. This module turns such panics into errors, and can suppress their
 //! backtraces.
 
 use std::any::Any;
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::Once;
 
 thread_local! {
     /// Whether this thread is inside [`guarded`].
@@ -24,7 +23,6 @@ pub(super) enum Failed {
 ///
 /// The closure must do nothing but call sled, so that unwinding cannot leave our own state inconsistent.
 pub(super) fn guarded<T>(call: impl FnOnce() -> sled::Result<T>) -> Result<T, Failed> {
-    mute_guarded_panics();
     GUARDED.with(|guarded| guarded.set(true));
     let result = panic::catch_unwind(AssertUnwindSafe(call));
     GUARDED.with(|guarded| guarded.set(false));
@@ -35,24 +33,21 @@ pub(super) fn guarded<T>(call: impl FnOnce() -> sled::Result<T>) -> Result<T, Fa
     }
 }
 
-/// Installs a panic hook, once. Panics in guarded calls print nothing, panics in sled's own threads log one
-/// line, and all others go to the previous hook.
-fn mute_guarded_panics() {
-    static INSTALLED: Once = Once::new();
-    INSTALLED.call_once(|| {
-        let previous = panic::take_hook();
-        panic::set_hook(Box::new(move |info| {
-            if GUARDED.try_with(Cell::get).unwrap_or(false) {
-                return;
-            }
-            let thread = std::thread::current();
-            if thread.name().is_some_and(|name| name.starts_with("sled-io-")) {
-                tracing::error!("sled's writer thread panicked: {}", message(info.payload()));
-                return;
-            }
-            previous(info);
-        }));
-    });
+/// Installs a panic hook. Panics in guarded calls print nothing, panics in sled's own threads log one
+/// line, and all others go to the previous hook. The hook belongs to the program, so no library calls this.
+pub fn mute_guarded_panics() {
+    let previous = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        if GUARDED.try_with(Cell::get).unwrap_or(false) {
+            return;
+        }
+        let thread = std::thread::current();
+        if thread.name().is_some_and(|name| name.starts_with("sled-io-")) {
+            tracing::error!("sled's writer thread panicked: {}", message(info.payload()));
+            return;
+        }
+        previous(info);
+    }));
 }
 
 fn message(payload: &(dyn Any + Send)) -> String {

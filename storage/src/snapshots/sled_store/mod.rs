@@ -25,6 +25,9 @@ mod sealed_snapshot;
 mod tests;
 mod writer;
 
+#[doc(hidden)]
+pub use guard::mute_guarded_panics;
+
 use super::{
     KEPT_MAX, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotWriter, Snapshots, no_such_snapshot,
 };

@@ -73,7 +73,10 @@ pub mod server;
 mod util;
 
 pub use admin::api::StatusView as Status;
-pub use embed::{BrokerGroup, Changes, Error, Event, LocalCluster, Node, NodeBuilder, Queues, Route, Watch};
+pub use embed::{
+    BrokerGroup, Changes, Error, Event, LocalCluster, Node, NodeBuilder, Queues, Route, SimulatedBroker,
+    SimulatedBrokerBuilder, Watch,
+};
 pub use node::client::ClientCredentials;
 pub use node::{Listeners, NodeConfig, RunError, RunningNode};
 pub use run::run;

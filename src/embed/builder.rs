@@ -125,7 +125,7 @@ impl NodeBuilder {
 
     pub(super) async fn prepare(&self) -> Result<Launch, Error> {
         let config = self.config().map_err(Error::Invalid)?;
-        let identity = self.client.load(|warning| tracing::warn!("{warning}")).map_err(Error::Invalid)?;
+        let identity = super::nameservers::identity(&self.client)?;
         Ok(Launch::prepare(config, identity).await?)
     }
 

@@ -5,8 +5,10 @@ mod builder;
 mod error;
 mod local_cluster;
 mod log_context;
+mod nameservers;
 mod node;
 mod route;
+mod simulated_broker;
 mod threads;
 mod watch;
 
@@ -15,4 +17,5 @@ pub use error::Error;
 pub use local_cluster::LocalCluster;
 pub use node::Node;
 pub use route::{BrokerGroup, Queues, Route};
+pub use simulated_broker::{SimulatedBroker, SimulatedBrokerBuilder};
 pub use watch::{Changes, Event, Watch};

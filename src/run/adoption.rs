@@ -6,7 +6,6 @@ use crate::node::client::{Connection, Identity, within};
 use crate::node::config::Config;
 use crate::remoting::protocol::body::brokers_of_cluster_info;
 use crate::remoting::wire::codes::{request, result};
-use crate::util::dns;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -141,9 +140,7 @@ impl OldNameservers {
 }
 
 async fn brokers_at(address: &str, identity: &Identity) -> Result<Vec<BrokerKey>, String> {
-    dns::prefetch(address).await;
-    let mut connection =
-        within(RESPONSE_TIMEOUT, async { Ok(Connection::open(address, identity).await?) }).await?;
+    let mut connection = Connection::open_within(RESPONSE_TIMEOUT, address, identity).await?;
     let command = connection.request(request::GET_BROKER_CLUSTER_INFO);
     let answer = within(RESPONSE_TIMEOUT, connection.call(&command)).await?;
     if answer.code != result::SUCCESS {

@@ -112,8 +112,6 @@ mod tests {
         let (stop_sender, stop) = watch::channel(false);
         let simulation = Arc::new(Simulation {
             topics: 1,
-            period: Duration::ZERO,
-            broker_timeout_ms: None,
             counters: Default::default(),
             stop,
             timeout: Duration::from_secs(60),

@@ -10,8 +10,9 @@ mod lookups;
 
 use super::client::Client;
 use super::{Failure, output, output::Format, target::Target};
+use crate::node::client::broker::{Broker, Phase};
 use crate::remoting::wire::codes::{request, result};
-use broker::{Broker, CLUSTER};
+use broker::{CLUSTER, acknowledged_queues};
 use indicatif::ProgressBar;
 use serde::Serialize;
 use std::sync::Arc;
@@ -92,8 +93,6 @@ struct Summary {
 /// The options, counters and stop signal that all tasks share.
 struct Simulation {
     topics: u32,
-    period: Duration,
-    broker_timeout_ms: Option<u32>,
     counters: Counters,
     stop: watch::Receiver<bool>,
     timeout: Duration,
@@ -110,25 +109,20 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let (stop_sender, stop) = watch::channel(false);
     let simulation = Arc::new(Simulation {
         topics: args.topics,
-        period: Duration::from_secs(args.period),
-        broker_timeout_ms: args.broker_timeout_ms,
         counters: Counters::default(),
         stop,
         timeout: args.target.timeout(),
         brokers_die: args.die_every.is_some(),
     });
-    let numbers = (args.first..args.first + args.brokers).filter(|_| args.replicas.is_none());
-    let brokers: Vec<Arc<Broker>> = numbers.map(|number| Arc::new(Broker::new(number))).collect();
+    let brokers = if args.replicas.is_none() { broker::all(&args, simulation.clone()) } else { Vec::new() };
     let mut tasks = JoinSet::new();
     for address in args.target.addresses() {
         Client::check(address)?;
-        for broker in &brokers {
-            tasks.spawn(broker::keep_registered(broker.clone(), address.clone(), simulation.clone()));
-        }
         for _ in 0..args.lookups {
             tasks.spawn(lookups::run_client(address.clone(), simulation.clone()));
         }
     }
+    let running: JoinSet<bool> = brokers.iter().cloned().map(Broker::run).collect();
     let mut groups = Vec::new();
     if let Some(replicas) = args.replicas {
         groups = failover::start(&args, replicas, &simulation).await?;
@@ -138,6 +132,8 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     }
     let missing = if args.check { missing_changes(&args.target, &brokers).await } else { Vec::new() };
     stop_sender.send_replace(true);
+    brokers.iter().for_each(|broker| broker.set_phase(Phase::Leaving));
+    running.join_all().await;
     for group in &mut groups {
         group.remove().await;
     }
@@ -164,15 +160,15 @@ async fn run_schedule(args: &Args, simulation: &Simulation, brokers: &[Arc<Broke
             () = sleep_until(end) => break,
             () = sleep_until(next_change) => {
                 next_change += change;
-                random_broker(brokers).change();
+                broker::add_queue(random_broker(brokers));
             }
             () = sleep_until(next_death) => {
                 next_death += die;
                 let broker = random_broker(brokers).clone();
-                broker.set_alive(false);
+                broker.set_phase(Phase::Dead);
                 tokio::spawn(async move {
                     sleep(DOWNTIME).await;
-                    broker.set_alive(true);
+                    broker.set_phase(Phase::Alive);
                 });
             }
         }
@@ -200,7 +196,8 @@ async fn missing_changes(target: &Target, brokers: &[Arc<Broker>]) -> Vec<String
     let mut missing = Vec::new();
     for address in target.addresses() {
         // Capture these first: the read must reflect everything acknowledged before it started.
-        let acknowledged: Vec<_> = brokers.iter().filter_map(|b| Some((b, b.acknowledged()?))).collect();
+        let acknowledged: Vec<_> =
+            brokers.iter().filter_map(|b| Some((b, acknowledged_queues(b)?))).collect();
         let route = match counted_route(address, target.timeout()).await {
             Ok(route) => route,
             Err(failure) => {
@@ -209,12 +206,12 @@ async fn missing_changes(target: &Target, brokers: &[Arc<Broker>]) -> Vec<String
             }
         };
         for (broker, wanted) in acknowledged {
-            let found = route.iter().find(|(name, _)| *name == broker.name).map(|(_, queues)| *queues);
+            let found = route.iter().find(|(name, _)| *name == broker.header.name).map(|(_, queues)| *queues);
             // A broker that has died since then may have been removed.
-            if found.is_none_or(|queues| queues < wanted) && broker.acknowledged().is_some() {
+            if found.is_none_or(|queues| queues < wanted) && acknowledged_queues(broker).is_some() {
                 missing.push(format!(
                     "{address}: {} has change {}, but {wanted} was acknowledged",
-                    broker.name,
+                    broker.header.name,
                     found.map_or("none".to_owned(), |found| found.to_string())
                 ));
             }

@@ -1,5 +1,6 @@
 //! Clients for other nameservers, used by commands and by nodes that adopt brokers or replace a pod.
 
+pub(crate) mod broker;
 pub(crate) mod http;
 mod identity;
 mod rocketmq;

@@ -1,17 +1,19 @@
 //! A connection to the RocketMQ port of raft-namesrv or a Java nameserver.
 
-use super::{Error, Identity};
+use super::{Error, Identity, within};
 use crate::remoting::wire::{Decoder, RemotingCommand, Serialization, encode};
 use crate::security::credentials::tls;
+use crate::util::dns;
 use bytes::{Buf, BytesMut};
 use raft::BoxedStream;
 use std::io;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Buffer space reserved for each read.
 const READ_BYTES: usize = 64 << 10;
 
-/// A RocketMQ connection. Its methods have no timeouts.
+/// A RocketMQ connection. Only the methods that take a timeout have one.
 pub(crate) struct Connection {
     stream: BoxedStream,
     identity: Identity,
@@ -39,6 +41,26 @@ impl Connection {
     pub(crate) fn request(&mut self, code: i32) -> RemotingCommand {
         self.opaque = self.opaque.wrapping_add(1);
         RemotingCommand::request(code, self.opaque)
+    }
+
+    /// Resolves the address, and then connects with a timeout.
+    pub(crate) async fn open_within(
+        timeout: Duration,
+        address: &str,
+        identity: &Identity,
+    ) -> Result<Self, String> {
+        dns::prefetch(address).await;
+        within(timeout, async { Ok(Self::open(address, identity).await?) }).await
+    }
+
+    /// Like [`Connection::call`], under the next request ID and with a timeout.
+    pub(crate) async fn call_within(
+        &mut self,
+        timeout: Duration,
+        mut command: RemotingCommand,
+    ) -> Result<RemotingCommand, String> {
+        command.opaque = self.request(command.code).opaque;
+        within(timeout, self.call(&command)).await
     }
 
     /// Signs and sends a request.

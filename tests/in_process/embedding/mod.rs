@@ -1,6 +1,7 @@
 //! Tests the embedding API through its public interface.
 
 mod host;
+mod simulated_broker;
 
 use crate::client::{Broker, Client, request};
 use crate::nodes::{PATIENCE, until};

@@ -1,0 +1,139 @@
+//! A broker for tests, which needs no Java.
+
+use super::Error;
+use super::nameservers::{self, ATTEMPT_TIMEOUT, TOTAL_TIMEOUT};
+use crate::node::client::ClientCredentials;
+use crate::node::client::broker::{Broker, Options, Phase, Topics};
+use crate::remoting::broker_requests::BrokerHeader;
+use std::fmt::{self, Display};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+/// Java's `registerNameServerPeriod`.
+const PERIOD: Duration = Duration::from_secs(30);
+
+/// Registers topics and sends heartbeats like a RocketMQ broker, but stores no messages. It also has two of a
+/// real broker's system topics: `SELF_TEST_TOPIC`, and one with its own name.
+///
+/// Dropping it is a crash: its connections close, and the nodes then remove it.
+pub struct SimulatedBroker {
+    broker: Arc<Broker>,
+    task: AbortOnDropHandle<bool>,
+}
+
+/// A broker that has not started yet. [`SimulatedBroker::builder`] returns one.
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct SimulatedBrokerBuilder {
+    header: BrokerHeader,
+    topics: Topics,
+    credentials: ClientCredentials,
+}
+
+impl SimulatedBroker {
+    /// Returns a builder for the master of the group `name` in `DefaultCluster`.
+    pub fn builder(name: &str) -> SimulatedBrokerBuilder {
+        let cluster = "DefaultCluster".to_owned();
+        SimulatedBrokerBuilder {
+            header: BrokerHeader { cluster, name: name.to_owned(), address: String::new(), id: 0 },
+            // With only one topic, a registration would count as an update.
+            topics: [(name, 1_u64), ("SELF_TEST_TOPIC", 1)].into_iter().collect(),
+            credentials: ClientCredentials::default(),
+        }
+    }
+
+    /// The address that routes show.
+    #[must_use]
+    pub fn address(&self) -> &str {
+        &self.broker.header.address
+    }
+
+    /// Adds a topic or changes its queue count, and waits like [`SimulatedBrokerBuilder::start`].
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`]: no node acknowledged the change within 15 s. The broker keeps trying.
+    pub async fn set_topic(&self, topic: &str, queues: u16) -> Result<(), Error> {
+        self.broker.change(|topics| topics.extend([(topic, queues)]));
+        self.registered().await
+    }
+
+    /// Leaves the routes, as a broker does when it shuts down.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`]: no node acknowledged it, so it counts as a crash.
+    pub async fn unregister(mut self) -> Result<(), Error> {
+        self.broker.set_phase(Phase::Leaving);
+        if (&mut self.task).await.unwrap_or(false) { Ok(()) } else { Err(self.failure()) }
+    }
+
+    async fn registered(&self) -> Result<(), Error> {
+        timeout(TOTAL_TIMEOUT, self.broker.registered()).await.map_err(|_| self.failure())
+    }
+
+    fn failure(&self) -> Error {
+        Error::Unavailable(self.broker.progress().last_failure.clone())
+    }
+}
+
+impl SimulatedBrokerBuilder {
+    /// Adds a readable and writable topic.
+    pub fn topic(mut self, topic: &str, queues: u16) -> Self {
+        self.topics.insert(topic.to_owned(), queues.into());
+        self
+    }
+
+    /// Sets the RocketMQ cluster.
+    pub fn cluster(mut self, cluster: &str) -> Self {
+        self.header.cluster = cluster.to_owned();
+        self
+    }
+
+    /// Sets the broker id. Any other than 0 makes it a slave.
+    pub fn id(mut self, id: u32) -> Self {
+        self.header.id = id.into();
+        self
+    }
+
+    /// Sets the address that routes show, by default `NAME-ID.invalid:10911`. The broker does not listen on it.
+    pub fn address(mut self, address: impl Display) -> Self {
+        self.header.address = address.to_string();
+        self
+    }
+
+    /// Sets the user and TLS for its connections.
+    pub fn credentials(self, credentials: ClientCredentials) -> Self {
+        Self { credentials, ..self }
+    }
+
+    /// Starts the broker on the current tokio runtime. Waits until one node has acknowledged its registration,
+    /// and every other has done so or has failed.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`], or [`Error::Unavailable`] if no node acknowledged it within 15 s.
+    pub async fn start(mut self, namesrv_addr: impl Display) -> Result<SimulatedBroker, Error> {
+        let options = Options {
+            nameservers: nameservers::parse(namesrv_addr)?,
+            identity: nameservers::identity(&self.credentials)?,
+            timeout: ATTEMPT_TIMEOUT,
+            period: PERIOD,
+            broker_timeout_ms: None,
+            on_registration: Box::new(|_| ()),
+        };
+        if self.header.address.is_empty() {
+            self.header.address = format!("{}-{}.invalid:10911", self.header.name, self.header.id);
+        }
+        let broker = Arc::new(Broker::new(self.header, self.topics, Arc::new(options)));
+        let task = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&broker).run()));
+        let started = SimulatedBroker { broker, task };
+        started.registered().await?;
+        Ok(started)
+    }
+}
+
+impl fmt::Debug for SimulatedBroker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SimulatedBroker").field("address", &self.address()).finish_non_exhaustive()
+    }
+}

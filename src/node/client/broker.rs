@@ -1,0 +1,193 @@
+//! A simulated broker. Like a real one, it keeps a connection to every nameserver, and registers with each.
+
+use super::{Connection, Identity, within};
+use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::result;
+use futures_util::future::join_all;
+use imbl::OrdMap;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use storage::command::DataVersion;
+use storage::runtime::{Runtime, SystemRuntime};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_millis(200);
+
+/// Queue counts by topic. Clones share their memory.
+pub(crate) type Topics = OrdMap<String, u64>;
+
+pub(crate) struct Options {
+    pub(crate) nameservers: Vec<String>,
+    pub(crate) identity: Identity,
+    /// For connecting, and for each request.
+    pub(crate) timeout: Duration,
+    /// The interval between registrations without a change.
+    pub(crate) period: Duration,
+    /// `heartbeatTimeoutMillis`.
+    pub(crate) broker_timeout_ms: Option<u32>,
+    /// Is told whether each registration succeeded.
+    pub(crate) on_registration: Box<dyn Fn(bool) + Send + Sync>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Phase {
+    Alive,
+    /// The connections are closed without unregistering.
+    Dead,
+    /// Final: the broker unregisters.
+    Leaving,
+}
+
+#[derive(Clone)]
+struct State {
+    phase: Phase,
+    topics: Topics,
+    /// The number of topic changes so far.
+    change: u64,
+    changed_at_ms: u64,
+}
+
+/// What has become of a broker's registrations.
+#[derive(Default)]
+pub(crate) struct Progress {
+    /// The latest change that a nameserver has acknowledged. `None` while the broker is dead.
+    pub(crate) acknowledged: Option<u64>,
+    /// The latest change that each nameserver has acknowledged or failed at.
+    tried: BTreeMap<String, u64>,
+    pub(crate) last_failure: String,
+}
+
+pub(crate) struct Broker {
+    pub(crate) header: BrokerHeader,
+    options: Arc<Options>,
+    state: watch::Sender<State>,
+    progress: watch::Sender<Progress>,
+}
+
+impl Broker {
+    pub(crate) fn new(header: BrokerHeader, topics: Topics, options: Arc<Options>) -> Self {
+        let state = State { phase: Phase::Alive, topics, change: 0, changed_at_ms: SystemRuntime.unix_ms() };
+        Self { header, options, state: watch::Sender::new(state), progress: watch::Sender::default() }
+    }
+
+    /// Makes every connection register immediately.
+    pub(crate) fn change(&self, edit: impl FnOnce(&mut Topics)) {
+        self.state.send_modify(|state| {
+            edit(&mut state.topics);
+            state.change += 1;
+            state.changed_at_ms = SystemRuntime.unix_ms();
+        });
+    }
+
+    pub(crate) fn set_phase(&self, phase: Phase) {
+        self.state.send_modify(|state| {
+            if state.phase != Phase::Leaving {
+                state.phase = phase;
+            }
+        });
+        self.progress.send_modify(|progress| progress.acknowledged = None);
+    }
+
+    pub(crate) fn progress(&self) -> watch::Ref<'_, Progress> {
+        self.progress.borrow()
+    }
+
+    /// Waits until one nameserver has the present topics, and every other has them or has failed.
+    pub(crate) async fn registered(&self) {
+        let change = self.state.borrow().change;
+        let is_done = |progress: &Progress| {
+            let tried = progress.tried.values().filter(|tried| **tried >= change).count();
+            progress.acknowledged >= Some(change) && tried == self.options.nameservers.len()
+        };
+        drop(self.progress.subscribe().wait_for(is_done).await);
+    }
+
+    /// Runs until [`Phase::Leaving`]. Returns whether a nameserver acknowledged the unregistration.
+    pub(crate) async fn run(self: Arc<Self>) -> bool {
+        join_all(self.options.nameservers.iter().map(|address| self.keep_registered(address)))
+            .await
+            .contains(&true)
+    }
+
+    async fn keep_registered(&self, address: &str) -> bool {
+        let mut states = self.state.subscribe();
+        loop {
+            let State { phase, change, .. } = *states.borrow_and_update();
+            match phase {
+                Phase::Leaving => return false,
+                Phase::Dead => {}
+                Phase::Alive => match self.run_session(address).await {
+                    Ok(Phase::Leaving) => return true,
+                    Ok(_) => {}
+                    Err(why) => self.progress.send_modify(|progress| {
+                        let tried = progress.tried.entry(address.to_owned()).or_default();
+                        *tried = change.max(*tried);
+                        progress.last_failure = format!("{address}: {why}");
+                    }),
+                },
+            }
+            drop(timeout(RECONNECT_DELAY, states.changed()).await);
+        }
+    }
+
+    /// Uses one connection, and returns the phase that ended it.
+    async fn run_session(&self, address: &str) -> Result<Phase, String> {
+        let Options { identity, timeout: limit, period, .. } = &*self.options;
+        let mut connection = Connection::open_within(*limit, address, identity).await?;
+        let mut states = self.state.subscribe();
+        let mut registered_at: Option<Instant> = None;
+        loop {
+            let state = states.borrow_and_update().clone();
+            match state.phase {
+                Phase::Dead => return Ok(Phase::Dead),
+                Phase::Leaving => {
+                    return self
+                        .call(&mut connection, self.header.unregister())
+                        .await
+                        .map(|()| Phase::Leaving);
+                }
+                Phase::Alive if registered_at.is_some_and(|at| at.elapsed() < *period) => {
+                    within(*limit, async { Ok(connection.send(&self.header.heartbeat()).await?) }).await?;
+                }
+                Phase::Alive => {
+                    self.register(&mut connection, address, state).await?;
+                    registered_at = Some(Instant::now());
+                }
+            }
+            if timeout(HEARTBEAT_INTERVAL, states.changed()).await.is_ok() {
+                registered_at = None;
+            }
+        }
+    }
+
+    async fn register(&self, connection: &mut Connection, address: &str, state: State) -> Result<(), String> {
+        let (counter, timestamp) = (state.change.cast_signed(), state.changed_at_ms.cast_signed());
+        let version = DataVersion { state_version: 0, counter, timestamp };
+        let topics = TopicTable::new(version, state.topics.iter().map(|(name, queues)| (name, *queues)));
+        let mut command = self.header.register(&self.header.address, &topics);
+        if let Some(ms) = self.options.broker_timeout_ms {
+            command = command.with("heartbeatTimeoutMillis", &ms.to_string());
+        }
+        let result = self.call(connection, command).await;
+        (self.options.on_registration)(result.is_ok());
+        self.progress.send_modify(|progress| {
+            progress.tried.insert(address.to_owned(), state.change);
+            if result.is_ok() && self.state.borrow().phase == Phase::Alive {
+                progress.acknowledged = progress.acknowledged.max(Some(state.change));
+            }
+        });
+        result
+    }
+
+    async fn call(&self, connection: &mut Connection, command: RemotingCommand) -> Result<(), String> {
+        let reply = connection.call_within(self.options.timeout, command).await?;
+        match reply.code {
+            result::SUCCESS => Ok(()),
+            code => Err(format!("code {code}: {}", reply.remark.unwrap_or_default().trim())),
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! The library's simulated broker.
+
+use crate::nodes::until;
+use raft_namesrv::{Error, LocalCluster, SimulatedBroker};
+
+#[tokio::test]
+async fn registers_changes_and_leaves_with_a_node_down() {
+    let mut cluster = LocalCluster::start(3).await.unwrap();
+    let builder = SimulatedBroker::builder("a").cluster("C").topic("orders", 8);
+    let master = builder.clone().start(cluster.namesrv_addr()).await.unwrap();
+    cluster.stop(cluster.leader().await.unwrap()).await.unwrap();
+    let slave = builder.id(1).address("slave.test:1").start(cluster.namesrv_addr()).await.unwrap();
+    master.set_topic("orders", 16).await.unwrap();
+
+    let node = cluster.nodes().next().unwrap();
+    let route = async || node.route("orders").await.unwrap().unwrap();
+    until("the change is visible", async || route().await.queues[0].write == 16).await;
+    let group = route().await.brokers.remove(0);
+    assert_eq!(
+        (&*group.cluster, group.master(), &*group.addresses[&1]),
+        ("C", Some(master.address()), "slave.test:1")
+    );
+
+    drop(slave);
+    until("the crashed slave is removed", async || route().await.brokers[0].addresses.len() == 1).await;
+    master.unregister().await.unwrap();
+    until("the topic is gone", async || node.route("orders").await == Ok(None)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn start_fails_without_a_nameserver() {
+    let builder = SimulatedBroker::builder("a");
+    assert!(matches!(builder.clone().start("").await, Err(Error::Invalid(_))));
+    let closed = raft_namesrv::server::Port::bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let error = builder.start(closed.address()).await.unwrap_err();
+    assert!(
+        matches!(&error, Error::Unavailable(why) if why.contains(&closed.address().to_string())),
+        "{error}"
+    );
+}

@@ -74,8 +74,8 @@ mod util;
 
 pub use admin::api::StatusView as Status;
 pub use embed::{
-    BrokerGroup, Changes, Error, Event, LocalCluster, Node, NodeBuilder, Queues, Route, SimulatedBroker,
-    SimulatedBrokerBuilder, Watch,
+    Answer, BrokerGroup, Changes, Client, Error, Event, LocalCluster, Node, NodeBuilder, Queues, Route,
+    SimulatedBroker, SimulatedBrokerBuilder, Watch,
 };
 pub use node::client::ClientCredentials;
 pub use node::{Listeners, NodeConfig, RunError, RunningNode};

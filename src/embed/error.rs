@@ -26,6 +26,12 @@ pub enum Error {
         "the changes after revision {0} are not available; read the state again, and watch from its revision"
     )]
     Compacted(u64),
+    /// The request was refused, and nothing has changed.
+    #[error("refused: {0}")]
+    Refused(String),
+    /// The change may have been applied, or may be applied later.
+    #[error("{0}; the change may have been applied, so check before you repeat it")]
+    OutcomeUnknown(String),
 }
 
 impl From<RunError> for Error {

@@ -2,6 +2,7 @@
 
 mod access;
 mod builder;
+mod client;
 mod error;
 mod local_cluster;
 mod log_context;
@@ -13,6 +14,7 @@ mod threads;
 mod watch;
 
 pub use builder::NodeBuilder;
+pub use client::{Answer, Client};
 pub use error::Error;
 pub use local_cluster::LocalCluster;
 pub use node::Node;

@@ -1,12 +1,12 @@
 //! The route of a topic.
 
 use super::Error;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use storage::command::{PERM_READ, PERM_WRITE};
 
 /// A topic's route. It is parsed from the response that a client receives, so the two cannot differ.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Route {
     /// The registered broker groups that host the topic.
@@ -21,7 +21,7 @@ pub struct Route {
 }
 
 /// A master and its slaves.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BrokerGroup {
     /// The `brokerName` shared by the group's brokers.
@@ -38,7 +38,7 @@ pub struct BrokerGroup {
 }
 
 /// A topic's queues in one broker group.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Queues {
     /// The group's name.

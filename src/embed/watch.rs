@@ -7,6 +7,7 @@ use crate::admin::watch::is_from_before_restore;
 use crate::node::RunningNode;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
+use serde::Serialize;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use storage::outcome::Event as Recorded;
 use storage::route_info::may_lack_topics;
 
 /// The changes in one revision.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Changes {
     /// The revision. Pass it to [`Node::watch`](crate::Node::watch) to resume after it.
@@ -30,7 +31,8 @@ pub struct Changes {
 }
 
 /// One change. `broker` is the name of a broker group.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(tag = "event", rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the fields have RocketMQ's meanings")]
 pub enum Event {

@@ -11,8 +11,10 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use storage::user::Secret;
 
-/// Credentials for the requests that a node sends as a client: to the old nameservers during adoption, and to
-/// the HTTP ports of other pods. The fields match the command-line options of the same names.
+/// Credentials for a client, a simulated broker, or the requests that a node sends: to the old nameservers
+/// during adoption, and to the HTTP ports of other pods.
+///
+/// The fields match the command-line options of the same names.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct ClientCredentials {

@@ -2,6 +2,7 @@
 
 mod host;
 mod simulated_broker;
+mod typed_client;
 
 use crate::client::{Broker, Client, request};
 use crate::nodes::{PATIENCE, until};

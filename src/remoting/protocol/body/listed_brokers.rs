@@ -11,7 +11,10 @@ use storage::route_info::BrokerKey;
 /// The body is not valid cluster info.
 pub fn brokers_of_cluster_info(body: &str) -> Result<Vec<BrokerKey>, &'static str> {
     let keys = |group: ListedGroup| {
-        group.addresses.into_iter().map(move |address| BrokerKey { cluster: group.cluster.clone(), address })
+        group
+            .addresses
+            .into_iter()
+            .map(move |(_, address)| BrokerKey { cluster: group.cluster.clone(), address })
     };
     Ok(read_groups(body)?.into_iter().flat_map(keys).collect())
 }
@@ -21,13 +24,14 @@ pub(crate) fn clusters_of_cluster_info(body: &str) -> Result<BTreeMap<Name, Name
     Ok(read_groups(body)?.into_iter().map(|group| (group.broker, group.cluster)).collect())
 }
 
-struct ListedGroup {
-    broker: Name,
-    cluster: Name,
-    addresses: Vec<Name>,
+pub(crate) struct ListedGroup {
+    pub(crate) broker: Name,
+    pub(crate) cluster: Name,
+    pub(crate) addresses: Vec<(i64, Name)>,
+    pub(crate) zone: Option<Name>,
 }
 
-fn read_groups(body: &str) -> Result<Vec<ListedGroup>, &'static str> {
+pub(crate) fn read_groups(body: &str) -> Result<Vec<ListedGroup>, &'static str> {
     let mut groups = None;
     each_entry(&mut Reader::new(body), |key, reader| match key {
         "brokerAddrTable" => {
@@ -40,17 +44,19 @@ fn read_groups(body: &str) -> Result<Vec<ListedGroup>, &'static str> {
 }
 
 fn read_group(reader: &mut Reader<'_>, broker: &str) -> Result<ListedGroup, &'static str> {
-    let mut cluster = None;
+    let (mut cluster, mut zone) = (None, None);
     let mut addresses = Vec::new();
     each_entry(reader, |key, reader| match key {
         "cluster" => reader.text().map(|text| cluster = text),
-        "brokerAddrs" => {
-            each_entry(reader, |_, reader| reader.text().map(|text| addresses.extend(text.map(Name::from))))
-        }
+        "zoneName" => reader.text().map(|text| zone = text.map(Name::from)),
+        "brokerAddrs" => each_entry(reader, |id, reader| {
+            let id = id.parse().map_err(|_| "a broker id is not a number")?;
+            reader.text().map(|text| addresses.extend(text.map(|text| (id, Name::from(text)))))
+        }),
         _ => reader.skip(),
     })?;
     let cluster = cluster.ok_or("a broker name has no cluster")?.into();
-    Ok(ListedGroup { broker: broker.into(), cluster, addresses })
+    Ok(ListedGroup { broker: broker.into(), cluster, addresses, zone })
 }
 
 fn each_entry<'a>(

@@ -1,0 +1,103 @@
+//! Sends a request to one node after another, until one can answer it.
+
+use crate::embed::Error;
+use crate::embed::nameservers::{ATTEMPT_TIMEOUT, TOTAL_TIMEOUT};
+use crate::node::client::{Connection, Identity};
+use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
+use crate::remoting::protocol::remarks;
+use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::result;
+use crate::security::access::is_change;
+use parking_lot::Mutex;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const RETRY_DELAY: Duration = Duration::from_millis(25);
+/// Each concurrent request has its own connection. This many stay open afterward.
+const IDLE_MAX: usize = 8;
+
+pub(super) struct Failover {
+    pub(super) addresses: Vec<String>,
+    identity: Identity,
+    current: Mutex<Current>,
+}
+
+/// The node that answered last, and the unused connections to it.
+#[derive(Default)]
+struct Current {
+    index: usize,
+    idle: Vec<Connection>,
+}
+
+impl Failover {
+    pub(super) fn new(addresses: Vec<String>, identity: Identity) -> Self {
+        Self { addresses, identity, current: Mutex::default() }
+    }
+
+    /// Sends `check`, if any, and then `command` on the same connection. The reply is a success or a miss.
+    pub(super) async fn call(
+        &self,
+        check: Option<&RemotingCommand>,
+        command: &RemotingCommand,
+    ) -> Result<RemotingCommand, Error> {
+        let deadline = Instant::now() + TOTAL_TIMEOUT;
+        let (mut index, mut idle) = {
+            let mut current = self.current.lock();
+            (current.index, current.idle.pop())
+        };
+        loop {
+            let address = &self.addresses[index];
+            let attempt = async {
+                let mut connection = match idle.take() {
+                    Some(connection) => connection,
+                    None => Connection::open_within(ATTEMPT_TIMEOUT, address, &self.identity)
+                        .await
+                        .map_err(|why| Error::Unavailable(format!("{address}: {why}")))?,
+                };
+                if let Some(check) = check {
+                    exchange(&mut connection, address, check).await?;
+                }
+                let reply = exchange(&mut connection, address, command).await?;
+                self.keep(index, connection);
+                Ok(reply)
+            };
+            match attempt.await {
+                Err(Error::Unavailable(_)) if Instant::now() < deadline => sleep(RETRY_DELAY).await,
+                done => return done,
+            }
+            index = (index + 1) % self.addresses.len();
+        }
+    }
+
+    fn keep(&self, index: usize, connection: Connection) {
+        let mut current = self.current.lock();
+        if current.index != index {
+            *current = Current { index, idle: Vec::new() };
+        }
+        if current.idle.len() < IDLE_MAX {
+            current.idle.push(connection);
+        }
+    }
+}
+
+/// Returns [`Error::Unavailable`] only if it is safe to send the request again.
+async fn exchange(
+    connection: &mut Connection,
+    address: &str,
+    command: &RemotingCommand,
+) -> Result<RemotingCommand, Error> {
+    let is_write = is_change(command.code);
+    let unanswered = if is_write { Error::OutcomeUnknown } else { Error::Unavailable };
+    let reply = connection.call_within(ATTEMPT_TIMEOUT, command.clone()).await;
+    let reply = reply.map_err(|why| unanswered(format!("{address}: {why}")))?;
+    let remark = reply.remark.as_deref().unwrap_or_default().trim();
+    let error = match (reply.code, reply.field(REPLY_FIELD).and_then(ErrorCode::decode)) {
+        (result::SUCCESS | result::TOPIC_NOT_EXIST | result::QUERY_NOT_FOUND, _) => return Ok(reply),
+        (_, Some(ErrorCode::OutcomeUnknown)) => Error::OutcomeUnknown,
+        (_, Some(ErrorCode::SignatureRequired)) => Error::Refused,
+        (result::SYSTEM_BUSY, _) | (_, Some(ErrorCode::NoLeader)) => Error::Unavailable,
+        (result::SYSTEM_ERROR, _) if !is_write && remark != remarks::DISABLED => Error::Unavailable,
+        _ => Error::Refused,
+    };
+    Err(error(format!("{address}: code {}: {remark}", reply.code)))
+}

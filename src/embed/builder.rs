@@ -123,6 +123,11 @@ impl NodeBuilder {
         Node::spawn(self.prepare().await?, Resources { workers, ..Resources::default() }).await
     }
 
+    /// The same settings for another node.
+    pub(super) fn for_node(&self, id: u64, data: PathBuf) -> Self {
+        Self { id, data, listen: None, ..self.clone() }
+    }
+
     pub(super) async fn prepare(&self) -> Result<Launch, Error> {
         let config = self.config().map_err(Error::Invalid)?;
         let identity = super::nameservers::identity(&self.client)?;

@@ -80,6 +80,24 @@ impl Node {
         self.access.read(|running| running.node.status().leadership.leading).unwrap_or(false)
     }
 
+    /// The leader that this node is in contact with, which may be itself.
+    #[must_use]
+    pub fn leader(&self) -> Option<u64> {
+        self.access.read(|running| running.node.state().borrow().leader).flatten()
+    }
+
+    /// Waits until [`Node::leader`] differs from `known`, and returns it. `None` means that the node has lost
+    /// its leader.
+    ///
+    /// # Errors
+    /// The node has stopped.
+    pub async fn leader_changed(&self, known: Option<u64>) -> Result<Option<u64>, Error> {
+        let changed = self.access.call(async move |running| {
+            running.node.state().wait_for(|state| state.leader != known).await.map(|state| state.leader)
+        });
+        changed.await?.map_err(|_| Error::Stopped)
+    }
+
     /// Waits until the node [is ready](Node::is_ready). There is no timeout, because a new cluster must wait
     /// for all its members.
     ///

@@ -22,7 +22,7 @@ use crate::server::{Server, dual_stack};
 use background::BackgroundTasks;
 use consensus_runtime::{ConsensusRuntime, adopt};
 use futures_util::future::BoxFuture;
-use raft::{Member, TcpPeers};
+use raft::{Member, PeerNetwork, TcpPeers};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -59,7 +59,11 @@ pub async fn run(
 pub(crate) struct Host {
     /// The runtime for Raft, from [`consensus_runtime::build`].
     pub(crate) consensus: Option<Handle>,
+    /// Wraps the network between the nodes, to inject faults.
+    pub(crate) wrap_network: Option<WrapNetwork>,
 }
+
+type WrapNetwork = Box<dyn FnOnce(Arc<dyn PeerNetwork>) -> Arc<dyn PeerNetwork> + Send + Sync>;
 
 async fn run_on(
     host: Host,
@@ -144,7 +148,11 @@ async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Resu
     let (messages, questions) = member_status::dispatcher(messages);
     let consensus = ConsensusRuntime::start(host.consensus)?;
     let peers = consensus.run(async { adopt(listeners.peers).map(TcpPeers::new).map(Arc::new) }).await??;
-    let parts = raft_parts(&directory, Arc::clone(&runtime), Arc::clone(&peers), messages);
+    let network = match host.wrap_network {
+        Some(wrap) => wrap(peers.clone()),
+        None => peers.clone(),
+    };
+    let parts = raft_parts(&directory, Arc::clone(&runtime), network, messages);
     let opening = raft::Node::open(raft_options(&config, &credentials, peer_address), parts);
     let node = consensus.run(opening).await??;
     liveness.start(node.clone());
@@ -198,7 +206,7 @@ fn local(listener: &TcpListener) -> Result<SocketAddr, RunError> {
 fn raft_parts(
     directory: &DataDirectory,
     runtime: Arc<dyn Runtime>,
-    network: Arc<TcpPeers>,
+    network: Arc<dyn PeerNetwork>,
     messages: Arc<dyn raft::PeerMessages>,
 ) -> raft::Parts {
     raft::Parts {

@@ -1,5 +1,6 @@
 //! One node of a local cluster, which keeps its ports and its data while it is stopped.
 
+use super::partition::Partition;
 use crate::embed::threads::Resources;
 use crate::embed::{Error, Node, NodeBuilder};
 use crate::server::Port;
@@ -13,11 +14,11 @@ const UNBOUND: &str = "127.0.0.1:1";
 
 #[derive(Debug)]
 pub(super) struct Member {
-    builder: NodeBuilder,
+    pub(super) builder: NodeBuilder,
     /// The RocketMQ, peer and HTTP addresses.
     addresses: [SocketAddr; 3],
     /// Whether the program gave a member list, for example to put proxies between the nodes.
-    has_member_list: bool,
+    pub(super) has_member_list: bool,
     pub(super) node: Option<Node>,
     /// Reserves the ports of a stopped node. The reserved ports refuse connections.
     reserved: Vec<Port>,
@@ -68,8 +69,14 @@ impl Member {
         reachable(self.addresses[1])
     }
 
-    pub(super) async fn start(&mut self, directory: &Arc<TempDir>) -> Result<(), Error> {
-        let launch = self.builder.prepare().await?;
+    pub(super) async fn start(
+        &mut self,
+        directory: &Arc<TempDir>,
+        partition: &Partition,
+    ) -> Result<(), Error> {
+        let mut launch = self.builder.prepare().await?;
+        let (partition, own) = (partition.clone(), self.peer_address().to_string());
+        launch.host.wrap_network = Some(Box::new(|network| partition.wrap(own, network)));
         let reserved = std::mem::take(&mut self.reserved);
         let resources = Resources { workers: 1, reserved, directory: Some(Arc::clone(directory)) };
         self.node = Some(Node::spawn(launch, resources).await?);

@@ -1,19 +1,24 @@
 //! A cluster on loopback, for tests.
 
 mod member;
+mod partition;
 
 use super::node::POLL_INTERVAL;
 use super::{Error, Node, NodeBuilder};
 use futures_util::future::join_all;
 use member::Member;
-use std::collections::BTreeMap;
+use partition::Partition;
+use raft::MemberChange;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long to wait for readiness or a leader. Only a cluster without a majority takes that long.
 const WAIT_MAX: Duration = Duration::from_secs(60);
+/// How long a leader has to get an answer from a majority.
+const CONFIRM_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// An in-process cluster with node ids 1 to `size`, free loopback ports and temporary directories. Dropping
 /// it kills the nodes, and blocks until their ports are free and their data is deleted.
@@ -38,6 +43,7 @@ pub struct LocalCluster {
     members: BTreeMap<u64, Member>,
     /// Shared with each running node, so that the data outlives a node that is still stopping.
     directory: Arc<TempDir>,
+    partition: Partition,
 }
 
 impl LocalCluster {
@@ -72,9 +78,9 @@ impl LocalCluster {
         }
         let peers: Vec<_> = members.iter().map(|(id, member)| (*id, member.peer_address())).collect();
         members.values_mut().for_each(|member| member.default_members(&peers));
-        let mut cluster = Self { members, directory: Arc::new(directory) };
+        let mut cluster = Self { members, directory: Arc::new(directory), partition: Partition::default() };
         let directory = &cluster.directory;
-        join_all(cluster.members.values_mut().map(|member| member.start(directory)))
+        join_all(cluster.members.values_mut().map(|member| member.start(directory, &cluster.partition)))
             .await
             .into_iter()
             .collect::<Result<(), _>>()?;
@@ -115,17 +121,23 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Waits for a leader, and returns its id.
+    /// Waits for a leader that a majority confirms, and returns its id.
     ///
     /// # Errors
     /// No leader is elected within a minute.
     pub async fn leader(&self) -> Result<u64, Error> {
         let elected = async {
             loop {
-                match self.nodes().find(|node| node.is_leader()) {
-                    Some(leader) => return leader.id(),
-                    None => sleep(POLL_INTERVAL).await,
+                for node in self.nodes().filter(|node| node.is_leader()) {
+                    // A leader that was just cut off does not know it yet.
+                    let confirmed = node.access.call(async |running| {
+                        running.node.confirm_leadership(Instant::now() + CONFIRM_TIMEOUT).await
+                    });
+                    if let Ok(Some(_)) = confirmed.await {
+                        return node.id();
+                    }
                 }
+                sleep(POLL_INTERVAL).await;
             }
         };
         timeout(WAIT_MAX, elected)
@@ -149,7 +161,81 @@ impl LocalCluster {
     pub async fn restart(&mut self, id: u64) -> Result<(), Error> {
         let member = self.members.get_mut(&id).ok_or_else(|| unknown(id))?;
         member.stop().await?;
-        member.start(&self.directory).await
+        member.start(&self.directory, &self.partition).await
+    }
+
+    /// Ends a node like SIGKILL: it hands nothing over and finishes no request. Blocks until its files are
+    /// closed. The node keeps its data and its ports.
+    ///
+    /// # Errors
+    /// There is no such id.
+    pub fn kill(&mut self, id: u64) -> Result<(), Error> {
+        self.members.get_mut(&id).map(Member::kill).ok_or_else(|| unknown(id))
+    }
+
+    /// Cuts these nodes off from the others, in place of any earlier partition. Brokers and clients still reach
+    /// both sides.
+    ///
+    /// # Errors
+    /// There is no such id, or the program has set the members' addresses.
+    pub fn partition(&self, side: impl IntoIterator<Item = u64>) -> Result<(), Error> {
+        if self.members.values().any(|member| member.has_member_list) {
+            return Err(Error::Invalid(
+                "partitions need the default member list; do not set `members`".to_owned(),
+            ));
+        }
+        let address = |id| Ok(self.members.get(&id).ok_or_else(|| unknown(id))?.peer_address().to_string());
+        self.partition.set(side.into_iter().map(address).collect::<Result<_, Error>>()?);
+        Ok(())
+    }
+
+    /// Ends the partition.
+    pub fn heal(&self) {
+        self.partition.set(BTreeSet::new());
+    }
+
+    /// Starts a node with the next id, free ports and otherwise the settings of node 1. Returns its id once it
+    /// is a voter and ready.
+    ///
+    /// # Errors
+    /// The node does not start, or has not joined after a minute. It then stays in [`LocalCluster::nodes`].
+    pub async fn add_node(&mut self) -> Result<u64, Error> {
+        let id = self.members.len() as u64 + 1;
+        let first = &self.members.get(&1).ok_or_else(|| unknown(1))?.builder;
+        let builder = first.for_node(id, self.directory.path().join(id.to_string()));
+        let mut member = Member::reserve(id, Member::on_free_ports(builder))?;
+        let all = self.members.iter().chain([(&id, &member)]);
+        let peers: Vec<_> = all.map(|(id, member)| (*id, member.peer_address())).collect();
+        member.default_members(&peers);
+        member.start(&self.directory, &self.partition).await?;
+        let new = raft::Member { id, address: member.peer_address().to_string() };
+        self.members.insert(id, member);
+        let mut why = "no leader".to_owned();
+        let joined = async {
+            while let Err(error) = self.make_voter(new.clone()).await {
+                why = error.to_string();
+                sleep(POLL_INTERVAL).await;
+            }
+            why = "it is not ready".to_owned();
+            self.node(id).ok_or(Error::Stopped)?.ready().await
+        };
+        let joined = timeout(WAIT_MAX, joined).await;
+        joined.map_err(|_| Error::Unavailable(format!("node {id} has not joined: {why}")))?.map(|()| id)
+    }
+
+    /// Makes the changes that are still missing, so it can be repeated.
+    async fn make_voter(&self, new: raft::Member) -> Result<(), Error> {
+        let leader = self.node(self.leader().await?).ok_or(Error::Stopped)?;
+        let changed = leader.access.call(async move |running| {
+            let (node, id, deadline) = (&running.node, new.id, Instant::now() + WAIT_MAX);
+            match node.status().members.iter().find(|known| known.member.id == id) {
+                Some(known) if known.voter => return Ok(()),
+                Some(_) => {}
+                None => node.change_members(MemberChange::AddLearner(new), deadline).await?,
+            }
+            node.change_members(MemberChange::Promote(id), deadline).await
+        });
+        changed.await?.map_err(|error| Error::Refused(error.to_string()))
     }
 
     /// Stops all nodes, and deletes their data.

@@ -1,5 +1,6 @@
 //! Tests the embedding API through its public interface.
 
+mod faults;
 mod host;
 mod simulated_broker;
 mod typed_client;

@@ -1,0 +1,65 @@
+//! Faults in a local cluster.
+
+use crate::nodes::{PATIENCE, until};
+use raft_namesrv::{Client, Error, LocalCluster, Node, SimulatedBroker};
+use tokio::time::timeout;
+
+/// Repeats the write, because a busy machine can cause an election at any time.
+pub(super) async fn put(client: &Client, value: &str) {
+    until("the write succeeds", async || client.put_kv("n", "k", value).await.is_ok()).await;
+}
+
+async fn value_at(node: &Node) -> Option<String> {
+    Client::new(node.address()).unwrap().linearizable().get_kv("n", "k").await.unwrap().value
+}
+
+#[tokio::test]
+async fn killed_nodes_lose_nothing() {
+    let mut cluster = LocalCluster::start(3).await.unwrap();
+    let _broker =
+        SimulatedBroker::builder("a").topic("orders", 8).start(cluster.namesrv_addr()).await.unwrap();
+    let client = Client::new(cluster.namesrv_addr()).unwrap();
+    let leader = cluster.leader().await.unwrap();
+    let handle = cluster.node(leader).unwrap().clone();
+    cluster.kill(leader).unwrap();
+    assert_eq!(handle.failed().await, Error::Stopped);
+    assert!(crate::client::Client::is_refused(handle.address()).await);
+    put(&client, "kept").await;
+    assert!(client.route("orders").await.unwrap().value.is_some());
+
+    (1..=3).for_each(|id| cluster.kill(id).unwrap());
+    for id in 1..=3 {
+        cluster.restart(id).await.unwrap();
+    }
+    cluster.ready().await.unwrap();
+    assert_eq!(value_at(cluster.node(leader).unwrap()).await.as_deref(), Some("kept"));
+    assert!(matches!(cluster.kill(4), Err(Error::Invalid(_))));
+}
+
+#[tokio::test]
+async fn partitioned_leader_is_replaced_and_catches_up() {
+    let cluster = LocalCluster::start(3).await.unwrap();
+    let old = cluster.node(cluster.leader().await.unwrap()).unwrap();
+    assert!(matches!(cluster.partition([1, 4]), Err(Error::Invalid(_))));
+    cluster.partition([old.id()]).unwrap();
+    let new = cluster.node(cluster.leader().await.unwrap()).unwrap();
+    assert_ne!(new.id(), old.id());
+    while let known @ Some(_) = old.leader() {
+        assert_ne!(timeout(PATIENCE, old.leader_changed(known)).await.unwrap().unwrap(), known);
+    }
+    put(&Client::new(new.address()).unwrap(), "later").await;
+    assert!(old.revision() < new.revision());
+
+    cluster.heal();
+    assert!(timeout(PATIENCE, old.leader_changed(None)).await.unwrap().unwrap().is_some());
+    assert_eq!(value_at(old).await.as_deref(), Some("later"));
+}
+
+#[tokio::test]
+async fn added_nodes_vote() {
+    let mut cluster = LocalCluster::start(1).await.unwrap();
+    put(&Client::new(cluster.namesrv_addr()).unwrap(), "first").await;
+    assert_eq!([cluster.add_node().await, cluster.add_node().await], [Ok(2), Ok(3)]);
+    cluster.kill(1).unwrap();
+    assert_eq!(value_at(cluster.node(3).unwrap()).await.as_deref(), Some("first"));
+}

@@ -225,7 +225,7 @@ impl HistoryView {
 }
 
 impl RecordView {
-    pub(super) fn new(record: &AuditRecord) -> Option<Self> {
+    pub(crate) fn new(record: &AuditRecord) -> Option<Self> {
         let (topic, broker) = names(&record.event);
         let (kind, what) = describe(&record.event)?;
         Some(Self {

@@ -21,7 +21,8 @@ pub enum Error {
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
-    /// A watch cannot continue without a gap, because the history was compacted or the cluster was restored.
+    /// A watch cannot continue without a gap, because the history was compacted or the cluster was restored
+    /// or replaced.
     #[error(
         "the changes after revision {0} are not available; read the state again, and watch from its revision"
     )]

@@ -151,7 +151,8 @@ impl Node {
     /// Returns the changes after `revision`, in order. Read [`Node::revision`] before you read the state that
     /// they update. Revisions are the same on all nodes, so a watch can resume on another one.
     ///
-    /// A node that is cut off from the leader reports no changes until it reconnects.
+    /// A node that is cut off from the leader reports no changes until it reconnects; see
+    /// [`Watch::require_leader`].
     #[must_use]
     pub fn watch(&self, revision: u64) -> Watch {
         Watch::new(self.access.clone(), revision)

@@ -3,7 +3,8 @@
 
 use super::Error;
 use super::access::Access;
-use crate::admin::watch::is_from_before_restore;
+use crate::admin::history::RecordView;
+use crate::admin::watch::{Feed, catch_up, check_current};
 use crate::node::RunningNode;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
@@ -11,11 +12,14 @@ use serde::Serialize;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::{Context, Poll};
+use std::time::Duration;
 use storage::RouteInfo;
 use storage::controller::{Election, GroupChange};
 use storage::outcome::Event as Recorded;
-use storage::route_info::may_lack_topics;
+use storage::route_info::{AuditRecord, may_lack_topics};
+use tokio::time::timeout;
 
 /// The changes in one revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -58,10 +62,18 @@ pub enum Event {
     DrainChanged { broker: String, drained: bool },
     /// An operator set or deleted an address view.
     AddressViewChanged { name: String },
+    /// Any other change that the HTTP watch reports, such as a conflict or a new user, with the same `kind`
+    /// and the same sentence in `what`.
+    Other { kind: String, broker: Option<String>, what: String },
 }
 
 impl Event {
-    fn of(recorded: &Recorded) -> Option<Self> {
+    fn of(record: &AuditRecord) -> Option<Self> {
+        let other = |RecordView { kind, broker, what, .. }| Self::Other { kind, broker, what };
+        Self::typed(&record.event).or_else(|| RecordView::new(record).map(other))
+    }
+
+    fn typed(recorded: &Recorded) -> Option<Self> {
         Some(match recorded.clone() {
             Recorded::BrokerRegistered { broker, id, address, .. } => {
                 Self::BrokerRegistered { broker: broker.into(), id, address: address.into() }
@@ -111,19 +123,36 @@ impl Event {
 }
 
 /// A [`Stream`] of changes, from [`Node::watch`](crate::Node::watch). It ends after its first error.
-pub struct Watch(BoxStream<'static, Result<Changes, Error>>);
+pub struct Watch {
+    changes: BoxStream<'static, Result<Changes, Error>>,
+    requires_leader: Arc<AtomicBool>,
+}
 
-struct Cursor {
-    revision: u64,
+/// How often a watch looks whether its node is in touch with the cluster, while nothing is applied.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+struct Reader {
+    feed: Feed,
+    requires_leader: Arc<AtomicBool>,
 }
 
 impl Watch {
     pub(super) fn new(access: Access, revision: u64) -> Self {
-        let changes = stream::try_unfold((access, Cursor { revision }), async |(access, cursor)| {
-            let (changes, cursor) = access.call(|running| cursor.next(running)).await??;
-            Ok(Some((changes, (access, cursor))))
+        let requires_leader = Arc::default();
+        let reader = Reader { feed: Feed { revision }, requires_leader: Arc::clone(&requires_leader) };
+        let changes = stream::try_unfold((access, reader), async |(access, reader)| {
+            let (changes, reader) = access.call(|running| reader.next(running)).await??;
+            Ok(Some((changes, (access, reader))))
         });
-        Self(changes.fuse().boxed())
+        Self { changes: changes.fuse().boxed(), requires_leader }
+    }
+
+    /// Makes the watch end with [`Error::Unavailable`] within seconds if its node is cut off, instead of
+    /// waiting. Resume it at another node.
+    #[must_use]
+    pub fn require_leader(self) -> Self {
+        self.requires_leader.store(true, Relaxed);
+        self
     }
 
     /// Waits for the next revision that changed something. This method is cancel safe.
@@ -131,39 +160,40 @@ impl Watch {
     /// # Errors
     /// [`Error::Compacted`], or the node has stopped.
     pub async fn recv(&mut self) -> Result<Changes, Error> {
-        self.0.next().await.unwrap_or(Err(Error::Stopped))
+        self.changes.next().await.unwrap_or(Err(Error::Stopped))
     }
 }
 
-impl Cursor {
+impl Reader {
     async fn next(mut self, running: Arc<RunningNode>) -> Result<(Changes, Self), Error> {
-        let mut applied = running.node.applied();
+        let node = &running.node;
+        let mut applied = node.applied();
         loop {
             applied.mark_unchanged();
-            if let Some(changes) = self.step(&running.node.table())? {
+            // Only the leader can tell a revision that this node lacks from one that does not exist.
+            let is_ahead = self.feed.is_ahead_of(&node.table());
+            if (!is_ahead || catch_up(node).await.is_ok())
+                && let Some(changes) = self.step(&node.table())?
+            {
                 return Ok((changes, self));
             }
-            applied.changed().await.map_err(|_| Error::Stopped)?;
+            if self.requires_leader.load(Relaxed) {
+                check_current(node).await.map_err(Error::Unavailable)?;
+            }
+            if let Ok(Err(_)) = timeout(CHECK_INTERVAL, applied.changed()).await {
+                return Err(Error::Stopped);
+            }
         }
     }
 
-    /// Advances to the next revision that has events, or to the table's revision if there is none.
     fn step(&mut self, table: &RouteInfo) -> Result<Option<Changes>, Error> {
-        if self.revision < table.history_complete_after() || is_from_before_restore(table, self.revision) {
-            return Err(Error::Compacted(self.revision));
+        if self.feed.is_compacted(table) || self.feed.is_from_another_history(table) {
+            return Err(Error::Compacted(self.feed.revision));
         }
-        let mut rest = table.audit_after(self.revision).peekable();
-        while let Some(revision) = rest.peek().map(|record| record.at.index) {
-            let records: Vec<_> =
-                std::iter::from_fn(|| rest.next_if(|record| record.at.index == revision)).collect();
-            let events: Vec<_> = records.iter().filter_map(|record| Event::of(&record.event)).collect();
-            if !events.is_empty() {
-                self.revision = revision;
-                return Ok(Some(Changes { revision, events, incomplete: may_lack_topics(&records) }));
-            }
-        }
-        self.revision = self.revision.max(table.revision().map_or(0, |id| id.index));
-        Ok(None)
+        Ok(self.feed.read(table).find_map(|(revision, records)| {
+            let events: Vec<_> = records.iter().filter_map(|record| Event::of(record)).collect();
+            (!events.is_empty()).then(|| Changes { revision, events, incomplete: may_lack_topics(&records) })
+        }))
     }
 }
 
@@ -171,7 +201,7 @@ impl Stream for Watch {
     type Item = Result<Changes, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.0.poll_next_unpin(context)
+        self.changes.poll_next_unpin(context)
     }
 }
 

@@ -1,10 +1,11 @@
-//! A watch's position in the history. A cursor holds neither a table nor a queue, so a slow client just falls
-//! behind.
+//! Turns the history into the events of an HTTP watch. A cursor holds neither a table nor a queue, so a slow
+//! client just falls behind.
 
 use super::event::{START_OVER, WatchEvent};
+use super::feed::Feed;
 use crate::admin::api::{route_body, route_json};
 use crate::admin::history::{RecordView, Subject};
-use storage::route_info::{AuditRecord, may_lack_topics};
+use storage::route_info::may_lack_topics;
 use storage::{Position, RouteInfo};
 use twox_hash::XxHash3_128;
 
@@ -16,8 +17,7 @@ const REVISION_BYTES_MAX: usize = 1 << 20;
 const CHANGE_BYTES: usize = 160;
 
 pub(super) struct Cursor {
-    /// The client has everything up to this revision.
-    pub(super) revision: u64,
+    pub(super) feed: Feed,
     topic: Option<String>,
     /// The topic and broker versions at which the route was last encoded, and the route's digest.
     route_versions: Option<(Option<Position>, Position)>,
@@ -26,19 +26,19 @@ pub(super) struct Cursor {
 
 impl Cursor {
     pub(super) fn new(revision: u64, topic: Option<String>) -> Self {
-        Self { revision, topic, route_versions: None, route_digest: None }
+        Self { feed: Feed { revision }, topic, route_versions: None, route_digest: None }
     }
 
     /// Fails with a message for the client if the next records have been compacted.
     pub(super) fn check(&self, table: &RouteInfo) -> Result<(), String> {
         let oldest = table.history_complete_after();
-        if self.revision >= oldest {
+        if !self.feed.is_compacted(table) {
             return Ok(());
         }
         Err(format!(
             "compacted: {START_OVER}; the history has the changes after revision \
              {oldest}, but not all those after {}",
-            self.revision
+            self.feed.revision
         ))
     }
 
@@ -46,13 +46,8 @@ impl Cursor {
     pub(super) fn step(&mut self, table: &RouteInfo) -> Result<Vec<WatchEvent>, String> {
         self.check(table)?;
         let subject = self.topic.as_deref().map(|topic| Subject::new(table, topic));
-        let records: Vec<&AuditRecord> = table.audit_after(self.revision).collect();
         let (mut events, mut bytes) = (Vec::new(), 0);
-        for of_revision in records.chunk_by(|a, b| a.at.index == b.at.index) {
-            if bytes >= STEP_BYTES {
-                return Ok(events);
-            }
-            self.revision = of_revision.first().map_or(self.revision, |record| record.at.index);
+        for (revision, of_revision) in self.feed.read(table) {
             let wanted = of_revision.iter().filter(|r| subject.as_ref().is_none_or(|s| s.concerns(&r.event)));
             let views = wanted.filter_map(|record| RecordView::new(record));
             let fits = |view: &RecordView| {
@@ -62,12 +57,16 @@ impl Cursor {
             let changes: Vec<RecordView> = views.take_while(fits).collect();
             let cut = bytes > REVISION_BYTES_MAX;
             if cut || !changes.is_empty() {
-                let incomplete = cut || may_lack_topics(of_revision);
-                events.push(WatchEvent::Changes { revision: self.revision, changes, incomplete });
+                let incomplete = cut || may_lack_topics(&of_revision);
+                events.push(WatchEvent::Changes { revision, changes, incomplete });
+            }
+            if bytes >= STEP_BYTES {
+                break;
             }
         }
-        self.revision = table.revision().map_or(self.revision, |id| id.index);
-        events.extend(self.changed_route(table));
+        if self.feed.is_at_end_of(table) {
+            events.extend(self.changed_route(table));
+        }
         Ok(events)
     }
 
@@ -81,7 +80,7 @@ impl Cursor {
         let body = route_body(table, topic);
         let digest = XxHash3_128::oneshot(&body);
         (self.route_digest.replace(digest) != Some(digest)).then(|| WatchEvent::Route {
-            revision: self.revision,
+            revision: self.feed.revision,
             topic: topic.to_owned(),
             route: route_json(&body),
         })
@@ -123,7 +122,7 @@ mod tests {
         }
         assert_eq!(step(&mut cursor, &table), [(2, 2, false), (4, 600, false)]);
         assert_eq!(step(&mut cursor, &table), [(5, 1, false)]);
-        assert_eq!((step(&mut cursor, &table), cursor.revision), (vec![], 6));
+        assert_eq!((step(&mut cursor, &table), cursor.feed.revision), (vec![], 6));
     }
 
     #[test]

@@ -3,9 +3,11 @@
 
 mod cursor;
 mod event;
+mod feed;
 
 use event::START_OVER;
 pub(crate) use event::WatchEvent;
+pub(crate) use feed::Feed;
 
 use super::error::ApiError;
 use super::slots::HandlerGuard;
@@ -21,7 +23,6 @@ use serde::Deserialize;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::RouteInfo;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -34,8 +35,6 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// A watch is closed if the client reads nothing for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// An upper bound on the number of consecutive entries that leave no record in the history.
-const RESTORE_GAP_MIN: u64 = 10_000_000;
 
 #[derive(Clone)]
 struct Watches {
@@ -102,26 +101,25 @@ async fn begin(node: &Node, query: WatchQuery) -> Result<(Cursor, WatchEvent), A
     let now = table.revision().map_or(0, |id| id.index);
     let cluster_id = format!("{:032x}", status.cluster_id.unwrap_or_default());
     let revision = query.from.unwrap_or(now);
-    if revision > now
-        || is_from_before_restore(&table, revision)
-        || query.cluster_id.is_some_and(|id| id != cluster_id)
-    {
+    let cursor = Cursor::new(revision, query.topic);
+    if cursor.feed.is_from_another_history(&table) || query.cluster_id.is_some_and(|id| id != cluster_id) {
         let why = format!(
             "the cluster was restored or replaced, or has not reached revision {revision} (it is at {now}); {START_OVER}"
         );
         return Err(ApiError::refused(StatusCode::CONFLICT, why));
     }
-    let cursor = Cursor::new(revision, query.topic);
     cursor.check(&table).map_err(|why| ApiError::refused(StatusCode::GONE, why))?;
     Ok((cursor, WatchEvent::Start { revision, node: status.node_id, cluster_id }))
 }
 
-/// `restore` and `recover` skip many revisions. A client that resumes in that gap may have seen changes that
-/// were lost.
-pub(crate) fn is_from_before_restore(table: &RouteInfo, revision: u64) -> bool {
-    let next = table.audit_after(revision).next().map(|record| record.at.index);
-    let next = next.or(table.revision().map(|id| id.index)).unwrap_or_default();
-    revision >= table.history_complete_after() && next.saturating_sub(revision) > RESTORE_GAP_MIN
+/// Fails with a message for the client if this node has lost touch with the cluster.
+pub(crate) async fn check_current(node: &Node) -> Result<(), String> {
+    if node.is_current() { Ok(()) } else { catch_up(node).await }
+}
+
+/// Waits until this node has every acknowledged change, or fails with a message for the client.
+pub(crate) async fn catch_up(node: &Node) -> Result<(), String> {
+    confirm(node).await.map_err(|error| error.message)
 }
 
 /// Confirms that this node is up to date. A partitioned node must not let its client believe that nothing has
@@ -149,7 +147,7 @@ async fn follow(
         let step = move || {
             let text =
                 cursor.step(&table).map(|events| events.iter().map(WatchEvent::encode).collect::<String>());
-            (text, table.revision().is_none_or(|id| id.index == cursor.revision), cursor)
+            (text, cursor.feed.is_at_end_of(&table), cursor)
         };
         let (text, caught_up, moved) = raft::background(step).await.ok()?;
         cursor = moved;
@@ -158,11 +156,9 @@ async fn follow(
             Ok(text) => send(client, text).await?,
             Err(message) => return send(client, WatchEvent::Compacted { message }.encode()).await,
         }
-        let revision = cursor.revision;
+        let revision = cursor.feed.revision;
         if Instant::now() >= progress_at {
-            if !node.is_current()
-                && let Err(ApiError { message, .. }) = confirm(node).await
-            {
+            if let Err(message) = check_current(node).await {
                 return send(client, WatchEvent::Unavailable { message }.encode()).await;
             }
             send(client, WatchEvent::Progress { revision }.encode()).await?;

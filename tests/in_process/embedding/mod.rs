@@ -4,6 +4,7 @@ mod faults;
 mod host;
 mod simulated_broker;
 mod typed_client;
+mod watch;
 
 use crate::client::{Broker, Client, request};
 use crate::nodes::{PATIENCE, until};

@@ -392,3 +392,21 @@ mod wire_json {
     items!(Reader: new, value, key, entry, name, rest, advance, element, text, boolean, skip, end);
     call!(Reader::int::<i32>, _);
 }
+
+mod embedding {
+    use raft_namesrv::{
+        Answer, BrokerGroup, Changes, Client, ClientCredentials, Error, Event, LocalCluster, Node,
+        NodeBuilder, Queues, Route, SimulatedBroker, SimulatedBrokerBuilder, Status, Watch,
+    };
+
+    fields!(Answer<()>: value, revision);
+    items!(Client: linearizable, route, topics, brokers, get_kv, list_kv, put_kv, delete_kv);
+    call!(Client::new, &str);
+    call!(Client::with_credentials, &str, _);
+    items!(LocalCluster: start, namesrv_addr, node, nodes, ready, leader, stop, restart, kill, heal, add_node, shutdown);
+    items!(Node: id, address, peer_address, http_address, is_ready, is_leader, leader, leader_changed, ready,
+        revision, status, route, watch, failed, shutdown);
+    items!(SimulatedBroker: builder, address, set_topic, unregister);
+    items!(SimulatedBrokerBuilder: topic, cluster, id, credentials);
+    items!(Watch: recv, require_leader);
+}

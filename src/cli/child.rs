@@ -30,9 +30,9 @@ pub(super) fn exit_with_parent() {
     let _best_effort = rustix::process::set_parent_process_death_signal(Some(Signal::CONT));
     std::thread::spawn(move || {
         drop(io::copy(&mut io::stdin(), &mut io::sink()));
-        if !temporary.is_empty() {
-            drop(std::fs::remove_dir_all(temporary));
-        }
+        // A node that still runs may add a file while the directory is being emptied.
+        let is_refilled = |error: io::Error| error.kind() == io::ErrorKind::DirectoryNotEmpty;
+        while !temporary.is_empty() && std::fs::remove_dir_all(&temporary).is_err_and(is_refilled) {}
         std::process::exit(1);
     });
 }

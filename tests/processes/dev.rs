@@ -91,6 +91,7 @@ fn suggested_commands_work_and_no_process_is_left_behind() {
     let mut dev = dev.expect("no free ports");
     let nodes = dev.nodes();
     assert_eq!(nodes.len(), 3, "{:#?}", dev.printed);
+    assert!(dev.printed.contains(&format!("Web page: http://{}/", nodes[0][3])));
     for ((id, port), [node, pid, address, http]) in (1..).zip(dev.port..).zip(&nodes) {
         assert_eq!((node, address), (&id.to_string(), &format!("127.0.0.1:{port}")));
         assert_eq!(http, &format!("127.0.0.1:{}", port + 200));
@@ -214,4 +215,14 @@ fn nodes_of_dev_and_chaos_end_with_their_killed_parent() {
     chaos.kill().unwrap();
     chaos.wait().unwrap();
     until("the nodes have ended", || processes_with(dir.path()) == 0);
+}
+
+#[test]
+fn data_of_another_size_is_explained() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("node-3")).unwrap();
+    let mut dev = program();
+    dev.args(["dev", "--nodes", "1", "--json", "--port", &port(50).to_string(), "--data"]).arg(dir.path());
+    let stderr = String::from_utf8(dev.stdin(Stdio::null()).output().unwrap().stderr).unwrap();
+    assert!(stderr.contains("has the data of 3 nodes") && stderr.contains("Pass --nodes 3"), "{stderr}");
 }

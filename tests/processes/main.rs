@@ -26,6 +26,7 @@ mod dev;
 mod dns;
 mod docs;
 mod drop_in;
+mod fixture;
 mod full_disk;
 mod graceful_stop;
 mod identity;

@@ -1,24 +1,28 @@
 //! `dev`: runs a local cluster with one process per node.
 
+mod fixture;
+mod place;
+
 use super::Failure;
 use super::child::{self, fitting_connection_limit};
 use super::output::{self, shell_word};
 use crate::node::config::{DEFAULT_PORT, HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::node::logging::LOG_VARIABLE;
 use futures_util::future::{join_all, select_all};
+use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Child;
+use tokio::process::{Child, ChildStdout};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 /// Flags of `dev`.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Args {
     /// Number of nodes, 1 to 9
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
@@ -26,9 +30,16 @@ pub(crate) struct Args {
     /// Directory for the nodes' data, which persists between runs
     #[arg(long, value_name = "DIR", default_value = "data/dev")]
     data: PathBuf,
-    /// RocketMQ port of the first node; the others use consecutive ports (peer ports: +100, HTTP ports: +200)
-    #[arg(long, default_value_t = DEFAULT_PORT, value_parser = clap::value_parser!(u16).range(1..=65000))]
+    /// RocketMQ port of the first node; the others use consecutive ports (peer ports: +100, HTTP ports: +200);
+    /// with --temporary, 0 picks free ports
+    #[arg(long, default_value_t = DEFAULT_PORT, value_parser = clap::value_parser!(u16).range(..=65000))]
     port: u16,
+    /// Keep the data in a temporary directory, and delete it at the end
+    #[arg(long, conflicts_with = "data")]
+    temporary: bool,
+    /// Print the addresses as one JSON line, then obey `kill N`, `start N`, `pause N` and `resume N` until stdin closes
+    #[arg(long)]
+    json: bool,
 }
 
 /// How long to wait for the nodes before reporting the ones that are not ready.
@@ -58,6 +69,7 @@ impl Drop for NodeProcess {
 /// # Errors
 /// Fails if a node does not start, or once all nodes have exited.
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
+    let (args, _place) = &place::choose(args)?;
     let program = std::env::current_exe()
         .map_err(|e| Failure::refused(format!("cannot find this program to start nodes: {e}")))?;
     let restart = signal(SignalKind::user_defined1())
@@ -79,8 +91,16 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     for node in &mut nodes {
         write_pid_file(node, &args.data);
     }
-    print_instructions(&program, &nodes, &args.data)?;
-    let result = watch(&program, args, &mut nodes, restart, stop).await;
+    let result = if args.json {
+        tokio::select! {
+            biased;
+            () = stop => Ok(()),
+            result = fixture::serve(&program, args, &mut nodes) => result,
+        }
+    } else {
+        print_instructions(&program, &nodes, &args.data)?;
+        watch(&program, args, &mut nodes, restart, stop).await
+    };
     stop_all(nodes).await;
     result
 }
@@ -105,15 +125,10 @@ async fn boot(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) -> Resu
     for node in nodes.iter_mut() {
         let Some(stdout) = node.child.stdout.take() else { continue };
         let id = node.id;
-        booted.spawn(async move {
-            let mut lines = BufReader::new(stdout).lines();
-            let first = lines.next_line().await;
-            tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
-            (id, matches!(first, Ok(Some(_))))
-        });
+        booted.spawn(async move { (id, has_booted(stdout).await) });
     }
     let mut waiting: BTreeMap<u16, &str> = nodes.iter().map(|node| (node.id, &*node.http_address)).collect();
-    let deadline = Instant::now() + READY_WAIT;
+    let deadline = Instant::now() + if args.json { fixture::READY_WAIT } else { READY_WAIT };
     while let Ok(Some(result)) = timeout_at(deadline, booted.join_next()).await {
         match result {
             Ok((id, true)) => drop(waiting.remove(&id)),
@@ -126,10 +141,21 @@ async fn boot(program: &Path, args: &Args, nodes: &mut Vec<NodeProcess>) -> Resu
     // A node must never block on a full pipe.
     booted.detach_all();
     for (id, http) in waiting {
+        if args.json {
+            return Err(Failure::refused(format!("node {id} did not become ready; see its output above")));
+        }
         let program = shell_word(&program.to_string_lossy());
         output::line(&format!("Node {id} is not ready yet: `{program} probe --http {http}` shows why."))?;
     }
     Ok(())
+}
+
+/// Waits for a node's boot line. Returns `false` if the node exits first.
+async fn has_booted(stdout: ChildStdout) -> bool {
+    let mut lines = BufReader::new(stdout).lines();
+    let first = lines.next_line().await;
+    tokio::spawn(async move { while let Ok(Some(_)) = lines.next_line().await {} });
+    matches!(first, Ok(Some(_)))
 }
 
 fn members(args: &Args) -> String {
@@ -157,7 +183,7 @@ fn start(program: &Path, args: &Args, id: u16, members: &str) -> Result<NodeProc
     let words: Vec<_> = flags.iter().map(|flag| shell_word(flag)).collect();
     let command_line = format!("{} {}", shell_word(&program.to_string_lossy()), words.join(" "));
     let failed = |e| Failure::refused(format!("cannot start node {id} ({command_line}): {e}"));
-    let mut command = child::command(program, None).map_err(failed)?;
+    let mut command = child::command(program, args.temporary.then_some(&*args.data)).map_err(failed)?;
     if std::env::var_os(LOG_VARIABLE).is_none() {
         // Keep the nodes' logs from drowning out this command's output.
         command.env(LOG_VARIABLE, "warn");
@@ -185,10 +211,11 @@ fn print_instructions(program: &Path, nodes: &[NodeProcess], data: &Path) -> Res
     let program = shell_word(&program.to_string_lossy());
     let directory = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
     let kill = format!("kill -9 $(cat {}/node-$CHAOS_NODE.pid)", shell_word(&directory.to_string_lossy()));
+    let page = nodes.first().map_or("", |node| &node.http_address);
     let kill = shell_word(&kill);
     let restart = format!("kill -USR1 {}", std::process::id());
     output::text(&format!(
-        "\nFor brokers and clients: NAMESRV_ADDR='{all}'\nData: {}\n\nTry, in another terminal:\n\n  \
+        "\nFor brokers and clients: NAMESRV_ADDR='{all}'\nWeb page: http://{page}/\nData: {}\n\nTry, in another terminal:\n\n  \
          # show each node's role, revision and readiness\n  \
          {program} status -n '{all}'\n  \
          # simulate four brokers with 100 topics; they unregister when you stop the command\n  \
@@ -269,6 +296,8 @@ async fn stop_all(nodes: Vec<NodeProcess>) {
 }
 
 async fn stop_node(mut node: NodeProcess) {
-    child::signal(&node.child, rustix::process::Signal::TERM);
+    child::signal(&node.child, Signal::TERM);
+    // A paused node cannot handle SIGTERM.
+    child::signal(&node.child, Signal::CONT);
     drop(node.child.wait().await);
 }

@@ -1,7 +1,7 @@
 //! The command line of `chaos`.
 
+use super::cluster::Commands;
 use super::nemesis::Kind;
-use super::target::Commands;
 use crate::cli::Failure;
 use crate::cli::output::shell_word;
 use crate::cli::target::Addresses;

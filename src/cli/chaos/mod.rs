@@ -3,6 +3,7 @@
 
 mod args;
 mod checker;
+mod cluster;
 mod display;
 mod history;
 mod monitor;
@@ -10,7 +11,6 @@ mod nemesis;
 mod recorder;
 mod report;
 mod run;
-mod target;
 mod workload;
 
 pub(crate) use args::Args;

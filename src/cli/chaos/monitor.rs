@@ -1,8 +1,8 @@
 //! Polls the status of each node, for the history, the nemesis and the display.
 
+use super::cluster::Target;
 use super::history::{Micros, Record, Role, Slot, Status};
 use super::recorder::{Recorder, lock};
-use super::target::Target;
 use crate::admin::api::StatusView;
 use crate::cli::http;
 use raft::AlertKey;

@@ -1,10 +1,10 @@
 //! Injects faults one after another, and heals each of them.
 
+use super::cluster::{Action, Link, Links, Target};
 use super::display::Display;
 use super::history::{Effect, Fault, Impact, Micros, Record, Slot};
 use super::monitor::Monitor;
 use super::recorder::Recorder;
-use super::target::{Action, Link, Links, Target};
 use clap::ValueEnum;
 use futures_util::future::join_all;
 use rand::rngs::StdRng;

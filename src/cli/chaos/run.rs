@@ -1,12 +1,12 @@
 //! One run: starts or attaches to the cluster, applies the workload and the faults, and cleans up.
 
 use super::args::Args;
+use super::cluster::{Action, Children, Target};
 use super::display::Display;
 use super::history::{FORMAT, Record, Run, SECOND};
 use super::monitor::Monitor;
 use super::nemesis::{Kind, Nemesis};
 use super::recorder::Recorder;
-use super::target::{Action, Children, Target};
 use super::workload::{BROKER_TIMEOUT, Workload};
 use crate::cli::client::Client;
 use crate::cli::dev::stop_signal;

@@ -11,7 +11,7 @@
 #   scripts/cluster.sh leader         the number of the leader
 #   scripts/cluster.sh addresses      the nodes' addresses, joined with ';'
 # Environment: DIR (data/cluster) for data, logs and pid files; HOST (127.0.0.1), the address that all listen on;
-# BASE_PORT (9876) of node 1, node 2 has the next one; NODES (3); BIN, the server's binary (default: the release build);
+# BASE_PORT (9876) of node 1, node 2 has the next one; NODES (3); BIN, the server's binary (default: the installed one, or else the release build);
 # NODE_ARGS, more arguments for each `serve`. With a HOST beyond loopback the nodes need a secret (export
 # RAFT_NAMESRV_PEER_SECRET), and changes need a token.
 set -euo pipefail
@@ -140,7 +140,7 @@ node_number() {
 running_node() {
   local node=$1
   if [ "$node" = leader ]; then
-    binary
+    installed_binary
     node=$(leader) || die "no node is the leader; see '$0 status'"
   fi
   node_number "$node"
@@ -151,7 +151,7 @@ running_node() {
 case "${1:-}" in
   -h | --help) usage ;;
   start)
-    binary
+    installed_binary
     if [ $# -gt 1 ]; then
       node_number "$2"
       nodes=$2
@@ -189,7 +189,7 @@ case "${1:-}" in
     fi
     ;;
   chaos)
-    binary
+    installed_binary
     shift
     for node in $(seq "$NODES"); do running_node "$node" >/dev/null; done
     export DIR HOST BASE_PORT NODES
@@ -200,11 +200,11 @@ case "${1:-}" in
     exec "$BIN" chaos --addr "$(addresses)" "${commands[@]}" "$@"
     ;;
   status)
-    binary
+    installed_binary
     "$BIN" status --addr "$(addresses)"
     ;;
   leader)
-    binary
+    installed_binary
     leader
     ;;
   addresses) addresses ;;

@@ -3,7 +3,7 @@
 #   scripts/chaos/kill-random.sh [--seconds N] [--seed S]     30 seconds and a random seed by default
 # The seed, which is printed, decides who is killed and when. At the end: no look-up failed at a node that was up, every
 # acknowledged write is at every node, and all nodes have the same state.
-# BIN names the server's binary (default: the release build). The last line is 'N passed, N failed'; the exit code is 1
+# BIN names the server's binary (default: the installed one, or else the release build). The last line is 'N passed, N failed'; the exit code is 1
 # if any failed, and then data and logs stay.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../lib/common.sh"
@@ -18,7 +18,7 @@ while [ $# -gt 0 ]; do
     *) die "unknown argument $1; see --help" ;;
   esac
 done
-binary
+installed_binary
 . "$repository/scripts/lib/chaos.sh"
 trap chaos_cleanup EXIT
 

@@ -25,6 +25,16 @@ binary() {
   export BIN
 }
 
+# For the scripts that users run. A test of this checkout calls `binary`, because an installed one may be older.
+installed_binary() {
+  if [ -z "${BIN:-}" ]; then
+    BIN=$(type -P raft-namesrv) || command -v cargo >/dev/null \
+      || die "neither raft-namesrv nor cargo is on the PATH; install one of them, or set BIN"
+    echo "using ${BIN:-the release build of this checkout}; set BIN for another binary" >&2
+  fi
+  binary
+}
+
 # Reads the table of `raft-namesrv status` and gives the number of the leader, the one of the newest term should two
 # claim to be it.
 leader_in_status() { awk '$3 == "leader" && $4 >= term { term = $4; node = $2 } END { if (!node) exit 1; print node }'; }

@@ -44,3 +44,24 @@ fn process_is_gone_only_when_its_last_thread_is() {
     child.wait().unwrap();
     assert!(holds(&format!("gone {pid}")));
 }
+
+#[test]
+fn scripts_use_the_installed_binary_and_say_so() {
+    let dir = tempfile::tempdir().unwrap();
+    let installed = dir.path().join("raft-namesrv");
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_raft-namesrv"), &installed).unwrap();
+    std::os::unix::fs::symlink("/bin/false", dir.path().join("cargo")).unwrap();
+    for (script, first) in [("query.sh", "orders"), ("chaos/pause.sh", "--seed=7")] {
+        let mut command = Command::new(format!("{SCRIPTS}/{script}"));
+        command
+            .args([first, "--help"])
+            .env_clear()
+            .env("PATH", format!("{}:/usr/bin:/bin", dir.path().display()));
+        let output = command.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        assert!(
+            output.stderr.starts_with(format!("using {};", installed.display()).as_bytes()),
+            "{output:?}"
+        );
+    }
+}

@@ -2,9 +2,11 @@
 
 use super::fleet::Topic;
 use crate::cli::identity;
+use crate::remoting::broker_requests::{self, BrokerHeader};
 use crate::remoting::wire::codes::request;
 use crate::remoting::wire::{RemotingCommand, Serialization, encode_head};
 use bytes::{Bytes, BytesMut};
+use storage::command::DataVersion;
 
 /// The cluster name of the benchmark's brokers, and the namespace of its KV entries.
 const NAME: &str = "bench";
@@ -45,48 +47,29 @@ pub(super) fn delete(key: u16) -> Frame {
     kv_request(request::DELETE_KV_CONFIG, key).into()
 }
 
-fn broker_request(code: i32, broker: u16) -> RemotingCommand {
-    RemotingCommand::request(code, 0)
-        .with("clusterName", NAME)
-        .with("brokerName", &format!("bench-{broker}"))
-        .with("brokerAddr", &format!("127.0.0.1:{}", 50_000 + u32::from(broker)))
-        .with("brokerId", "0")
+fn header(broker: u16) -> BrokerHeader {
+    let address = format!("127.0.0.1:{}", 50_000 + u32::from(broker));
+    BrokerHeader { cluster: NAME.to_owned(), name: format!("bench-{broker}"), address, id: 0 }
 }
 
 pub(super) fn unregister(broker: u16) -> Frame {
-    broker_request(request::UNREGISTER_BROKER, broker).into()
+    header(broker).unregister().into()
 }
 
-/// A registration body with every field that a Java broker sends.
-pub(super) struct TopicTable {
-    body: Bytes,
-    crc32: String,
-}
+/// A registration body.
+pub(super) struct TopicTable(broker_requests::TopicTable);
 
 impl TopicTable {
     /// Each `version` has its own DataVersion and a different queue count for one topic.
     pub(super) fn new(topics: &[Topic], version: u32) -> Self {
-        let config = |(index, Topic { number, queues }): (usize, &Topic)| {
-            let name = topic(*number);
-            let queues = if index == topics.len() / 2 { queues + version } else { *queues };
-            format!(
-                r#""{name}":{{"attributes":{{}},"order":false,"perm":6,"readQueueNums":{queues},"topicFilterType":"SINGLE_TAG","topicName":"{name}","topicSysFlag":0,"writeQueueNums":{queues}}}"#
-            )
-        };
-        let table = topics.iter().enumerate().map(config).collect::<Vec<_>>().join(",");
-        let body = format!(
-            r#"{{"filterServerList":[],"topicConfigSerializeWrapper":{{"dataVersion":{{"counter":{version},"stateVersion":0,"timestamp":1}},"topicConfigTable":{{{table}}}}}}}"#
-        );
-        let crc32 = (crc32fast::hash(body.as_bytes()) & 0x7fff_ffff).to_string();
-        Self { body: body.into(), crc32 }
+        let configs = topics.iter().enumerate().map(|(index, Topic { number, queues })| {
+            (topic(*number), u64::from(if index == topics.len() / 2 { queues + version } else { *queues }))
+        });
+        let version = DataVersion { counter: version.into(), state_version: 0, timestamp: 1 };
+        Self(broker_requests::TopicTable::new(version, configs))
     }
 
     pub(super) fn register(&self, broker: u16) -> Frame {
-        broker_request(request::REGISTER_BROKER, broker)
-            .with("haServerAddr", "127.0.0.1:10912")
-            .with("compressed", "false")
-            .with("bodyCrc32", &self.crc32)
-            .with_body(self.body.clone())
-            .into()
+        header(broker).register("127.0.0.1:10912", &self.0).into()
     }
 }

@@ -58,6 +58,11 @@ impl Client {
         self.connection.request(code)
     }
 
+    /// Gives a request the next request ID.
+    pub(crate) fn numbered(&mut self, command: RemotingCommand) -> RemotingCommand {
+        RemotingCommand { opaque: self.request(command.code).opaque, ..command }
+    }
+
     /// Sends a request and returns the response, whatever its code.
     ///
     /// # Errors

@@ -4,12 +4,14 @@ use super::{GroupState, Observation, Replica, Role, Shared, TIMEOUT};
 use crate::cli::Failure;
 use crate::cli::client::Client;
 use crate::controller::SyncStateSet;
+use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
-use serde_json::{Map, json};
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::command::DataVersion;
 use storage::runtime::{Runtime, SystemRuntime};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -97,7 +99,7 @@ impl Process {
             let process = *changes.borrow_and_update();
             let id = self.replica().store.lock().id;
             if let Some((role, id)) = process.role.zip(id).filter(|_| process.is_running) {
-                let command = self.registration(client.request(request::REGISTER_BROKER), role, id);
+                let command = client.numbered(self.registration(role, id));
                 let is_ok = client.call(&command).await?.code == result::SUCCESS;
                 (self.shared.options.observer)(Observation::Registered { is_ok });
             }
@@ -105,23 +107,17 @@ impl Process {
         }
     }
 
-    fn registration(&self, command: RemotingCommand, role: Role, id: i64) -> RemotingCommand {
-        let config = |name: &String| {
-            (name.clone(), json!({ "topicName": name, "readQueueNums": 4, "writeQueueNums": 4, "perm": 6 }))
+    fn registration(&self, role: Role, id: i64) -> RemotingCommand {
+        let (options, epoch) = (&self.shared.options, role.epoch.into());
+        let version = DataVersion { counter: epoch, state_version: epoch, timestamp: epoch };
+        let header = BrokerHeader {
+            cluster: options.cluster.clone(),
+            name: options.broker.clone(),
+            address: self.replica().address.clone(),
+            id: if role.is_master { 0 } else { id.cast_unsigned() },
         };
-        let wrapper = json!({
-            "dataVersion": { "counter": role.epoch, "stateVersion": role.epoch, "timestamp": role.epoch },
-            "topicConfigTable": self.shared.options.topics.iter().map(config).collect::<Map<_, _>>(),
-        });
-        let body = json!({ "filterServerList": [], "topicConfigSerializeWrapper": wrapper }).to_string();
-        self.shared
-            .named(command)
-            .with("brokerAddr", &self.replica().address)
-            .with("haServerAddr", &self.replica().address)
-            .with("brokerId", &if role.is_master { 0 } else { id }.to_string())
-            .with("compressed", "false")
-            .with("bodyCrc32", &(crc32fast::hash(body.as_bytes()) & 0x7fff_ffff).to_string())
-            .with_body(body)
+        header
+            .register(&header.address, &TopicTable::new(version, options.topics.iter().map(|name| (name, 4))))
     }
 
     async fn follow_controller(&self, client: &mut Client) -> Result<(), Failure> {

@@ -141,7 +141,10 @@ impl Workload {
         let context = &self.context;
         for broker in &self.brokers.started {
             session
-                .send(request::UNREGISTER_BROKER, |command| context.identify(command, broker))
+                .send(request::UNREGISTER_BROKER, |command| RemotingCommand {
+                    opaque: command.opaque,
+                    ..context.header(broker).unregister()
+                })
                 .await
                 .then_some(())?;
         }

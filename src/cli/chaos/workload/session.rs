@@ -3,15 +3,16 @@
 use crate::cli::chaos::history::{Broker, Group, Op, Outcome, Record, Request, Route, Slot};
 use crate::cli::chaos::recorder::{Recorder, lock};
 use crate::cli::client::Client;
+use crate::remoting::broker_requests::{BrokerHeader, TopicTable};
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
 use serde::Deserialize;
-use serde_json::json;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use storage::command::DataVersion;
 use tokio::time::Instant;
 
 /// The same timeout as in Java's brokers and clients.
@@ -71,41 +72,27 @@ impl RunContext {
                 .with("acceptStandardJsonOnly", "true")
                 .with("__READ_MODE", mode(*linearizable)),
             Request::Register { broker, incremental } => {
-                let body = self.registration_body(broker, *incremental);
-                self.identify(client.request(request::REGISTER_BROKER), broker)
-                    .with("haServerAddr", &broker.address)
+                let command =
+                    self.header(broker).register(&broker.address, &self.topic_table(broker, *incremental));
+                client
+                    .numbered(command)
                     .with("heartbeatTimeoutMillis", &BROKER_TIMEOUT.as_millis().to_string())
-                    .with("compressed", "false")
-                    .with("bodyCrc32", &(crc32fast::hash(&body) & 0x7fff_ffff).to_string())
-                    .with_body(body)
             }
         }
     }
 
-    fn registration_body(&self, broker: &Broker, incremental: bool) -> Vec<u8> {
-        let config = |(name, queues): (String, u64)| {
-            let config =
-                json!({ "topicName": name, "readQueueNums": queues, "writeQueueNums": queues, "perm": 6 });
-            (name, config)
-        };
+    fn topic_table(&self, broker: &Broker, incremental: bool) -> TopicTable {
         let topics = self.topics().into_iter().zip([broker.queues, 1]).take(if incremental { 1 } else { 2 });
-        let version = broker.epoch + broker.queues;
-        let wrapper = json!({
-            "dataVersion": { "counter": version, "stateVersion": broker.epoch, "timestamp": version },
-            "topicConfigTable": topics.map(config).collect::<serde_json::Map<_, _>>(),
-        });
-        json!({ "filterServerList": [], "topicConfigSerializeWrapper": wrapper }).to_string().into_bytes()
+        let counter = (broker.epoch + broker.queues).cast_signed();
+        TopicTable::new(
+            DataVersion { counter, state_version: broker.epoch.cast_signed(), timestamp: counter },
+            topics,
+        )
     }
 
-    pub(super) fn identify(&self, command: RemotingCommand, broker: &Broker) -> RemotingCommand {
-        self.name_broker(command, broker).with("brokerId", &broker.id.to_string())
-    }
-
-    fn name_broker(&self, command: RemotingCommand, broker: &Broker) -> RemotingCommand {
-        command
-            .with("clusterName", &self.name)
-            .with("brokerName", &broker.group)
-            .with("brokerAddr", &broker.address)
+    pub(super) fn header(&self, broker: &Broker) -> BrokerHeader {
+        let Broker { group, address, id, .. } = broker.clone();
+        BrokerHeader { cluster: self.name.clone(), name: group, address, id }
     }
 }
 
@@ -205,8 +192,7 @@ impl Session {
     /// Sends a heartbeat if there is a connection. Heartbeats are one-way and are not recorded.
     pub(super) async fn heartbeat(&mut self, broker: &Broker) {
         let Some(client) = &mut self.client else { return };
-        // With a broker id, it would be a heartbeat for the controller.
-        let command = self.context.name_broker(client.request(request::BROKER_HEARTBEAT), broker).oneway();
+        let command = client.numbered(self.context.header(broker).heartbeat());
         if client.send(&command).await.is_err() {
             self.client = None;
         }

@@ -3,7 +3,7 @@
 
 use super::access::Access;
 use super::{Error, log_context};
-use crate::node::RunningNode;
+use crate::node::{Listeners, RunningNode};
 use crate::run::{Launch, consensus_runtime};
 use crate::server::Port;
 use parking_lot::Mutex;
@@ -25,8 +25,8 @@ const BLOCKING_WAIT: Duration = Duration::from_secs(10);
 pub(super) struct Resources {
     /// The number of threads that serve requests.
     pub(super) workers: usize,
-    /// Released just before the node binds them.
-    pub(super) reserved: Vec<Port>,
+    /// The RocketMQ, peer and HTTP ports, if they are already bound.
+    pub(super) reserved: Option<[Port; 3]>,
     /// Kept until the node has stopped.
     pub(super) directory: Option<Arc<TempDir>>,
 }
@@ -104,8 +104,7 @@ fn run(
     launch.host.consensus = Some(consensus.handle().clone());
     launch.log_warnings();
     let result = runtime.block_on(async {
-        drop(reserved);
-        let listeners = launch.bind()?;
+        let listeners = reserved.map_or_else(|| launch.bind(), Listeners::on)?;
         // The host program controls the limit, so do not raise it.
         let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let running = launch.run(listeners, open_files, signals.stop.cancelled(), |running| {

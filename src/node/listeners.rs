@@ -29,6 +29,13 @@ impl Listeners {
             http: Some(listen(http).map_err(|error| refusal("HTTP", http, &error))?),
         })
     }
+
+    /// Takes over ports that are already bound.
+    pub(crate) fn on([clients, peers, http]: [Port; 3]) -> Result<Self, RunError> {
+        let open =
+            |users, mut port: Port| port.listen().map_err(|error| refusal(users, port.address(), &error));
+        Ok(Self { clients, peers: open("the other nodes", peers)?, http: Some(open("HTTP", http)?) })
+    }
 }
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {

@@ -34,7 +34,7 @@ impl Port {
     }
 
     /// Starts listening.
-    pub(super) fn listen(&mut self) -> io::Result<TcpListener> {
+    pub(crate) fn listen(&mut self) -> io::Result<TcpListener> {
         let socket = self.reserved.take().map_or_else(|| reserve(self.address), Ok)?;
         // Accepted connections inherit this, so that they do not block this node from binding again.
         socket.set_reuseaddr(true)?;

@@ -1,16 +1,21 @@
 //! One node of a local cluster, which keeps its ports and its data while it is stopped.
 
 use super::partition::Partition;
+use crate::embed::node::POLL_INTERVAL;
 use crate::embed::threads::Resources;
 use crate::embed::{Error, Node, NodeBuilder};
 use crate::server::Port;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 use tempfile::TempDir;
+use tokio::time::{Instant, sleep};
 
 const FREE_PORT: &str = "127.0.0.1:0";
 /// Stands in the member list until all ports are bound. Nothing connects to it.
 const UNBOUND: &str = "127.0.0.1:1";
+/// A process that the program is starting holds a copy of each socket until its exec.
+const PORT_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct Member {
@@ -21,7 +26,7 @@ pub(super) struct Member {
     pub(super) has_member_list: bool,
     pub(super) node: Option<Node>,
     /// Reserves the ports of a stopped node. The reserved ports refuse connections.
-    reserved: Vec<Port>,
+    reserved: Option<[Port; 3]>,
 }
 
 impl Member {
@@ -41,17 +46,14 @@ impl Member {
                 "the settings change the id of node {id}; leave it as it is"
             )));
         }
-        let bind = |address| {
-            Port::bind(address).map_err(|error| Error::Listen(format!("node {id} on {address}: {error}")))
-        };
-        let ports = [bind(config.listen)?, bind(config.peer_listen)?, bind(config.http_listen)?];
+        let ports = bind(id, [config.listen, config.peer_listen, config.http_listen])?;
         let addresses @ [client, peer, http] = ports.each_ref().map(Port::address);
         Ok(Self {
             builder: builder.listen(client).peer_listen(peer).http_listen(http),
             addresses,
             has_member_list: config.node.members.iter().any(|member| member.address != UNBOUND),
             node: None,
-            reserved: ports.into(),
+            reserved: Some(ports),
         })
     }
 
@@ -77,7 +79,7 @@ impl Member {
         let mut launch = self.builder.prepare().await?;
         let (partition, own) = (partition.clone(), self.peer_address().to_string());
         launch.host.wrap_network = Some(Box::new(|network| partition.wrap(own, network)));
-        let reserved = std::mem::take(&mut self.reserved);
+        let reserved = Some(self.take_ports().await?);
         let resources = Resources { workers: 1, reserved, directory: Some(Arc::clone(directory)) };
         self.node = Some(Node::spawn(launch, resources).await?);
         Ok(())
@@ -93,8 +95,18 @@ impl Member {
     pub(super) fn kill(&mut self) {
         let Some(node) = self.node.take() else { return };
         node.threads.kill();
-        // If another process grabbed the port first, the next restart reports it.
-        self.reserved = self.addresses.iter().filter_map(|address| Port::bind(*address).ok()).collect();
+        // If a port is still in use, the next start waits for it.
+        self.reserved = bind(node.id(), self.addresses).ok();
+    }
+
+    async fn take_ports(&mut self) -> Result<[Port; 3], Error> {
+        let deadline = Instant::now() + PORT_WAIT;
+        loop {
+            match self.reserved.take().map_or_else(|| bind(self.builder.id(), self.addresses), Ok) {
+                Err(_) if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
+                done => return done,
+            }
+        }
     }
 }
 
@@ -103,6 +115,13 @@ impl Drop for Member {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+fn bind(id: u64, [client, peer, http]: [SocketAddr; 3]) -> Result<[Port; 3], Error> {
+    let one = |address| {
+        Port::bind(address).map_err(|error| Error::Listen(format!("node {id} on {address}: {error}")))
+    };
+    Ok([one(client)?, one(peer)?, one(http)?])
 }
 
 /// Replaces a wildcard with loopback.

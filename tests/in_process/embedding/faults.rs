@@ -23,7 +23,7 @@ async fn killed_nodes_lose_nothing() {
     let handle = cluster.node(leader).unwrap().clone();
     cluster.kill(leader).unwrap();
     assert_eq!(handle.failed().await, Error::Stopped);
-    assert!(crate::client::Client::is_refused(handle.address()).await);
+    until("the port is closed", async || crate::client::Client::is_refused(handle.address()).await).await;
     put(&client, "kept").await;
     assert!(client.route("orders").await.unwrap().value.is_some());
 

@@ -136,3 +136,35 @@ fn panic_hook_stays_the_programs() {
         assert_eq!(std::ptr::from_ref(&*std::panic::take_hook()).addr(), address);
     });
 }
+
+/// Between fork and exec, a child has a copy of every socket, which keeps a closed port in use.
+#[test]
+fn nodes_restart_while_the_program_starts_processes() {
+    own_process::run(|| {
+        let restarts = std::thread::spawn(|| {
+            small_runtime().block_on(async {
+                let mut cluster = LocalCluster::start(1).await.unwrap();
+                for _ in 0..20 {
+                    cluster.kill(1).unwrap();
+                    cluster.restart(1).await.unwrap();
+                }
+            });
+        });
+        while !restarts.is_finished() {
+            assert!(std::process::Command::new("true").status().unwrap().success());
+        }
+        restarts.join().unwrap();
+    });
+}
+
+#[test]
+fn ports_are_free_as_soon_as_a_node_has_stopped() {
+    own_process::run(|| {
+        let (dir, host) = (tempfile::tempdir().unwrap(), super::own_host());
+        let builder = on_free_ports(dir.path()).listen(format!("{host}:9001"));
+        let builder = builder.peer_listen(format!("{host}:9002")).http_listen(format!("{host}:9003"));
+        for _ in 0..30 {
+            small_runtime().block_on(async { builder.clone().start().await?.shutdown().await }).unwrap();
+        }
+    });
+}

@@ -17,6 +17,12 @@ fn on_free_ports(data: &Path) -> NodeBuilder {
     Node::builder(1, data).listen("127.0.0.1:0")
 }
 
+/// An address of this process's own, on which fixed ports are free.
+fn own_host() -> String {
+    let [_, high, middle, low] = std::process::id().to_be_bytes();
+    format!("127.{}.{middle}.{low}", 128 | high)
+}
+
 async fn alone(builder: NodeBuilder) -> Node {
     let node = builder.start().await.unwrap();
     timeout(PATIENCE, node.ready()).await.unwrap().unwrap();
@@ -81,15 +87,6 @@ async fn stopped_or_dropped_node_releases_its_directory_despite_a_watch() {
         Err(_) => false,
     })
     .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn ports_are_free_as_soon_as_a_node_has_stopped() {
-    let mut cluster = LocalCluster::start(1).await.unwrap();
-    for _ in 0..30 {
-        cluster.restart(1).await.unwrap();
-    }
-    cluster.shutdown().await.unwrap();
 }
 
 #[tokio::test]
@@ -166,9 +163,7 @@ async fn local_cluster_survives_restarts_and_a_watch_resumes_elsewhere() {
 
 #[tokio::test]
 async fn local_cluster_listens_where_it_is_told() {
-    // An address of this process's own, on which fixed ports are free.
-    let [_, high, middle, low] = std::process::id().to_be_bytes();
-    let host = format!("127.{}.{middle}.{low}", 128 | high);
+    let host = own_host();
     let cluster = LocalCluster::start_with(2, |node| match node.id() {
         1 => node.listen(format!("{host}:9001")).peer_listen(format!("{host}:9101")),
         _ => node.set("bindAddress", &host).set("listenPort", 9002).http_listen(format!("{host}:9202")),

@@ -12,7 +12,7 @@ thread_local! {
 
 /// Returns a function that puts its thread inside the node's span, under the caller's subscriber.
 pub(super) fn entry(id: u64) -> impl Fn() + Clone + Send + Sync + 'static {
-    // At this level, no filter that lets a line pass disables the span.
+    // The highest level, so that the id stays when only errors are logged.
     let span: Span = tracing::error_span!(parent: None, "node", id);
     move || {
         let subscriber = span.with_subscriber(|(_, subscriber)| dispatcher::set_default(subscriber));

@@ -140,7 +140,7 @@ impl Node {
         let lookup = lookup.with("topic", topic).with("acceptStandardJsonOnly", "true");
         let reply =
             self.access.call(async |running| running.service.read_locally(lookup, running.address).await);
-        let reply = reply.await?;
+        let reply = reply.await.map_err(|stopped| Error::Unavailable(stopped.to_string()))?;
         match reply.code {
             result::SUCCESS => Route::parse(&reply.body).map(Some),
             result::TOPIC_NOT_EXIST => Ok(None),

@@ -80,7 +80,7 @@ async fn clones_share_a_node_and_do_not_hold_a_stopped_one() {
     let revision = node.revision();
 
     node.clone().shutdown().await.unwrap();
-    assert_eq!(node.route("b_t0").await, Err(Error::Stopped));
+    assert!(matches!(node.route("b_t0").await, Err(Error::Unavailable(_))));
     assert!(
         !node.is_ready() && !node.is_leader() && !node.status().await.ready && node.revision() >= revision
     );

@@ -118,7 +118,8 @@ impl Broker {
         loop {
             let State { phase, change, .. } = *states.borrow_and_update();
             match phase {
-                Phase::Leaving => return false,
+                // The last connection may have died unnoticed, so a new one gets one attempt.
+                Phase::Leaving => return self.run_session(address).await.is_ok(),
                 Phase::Dead => {}
                 Phase::Alive => match self.run_session(address).await {
                     Ok(Phase::Leaving) => return true,

@@ -38,3 +38,15 @@ async fn start_fails_without_a_nameserver() {
         "{error}"
     );
 }
+
+#[tokio::test]
+async fn unregisters_right_after_every_node_restarted() {
+    let mut cluster = LocalCluster::start(1).await.unwrap();
+    let broker =
+        SimulatedBroker::builder("a").topic("orders", 8).start(cluster.namesrv_addr()).await.unwrap();
+    cluster.stop(1).await.unwrap();
+    cluster.restart(1).await.unwrap();
+    cluster.ready().await.unwrap();
+    broker.unregister().await.unwrap();
+    assert_eq!(cluster.node(1).unwrap().route("orders").await, Ok(None));
+}

@@ -226,3 +226,24 @@ fn data_of_another_size_is_explained() {
     let stderr = String::from_utf8(dev.stdin(Stdio::null()).output().unwrap().stderr).unwrap();
     assert!(stderr.contains("has the data of 3 nodes") && stderr.contains("Pass --nodes 3"), "{stderr}");
 }
+
+#[test]
+fn run_with_too_many_nodes_does_not_change_the_advice() {
+    let dir = tempfile::tempdir().unwrap();
+    let dev = |nodes: &str| {
+        let mut dev = program();
+        dev.args(["dev", "--nodes", nodes, "--json", "--port", &port(54).to_string(), "--data"]);
+        dev.arg(dir.path()).stdin(Stdio::null());
+        dev
+    };
+    assert!(dev("1").output().unwrap().status.success());
+    let mut mistaken = dev("2").stderr(Stdio::null()).spawn().unwrap();
+    until("the second node has a directory", || dir.path().join("node-2").exists());
+    mistaken.kill().unwrap();
+    mistaken.wait().unwrap();
+    until("the nodes have ended", || processes_with(dir.path()) == 0);
+
+    let output = dev("1").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(!String::from_utf8_lossy(&output.stderr).contains("Pass --nodes"), "{output:?}");
+}

@@ -6,6 +6,7 @@ use crate::node::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::server::Port;
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
+use std::path::Path;
 use tempfile::TempDir;
 
 /// Above the ports that Linux gives to connections, so that a killed node's ports stay free.
@@ -39,8 +40,7 @@ pub(super) fn choose(args: &Args) -> Result<(Args, Place), Failure> {
         })?;
         args.data = place.directory.insert(directory).path().to_owned();
     }
-    let before = (1..BLOCK).filter(|id| args.data.join(format!("node-{id}")).exists()).max();
-    if let Some(before) = before.filter(|before| *before != args.nodes) {
+    if let Some(before) = former_size(&args.data).filter(|before| *before != args.nodes) {
         output::warning(&format!(
             "{} has the data of {before} nodes, and --nodes {} does not change that cluster's members. \
              Pass --nodes {before}, or start a new cluster with --temporary or another --data.",
@@ -49,6 +49,22 @@ pub(super) fn choose(args: &Args) -> Result<(Args, Place), Failure> {
         ));
     }
     Ok((args, place))
+}
+
+/// The number of nodes that the data was created with. It is recorded, because a run with more nodes adds
+/// directories but no members.
+fn former_size(data: &Path) -> Option<u16> {
+    let record = data.join("size");
+    let Some(directories) = (1..BLOCK).filter(|id| data.join(format!("node-{id}")).exists()).max() else {
+        drop(std::fs::remove_file(record));
+        return None;
+    };
+    let recorded = std::fs::read_to_string(&record).ok().and_then(|text| text.trim().parse().ok());
+    if recorded.is_none() {
+        // Only advice depends on it.
+        drop(std::fs::write(record, format!("{directories}\n")));
+    }
+    recorded.or(Some(directories))
 }
 
 /// The claim keeps other runs of `dev` away from the block, even while its nodes are down.

@@ -17,6 +17,9 @@ pub(crate) struct Args {
     /// How long to inject faults
     #[arg(long, value_name = "N", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) seconds: u32,
+    /// Inject each fault this many times, instead of for --seconds
+    #[arg(long, value_name = "N", conflicts_with = "seconds", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(super) rounds: Option<u32>,
     /// Seed of the faults and the workload [default: random]
     #[arg(long, value_name = "N")]
     pub(super) seed: Option<u64>,
@@ -98,6 +101,9 @@ impl Args {
                     .to_owned(),
             ));
         }
+        if self.rounds.is_some() && kinds.is_empty() {
+            return Err(Failure::arguments("--faults none has no rounds. Pass --seconds.".to_owned()));
+        }
         Ok(kinds)
     }
 
@@ -110,9 +116,7 @@ impl Args {
         };
         let commands: String =
             self.commands.flags().map(|(flag, command)| format!(" {flag} {}", shell_word(command))).collect();
-        format!(
-            "raft-namesrv chaos --seed {seed} --seconds {} --faults {faults} {cluster}{commands}",
-            self.seconds
-        )
+        let (unit, length) = self.rounds.map_or(("seconds", self.seconds), |rounds| ("rounds", rounds));
+        format!("raft-namesrv chaos --seed {seed} --{unit} {length} --faults {faults} {cluster}{commands}")
     }
 }

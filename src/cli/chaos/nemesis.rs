@@ -76,12 +76,17 @@ pub(super) struct Nemesis<'a> {
 }
 
 impl Nemesis<'_> {
-    /// Injects each kind once, in random order, then repeats. All faults are healed when it returns.
-    pub(super) async fn run(&self, kinds: &[Kind], seed: u64) {
+    /// Injects each kind once per round, in random order. All faults are healed when it returns.
+    pub(super) async fn run(&self, kinds: &[Kind], rounds: Option<u32>, seed: u64) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut remaining = Vec::new();
+        let mut started = 0;
         loop {
             if remaining.is_empty() {
+                if rounds == Some(started) {
+                    return;
+                }
+                started += 1;
                 remaining = kinds.to_vec();
                 remaining.shuffle(&mut random);
             }

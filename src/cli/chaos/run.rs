@@ -147,16 +147,18 @@ impl Experiment<'_> {
         }
         self.introduce().await?;
         let (seconds, timer) = (Duration::from_secs(self.args.seconds.into()), stop.clone());
-        let _timer = AbortOnDropHandle::new(tokio::spawn(async move {
-            sleep(seconds).await;
-            timer.cancel();
-        }));
+        let _timer = self.args.rounds.is_none().then(|| {
+            AbortOnDropHandle::new(tokio::spawn(async move {
+                sleep(seconds).await;
+                timer.cancel();
+            }))
+        });
         let display = Display::new(recorder.clone());
         let mut workload =
             Workload::start(self.name.clone(), target.addresses(), self.seed, recorder.clone()).await?;
         let nemesis = Nemesis { target, monitor: &monitor, recorder, display: &display, stop };
         let faults = async {
-            nemesis.run(&self.kinds, self.seed).await;
+            nemesis.run(&self.kinds, self.args.rounds, self.seed).await;
             stop.cancel();
         };
         let phases = async {
@@ -210,9 +212,11 @@ impl Experiment<'_> {
         }
         output::table(["NODE", "ADDRESS", "PAGE"], rows)?;
         let (all, name, seed, seconds) = (addresses.join(","), &self.name, self.seed, self.args.seconds);
+        let length =
+            self.args.rounds.map_or_else(|| format!("for {seconds} s"), |last| format!("to round {last}"));
         Ok(output::text(&format!(
             "\nQuery the nodes meanwhile: raft-namesrv route {name} -n {all}\n\
-             Running for {seconds} s with seed {seed}. Ctrl-C heals the faults and checks the history so far.\n"
+             Running {length} with seed {seed}. Ctrl-C heals the faults and checks the history so far.\n"
         ))?)
     }
 }

@@ -110,6 +110,10 @@ package-test: ## the Debian package under systemd, in a container (as root)
 migration-test: ## from Java's nameservers to a cluster and back, while messages flow
 	scripts/migration-test.sh --release $(JAVA_RELEASE)
 
+.PHONY: junit-test
+junit-test: ## the JUnit example, with a real broker
+	bash -ec '. scripts/lib/common.sh; binary; mvn -q -B -f examples/junit test'
+
 .PHONY: failover-test failover-rounds
 failover-test: ## real brokers fail over, and move here from Java's controller, while messages flow
 	scripts/failover-test.sh --release $(JAVA_RELEASE)

@@ -81,6 +81,10 @@ pub use node::client::ClientCredentials;
 pub use node::{Listeners, NodeConfig, RunError, RunningNode};
 pub use run::run;
 
+// For this crate's tests and benchmarks; not API.
+#[doc(hidden)]
+pub use remoting::broker_requests;
+
 // Re-exports that keep the previously released paths of internal modules working.
 #[doc(hidden)]
 #[deprecated(note = "internal; use `Node` and the other items at the root of the crate")]

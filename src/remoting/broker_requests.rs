@@ -8,17 +8,15 @@ use serde_json::Value;
 use storage::command::DataVersion;
 
 /// The body of a registration. A nameserver takes one with a single topic for an update.
-pub(crate) struct TopicTable {
+#[derive(Debug)]
+pub struct TopicTable {
     body: Bytes,
     crc32: u32,
 }
 
 impl TopicTable {
     /// Each topic is readable and writable, with the given number of queues.
-    pub(crate) fn new(
-        version: DataVersion,
-        topics: impl IntoIterator<Item = (impl Into<String>, u64)>,
-    ) -> Self {
+    pub fn new(version: DataVersion, topics: impl IntoIterator<Item = (impl Into<String>, u64)>) -> Self {
         let configs = topics.into_iter().map(|(name, queues)| {
             let name = Value::String(name.into());
             format!(
@@ -32,23 +30,34 @@ impl TopicTable {
         ))
     }
 
-    fn encoded(body: String) -> Self {
-        Self { crc32: crc32fast::hash(body.as_bytes()) & 0x7fff_ffff, body: body.into() }
+    /// Takes any body, also an invalid one.
+    pub fn encoded(body: impl Into<Bytes>) -> Self {
+        let body = body.into();
+        Self { crc32: crc32fast::hash(&body) & 0x7fff_ffff, body }
+    }
+
+    /// The bytes on the wire.
+    pub fn body(&self) -> &[u8] {
+        &self.body
     }
 }
 
 /// The broker that a request is from. The requests have no `opaque` yet.
 #[derive(Debug, Clone)]
-pub(crate) struct BrokerHeader {
-    pub(crate) cluster: String,
-    pub(crate) name: String,
-    pub(crate) address: String,
+pub struct BrokerHeader {
+    /// `brokerClusterName`.
+    pub cluster: String,
+    /// `brokerName`.
+    pub name: String,
+    /// `HOST:PORT` for clients.
+    pub address: String,
     /// 0 for the master.
-    pub(crate) id: u64,
+    pub id: u64,
 }
 
 impl BrokerHeader {
-    pub(crate) fn register(&self, ha_address: &str, topics: &TopicTable) -> RemotingCommand {
+    /// `REGISTER_BROKER`, uncompressed.
+    pub fn register(&self, ha_address: &str, topics: &TopicTable) -> RemotingCommand {
         self.identified(request::REGISTER_BROKER)
             .with("haServerAddr", ha_address)
             .with("compressed", "false")
@@ -56,12 +65,13 @@ impl BrokerHeader {
             .with_body(topics.body.clone())
     }
 
-    pub(crate) fn unregister(&self) -> RemotingCommand {
+    /// `UNREGISTER_BROKER`.
+    pub fn unregister(&self) -> RemotingCommand {
         self.identified(request::UNREGISTER_BROKER)
     }
 
     /// Has no broker id, which would make it a heartbeat for the controller.
-    pub(crate) fn heartbeat(&self) -> RemotingCommand {
+    pub fn heartbeat(&self) -> RemotingCommand {
         self.named(request::BROKER_HEARTBEAT).oneway()
     }
 

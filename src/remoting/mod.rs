@@ -1,7 +1,7 @@
 //! RocketMQ's remoting protocol: [`wire`] handles frames and headers, and [`protocol`] defines typed
 //! requests, replies and bodies.
 
-pub(crate) mod broker_requests;
+pub mod broker_requests;
 pub(crate) mod error_code;
 pub mod protocol;
 pub mod wire;

@@ -3,11 +3,13 @@
 use super::nodes::{PATIENCE, until};
 use bytes::BytesMut;
 use raft_namesrv::LocalCluster;
+use raft_namesrv::broker_requests::{BrokerHeader, TopicTable};
 use raft_namesrv::wire::{Decoder, RemotingCommand, codes::request as code, encode};
 use serde_json::{Value, json};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI32, Ordering};
+use storage::command::DataVersion;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -23,8 +25,13 @@ static OPAQUE: AtomicI32 = AtomicI32::new(1);
 
 /// Builds a request with a unique `opaque` id.
 pub(crate) fn request(code: i32, fields: &[(&str, &str)]) -> RemotingCommand {
-    let command = RemotingCommand::request(code, OPAQUE.fetch_add(1, Ordering::Relaxed));
+    let command = numbered(RemotingCommand::request(code, 0));
     fields.iter().fold(command, |command, (key, value)| command.with(key, value))
+}
+
+/// Gives a request a unique `opaque`.
+pub(crate) fn numbered(command: RemotingCommand) -> RemotingCommand {
+    RemotingCommand { opaque: OPAQUE.fetch_add(1, Ordering::Relaxed), ..command }
 }
 
 /// Encodes a command as a frame.
@@ -144,45 +151,24 @@ impl Broker {
     }
 
     pub(crate) fn body(&self) -> Vec<u8> {
-        let topics: serde_json::Map<String, Value> = self
-            .topics
-            .iter()
-            .map(|(topic, queues)| {
-                let config = json!({
-                    "attributes": {}, "order": false, "perm": 6, "readQueueNums": queues,
-                    "topicFilterType": "SINGLE_TAG", "topicName": topic, "topicSysFlag": 0,
-                    "writeQueueNums": queues,
-                });
-                (topic.clone(), config)
-            })
-            .collect();
-        let wrapper = json!({
-            "dataVersion": self.data_version(), "topicConfigTable": topics,
-            "topicQueueMappingDetailMap": {}, "topicQueueMappingInfoMap": {},
-        });
-        json!({"filterServerList": [], "topicConfigSerializeWrapper": wrapper}).to_string().into_bytes()
+        let version = DataVersion {
+            counter: self.counter,
+            state_version: self.state_version,
+            timestamp: 1_700_000_000_000,
+        };
+        let topics = self.topics.iter().map(|(topic, queues)| (topic, u64::try_from(*queues).unwrap()));
+        TopicTable::new(version, topics).body().to_vec()
     }
 
     /// Builds a `REGISTER_BROKER` request with an arbitrary body.
     pub(crate) fn register_with(&self, body: Vec<u8>) -> RemotingCommand {
-        let crc = (crc32fast::hash(&body) & 0x7FFF_FFFF).to_string();
-        let command = request(
-            code::REGISTER_BROKER,
-            &[
-                ("brokerName", &self.name),
-                ("brokerAddr", &self.address),
-                ("clusterName", &self.cluster),
-                ("haServerAddr", &format!("{}:10912", self.name)),
-                ("brokerId", &self.id.to_string()),
-                ("compressed", "false"),
-                ("bodyCrc32", &crc),
-            ],
-        );
-        let command = match self.timeout_ms {
+        let (cluster, name, address) = (self.cluster.clone(), self.name.clone(), self.address.clone());
+        let header = BrokerHeader { cluster, name, address, id: self.id.try_into().unwrap() };
+        let command = numbered(header.register(&format!("{}:10912", self.name), &TopicTable::encoded(body)));
+        match self.timeout_ms {
             Some(ms) => command.with("heartbeatTimeoutMillis", &ms.to_string()),
             None => command,
-        };
-        command.with_body(body)
+        }
     }
 
     pub(crate) fn register(&self) -> RemotingCommand {

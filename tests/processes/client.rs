@@ -4,18 +4,24 @@ use crate::process::PATIENCE;
 use bytes::BytesMut;
 use flate2::Compression;
 use flate2::write::ZlibEncoder;
+use raft_namesrv::broker_requests::{BrokerHeader, TopicTable};
 use raft_namesrv::wire::{Decoder, RemotingCommand, codes::request as code, encode};
 use rustls::ClientConnection;
-use serde_json::json;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicI32, Ordering};
+use storage::command::DataVersion;
 
 static OPAQUE: AtomicI32 = AtomicI32::new(1);
 
+/// Gives a request a unique `opaque`.
+pub(crate) fn numbered(command: RemotingCommand) -> RemotingCommand {
+    RemotingCommand { opaque: OPAQUE.fetch_add(1, Ordering::Relaxed), ..command }
+}
+
 /// Builds a request with a unique `opaque`.
 pub(crate) fn request(code: i32, fields: &[(&str, &str)]) -> RemotingCommand {
-    let command = RemotingCommand::request(code, OPAQUE.fetch_add(1, Ordering::Relaxed));
+    let command = numbered(RemotingCommand::request(code, 0));
     fields.iter().fold(command, |command, (key, value)| command.with(key, value))
 }
 
@@ -32,25 +38,16 @@ pub(crate) fn registration_in(
     address: &str,
     topics: &[&str],
 ) -> RemotingCommand {
-    let config = |topic: &&str| {
-        let config = json!({
-            "topicName": topic, "readQueueNums": 4, "writeQueueNums": 4, "perm": 6, "topicSysFlag": 0,
-            "topicFilterType": "SINGLE_TAG", "order": false, "attributes": {},
-        });
-        ((*topic).to_owned(), config)
+    let version = DataVersion { counter: 1, state_version: 0, timestamp: 1_700_000_000_000 };
+    let header = BrokerHeader {
+        cluster: cluster.into(),
+        name: name.into(),
+        address: address.into(),
+        id: id.parse().unwrap(),
     };
-    let topics: serde_json::Map<_, _> = topics.iter().map(config).collect();
-    let version = json!({"counter": 1, "stateVersion": 0, "timestamp": 1_700_000_000_000_i64});
-    let table = json!({"dataVersion": version, "topicConfigTable": topics});
-    let body = json!({"filterServerList": [], "topicConfigSerializeWrapper": table});
-    let fields = [
-        ("brokerName", name),
-        ("brokerId", id),
-        ("brokerAddr", address),
-        ("clusterName", cluster),
-        ("haServerAddr", address),
-    ];
-    request(code::REGISTER_BROKER, &fields).with_body(body.to_string().into_bytes())
+    let command = header.register(address, &TopicTable::new(version, topics.iter().map(|topic| (*topic, 4))));
+    // Without a checksum, so that tests can change the body.
+    numbered(command).with("bodyCrc32", "0")
 }
 
 /// Builds a REGISTER_BROKER request for a master, with a compressed body.

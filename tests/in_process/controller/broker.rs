@@ -3,14 +3,16 @@
 //! A [`Replica`] sends heartbeats on its own, over one connection per node that also carries its requests.
 //! Everything else happens only when the test asks for it.
 
-use crate::client::request;
+use crate::client::{numbered, request};
 use bytes::BytesMut;
+use raft_namesrv::broker_requests::{BrokerHeader, TopicTable};
 use raft_namesrv::wire::{Decoder, RemotingCommand, encode};
 use serde_json::{Value, json};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use storage::command::DataVersion;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -100,17 +102,14 @@ impl Identity {
 
     /// Builds the nameserver registration that follows a role change. One of its topics is named after the group.
     pub(crate) fn register_route(&self, is_master: bool, master_epoch: i32) -> RemotingCommand {
-        let topic =
-            |name: &str| json!({"topicName": name, "readQueueNums": 4, "writeQueueNums": 4, "perm": 6});
-        let topics = json!({&self.name: topic(&self.name), "shared": topic("shared")});
-        let timestamp = 1_700_000_000_000 + i64::from(master_epoch);
-        let version = json!({"counter": master_epoch, "stateVersion": master_epoch, "timestamp": timestamp});
-        let table = json!({"dataVersion": version, "topicConfigTable": topics});
-        self.request(103)
-            .with("brokerId", &if is_master { 0 } else { self.id }.to_string())
-            .with("brokerAddr", &self.address)
-            .with("haServerAddr", &self.ha_address())
-            .with_body(json!({"filterServerList": [], "topicConfigSerializeWrapper": table}).to_string())
+        let epoch = i64::from(master_epoch);
+        let version =
+            DataVersion { counter: epoch, state_version: epoch, timestamp: 1_700_000_000_000 + epoch };
+        let topics = TopicTable::new(version, [(&*self.name, 4), ("shared", 4)]);
+        let id = if is_master { 0 } else { self.id.try_into().unwrap() };
+        let header =
+            BrokerHeader { cluster: "C".into(), name: self.name.clone(), address: self.address.clone(), id };
+        numbered(header.register(&self.ha_address(), &topics))
     }
 }
 

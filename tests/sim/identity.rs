@@ -1,9 +1,11 @@
 //! A broker's identity and the requests that it sends.
 
 use crate::remoting_client::RemotingClient;
+use raft_namesrv::broker_requests::{BrokerHeader, TopicTable};
 use raft_namesrv::wire::RemotingCommand;
 use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
+use storage::command::DataVersion;
 use storage::route_info::BrokerKey;
 
 #[derive(Debug, Clone)]
@@ -44,8 +46,17 @@ impl Version {
         self.counter - (self.counter + TOPICS - topic) % TOPICS
     }
 
+    fn data(self) -> DataVersion {
+        let counter = self.counter.cast_signed();
+        DataVersion {
+            counter,
+            state_version: self.state.cast_signed(),
+            timestamp: 1_700_000_000_000 + counter,
+        }
+    }
+
     fn json(self) -> Value {
-        json!({"counter": self.counter, "stateVersion": self.state, "timestamp": 1_700_000_000_000 + self.counter})
+        json!({"counter": self.counter, "stateVersion": self.state, "timestamp": self.data().timestamp})
     }
 }
 
@@ -95,35 +106,23 @@ impl Identity {
         version: Version,
         extent: Extent,
     ) -> RemotingCommand {
-        let body = self.body(version, extent);
-        let crc = (crc32fast::hash(&body) & 0x7FFF_FFFF).to_string();
-        let command = client.request(code::REGISTER_BROKER, &self.fields(version));
-        let command = command.with("compressed", "false").with("bodyCrc32", &crc);
-        let command = command.with("enableActingMaster", if self.acting { "true" } else { "false" });
-        command.with("heartbeatTimeoutMillis", &self.timeout_ms.to_string()).with_body(body)
+        let [name, address, cluster, id] = self.fields(version).map(|(_, value)| value.to_owned());
+        let header = BrokerHeader { cluster, name, address, id: id.parse().unwrap() };
+        let command = header.register(&header.address, &self.topics(version, extent));
+        RemotingCommand { opaque: client.next_opaque(), ..command }
+            .with("enableActingMaster", &self.acting.to_string())
+            .with("heartbeatTimeoutMillis", &self.timeout_ms.to_string())
     }
 
-    fn body(&self, version: Version, extent: Extent) -> Vec<u8> {
-        let topic = |number: u64| {
-            let queues = version.queues(number);
-            let name = topic(&self.name, number);
-            let config = json!({
-                "attributes": {}, "order": false, "perm": 6, "readQueueNums": queues,
-                "topicFilterType": "SINGLE_TAG", "topicName": name, "topicSysFlag": 0,
-                "writeQueueNums": queues,
-            });
-            (name, config)
-        };
+    fn topics(&self, version: Version, extent: Extent) -> TopicTable {
         let listed =
             (0..TOPICS).filter(|number| extent == Extent::Full || *number == version.changed_topic());
-        let topics: serde_json::Map<String, Value> = listed.map(topic).collect();
-        let wrapper = json!({
-            "dataVersion": version.json(),
-            "topicConfigTable": topics, "topicQueueMappingDetailMap": {}, "topicQueueMappingInfoMap": {},
-        });
-        let body = json!({"filterServerList": [], "topicConfigSerializeWrapper": wrapper}).to_string();
+        let table = TopicTable::new(
+            version.data(),
+            listed.map(|number| (topic(&self.name, number), version.queues(number))),
+        );
         // Pad some bodies so that followers leave the parsing to the leader.
         let padding = if version.counter % 4 == 2 { 32 << 10 } else { 0 };
-        (body + &" ".repeat(padding)).into_bytes()
+        TopicTable::encoded([table.body(), &b" ".repeat(padding)].concat())
     }
 }

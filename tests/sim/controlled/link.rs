@@ -7,13 +7,14 @@ use crate::host::Moment;
 use crate::network::client_address;
 use crate::remoting_client::RemotingClient;
 use raft::NodeId;
+use raft_namesrv::broker_requests::{BrokerHeader, TopicTable};
 use raft_namesrv::wire::RemotingCommand;
 use raft_namesrv::wire::codes::request as code;
-use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::command::DataVersion;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -81,28 +82,19 @@ impl Shared {
 
     fn registration(&self) -> RemotingCommand {
         let state = self.state();
-        let topic = |suffix: &str| {
-            let name = format!("{}_{suffix}", self.group);
-            let config = json!({"perm": 6, "readQueueNums": 4, "topicName": name, "writeQueueNums": 4});
-            (name, config)
-        };
-        let topics: Map<String, Value> = ["a", "b"].into_iter().map(topic).collect();
-        let version = json!({
-            "counter": state.role_changes,
-            "stateVersion": state.view.master_epoch,
-            "timestamp": 1_700_000_000_000 + state.role_changes,
-        });
-        let wrapper = json!({"dataVersion": version, "topicConfigTable": topics});
-        let body = json!({"filterServerList": [], "topicConfigSerializeWrapper": wrapper}).to_string();
-        let id = if state.is_master() { 0 } else { state.id.unwrap() };
-        self.request(code::REGISTER_BROKER)
-            .with("brokerAddr", &self.address)
-            .with("brokerId", &id.to_string())
-            .with("haServerAddr", &self.address.replace(":10911", ":10912"))
-            .with("enableActingMaster", "false")
-            .with("compressed", "false")
-            .with("bodyCrc32", &(crc32fast::hash(body.as_bytes()) & 0x7FFF_FFFF).to_string())
-            .with_body(body.into_bytes())
+        let (counter, state_version) = (state.role_changes.cast_signed(), state.view.master_epoch.into());
+        let version = DataVersion { counter, state_version, timestamp: 1_700_000_000_000 + counter };
+        let topics =
+            TopicTable::new(version, ["a", "b"].map(|suffix| (format!("{}_{suffix}", self.group), 4)));
+        let id = if state.is_master() { 0 } else { state.id.unwrap().try_into().unwrap() };
+        BrokerHeader {
+            cluster: CLUSTER.into(),
+            name: self.group.to_string(),
+            address: self.address.to_string(),
+            id,
+        }
+        .register(&self.address.replace(":10911", ":10912"), &topics)
+        .with("enableActingMaster", "false")
     }
 }
 

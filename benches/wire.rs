@@ -5,12 +5,13 @@
 #![allow(clippy::disallowed_methods, reason = "measures real time")]
 
 use bytes::{Bytes, BytesMut};
+use raft_namesrv::broker_requests::{BrokerHeader, TopicTable};
 use raft_namesrv::protocol::registration::{RegistrationHeader, parse_registration};
 use raft_namesrv::protocol::{Reply, Request};
 use raft_namesrv::wire::{self, Decoder, RemotingCommand, Serialization};
-use std::fmt::Write;
 use std::hint::black_box;
 use std::time::Instant;
+use storage::command::DataVersion;
 
 const ROUNDS: usize = 15;
 
@@ -36,28 +37,10 @@ fn lookup() -> RemotingCommand {
 }
 
 fn registration(topics: usize) -> RemotingCommand {
-    let mut body = String::from(
-        r#"{"filterServerList":[],"topicConfigSerializeWrapper":{"dataVersion":{"counter":1,"stateVersion":0,"timestamp":1700000000000},"topicConfigTable":{"#,
-    );
-    for number in 0..topics {
-        let comma = if number == 0 { "" } else { "," };
-        write!(
-            body,
-            r#"{comma}"topic_{number:06}":{{"attributes":{{}},"order":false,"perm":6,"readQueueNums":8,"topicFilterType":"SINGLE_TAG","topicName":"topic_{number:06}","topicSysFlag":0,"writeQueueNums":8}}"#
-        )
-        .unwrap();
-    }
-    body.push_str(r#"},"topicQueueMappingDetailMap":{},"topicQueueMappingInfoMap":{}}}"#);
-    let crc = crc32fast::hash(body.as_bytes()) & 0x7FFF_FFFF;
-    RemotingCommand::request(103, 1)
-        .with("brokerName", "broker-a")
-        .with("brokerAddr", "10.1.2.3:10911")
-        .with("clusterName", "DefaultCluster")
-        .with("haServerAddr", "10.1.2.3:10912")
-        .with("brokerId", "0")
-        .with("compressed", "false")
-        .with("bodyCrc32", &crc.to_string())
-        .with_body(body)
+    let version = DataVersion { counter: 1, state_version: 0, timestamp: 1_700_000_000_000 };
+    let topics = TopicTable::new(version, (0..topics).map(|number| (format!("topic_{number:06}"), 8)));
+    let [cluster, name, address] = ["DefaultCluster", "broker-a", "10.1.2.3:10911"].map(String::from);
+    BrokerHeader { cluster, name, address, id: 0 }.register("10.1.2.3:10912", &topics)
 }
 
 fn main() {

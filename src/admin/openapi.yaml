@@ -1242,6 +1242,7 @@ components:
             userChanged, settingsChanged, brokerDrained, brokerUndrained, viewChanged, permissionChanged,
             leaderElected, membersChanged, nodeDrained, nodeUndrained, clusterRestored, evictionGuardChanged,
             brokerRemoved, brokerNameGone, topicGone, brokerRegistered, topicsChanged, conflict, replicaAdded,
+            replicaRestarted, replicaCaughtUp,
             replicaMoved, replicasRemoved, masterElected, masterLost, masterConfirmed, syncStateSetChanged,
             groupImported, topicNew, topicChanged, kvChanged]
         broker: {type: string, description: "The broker name, if the event is about one"}

@@ -54,7 +54,7 @@ use std::time::Duration;
 use storage::command::{Name, Origin};
 use storage::controller::{ElectionReason, GroupChange, UpdateGroup};
 use storage::runtime::Runtime;
-use storage::{Change, Command, Outcome, RouteInfo};
+use storage::{Command, Outcome, RouteInfo};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
@@ -292,7 +292,7 @@ impl Controller {
             }
         }
         let update = UpdateGroup { broker, group, change, decided_in_term: term };
-        let command = Command { origin, change: Change::UpdateGroup(Box::new(update)) };
+        let command = Command { origin, change: self.node.table().group_update(update) };
         let proposed = match term {
             Some(term) => self.node.propose_in_term(term, command, deadline).await?,
             None => self.node.propose(command, deadline).await?,

@@ -84,13 +84,13 @@ impl Fleet {
         let names: Vec<Name> = (0..count).map(|n| format!("g{n}").into()).collect();
         let properties = vec![("enableControllerInNamesrv".into(), "true".into())];
         let mut changes = vec![
-            Change::RaiseClusterVersion(ClusterVersion::FIFTH),
+            Change::RaiseClusterVersion(ClusterVersion::KNOWN),
             Change::UpdateSettings(UpdateSettings { properties }),
         ];
         for broker in names.iter().cloned() {
             let change = GroupChange::Imported { master: group.master, master_epoch: group.master_epoch };
             let update = UpdateGroup { broker, group: group.clone(), change, decided_in_term: None };
-            changes.push(Change::UpdateGroup(Box::new(update)));
+            changes.push(Change::UpdateGroupWithNotes(Box::new(update), Box::new(group.notes.clone())));
         }
         let origin = Origin { node: 1, peer: Name::default(), unix_ms: 0 };
         let mut table = RouteInfo::default();

@@ -3,7 +3,7 @@
 //! One node proposes a [`Command`] and every node applies it. [`crate::format`] defines the disk and wire
 //! encoding. Add new [`Change`] variants at the end, and never reorder fields.
 
-use crate::controller::UpdateGroup;
+use crate::controller::{GroupNotes, UpdateGroup};
 use crate::overrides::{SetAddressView, SetDrain};
 use crate::user::User;
 use crate::{ClusterVersion, Position};
@@ -81,6 +81,9 @@ pub enum Change {
     /// REGISTER_TOPIC_IN_NAMESRV, which conflicts if one of its broker groups has a later version than this.
     #[doc(hidden)]
     RegisterTopicAt(RegisterTopic, Position),
+    /// A decision of the controller, with the group's notes.
+    #[doc(hidden)]
+    UpdateGroupWithNotes(Box<UpdateGroup>, Box<GroupNotes>),
     /// A test-only variant that version 1 builds do not support. It must stay last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
@@ -115,7 +118,7 @@ impl Change {
             Self::SetDrain(_) | Self::SetAddressView(_) | Self::RecordClusterEvent(_) => {
                 ClusterVersion::SIXTH
             }
-            Self::RegisterTopicAt(..) => ClusterVersion::SEVENTH,
+            Self::RegisterTopicAt(..) | Self::UpdateGroupWithNotes(..) => ClusterVersion::SEVENTH,
             // A node that does not support the version must stop at this entry.
             Self::RaiseClusterVersion(to) => *to,
             #[cfg(any(test, feature = "test-kit"))]

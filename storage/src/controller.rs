@@ -36,6 +36,39 @@ pub struct ControlledGroup {
     pub unclean_unix_ms: Option<u64>,
     /// Position of the last update.
     pub version: Position,
+    /// Stored beside the other fields, whose encoding is fixed.
+    #[serde(skip)]
+    pub notes: GroupNotes,
+}
+
+/// What has happened in a group since its last election. It is empty before cluster version 7.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct GroupNotes {
+    /// When that election was decided.
+    pub elected: Option<Decided>,
+    /// Before the first election, the address of the master outside controller mode.
+    pub plain_master: Option<SmolStr>,
+    /// The members of the SyncStateSet that have restarted, and may have lost messages.
+    pub restarted: BTreeSet<i64>,
+    /// The epoch of a master that was adopted. Stopped brokers may hold later ones.
+    pub adopted_epoch: Option<i32>,
+}
+
+impl GroupNotes {
+    /// Returns whether there is nothing to store.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// The moment of a decision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Decided {
+    /// The revision of the deciding node.
+    pub revision: u64,
+    /// Its clock. For alerts only.
+    pub unix_ms: u64,
 }
 
 /// A broker in a controlled group.
@@ -136,6 +169,10 @@ pub enum GroupChange {
     Imported { master: Option<i64>, master_epoch: i32 },
     /// After an import or a restore, this replica proved to be the master.
     Confirmed { id: i64, master_epoch: i32 },
+    /// A slave in the SyncStateSet restarted. Since cluster version 7.
+    Restarted { id: i64 },
+    /// That slave has shown that it has the master's log. Since cluster version 7.
+    CaughtUp { id: i64 },
 }
 
 /// The result of an election.
@@ -259,6 +296,8 @@ impl fmt::Display for GroupChange {
             Self::SetChanged { members, set_epoch } => {
                 write!(f, "the SyncStateSet is {} (set epoch {set_epoch})", id_list(members))
             }
+            Self::Restarted { id } => write!(f, "replica {id} restarted, and may lack messages"),
+            Self::CaughtUp { id } => write!(f, "replica {id} has the master's log again"),
             Self::Cleaned { ids } => write!(f, "replicas removed: {}", id_list(ids)),
             Self::Imported { master: Some(id), master_epoch } => {
                 write!(f, "imported with replica {id} as master in epoch {master_epoch}")

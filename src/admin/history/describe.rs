@@ -158,6 +158,8 @@ fn group_change_kind(change: &GroupChange) -> &'static str {
     match change {
         GroupChange::IdAssigned { .. } => "replicaAdded",
         GroupChange::AddressChanged { .. } => "replicaMoved",
+        GroupChange::Restarted { .. } => "replicaRestarted",
+        GroupChange::CaughtUp { .. } => "replicaCaughtUp",
         GroupChange::MasterElected(_) => "masterElected",
         GroupChange::MasterLost { .. } => "masterLost",
         GroupChange::SetChanged { .. } => "syncStateSetChanged",

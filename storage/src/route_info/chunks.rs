@@ -10,7 +10,7 @@ use super::queue_data::Encoder;
 use super::topic_table::Row;
 use super::{AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, StateHash, Topic};
 use crate::command::{MemberAddresses, Name, Origin, StaticTopicInfo};
-use crate::controller::ControlledGroup;
+use crate::controller::{ControlledGroup, GroupNotes};
 use crate::format::{self, FormatError};
 use crate::overrides::AddressView;
 use crate::snapshots::CHUNK_BYTES_MAX;
@@ -83,6 +83,8 @@ pub(super) enum Record {
     AddressView(Name, Arc<AddressView>),
     /// A record of the history. Since version 6.
     History(AuditRecord),
+    /// The notes of a controlled group. Since version 7.
+    GroupNotes(Name, GroupNotes),
 }
 
 /// The variant index of [`Record::Topic`].
@@ -149,6 +151,7 @@ impl Record {
             Self::Drain(..) => 18,
             Self::AddressView(..) => 19,
             Self::History(_) => 20,
+            Self::GroupNotes(..) => 21,
             Self::End { .. } => 21,
         }
     }
@@ -239,7 +242,8 @@ impl RouteInfo {
             )
             .chain(self.drains.iter().map(|(broker, origin)| Record::Drain(broker.clone(), origin.clone())))
             .chain(self.views.iter().map(|(name, view)| Record::AddressView(name.clone(), view.clone())))
-            .chain(self.history.iter().cloned().map(Record::History));
+            .chain(self.history.iter().cloned().map(Record::History))
+            .chain(self.group_notes().map(|(name, notes)| Record::GroupNotes(name.clone(), notes.clone())));
         // A name that fits in a command always encodes.
         let queue_data = self.queue_data.encoder(|value| format::encode(RECORD, value).unwrap_or_default());
         let topics = self.topics.rows().map(move |topic| encode_topic(topic, &queue_data));

@@ -2,8 +2,8 @@
 
 use super::size::controlled_bytes;
 use super::{BrokerKey, BrokerLiveInfo, RouteInfo};
-use crate::command::{Basis, MASTER_ID, Name, Registration};
-use crate::controller::{ControlledGroup, GroupPhase, UpdateGroup};
+use crate::command::{Basis, Change, MASTER_ID, Name, Registration};
+use crate::controller::{ControlledGroup, GroupNotes, GroupPhase, UpdateGroup};
 use crate::deliberate_bug::Bug;
 use crate::outcome::{Event, Outcome, RemovedBy};
 use crate::{At, ClusterVersion, Position};
@@ -19,6 +19,32 @@ impl RouteInfo {
     #[must_use]
     pub fn is_controller(&self) -> bool {
         self.cluster_version >= ClusterVersion::FIFTH && self.settings.enables_controller()
+    }
+
+    /// Returns whether this cluster stores [`GroupNotes`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keeps_group_notes(&self) -> bool {
+        self.cluster_version >= ClusterVersion::SEVENTH
+    }
+
+    /// Returns the command for an update. It has the group's notes if this cluster stores them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn group_update(&self, mut update: UpdateGroup) -> Change {
+        let notes = std::mem::take(&mut update.group.notes);
+        if self.keeps_group_notes() {
+            Change::UpdateGroupWithNotes(Box::new(update), Box::new(notes))
+        } else {
+            Change::UpdateGroup(Box::new(update))
+        }
+    }
+
+    pub(super) fn group_notes(&self) -> impl Iterator<Item = (&Name, &GroupNotes)> {
+        self.controlled
+            .iter()
+            .map(|(name, group)| (name, &group.notes))
+            .filter(|(_, notes)| !notes.is_empty())
     }
 
     /// Returns the controller's state for a broker name. It is absent if there is no such group.
@@ -55,6 +81,7 @@ impl RouteInfo {
                 }
             }
             Arc::make_mut(&mut group).phase = GroupPhase::Restored { revision };
+            Arc::make_mut(&mut group).notes = GroupNotes::default();
             self.controlled.insert(name, group);
         }
     }
@@ -68,7 +95,13 @@ impl RouteInfo {
         Err(Outcome::Conflict { group_version: current.version })
     }
 
-    pub(super) fn update_group(&mut self, at: At, update: &UpdateGroup, events: &mut Vec<Event>) -> Outcome {
+    pub(super) fn update_group(
+        &mut self,
+        at: At,
+        update: &UpdateGroup,
+        notes: Option<&GroupNotes>,
+        events: &mut Vec<Event>,
+    ) -> Outcome {
         let UpdateGroup { broker, group, change, decided_in_term } = update;
         if let Err(outcome) = self.check_group_update(update) {
             return outcome;
@@ -77,8 +110,9 @@ impl RouteInfo {
             return Outcome::Conflict { group_version: group.version };
         }
         let at = at.position();
-        let next = Arc::new(ControlledGroup { version: at, ..group.clone() });
-        let before = self.controlled.insert(broker.clone(), next);
+        let notes = notes.cloned().unwrap_or_default();
+        let group = &Arc::new(ControlledGroup { version: at, notes, ..group.clone() });
+        let before = self.controlled.insert(broker.clone(), Arc::clone(group));
         let bytes_before = before.as_ref().map_or(0, |before| controlled_bytes(broker, before));
         self.count_bytes(bytes_before, controlled_bytes(broker, group));
         events.push(Event::GroupChanged { broker: broker.clone(), change: Box::new(change.clone()) });

@@ -24,7 +24,9 @@ impl RouteInfo {
                 let topics = removals.brokers.iter().map(|removal| self.rows_on(&removal.broker));
                 self.static_topics.len() + topics.sum::<usize>()
             }
-            Change::UpdateGroup(update) => self.static_topics.len() + self.rows_on(&update.broker),
+            Change::UpdateGroup(update) | Change::UpdateGroupWithNotes(update, _) => {
+                self.static_topics.len() + self.rows_on(&update.broker)
+            }
             Change::SetWritePermission(permission) => self.rows_on(&permission.broker),
             // Evicting the oldest deleted topic scans all of them.
             Change::DeleteTopic(delete) => {

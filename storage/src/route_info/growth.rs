@@ -51,7 +51,9 @@ impl RouteInfo {
             Change::SetUser(set) if self.users.len() >= USERS_MAX && self.user(&set.access_key).is_none() => {
                 Err(format!("there are {} users; the limit is {USERS_MAX}", self.users.len()))
             }
-            Change::UpdateGroup(update) => self.check_controlled_growth(update),
+            Change::UpdateGroup(update) | Change::UpdateGroupWithNotes(update, _) => {
+                self.check_controlled_growth(update)
+            }
             Change::SetDrain(set)
                 if set.drained && self.drains.len() >= BROKERS_MAX && self.drain_changes(set) =>
             {
@@ -99,7 +101,7 @@ impl RouteInfo {
                         .any(|(topic, info)| Some(static_info_bytes(topic, info)) > held(topic))
             }
             // Full tables must not prevent a failover.
-            Change::UpdateGroup(update) => {
+            Change::UpdateGroup(update) | Change::UpdateGroupWithNotes(update, _) => {
                 matches!(update.change, GroupChange::IdAssigned { .. } | GroupChange::Imported { .. })
             }
             _ => false,

@@ -321,6 +321,9 @@ impl RouteInfo {
             // The encoding is a stored format, so it is stable.
             h.bytes(&crate::format::encode("controlled group", &entry).unwrap_or_default());
         }
+        for entry in self.group_notes() {
+            h.bytes(&crate::format::encode("group notes", &entry).unwrap_or_default());
+        }
         h.finish()
     }
 

@@ -255,6 +255,10 @@ impl Loader {
                 state.live.get_mut(&key).is_some_and(|live| live.body.replace(body).is_none())
             }
             Record::Controlled(name, group) => append(&mut state.controlled, name, group),
+            Record::GroupNotes(name, notes) => state
+                .controlled
+                .get_mut(&name)
+                .is_some_and(|group| std::mem::replace(&mut Arc::make_mut(group).notes, notes).is_empty()),
             Record::Drain(broker, origin) => append(&mut state.drains, broker, origin),
             Record::AddressView(name, view) => append(&mut state.views, name, view),
             Record::History(record) => state.history.push(record),

@@ -45,7 +45,9 @@ impl RouteInfo {
             Change::PublishAddresses(publish) => {
                 (!self.publication_changes(publish)).then_some(Outcome::Done { changed: false })
             }
-            Change::UpdateGroup(update) => self.check_group_update(update).err(),
+            Change::UpdateGroup(update) | Change::UpdateGroupWithNotes(update, _) => {
+                self.check_group_update(update).err()
+            }
             Change::SetDrain(set) => (!self.drain_changes(set)).then_some(Outcome::Done { changed: false }),
             Change::SetAddressView(set) => {
                 (!self.view_changes(set)).then_some(Outcome::Done { changed: false })

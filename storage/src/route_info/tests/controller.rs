@@ -212,3 +212,24 @@ fn updates_and_events_match_golden() {
     let events = changes.map(|change| Event::GroupChanged { broker: "g".into(), change: Box::new(change) });
     compare(vec![("event.group_changed", events)]);
 }
+
+#[test]
+fn notes_are_stored_and_hashed_from_version_7_on() {
+    let notes = GroupNotes { restarted: [2].into(), ..GroupNotes::default() };
+    let stored = |version, notes: &GroupNotes| {
+        let mut w = world();
+        w.run(Change::RaiseClusterVersion(version));
+        let Change::UpdateGroup(mut update) = update(current(&w), None) else { unreachable!() };
+        update.group.notes = notes.clone();
+        let change = w.table.group_update(*update);
+        assert!(change.needs_version() <= version);
+        w.run(change);
+        let copy = reloaded(&w.table);
+        assert_eq!(copy.state_hash(), w.table.state_hash());
+        (copy.controlled_group("g").notes.clone(), copy.state_hash())
+    };
+    let [before, since] = [ClusterVersion::SIXTH, ClusterVersion::SEVENTH];
+    assert_eq!(stored(before, &notes), stored(before, &GroupNotes::default()));
+    assert_eq!(stored(since, &notes).0, notes);
+    assert_ne!(stored(since, &notes).1, stored(since, &GroupNotes::default()).1);
+}

@@ -1358,7 +1358,8 @@ components:
           properties:
             code:
               type: string
-              x-extensible-enum: [new, electing, no-in-sync-replica, imported, restored, unknown-history]
+              x-extensible-enum: [new, electing, no-in-sync-replica, imported, restored, unknown-history,
+                role-not-taken]
             text: {type: string, description: "What is wrong, and what to do"}
 
     Replica:

@@ -4,7 +4,9 @@ use super::candidacy::{self, Target, may_win, ranked};
 use super::observed::Observed;
 use super::replacement::{Objection, may_replace};
 use std::collections::BTreeSet;
-use storage::controller::{Candidate, ControlledGroup, Election, ElectionReason, GroupChange, GroupPhase};
+use storage::controller::{
+    Candidate, ControlledGroup, Election, ElectionReason, GroupChange, GroupNotes, GroupPhase,
+};
 use storage::deliberate_bug::Bug;
 
 /// A group's next state, and its description for the history.
@@ -36,6 +38,7 @@ pub(super) fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Upd
         sync_state_set: BTreeSet::from([id]),
         set_epoch: before.set_epoch.saturating_add(1),
         phase: GroupPhase::Active,
+        notes: GroupNotes::default(),
         ..before.clone()
     };
     let election = Election {

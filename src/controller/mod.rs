@@ -13,10 +13,11 @@
 //! - `replacement`, `candidacy`: whether a master may be replaced, and whether a replica may win.
 //! - `rules`, `election`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
-//! - `operations`, `status`: commands, status and alerts for operators.
+//! - `operations`, `status`, `alerts`: what operators do and see.
 //!
 //! `docs/design/controller.md` gives the reasons.
 
+mod alerts;
 mod candidacy;
 mod election;
 mod leader;
@@ -33,26 +34,27 @@ mod status;
 mod tests;
 mod watchdog;
 
+pub(crate) use alerts::Summary;
 pub(crate) use recovery::ForeignGroup;
 pub(crate) use replies::SyncStateData;
 pub(crate) use request::{GroupRequest, Request, SyncStateSet, is_for_controller};
-pub(crate) use status::{GroupStatus, Summary};
+pub(crate) use status::GroupStatus;
 
 use crate::limits::QUEUED_NOTICES_MAX;
 use crate::liveness::{Heartbeat, Liveness, SessionId, Survey};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::RemotingCommand;
 use crate::util::counter::Counter;
+use alerts::Troubles;
 use election::Update;
 use observed::Observed;
 use parking_lot::Mutex;
 use raft::{Node, NodeId, ProposeError, ReadError};
-use status::Troubles;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::command::{Name, Origin};
-use storage::controller::{ElectionReason, GroupChange, UpdateGroup};
+use storage::controller::{Decided, ElectionReason, GroupChange, UpdateGroup};
 use storage::runtime::Runtime;
 use storage::{Command, Outcome, RouteInfo};
 use tokio::sync::mpsc;
@@ -284,15 +286,18 @@ impl Controller {
         term: Option<u64>,
         deadline: Instant,
     ) -> Result<bool, ProposeError> {
+        let table = self.node.table();
         let mut counter = None;
         if let GroupChange::MasterElected(election) = &change {
             counter = self.counters.elections.get(election.reason as usize);
+            let revision = table.revision().map_or(0, |last| last.index);
+            group.notes.elected = Some(Decided { revision, unix_ms: origin.unix_ms });
             if election.is_unclean {
                 group.unclean_unix_ms = Some(origin.unix_ms);
             }
         }
         let update = UpdateGroup { broker, group, change, decided_in_term: term };
-        let command = Command { origin, change: self.node.table().group_update(update) };
+        let command = Command { origin, change: table.group_update(update) };
         let proposed = match term {
             Some(term) => self.node.propose_in_term(term, command, deadline).await?,
             None => self.node.propose(command, deadline).await?,

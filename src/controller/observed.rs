@@ -9,6 +9,9 @@ use storage::command::{MASTER_ID, Name};
 use storage::controller::{Candidate, ControlledGroup, GroupPhase};
 use storage::route_info::BrokerLiveInfo;
 
+/// A winner that misses its notice learns of its role at its next poll, within 5 s.
+const ROLE_TAKEN_WITHIN_MS: u64 = 15_000;
+
 /// A group's replicated state, its registrations and its heartbeats.
 #[derive(Debug, Clone)]
 pub(super) struct Observed<'a> {
@@ -169,6 +172,23 @@ impl<'a> Observed<'a> {
     pub(super) fn registration(&self, id: i64) -> Option<&'a BrokerLiveInfo> {
         let own = self.group.address(id)?;
         self.registrations().find_map(|(address, live)| (address == own).then_some(live))
+    }
+
+    /// Returns whether the last winner should have registered as the master by now, and has not. Heartbeats are no
+    /// evidence: they go on while a change of role hangs.
+    pub(super) fn is_winner_overdue(&self, unix_ms: u64) -> bool {
+        let group = &*self.group;
+        let Some((master, elected)) = group.master.zip(group.notes.elected) else { return false };
+        let is_pending = || match self.registration(master) {
+            Some(live) if registered_epoch(live) == 0 => live.incarnation.index <= elected.revision,
+            Some(live) => registered_epoch(live) < group.master_epoch,
+            // If no replica is in the routes, the brokers may use other nameservers.
+            None => self.registrations().next().is_some(),
+        };
+        // Only a working master makes the set grow.
+        group.sync_state_set.len() == 1
+            && unix_ms >= elected.unix_ms.saturating_add(ROLE_TAKEN_WITHIN_MS)
+            && is_pending()
     }
 
     /// Returns the highest master epoch that a replica has shown, by registration or by heartbeat.

@@ -19,7 +19,10 @@ impl Controller {
         brokers.sort_unstable();
         brokers.dedup();
         let survey = self.survey(&brokers, deadline).await?;
-        Ok(brokers.iter().map(|broker| GroupStatus::of(&Observed::new(&table, broker, &survey))).collect())
+        Ok(brokers
+            .iter()
+            .map(|broker| GroupStatus::of(&Observed::new(&table, broker, &survey), self.runtime.unix_ms()))
+            .collect())
     }
 
     /// Makes `id`, or the best other replica, the master. Returns `None` if it already is.

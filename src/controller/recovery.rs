@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::command::{MASTER_ID, Name};
-use storage::controller::{ControlledGroup, ElectionReason, GroupChange, GroupPhase, Replica};
+use storage::controller::{ControlledGroup, ElectionReason, GroupChange, GroupNotes, GroupPhase, Replica};
 use storage::limits::NAME_BYTES_MAX;
 
 // Brokers that are down may know ids and epochs that nobody shows. Rebuilt state skips well past them.
@@ -115,6 +115,7 @@ fn imported_state(before: &ControlledGroup, source: &ForeignGroup) -> Result<Con
             (None, 0) => GroupPhase::New,
             (None, _) => GroupPhase::Active,
         },
+        notes: GroupNotes::default(),
         ..before.clone()
     };
     let mut names = identities().map(|r| &r.broker_address).chain([&source.cluster]);
@@ -221,5 +222,6 @@ fn rebuilt(seen: &Observed<'_>, unix_ms: u64) -> ControlledGroup {
     let is_clock_ahead = seconds > group.set_epoch.max(SET_EPOCH_MARGIN);
     group.set_epoch = if is_clock_ahead { seconds } else { group.set_epoch.saturating_add(SET_EPOCH_MARGIN) };
     group.phase = GroupPhase::Active;
+    group.notes = GroupNotes::default();
     group
 }

@@ -1,6 +1,7 @@
 //! Tests of the pure rules, on observations that the test sets. `tests/in_process/controller` runs whole clusters.
 
 mod adoption;
+mod problems;
 mod set;
 mod strangers;
 mod winners;
@@ -11,6 +12,7 @@ use super::observed::Observed;
 use super::recovery::{self, ForeignGroup};
 use super::request::GroupRequest;
 use super::rules::{self, Decision};
+use super::status::GroupStatus;
 use super::watchdog::{Pass, Watchdog};
 use crate::liveness::{Heartbeat, Link, Sighting, Survey};
 use serde_json::json;
@@ -129,6 +131,10 @@ impl Fleet {
     /// Calls a rule for the first group.
     fn apply<T>(&self, sightings: &[Sighting], rule: impl Fn(&Observed<'_>) -> T) -> T {
         rule(&Observed::new(&self.table, &self.names[0], &self.survey(NOW, sightings)))
+    }
+
+    fn problem(&self, unix_ms: u64, sightings: &[Sighting]) -> Option<String> {
+        Some(self.apply(sightings, |seen| GroupStatus::of(seen, unix_ms)).problem?.code)
     }
 
     fn ask(&self, request: &GroupRequest, sightings: &[Sighting]) -> Decision {
@@ -267,7 +273,7 @@ fn disconnect_counts_only_if_another_replica_stayed_connected() {
             let mut fleet = Fleet::new(1, &three());
             assert_eq!(fleet.decide(NOW, &sightings) == [Some(2)], is_replaced);
             assert_eq!(fleet.elect(2, &sightings).is_some(), is_replaced);
-            let problem = fleet.apply(&sightings, super::GroupStatus::of).problem.unwrap();
+            let problem = fleet.apply(&sightings, |seen| GroupStatus::of(seen, 0)).problem.unwrap();
             assert_eq!(problem.text.contains("interrupted too"), !is_replaced);
         }
     }

@@ -1,0 +1,134 @@
+//! The controller's alerts.
+
+use super::observed::Observed;
+use super::rules::Refusal;
+use crate::liveness::Survey;
+use raft::{Alert, AlertKey};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use storage::RouteInfo;
+use storage::command::Name;
+use storage::controller::{ControlledGroup, GroupPhase};
+use tokio::time::Instant;
+
+/// A refused broker retries every 5 s, so its alert ends soon after the cause does.
+const REFUSAL_ALERT_FOR: Duration = Duration::from_secs(30);
+const REFUSED_GROUPS_MAX: usize = 1_024;
+const UNCLEAN_ALERT_MS: u64 = 3_600_000;
+/// The number of broker names in the text of an alert.
+const ALERT_NAMES_MAX: usize = 5;
+
+/// The problems that only this node knows of.
+#[derive(Debug, Default)]
+pub(super) struct Troubles {
+    refused: BTreeMap<Name, (Instant, Refusal)>,
+    dead_masters: Vec<Name>,
+    held: Vec<Name>,
+}
+
+/// The groups that need attention, by kind of problem.
+#[derive(Debug, Default)]
+pub(crate) struct Summary {
+    pub(crate) groups: usize,
+    pub(crate) without_master: Vec<Name>,
+    pub(crate) single_copy: Vec<Name>,
+    pub(crate) unclean: Vec<Name>,
+    pub(crate) suspended: Vec<Name>,
+    /// Broker names whose brokers this node has refused lately.
+    pub(crate) refused: Vec<Name>,
+    refusals: BTreeSet<Refusal>,
+}
+
+impl Troubles {
+    pub(super) fn refuse(&mut self, broker: &Name, refusal: Refusal, now: Instant) {
+        self.refused.retain(|_, (at, _)| now < *at + REFUSAL_ALERT_FOR);
+        if self.refused.len() < REFUSED_GROUPS_MAX || self.refused.contains_key(broker) {
+            self.refused.insert(broker.clone(), (now, refusal));
+        }
+    }
+
+    /// Records the findings of the leader's last pass. Both lists are sorted.
+    pub(super) fn set_findings(&mut self, dead_masters: &[Name], held: &[Name]) {
+        self.dead_masters = dead_masters.to_vec();
+        self.held = held.to_vec();
+    }
+
+    pub(super) fn summary(&self, table: &RouteInfo, now: Instant, unix_ms: u64) -> Summary {
+        let groups_where = |holds: &dyn Fn(&Name, &ControlledGroup) -> bool| -> Vec<Name> {
+            table
+                .controlled_groups()
+                .filter(|(name, g)| holds(name, g))
+                .map(|(name, _)| name.clone())
+                .collect()
+        };
+        let refused = || self.refused.iter().filter(|(_, (at, _))| now < *at + REFUSAL_ALERT_FOR);
+        Summary {
+            groups: table.controlled_groups().count(),
+            without_master: groups_where(&|name, group| {
+                group.master.is_none()
+                    || self.dead_masters.binary_search(name).is_ok()
+                    || Observed::new(table, name, &Survey::default()).is_winner_overdue(unix_ms)
+            }),
+            single_copy: groups_where(&|_, group| {
+                group.master.is_some() && group.sync_state_set.len() == 1 && group.replicas.len() > 1
+            }),
+            unclean: groups_where(&|_, group| {
+                group.unclean_unix_ms.is_some_and(|at| unix_ms < at.saturating_add(UNCLEAN_ALERT_MS))
+            }),
+            suspended: groups_where(&|name, group| {
+                matches!(group.phase, GroupPhase::Imported | GroupPhase::Restored { .. })
+                    || self.held.binary_search(name).is_ok()
+            }),
+            refused: refused().map(|(name, _)| name.clone()).collect(),
+            refusals: refused().map(|(_, (_, refusal))| *refusal).collect(),
+        }
+    }
+}
+
+impl Summary {
+    pub(crate) fn alerts(&self) -> Vec<Alert> {
+        const STATUS: &str = "See `raft-namesrv controller status`";
+        let advice = self.refusals.iter().map(|refusal| match refusal {
+            Refusal::UnknownIdentity => {
+                "They have ids from another controller; see `raft-namesrv docs controller`"
+            }
+            Refusal::OldProtocol => "Upgrade brokers older than 5.1.3",
+            Refusal::OtherCluster => "Correct brokers whose brokerClusterName is not that of their group",
+        });
+        let refused_advice = advice.collect::<Vec<_>>().join(". ");
+        let all = [
+            (AlertKey::NoMaster, &self.without_master, "no living master", STATUS),
+            (
+                AlertKey::SingleCopy,
+                &self.single_copy,
+                "only the master is in sync, so no failover is possible",
+                STATUS,
+            ),
+            (
+                AlertKey::UncleanElection,
+                &self.unclean,
+                "an unclean election in the last hour may have lost messages",
+                "See `raft-namesrv why NAME`",
+            ),
+            (
+                AlertKey::FailoverSuspended,
+                &self.suspended,
+                "automatic failover is suspended after an import, a restore, or the silence of most masters",
+                STATUS,
+            ),
+            (AlertKey::RefusedBrokers, &self.refused, "the controller refuses brokers", &refused_advice),
+        ];
+        let raised = all.into_iter().filter(|(_, brokers, ..)| !brokers.is_empty());
+        raised
+            .map(|(key, brokers, what, advice)| {
+                Alert::new(&key, format!("{}: {what}. {advice}", named(brokers)))
+            })
+            .collect()
+    }
+}
+
+fn named(brokers: &[Name]) -> String {
+    let (shown, rest) = brokers.split_at(brokers.len().min(ALERT_NAMES_MAX));
+    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    format!("{}{more}", shown.join(", "))
+}

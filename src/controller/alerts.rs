@@ -13,6 +13,8 @@ use tokio::time::Instant;
 
 /// A refused broker retries every 5 s, so its alert ends soon after the cause does.
 const REFUSAL_ALERT_FOR: Duration = Duration::from_secs(30);
+/// A broker registers at least every 60 s.
+const PLAIN_ALERT_FOR: Duration = Duration::from_secs(90);
 const REFUSED_GROUPS_MAX: usize = 1_024;
 const UNCLEAN_ALERT_MS: u64 = 3_600_000;
 /// The number of broker names in the text of an alert.
@@ -22,6 +24,8 @@ const ALERT_NAMES_MAX: usize = 5;
 #[derive(Debug, Default)]
 pub(super) struct Troubles {
     refused: BTreeMap<Name, (Instant, Refusal)>,
+    /// The address of the last refused plain master, by broker name.
+    plain: BTreeMap<Name, (Instant, Name)>,
     dead_masters: Vec<Name>,
     held: Vec<Name>,
 }
@@ -37,6 +41,8 @@ pub(crate) struct Summary {
     /// Broker names whose brokers this node has refused lately.
     pub(crate) refused: Vec<Name>,
     refusals: BTreeSet<Refusal>,
+    /// The broker names and addresses of refused plain masters.
+    pub(super) plain: Vec<(Name, Name)>,
 }
 
 impl Troubles {
@@ -44,6 +50,15 @@ impl Troubles {
         self.refused.retain(|_, (at, _)| now < *at + REFUSAL_ALERT_FOR);
         if self.refused.len() < REFUSED_GROUPS_MAX || self.refused.contains_key(broker) {
             self.refused.insert(broker.clone(), (now, refusal));
+        }
+    }
+
+    pub(super) fn refuse_plain(&mut self, broker: &Name, address: &Name, now: Instant) {
+        self.plain.retain(|_, (at, _)| now < *at + PLAIN_ALERT_FOR);
+        if (self.plain.len() < REFUSED_GROUPS_MAX || self.plain.contains_key(broker))
+            && self.plain.insert(broker.clone(), (now, address.clone())).is_none()
+        {
+            tracing::warn!("{}", plain_master_advice(broker, address).escape_debug());
         }
     }
 
@@ -62,6 +77,7 @@ impl Troubles {
                 .collect()
         };
         let refused = || self.refused.iter().filter(|(_, (at, _))| now < *at + REFUSAL_ALERT_FOR);
+        let plain = self.plain.iter().filter(|(_, (at, _))| now < *at + PLAIN_ALERT_FOR);
         Summary {
             groups: table.controlled_groups().count(),
             without_master: groups_where(&|name, group| {
@@ -80,6 +96,7 @@ impl Troubles {
                     || self.held.binary_search(name).is_ok()
             }),
             refused: refused().map(|(name, _)| name.clone()).collect(),
+            plain: plain.map(|(name, (_, address))| (name.clone(), address.clone())).collect(),
             refusals: refused().map(|(_, (_, refusal))| *refusal).collect(),
         }
     }
@@ -95,7 +112,8 @@ impl Summary {
             Refusal::OldProtocol => "Upgrade brokers older than 5.1.3",
             Refusal::OtherCluster => "Correct brokers whose brokerClusterName is not that of their group",
         });
-        let refused_advice = advice.collect::<Vec<_>>().join(". ");
+        let plain = self.plain.first().map(|(broker, address)| plain_master_advice(broker, address));
+        let refused_advice = advice.chain(plain.as_deref()).collect::<Vec<_>>().join(". ");
         let all = [
             (AlertKey::NoMaster, &self.without_master, "no living master", STATUS),
             (
@@ -125,6 +143,13 @@ impl Summary {
             })
             .collect()
     }
+}
+
+pub(super) fn plain_master_advice(broker: &str, address: &str) -> String {
+    format!(
+        "{address} registers as the master of {broker}, whose master the controller elects. Start it in controller \
+         mode, or release the name with `mqadmin cleanBrokerMetadata`"
+    )
 }
 
 fn named(brokers: &[Name]) -> String {

@@ -145,7 +145,27 @@ impl Controller {
         if !table.is_controller() {
             return Summary::default();
         }
-        self.troubles.lock().summary(&table, Instant::now(), self.runtime.unix_ms())
+        let mut summary = self.troubles.lock().summary(&table, Instant::now(), self.runtime.unix_ms());
+        summary.plain.retain(|(broker, address)| self.is_plain_claimant(&table, broker, address));
+        summary.refused.extend(summary.plain.iter().map(|(broker, _)| broker.clone()));
+        summary.refused.sort_unstable();
+        summary.refused.dedup();
+        summary
+    }
+
+    /// Takes a master's registration that the tables have rejected. Returns a remark if they will keep doing so
+    /// until an operator acts.
+    pub(crate) fn explain_rejected_master(&self, broker: &Name, address: &Name) -> Option<String> {
+        let table = self.node.table();
+        (table.is_controller() && self.is_plain_claimant(&table, broker, address)).then(|| {
+            self.troubles.lock().refuse_plain(broker, address, Instant::now());
+            alerts::plain_master_advice(broker, address)
+        })
+    }
+
+    fn is_plain_claimant(&self, table: &RouteInfo, broker: &Name, address: &Name) -> bool {
+        let survey = self.liveness.local_survey(std::slice::from_ref(broker));
+        Observed::new(table, broker, &survey).is_plain_claimant(address)
     }
 
     /// Handles code 904.

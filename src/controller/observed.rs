@@ -55,6 +55,23 @@ impl<'a> Observed<'a> {
         !group.is_absent() && group.cluster != *cluster && group.master_address() != Some(address)
     }
 
+    /// Returns whether a broker that claims to be the master runs outside controller mode. A deposed master makes
+    /// that claim too, but it sends heartbeats.
+    pub(super) fn is_plain_claimant(&self, address: &Name) -> bool {
+        let group = &*self.group;
+        let mut ids = group.replicas.keys().copied().filter(|id| group.address(*id) == Some(address));
+        let is_gone = |id| {
+            self.has_waited_for(id)
+                && self.presence(id) == Presence::Silent
+                && self.sightings_of(id).all(|s| s.link != Link::Open)
+        };
+        match group.phase {
+            GroupPhase::Active => group.master_address() != Some(address) && ids.all(is_gone),
+            GroupPhase::Imported => ids.next().is_none(),
+            GroupPhase::New | GroupPhase::Restored { .. } => false,
+        }
+    }
+
     /// Returns the cluster that the broker at this address says it is in.
     pub(super) fn cluster_at(&self, address: &Name) -> Option<Name> {
         let heard = self.sightings.iter().find(|s| is_fresh(s) && s.heartbeat.address == *address);

@@ -158,19 +158,19 @@ impl Service {
         let gate = Arc::new(ReadGate::default());
         let audit = Arc::new(AuditLog::new(Arc::clone(&runtime)));
         let controller =
-            Controller::new(node.clone(), options.node_id, liveness.clone(), Arc::clone(&runtime));
+            Arc::new(Controller::new(node.clone(), options.node_id, liveness.clone(), Arc::clone(&runtime)));
         let proposer = Arc::new(Proposer::new(node.clone(), options.node_id, runtime));
-        let registrations = Arc::new(RegistrationCounters::default());
         let budgets = Arc::new(Budgets::new(&options.budgets));
         let registrar = Registrar::new(
             node.clone(),
             liveness.clone(),
+            Arc::clone(&controller),
             Arc::clone(&proposer),
             options.registration,
             Arc::clone(&budgets),
-            Arc::clone(&registrations),
             Arc::clone(&audit),
         );
+        let registrations = Arc::clone(&registrar.counters);
         let reader = Reader {
             node: node.clone(),
             liveness: liveness.clone(),
@@ -194,7 +194,7 @@ impl Service {
             reader: Arc::new(reader),
             proposer,
             registrar: Arc::new(registrar),
-            controller: Arc::new(controller),
+            controller,
             budgets,
             audit,
             registrations,

@@ -112,3 +112,16 @@ fn commands_say_how_to_switch_the_controller_on() {
     until_exits(0, &format!("{ADVICE} -n {}", node.at()));
     until_prints(0, &format!("controller status --http {}", node.http()), "No broker in controller mode");
 }
+
+#[tokio::test]
+async fn refused_plain_master_is_named_until_the_group_is_cleaned() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [_master] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    let plain = broker::Identity::new(NAME, 0, "plain.test:10911", LONG_TIMEOUT);
+    let is_named = || crate::process::status(&node)["alerts"].to_string().contains(&plain.address);
+    assert_eq!(broker::ask(node.address, &plain.register_route(true, 0)).await.code, 1);
+    until("an alert names it", is_named);
+    broker::ask(node.address, &plain.request(broker::CLEAN).with("isCleanLivingBroker", "true")).await;
+    assert!(!is_named());
+}

@@ -38,6 +38,7 @@ pub(super) use pending::{Arrival, begin};
 
 use super::proposer::Proposer;
 use super::unlisted::Censuses;
+use crate::controller::Controller;
 use crate::liveness::Liveness;
 use crate::remoting::protocol::registration::RegistrationLimits;
 use crate::security::access::AuditLog;
@@ -60,7 +61,8 @@ pub(super) struct Registrar {
     budgets: Arc<Budgets>,
     digests: Arc<DigestCache>,
     pub(super) censuses: Arc<Censuses>,
-    counters: Arc<RegistrationCounters>,
+    pub(super) counters: Arc<RegistrationCounters>,
+    controller: Arc<Controller>,
     audit: Arc<AuditLog>,
     conflicts: ConflictLog,
     flapping: TopicFlapping,
@@ -71,10 +73,10 @@ impl Registrar {
     pub(super) fn new(
         node: Node,
         liveness: Liveness,
+        controller: Arc<Controller>,
         proposer: Arc<Proposer>,
         limits: RegistrationLimits,
         budgets: Arc<Budgets>,
-        counters: Arc<RegistrationCounters>,
         audit: Arc<AuditLog>,
     ) -> Self {
         let node = Arc::new(node);
@@ -88,7 +90,8 @@ impl Registrar {
             budgets,
             digests,
             censuses: Arc::default(),
-            counters,
+            counters: Arc::default(),
+            controller,
             audit,
             conflicts: ConflictLog::default(),
             flapping: TopicFlapping::default(),

@@ -403,6 +403,13 @@ impl PendingRegistration {
 
     fn refused_by_table(self, outcome: &Outcome, parsed: &ParsedRegistration) -> Progress {
         if *outcome == Outcome::Outdated {
+            let claim = parsed.registration();
+            if claim.id == storage::command::MASTER_ID
+                && let Some(why) =
+                    self.registrar.controller.explain_rejected_master(&claim.broker, &claim.address)
+            {
+                return self.refuse(Reply::error(why));
+            }
             self.registrar.counters.outdated.add_one();
             self.log_holder(parsed.registration().id);
             let reply = broker::registration_lost(&self.registrar.table());

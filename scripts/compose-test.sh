@@ -128,6 +128,14 @@ chaos_attaches() {
   [[ "$status" =~ ^(0|7)$ ]] && grep -q '^{"fault":' "$history" && ! grep '^{"problem":' "$history"
 }
 
+# controller_metadata PORT: the raw reply to code 1005.
+controller_metadata() {
+  # shellcheck disable=SC2016  # expanded by the inner shell
+  inside bash -c 'exec 3<>"/dev/tcp/127.0.0.1/$0"
+    printf "\0\0\0\x1c\0\0\0\x18%s" "$1" >&3
+    timeout 1 cat <&3' "$1" '{"code":1005,"opaque":1}' | tr -cd '[:print:]'
+}
+
 no_brokers() { prints '"brokers": ?0' namesrv status --json --addr "$(address 1)"; }
 
 nothing_left() { [ -z "$(docker ps --all --quiet)$(docker volume ls --quiet)" ]; }
@@ -172,6 +180,9 @@ check '  and none inside a container' eventually 20 compose exec -T node1 raft-n
 check 'chaos attaches, and kills and starts containers' chaos_attaches
 check '  and leaves no broker behind' eventually 20 no_brokers
 check '  and the keys of others alone' value_at second 2 1 2 3
+
+check 'the controller is switched on' eventually 20 namesrv settings set enableControllerInNamesrv true --addr "$(address 2)"
+check '  and names its published port to brokers' eventually 20 prints "LeaderAddress.:.$(address 2)" controller_metadata 9877
 
 check 'node 1 is stopped' compose stop node1
 check '  and node 3 shows that, with its published address' wait_until 20 status_shows 3 "$(address 1) .* no answer"

@@ -52,6 +52,7 @@ use parking_lot::Mutex;
 use raft::{Node, NodeId, ProposeError, ReadError};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use storage::command::{Name, Origin};
 use storage::controller::{Decided, ElectionReason, GroupChange, UpdateGroup};
@@ -79,6 +80,8 @@ pub(crate) struct Controller {
     /// The other end of `outbox`, until its sender takes it.
     notices: Mutex<Option<mpsc::Receiver<Notice>>>,
     pub(crate) counters: Counters,
+    /// Whether an operator chose the published address, rather than the node.
+    pub(crate) is_advertised: AtomicBool,
 }
 
 /// Counters since the process started.
@@ -131,6 +134,7 @@ impl Controller {
             outbox,
             notices: Mutex::new(Some(notices)),
             counters: Counters::default(),
+            is_advertised: AtomicBool::new(false),
         }
     }
 
@@ -181,7 +185,8 @@ impl Controller {
     /// Raft leader. Any other names no one, which makes the broker ask the next node.
     pub(crate) fn metadata(&self, table: &RouteInfo, endpoint: Endpoint) -> Reply {
         let published = |id: NodeId| table.addresses_of(id).map(|addresses| addresses.client.clone());
-        let address = contact_address(published(self.node_id), endpoint.local);
+        let advertised = published(self.node_id).filter(|_| self.is_advertised.load(Ordering::Relaxed));
+        let address = advertised.or_else(|| contact_address(published(self.node_id), endpoint.local));
         let has_leader = self.node.state().borrow().leader.is_some() && self.node.is_current();
         let contact = address.as_deref().filter(|_| has_leader && !endpoint.is_leaving);
         let members = self.node.status().members.into_iter().map(|known| known.member.id);

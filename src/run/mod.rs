@@ -26,6 +26,7 @@ use raft::{Member, PeerNetwork, TcpPeers};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use storage::log::LogOptions;
 use storage::runtime::{Runtime, SystemRuntime};
@@ -164,6 +165,7 @@ async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Resu
         config.settings.clone(),
         config.service.clone(),
     ));
+    service.controller.is_advertised.store(!config.advertised.client.is_empty(), Ordering::Relaxed);
     let running = RunningNode {
         address: listeners.clients.address(),
         credentials,

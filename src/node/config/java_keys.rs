@@ -76,3 +76,6 @@ mod tests {
         }
     }
 }
+
+/// The keys that name the port at which brokers reach Java's controller.
+pub(super) const CONTROLLER_PORTS: [&str; 2] = ["controllerDLegerPeers", "jRaftControllerRPCAddr"];

@@ -251,6 +251,12 @@ impl Config {
                 }
             }
         }
+        for key in without_effect.iter().filter(|key| java_keys::CONTROLLER_PORTS.contains(&key.as_str())) {
+            self.warnings.push(format!(
+                "the port in {key} is not opened, because the controller uses the nameserver's port. Brokers need \
+                 that port in controllerAddr; see `raft-namesrv docs move-controller`"
+            ));
+        }
         if !without_effect.is_empty() {
             self.warnings.push(format!("these settings have no effect: {}", without_effect.join(", ")));
         }

@@ -237,3 +237,11 @@ fn code_319_reports_bound_ports_and_file_values() {
     let shown: Vec<(&str, &str)> = shown.iter().map(|(key, text)| (&**key, &**text)).collect();
     assert_eq!(shown, expected);
 }
+
+#[test]
+fn port_of_javas_controller_causes_a_warning() {
+    for text in ["controllerDLegerPeers=n0-a:9878", "jRaftControllerRPCAddr=a:9878"] {
+        let warnings = config(Flags::default(), text).unwrap().warnings;
+        assert!(warnings[0].contains("controllerAddr"), "{warnings:?}");
+    }
+}

@@ -76,17 +76,22 @@ impl Troubles {
                 .map(|(name, _)| name.clone())
                 .collect()
         };
+        let has_plain_master = |name: &Name, group: &ControlledGroup| {
+            group.phase == GroupPhase::New
+                && table.group(name).is_some_and(|routed| routed.master().is_some())
+        };
         let refused = || self.refused.iter().filter(|(_, (at, _))| now < *at + REFUSAL_ALERT_FOR);
         let plain = self.plain.iter().filter(|(_, (at, _))| now < *at + PLAIN_ALERT_FOR);
         Summary {
             groups: table.controlled_groups().count(),
             without_master: groups_where(&|name, group| {
-                group.master.is_none()
+                group.master.is_none() && !has_plain_master(name, group)
                     || self.dead_masters.binary_search(name).is_ok()
                     || Observed::new(table, name, &Survey::default()).is_winner_overdue(unix_ms)
             }),
-            single_copy: groups_where(&|_, group| {
-                group.master.is_some() && group.sync_state_set.len() == 1 && group.replicas.len() > 1
+            single_copy: groups_where(&|name, group| {
+                has_plain_master(name, group)
+                    || group.master.is_some() && group.sync_state_set.len() == 1 && group.replicas.len() > 1
             }),
             unclean: groups_where(&|_, group| {
                 group.unclean_unix_ms.is_some_and(|at| unix_ms < at.saturating_add(UNCLEAN_ALERT_MS))

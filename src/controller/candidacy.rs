@@ -1,5 +1,5 @@
-//! Whether a running replica may win. In a failover an objection only lowers its rank, because any member of the
-//! set is better than no master. In a switchover the group has a master, so an objection refuses.
+//! Whether a running replica may win. In a failover most objections only lower its rank, because a member of the
+//! set is better than no master. In a switchover the group has a master, so any objection refuses.
 
 use super::observed::Observed;
 use std::cmp::Reverse;
@@ -18,6 +18,8 @@ pub(super) enum Objection {
     Unheard(Duration),
     /// Its log ends this many bytes before the [`Target`].
     Behind(i64),
+    /// See [`Observed::plain_master`].
+    NotPlainMaster,
 }
 
 impl Objection {
@@ -29,6 +31,9 @@ impl Objection {
             }
             Self::Unheard(idle) => {
                 format!("has sent no heartbeat for {} ms; check that it is running", idle.as_millis())
+            }
+            Self::NotPlainMaster => {
+                "may lack messages of the plain master; restart that broker in controller mode".to_owned()
             }
             Self::Behind(bytes) => format!(
                 "is {bytes} bytes behind the master; try again once it has caught up, or give up those messages \
@@ -54,6 +59,14 @@ impl Target {
         let offset = recent.map(|sighting| sighting.heartbeat.max_offset).max()?;
         Some(Self { master_epoch: seen.group.master_epoch, offset })
     }
+}
+
+/// Returns an objection that only `--force` overrides, even if the group has no master.
+pub(super) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), Objection> {
+    if seen.plain_master().is_some_and(|plain| seen.group.address(id) != Some(plain)) {
+        return Err(Objection::NotPlainMaster);
+    }
+    Ok(())
 }
 
 /// Returns the first objection to a candidate. Without a `target`, its offset is not checked.

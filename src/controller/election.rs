@@ -1,6 +1,6 @@
 //! The rules of elections.
 
-use super::candidacy::{self, Target, may_win, ranked};
+use super::candidacy::{self, Target, may_win, ranked, veto};
 use super::observed::Observed;
 use super::replacement::{Objection, may_replace};
 use std::collections::BTreeSet;
@@ -24,7 +24,7 @@ pub(super) enum NoElection {
     Outdated,
     MasterStays,
     NoCandidate,
-    /// The replica with this id may not win a switchover.
+    /// The replica with this id may not win.
     Unfit(i64, candidacy::Objection),
 }
 
@@ -57,7 +57,7 @@ fn eligible(seen: &Observed<'_>) -> impl Iterator<Item = Candidate> {
     let allows_any = seen.group.phase == GroupPhase::New
         || seen.table.settings().allows_unclean_election()
         || Bug::ElectionOutsideSet.is_on();
-    ranked(seen).into_iter().filter(move |c| c.is_in_sync || allows_any)
+    ranked(seen).into_iter().filter(move |c| (c.is_in_sync || allows_any) && veto(seen, c.id).is_ok())
 }
 
 /// Returns the best replacement for the master.
@@ -82,11 +82,16 @@ fn check(seen: &Observed<'_>) -> Result<(), NoElection> {
     }
 }
 
+fn check_veto(seen: &Observed<'_>, id: i64) -> Result<(), NoElection> {
+    veto(seen, id).map_err(|why| NoElection::Unfit(id, why))
+}
+
 /// Holds the election that a broker asks for when it knows of no living master.
 pub(super) fn requested(seen: &Observed<'_>, requester: i64) -> Result<Update, NoElection> {
     check(seen)?;
     if seen.group.phase == GroupPhase::New {
         seen.group.address(requester).ok_or(NoElection::NoCandidate)?;
+        check_veto(seen, requester)?;
         return Ok(elect(seen, requester, ElectionReason::First));
     }
     if seen.group.master == Some(requester) {
@@ -123,7 +128,12 @@ pub(super) fn designated(
 ) -> Result<Update, NoElection> {
     check(seen)?;
     let winner = match wanted {
-        Some(wanted) => eligible(seen).find(|c| c.id == wanted),
+        Some(wanted) => {
+            if seen.group.master != Some(wanted) {
+                check_veto(seen, wanted)?;
+            }
+            eligible(seen).find(|c| c.id == wanted)
+        }
         None => successor(seen),
     };
     let reason =

@@ -185,6 +185,14 @@ impl<'a> Observed<'a> {
         })
     }
 
+    /// Before the first election, returns the address of the broker that is or was the master outside controller
+    /// mode. Only it may win: a slave does not replicate while it waits for a role.
+    pub(super) fn plain_master(&self) -> Option<&Name> {
+        let routed =
+            self.registrations().find_map(|(address, live)| (live.id == MASTER_ID).then_some(address));
+        routed.or(self.group.notes.plain_master.as_ref()).filter(|_| self.group.phase == GroupPhase::New)
+    }
+
     /// Returns a replica's entry in the routes.
     pub(super) fn registration(&self, id: i64) -> Option<&'a BrokerLiveInfo> {
         let own = self.group.address(id)?;

@@ -124,6 +124,7 @@ fn apply_id(seen: &Observed<'_>, cluster: &Name, id: i64, check_code: &Name) -> 
         group.cluster = cluster.clone();
     }
     group.replicas.insert(id, Replica { address: address.clone(), check_code: check_code.clone() });
+    group.notes.plain_master = seen.with_group(Arc::new(group.clone())).plain_master().cloned();
     group.last_id = group.last_id.max(id);
     Decision::updating(Reply::success(), group, GroupChange::IdAssigned { id, address })
 }

@@ -97,7 +97,10 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
                  their controller is gone, {FORCE}"
             ),
         ),
-        (GroupPhase::New, _) => ("new", "no broker has asked for the first election yet".to_owned()),
+        (GroupPhase::New, _) => match seen.plain_master() {
+            Some(address) => ("plain-master", format!("restart the plain master {address} in controller mode. If it is lost or has moved, {FORCE}")),
+            None => ("new", "no broker has asked for the first election yet".to_owned()),
+        },
         (GroupPhase::Imported, _) => (
             "imported",
             "no failover until the master sends its heartbeats here; set controllerAddr on all brokers"

@@ -9,6 +9,9 @@ use storage::controller::{
 };
 use storage::deliberate_bug::Bug;
 
+/// Stopped brokers may hold epochs that rebuilt state lacks, so its first election skips this many.
+pub(super) const MASTER_EPOCH_MARGIN: i32 = 1_000;
+
 /// A group's next state, and its description for the history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Update {
@@ -28,13 +31,18 @@ pub(super) enum NoElection {
     Unfit(i64, candidacy::Objection),
 }
 
+fn next_epoch(group: &ControlledGroup) -> i32 {
+    let skipped = group.notes.adopted_epoch.map_or(0, |epoch| epoch.saturating_add(MASTER_EPOCH_MARGIN));
+    group.master_epoch.max(skipped).saturating_add(1)
+}
+
 /// Makes `id` the master in the next epoch.
 pub(super) fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Update {
     let before = &*seen.group;
     let group = ControlledGroup {
         master: Some(id),
         former_master: before.master.or(before.former_master),
-        master_epoch: before.master_epoch.saturating_add(1),
+        master_epoch: next_epoch(before),
         sync_state_set: BTreeSet::from([id]),
         set_epoch: before.set_epoch.saturating_add(1),
         phase: GroupPhase::Active,
@@ -180,7 +188,7 @@ pub(super) fn without_master(group: &ControlledGroup) -> ControlledGroup {
     ControlledGroup {
         master: None,
         former_master: group.master,
-        master_epoch: group.master_epoch.saturating_add(1),
+        master_epoch: next_epoch(group),
         phase: if group.phase == GroupPhase::Imported { GroupPhase::Active } else { group.phase },
         ..group.clone()
     }

@@ -1,7 +1,7 @@
 //! Rebuilds a group's state from outside sources: another controller, or the brokers themselves.
 
 use super::candidacy::ranked;
-use super::election::{self, NoElection, Update};
+use super::election::{self, MASTER_EPOCH_MARGIN, NoElection, Update};
 use super::observed::{Observed, Presence, registered_epoch};
 use super::replies::ReplicasInfo;
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,6 @@ use storage::limits::NAME_BYTES_MAX;
 
 // Brokers that are down may know ids and epochs that nobody shows. Rebuilt state skips well past them.
 const ID_MARGIN: i64 = 100;
-const MASTER_EPOCH_MARGIN: i32 = 1_000;
 const SET_EPOCH_MARGIN: i32 = 1_000_000;
 /// The start of 2026, in seconds since the Unix epoch.
 const CLOCK_ORIGIN_S: u64 = 1_767_225_600;
@@ -172,6 +171,7 @@ fn keep_running_master(seen: &Observed<'_>, unix_ms: u64) -> Option<Update> {
         master: Some(id),
         master_epoch,
         sync_state_set: BTreeSet::from([id]),
+        notes: GroupNotes { adopted_epoch: Some(master_epoch), ..GroupNotes::default() },
         ..rebuilt(seen, unix_ms)
     };
     let is_valid = seen.group.may_become(&group) && group.master_address() == Some(address);

@@ -11,7 +11,7 @@ use crate::remoting::wire::codes::result;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::command::Name;
-use storage::controller::{ControlledGroup, GroupChange, GroupPhase, Replica};
+use storage::controller::{ControlledGroup, GroupChange, GroupNotes, GroupPhase, Replica};
 
 const UNKNOWN_GROUP: &str = "Broker metadata is not existed";
 const OUTDATED: &str = "the brokers of this group may know of elections that this controller lacks; \
@@ -286,7 +286,8 @@ fn clean(seen: &Observed<'_>, named: &BTreeSet<i64>, even_if_alive: bool) -> Dec
     let group = if ids.len() == before.replicas.len() {
         // The epochs stay, because a group of this name must never reuse one.
         let ControlledGroup { master_epoch, set_epoch, version, .. } = *before;
-        ControlledGroup { master_epoch, set_epoch, version, ..ControlledGroup::default() }
+        let notes = GroupNotes { adopted_epoch: before.notes.adopted_epoch, ..GroupNotes::default() };
+        ControlledGroup { master_epoch, set_epoch, version, notes, ..ControlledGroup::default() }
     } else {
         let loses_master = before.master.is_some_and(|master| ids.contains(&master));
         let mut group = if loses_master { election::without_master(before) } else { before.clone() };

@@ -1,7 +1,7 @@
 //! Running masters that this controller did not elect.
 
 use super::{Fleet, in_epoch, three};
-use crate::controller::recovery;
+use crate::controller::{election, recovery};
 use storage::controller::{ControlledGroup, GroupPhase};
 
 #[test]
@@ -33,4 +33,21 @@ fn master_without_a_state_version_is_adopted_with_the_epoch_of_its_heartbeats() 
     assert_eq!(adopt(restored, 1, [3, 4]), None, "it has been deposed");
     assert_eq!(adopt(restored, 2, [3, 3]), None, "that epoch has another master");
     assert_eq!(adopt(GroupPhase::Active, 1, [5, 5]), None, "it may be a slave by now");
+}
+
+#[test]
+fn first_election_after_an_adoption_skips_epochs() {
+    let mut fleet =
+        Fleet::new(1, &ControlledGroup { phase: GroupPhase::Restored { revision: 9 }, ..three() });
+    fleet.route("c", 1, 0, 5);
+    let sightings = [in_epoch(1, 5), in_epoch(2, 5)];
+    let mut group = fleet.apply(&sightings, |seen| recovery::adopt_master(seen, 0)).unwrap().group;
+    assert_eq!((group.master_epoch, election::without_master(&group).master_epoch), (5, 1_006));
+    for expected in [1_006, 1_007] {
+        group = Fleet::new(1, &group)
+            .apply(&sightings, |seen| recovery::force_election(seen, None, 0))
+            .unwrap()
+            .group;
+        assert_eq!(group.master_epoch, expected);
+    }
 }

@@ -6,9 +6,6 @@ use std::cmp::Reverse;
 use std::time::Duration;
 use storage::controller::Candidate;
 
-/// A running broker sends a heartbeat every second, so its next one arrives within this time.
-pub(super) const NEXT_HEARTBEAT_WITHIN: Duration = Duration::from_millis(1_500);
-
 /// Why a replica should not win.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Objection {
@@ -80,9 +77,8 @@ pub(super) fn may_win(
     if !is_registered(&candidate.id) && seen.group.replicas.keys().any(is_registered) {
         return Err(Objection::Unregistered);
     }
-    let silence = seen.silence(candidate.id);
-    if silence >= (seen.timeout(candidate.id) / 4).max(NEXT_HEARTBEAT_WITHIN) {
-        return Err(Objection::Unheard(silence));
+    if !seen.is_heard_lately(candidate.id) {
+        return Err(Objection::Unheard(seen.silence(candidate.id)));
     }
     match target.map(|target| target.offset.saturating_sub(candidate.max_offset)) {
         Some(bytes @ 1..) => Err(Objection::Behind(bytes)),
@@ -96,7 +92,9 @@ pub(super) fn ranked(seen: &Observed<'_>) -> Vec<Candidate> {
     let mut all = seen.candidates();
     all.sort_by_cached_key(|c| {
         let is_preferred = c.is_in_sync && may_win(seen, c, None).is_ok();
-        (Reverse((c.is_in_sync, c.epoch, is_preferred, c.max_offset)), c.priority, c.id)
+        // The epoch file outlives a lost log, so only the offset counts after a restart.
+        let standing = (!seen.has_restarted(c.id)).then_some((c.epoch, is_preferred));
+        (Reverse((c.is_in_sync, standing, c.max_offset)), c.priority, c.id)
     });
     all
 }

@@ -3,7 +3,9 @@
 use super::candidacy::{self, Target, may_win, ranked, veto};
 use super::observed::Observed;
 use super::replacement::{Objection, may_replace};
+use super::restarts;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use storage::controller::{
     Candidate, ControlledGroup, Election, ElectionReason, GroupChange, GroupNotes, GroupPhase,
 };
@@ -68,9 +70,14 @@ fn eligible(seen: &Observed<'_>) -> impl Iterator<Item = Candidate> {
     ranked(seen).into_iter().filter(move |c| (c.is_in_sync || allows_any) && veto(seen, c.id).is_ok())
 }
 
+/// Returns the replicas that may replace the master, best first.
+pub(super) fn contenders(seen: &Observed<'_>) -> Vec<Candidate> {
+    eligible(seen).filter(|c| Some(c.id) != seen.group.master).collect()
+}
+
 /// Returns the best replacement for the master.
 fn successor(seen: &Observed<'_>) -> Option<Candidate> {
-    let best = eligible(seen).find(|c| Some(c.id) != seen.group.master)?;
+    let best = *contenders(seen).first()?;
     // A member that is merely late with its heartbeat is still better than losing messages.
     (best.is_in_sync || !has_living_member(seen)).then_some(best)
 }
@@ -113,7 +120,22 @@ pub(super) fn requested(seen: &Observed<'_>, requester: i64) -> Result<Update, N
     Ok(elect(seen, successor(seen).ok_or(NoElection::NoCandidate)?.id, reason))
 }
 
-/// Starts a new epoch for a master that has restarted, or for a replica that has messages which it lost.
+/// Records the restart that a code 1003 shows. A master is deposed at once, because it already serves replication,
+/// and its slaves cut their logs to match when they reconnect.
+pub(super) fn record_restart(seen: &Observed<'_>, id: i64) -> Option<Update> {
+    let mut group = restarts::is_news(seen, id).then(|| (*seen.group).clone())?;
+    group.notes.restarted.insert(id);
+    if group.master != Some(id) {
+        return Some(Update { group, change: GroupChange::Restarted { id } });
+    }
+    let (seen, reason) = (&seen.with_group(Arc::new(group)), ElectionReason::Restarted);
+    Some(match restarts::unbroken(seen, &contenders(seen)) {
+        Some(winner) => elect(seen, winner.id, reason),
+        None => lose_master(seen, id, reason),
+    })
+}
+
+/// Starts a new epoch after a master's restart that was not recorded: for it, or for a replica that has more messages.
 fn restarted(seen: &Observed<'_>, master: i64) -> Result<Update, NoElection> {
     if seen.may_resume_epoch(master) {
         return Err(NoElection::MasterStays);
@@ -178,9 +200,13 @@ pub(super) fn fail_over(seen: &Observed<'_>, master: i64, reason: ElectionReason
     if has_living_member(seen) || seen.candidates().is_empty() {
         return None;
     }
+    Some(lose_master(seen, master, reason))
+}
+
+fn lose_master(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Update {
     let group = without_master(&seen.group);
     let change = GroupChange::MasterLost { id: master, master_epoch: group.master_epoch, reason };
-    Some(Update { group, change })
+    Update { group, change }
 }
 
 /// Starts an epoch without a master. Brokers ask for an election when they see it.

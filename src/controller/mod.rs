@@ -10,7 +10,7 @@
 //!
 //! - `request`, `replies`: the wire format.
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
-//! - `replacement`, `candidacy`: whether a master may be replaced, and whether a replica may win.
+//! - `replacement`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
 //! - `rules`, `election`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
 //! - `operations`, `status`, `alerts`: what operators do and see.
@@ -28,6 +28,7 @@ mod recovery;
 mod replacement;
 mod replies;
 mod request;
+mod restarts;
 mod rules;
 mod status;
 #[cfg(test)]
@@ -236,8 +237,7 @@ impl Controller {
         while Instant::now() < deadline {
             let (table, survey) =
                 (self.node.table(), self.liveness.local_survey(std::slice::from_ref(broker)));
-            if Observed::new(&table, broker, &survey).candidates().iter().any(|candidate| candidate.id == id)
-            {
+            if Observed::new(&table, broker, &survey).is_beating(id) {
                 return;
             }
             sleep(RETRY_DELAY).await;

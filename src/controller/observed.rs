@@ -9,6 +9,8 @@ use storage::command::{MASTER_ID, Name};
 use storage::controller::{Candidate, ControlledGroup, GroupPhase};
 use storage::route_info::BrokerLiveInfo;
 
+/// A running broker sends a heartbeat every second, so its next one arrives within this time.
+pub(super) const NEXT_HEARTBEAT_WITHIN: Duration = Duration::from_millis(1_500);
 /// A winner that misses its notice learns of its role at its next poll, within 5 s.
 const ROLE_TAKEN_WITHIN_MS: u64 = 15_000;
 
@@ -89,6 +91,24 @@ impl<'a> Observed<'a> {
         self.sightings().filter(move |s| s.heartbeat.id == id && Some(&s.heartbeat.address) == address)
     }
 
+    pub(super) fn newest(&self, id: i64) -> Option<&'a Sighting> {
+        self.sightings_of(id).min_by_key(|sighting| sighting.age)
+    }
+
+    /// Returns whether a replica is connected, and has missed no heartbeat.
+    pub(super) fn is_beating(&self, id: i64) -> bool {
+        self.sightings_of(id).any(|sighting| is_fresh(sighting) && sighting.age < NEXT_HEARTBEAT_WITHIN)
+    }
+
+    /// Like [`Observed::is_beating`], but allows for a pause of the nodes, and for rarer heartbeats.
+    pub(super) fn is_heard_lately(&self, id: i64) -> bool {
+        self.idle(id).is_some_and(|idle| idle < (self.timeout(id) / 4).max(NEXT_HEARTBEAT_WITHIN))
+    }
+
+    pub(super) fn has_restarted(&self, id: i64) -> bool {
+        self.group.notes.restarted.contains(&id)
+    }
+
     pub(super) fn presence(&self, id: i64) -> Presence {
         let recent = self.sightings_of(id).filter(|sighting| sighting.idle < sighting.heartbeat.timeout);
         let any = |link| recent.clone().any(|sighting| sighting.link == link);
@@ -125,7 +145,7 @@ impl<'a> Observed<'a> {
     /// Returns a replica's heartbeat timeout. That of an unheard replica is guessed from the others.
     pub(super) fn timeout(&self, id: i64) -> Duration {
         let timeout = |sighting: &Sighting| sighting.heartbeat.timeout;
-        let own = self.sightings_of(id).min_by_key(|sighting| sighting.age).map(timeout);
+        let own = self.newest(id).map(timeout);
         own.or_else(|| self.sightings().map(timeout).max()).unwrap_or(TIMEOUT_DEFAULT)
     }
 
@@ -159,6 +179,8 @@ impl<'a> Observed<'a> {
             // A node that was paused reads old heartbeats last, so the newest is not always the best.
             let fresh = self.sightings_of(*id).filter(|sighting| is_fresh(sighting));
             let best = fresh.map(|sighting| &sighting.heartbeat).max_by_key(|h| (h.epoch, h.max_offset))?;
+            // After a restart, the best may be that of the earlier process.
+            let best = if self.has_restarted(*id) { &self.newest(*id)?.heartbeat } else { best };
             Some(Candidate {
                 id: *id,
                 epoch: best.epoch,

@@ -1,8 +1,8 @@
 //! The operator's commands: status, switchover and import.
 
-use super::candidacy::{NEXT_HEARTBEAT_WITHIN, Objection, Target};
+use super::candidacy::{Objection, Target};
 use super::election::{self, NoElection, Update};
-use super::observed::Observed;
+use super::observed::{NEXT_HEARTBEAT_WITHIN, Observed};
 use super::recovery::{self, ForeignGroup};
 use super::status::GroupStatus;
 use super::{Caller, Controller, Error, RETRY_DELAY};

@@ -170,14 +170,28 @@ fn register(seen: &Observed<'_>, cluster: &Name, id: Option<i64>, address: &Name
             return Decision::refusing(reply, Refusal::UnknownIdentity);
         }
     };
-    let mut reply = replies::with_set(&group);
-    // A starting broker takes whatever role it is told. If it is told of no master, it asks for an election.
-    let after = seen.with_group(Arc::new(group.clone()));
-    let needs_new_epoch = group.master == Some(id) && !after.may_resume_epoch(id);
-    if after.master_presence() == Some(Presence::Alive) && !after.is_outdated() && !needs_new_epoch {
-        reply = replies::with_master(reply, &group);
+    let mut restart = election::record_restart(&seen.with_group(Arc::new(group.clone())), id);
+    // A move implies a restart, and says more.
+    if let (Some(Update { change: shown @ GroupChange::Restarted { .. }, .. }), Some(moved)) =
+        (&mut restart, &change)
+    {
+        shown.clone_from(moved);
     }
-    Decision { update: change.map(|change| Update { group, change }), ..reply.into() }
+    let update = restart.or_else(|| change.map(|change| Update { group, change }));
+    let after = update
+        .as_ref()
+        .map_or_else(|| seen.clone(), |update| seen.with_group(Arc::new(update.group.clone())));
+    Decision { update, ..role_of_starter(&after, id).into() }
+}
+
+/// A starting broker takes whatever role it is told. If it is told of no master, it asks for an election.
+fn role_of_starter(seen: &Observed<'_>, id: i64) -> Reply {
+    let reply = replies::with_set(&seen.group);
+    let needs_new_epoch = seen.group.master == Some(id) && !seen.may_resume_epoch(id);
+    if seen.master_presence() == Some(Presence::Alive) && !seen.is_outdated() && !needs_new_epoch {
+        return replies::with_master(reply, &seen.group);
+    }
+    reply
 }
 
 fn replica_info(seen: &Observed<'_>) -> Reply {
@@ -259,7 +273,8 @@ fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStat
 
 fn alter_set(group: &ControlledGroup, set: &SyncStateSet) -> Decision {
     let set_epoch = set.epoch.saturating_add(1);
-    let group = ControlledGroup { sync_state_set: set.members.clone(), set_epoch, ..group.clone() };
+    let mut group = ControlledGroup { sync_state_set: set.members.clone(), set_epoch, ..group.clone() };
+    group.notes.restarted.retain(|id| set.members.contains(id));
     let reply = replies::with_set(&group).with("newSyncStateSetEpoch", &set_epoch.to_string());
     Decision::updating(reply, group, GroupChange::SetChanged { members: set.members.clone(), set_epoch })
 }
@@ -293,6 +308,7 @@ fn clean(seen: &Observed<'_>, named: &BTreeSet<i64>, even_if_alive: bool) -> Dec
         let mut group = if loses_master { election::without_master(before) } else { before.clone() };
         group.replicas.retain(|id, _| !ids.contains(id));
         group.sync_state_set.retain(|id| !ids.contains(id));
+        group.notes.restarted.retain(|id| !ids.contains(id));
         // A master takes a set only with a higher set epoch.
         if group.sync_state_set != before.sync_state_set {
             group.set_epoch = group.set_epoch.saturating_add(1);

@@ -47,8 +47,7 @@ pub(crate) struct Problem {
 impl GroupStatus {
     pub(super) fn of(seen: &Observed<'_>, unix_ms: u64) -> Self {
         let group = &*seen.group;
-        let newest =
-            |id: i64| seen.sightings_of(id).min_by_key(|sighting| sighting.age).map(|s| &s.heartbeat);
+        let newest = |id: i64| seen.newest(id).map(|s| &s.heartbeat);
         let master_offset = group.master.and_then(newest).map(|heartbeat| heartbeat.max_offset);
         let replicas = group.replicas.iter().map(|(&id, replica)| {
             let max_offset = newest(id).map(|heartbeat| heartbeat.max_offset);

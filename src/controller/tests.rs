@@ -2,6 +2,7 @@
 
 mod adoption;
 mod problems;
+mod restarts;
 mod set;
 mod strangers;
 mod winners;
@@ -91,7 +92,12 @@ impl Fleet {
         ];
         for broker in names.iter().cloned() {
             let change = GroupChange::Imported { master: group.master, master_epoch: group.master_epoch };
-            let update = UpdateGroup { broker, group: group.clone(), change, decided_in_term: None };
+            let update = UpdateGroup {
+                broker,
+                group: ControlledGroup { version: storage::Position::default(), ..group.clone() },
+                change,
+                decided_in_term: None,
+            };
             changes.push(Change::UpdateGroupWithNotes(Box::new(update), Box::new(group.notes.clone())));
         }
         let origin = Origin { node: 1, peer: Name::default(), unix_ms: 0 };

@@ -3,13 +3,13 @@
 
 use super::election::{self, Update};
 use super::observed::{Observed, Presence};
-use super::recovery;
 use super::replacement::{Memory, Objection, may_replace};
+use super::{recovery, restarts};
 use crate::liveness::Link;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use storage::command::Name;
-use storage::controller::GroupPhase;
+use storage::controller::{GroupChange, GroupPhase};
 
 /// A mass silence involves at least this many masters, and more than half of all.
 const MASS_SILENCE_MIN: usize = 5;
@@ -44,7 +44,11 @@ pub(super) fn is_suspect(local: &Observed<'_>) -> bool {
         GroupPhase::New => false,
         GroupPhase::Imported | GroupPhase::Restored { .. } => true,
         GroupPhase::Active => {
-            local.is_outdated() || local.group.master.is_some_and(|id| is_overdue(local, id))
+            local.is_outdated()
+                || local
+                    .group
+                    .master
+                    .is_some_and(|id| is_overdue(local, id) || !local.group.notes.restarted.is_empty())
         }
     }
 }
@@ -87,7 +91,9 @@ impl Watchdog {
             let update = if seen.is_outdated() {
                 recovery::adopt_master(seen, pass.unix_ms)
             } else {
-                recovery::confirm_import(seen).or_else(|| self.check_master(seen, heard, pass))
+                recovery::confirm_import(seen)
+                    .or_else(|| self.check_master(seen, heard, pass))
+                    .or_else(|| trust_again(seen))
             };
             updates.extend(update.map(|update| (seen.broker.clone(), update)));
         }
@@ -111,6 +117,13 @@ impl Watchdog {
         }
         election::fail_over(seen, master, verdict.ok()?)
     }
+}
+
+fn trust_again(seen: &Observed<'_>) -> Option<Update> {
+    let id = restarts::caught_up(seen)?;
+    let mut group = (*seen.group).clone();
+    group.notes.restarted.remove(&id);
+    Some(Update { group, change: GroupChange::CaughtUp { id } })
 }
 
 /// Returns whether a master is on its way to timing out, in a group that could then fail over.

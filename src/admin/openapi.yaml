@@ -1359,7 +1359,7 @@ components:
             code:
               type: string
               x-extensible-enum: [new, electing, no-in-sync-replica, imported, restored, unknown-history,
-                role-not-taken, plain-master]
+                role-not-taken, plain-master, awaiting-replicas, log-lost]
             text: {type: string, description: "What is wrong, and what to do"}
 
     Replica:

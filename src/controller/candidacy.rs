@@ -2,6 +2,7 @@
 //! set is better than no master. In a switchover the group has a master, so any objection refuses.
 
 use super::observed::Observed;
+use super::restarts::{self, Doubt, WAIT_TIMEOUTS};
 use std::cmp::Reverse;
 use std::time::Duration;
 use storage::controller::Candidate;
@@ -17,6 +18,7 @@ pub(super) enum Objection {
     Behind(i64),
     /// See [`Observed::plain_master`].
     NotPlainMaster,
+    Restarted(Doubt),
 }
 
 impl Objection {
@@ -31,6 +33,12 @@ impl Objection {
             }
             Self::NotPlainMaster => {
                 "may lack messages of the plain master; restart that broker in controller mode".to_owned()
+            }
+            Self::Restarted(Doubt::Missing(other)) => format!(
+                "has restarted, and waits up to {WAIT_TIMEOUTS} heartbeat timeouts for replica {other}; start that one"
+            ),
+            Self::Restarted(Doubt::LongerLog(other)) => {
+                format!("has restarted with a shorter log than replica {other}; elect that one")
             }
             Self::Behind(bytes) => format!(
                 "is {bytes} bytes behind the master; try again once it has caught up, or give up those messages \
@@ -63,7 +71,7 @@ pub(super) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), Objection> {
     if seen.plain_master().is_some_and(|plain| seen.group.address(id) != Some(plain)) {
         return Err(Objection::NotPlainMaster);
     }
-    Ok(())
+    restarts::hold(seen, id).map_or(Ok(()), |doubt| Err(Objection::Restarted(doubt)))
 }
 
 /// Returns the first objection to a candidate. Without a `target`, its offset is not checked.

@@ -56,7 +56,8 @@ pub(super) fn elect(seen: &Observed<'_>, id: i64, reason: ElectionReason) -> Upd
         address: group.address(id).cloned().unwrap_or_default(),
         master_epoch: group.master_epoch,
         reason,
-        is_unclean: reason != ElectionReason::First && !before.sync_state_set.contains(&id),
+        is_unclean: reason != ElectionReason::First && !before.sync_state_set.contains(&id)
+            || restarts::is_unclean(seen, id),
         candidates: ranked(seen),
     };
     Update { group, change: GroupChange::MasterElected(election) }
@@ -71,7 +72,7 @@ fn eligible(seen: &Observed<'_>) -> impl Iterator<Item = Candidate> {
 }
 
 /// Returns the replicas that may replace the master, best first.
-pub(super) fn contenders(seen: &Observed<'_>) -> Vec<Candidate> {
+fn contenders(seen: &Observed<'_>) -> Vec<Candidate> {
     eligible(seen).filter(|c| Some(c.id) != seen.group.master).collect()
 }
 
@@ -113,7 +114,7 @@ pub(super) fn requested(seen: &Observed<'_>, requester: i64) -> Result<Update, N
         return restarted(seen, requester);
     }
     let reason = may_replace(seen, None).map_err(|objection| match objection {
-        Objection::Alive => NoElection::MasterStays,
+        Objection::Alive if restarts::may_follow(seen, requester) => NoElection::MasterStays,
         // The broker asks again. If it were told of the master, it would follow one that may be dead.
         _ => NoElection::NoCandidate,
     })?;

@@ -2,7 +2,20 @@
 //! the log, or its tail.
 
 use super::observed::Observed;
+use crate::liveness::{Heartbeat, Link, STARTING_GAPS};
 use storage::controller::{Candidate, GroupPhase};
+
+/// How many heartbeat timeouts a restarted member waits for the other replicas.
+pub(super) const WAIT_TIMEOUTS: u32 = 6;
+
+/// Why a restarted member may lack acknowledged messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Doubt {
+    /// This replica has not returned.
+    Missing(i64),
+    /// This replica has more.
+    LongerLog(i64),
+}
 
 /// Returns whether this replica's code 1003 is a restart to record.
 pub(super) fn is_news(seen: &Observed<'_>, id: i64) -> bool {
@@ -29,4 +42,45 @@ pub(super) fn caught_up(seen: &Observed<'_>) -> Option<i64> {
         |id| seen.newest(id).filter(|_| seen.is_beating(id)).map(|sighting| sighting.heartbeat.max_offset);
     let target = offset(seen.group.master?)?;
     seen.group.notes.restarted.iter().copied().find(|id| offset(*id) >= Some(target))
+}
+
+/// Returns whether a starting replica may become a slave. Its master may be restarting too, with a shorter log.
+pub(super) fn may_follow(seen: &Observed<'_>, id: i64) -> bool {
+    !seen.has_restarted(id) || seen.group.master.is_some_and(|master| seen.is_heard_lately(master))
+}
+
+/// Returns the reason not to elect this replica yet.
+pub(super) fn hold(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
+    let has_waited = |member: &i64| seen.is_steady(*member, seen.timeout(*member) * WAIT_TIMEOUTS);
+    doubt(seen, id).filter(|doubt| match doubt {
+        Doubt::Missing(_) => {
+            !seen.group.notes.restarted.iter().any(has_waited)
+                && !seen.table.settings().allows_unclean_election()
+        }
+        Doubt::LongerLog(_) => true,
+    })
+}
+
+/// Returns whether an election of this replica must raise an alert.
+pub(super) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
+    doubt(seen, id).is_some()
+}
+
+fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
+    let group = &*seen.group;
+    // A switchover compares the winner with the running master.
+    if !seen.has_restarted(id) || group.master.is_some_and(|master| seen.is_alive(master)) {
+        return None;
+    }
+    let own = seen.newest(id)?.heartbeat.max_offset;
+    let others = group.sync_state_set.iter().copied().filter(|other| *other != id);
+    let longest = others.clone().filter_map(|other| returned(seen, other)).max_by_key(|h| h.max_offset);
+    let longer = longest.filter(|h| h.max_offset > own).map(|h| Doubt::LongerLog(h.id));
+    longer.or_else(|| others.clone().find(|other| returned(seen, *other).is_none()).map(Doubt::Missing))
+}
+
+/// Returns the last heartbeat of a replica that is running, or is waiting for a role.
+fn returned<'a>(seen: &Observed<'a>, id: i64) -> Option<&'a Heartbeat> {
+    let is_back = seen.sightings_of(id).any(|s| s.link == Link::Open && s.age < STARTING_GAPS.end);
+    seen.newest(id).filter(|_| is_back).map(|sighting| &sighting.heartbeat)
 }

@@ -4,8 +4,8 @@
 use super::candidacy::Target;
 use super::election::{self, NoElection, Update};
 use super::observed::{Observed, Presence};
-use super::replies;
 use super::request::{GroupRequest, SyncStateSet};
+use super::{replies, restarts};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::codes::result;
 use std::collections::BTreeSet;
@@ -188,7 +188,11 @@ fn register(seen: &Observed<'_>, cluster: &Name, id: Option<i64>, address: &Name
 fn role_of_starter(seen: &Observed<'_>, id: i64) -> Reply {
     let reply = replies::with_set(&seen.group);
     let needs_new_epoch = seen.group.master == Some(id) && !seen.may_resume_epoch(id);
-    if seen.master_presence() == Some(Presence::Alive) && !seen.is_outdated() && !needs_new_epoch {
+    if seen.master_presence() == Some(Presence::Alive)
+        && !seen.is_outdated()
+        && !needs_new_epoch
+        && restarts::may_follow(seen, id)
+    {
         return replies::with_master(reply, &seen.group);
     }
     reply

@@ -1,7 +1,9 @@
 //! Each group's status, as operators see it.
 
+use super::candidacy::{self, ranked, veto};
 use super::observed::{Observed, Presence};
 use super::replacement::{Objection, may_replace};
+use super::restarts::Doubt;
 use serde::{Deserialize, Serialize};
 use storage::command::Name;
 use storage::controller::{GroupPhase, id_list};
@@ -82,6 +84,10 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
     const FORCE: &str = "`controller elect --force` elects a running replica, which may lose messages";
     let group = &*seen.group;
     let is_any_member_alive = group.sync_state_set.iter().any(|id| seen.is_alive(*id));
+    let vetoed = ranked(seen)
+        .into_iter()
+        .find(|c| c.is_in_sync)
+        .and_then(|best| Some((best.id, veto(seen, best.id).err()?)));
     Some(match (group.phase, seen.master_presence()) {
         (GroupPhase::Restored { .. }, _) => (
             "restored",
@@ -110,6 +116,11 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
             "the winner has not registered as the master, so it may refuse messages. Check its log, and restart it".to_owned(),
         ),
         (GroupPhase::Active, Some(Presence::Alive)) => return None,
+(GroupPhase::Active, _) if vetoed.is_some() => {
+let (id, why) = vetoed?;
+let is_waiting = matches!(why, candidacy::Objection::Restarted(Doubt::Missing(_)));
+(if is_waiting { "awaiting-replicas" } else { "log-lost" }, format!("{}. {FORCE}", why.explain(seen.broker, id)))
+}
         (GroupPhase::Active, None) if is_any_member_alive => {
             ("electing", "an in-sync replica is back; its broker asks for an election within 5 s".to_owned())
         }

@@ -29,7 +29,7 @@ mod tracker;
 mod tests;
 
 pub use driver::{Liveness, Parts};
-pub(crate) use replicas::{Heartbeat, Link, Sighting, Survey};
+pub(crate) use replicas::{Heartbeat, Link, STARTING_GAPS, Sighting, Survey};
 
 use raft::NodeId;
 use std::time::Duration;

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 
 /// A broker that has no role yet sends one heartbeat per attempt to get one, 5 to 8 s apart.
-const STARTING_GAPS: Range<Duration> = Duration::from_millis(4_500)..Duration::from_secs(9);
+pub(crate) const STARTING_GAPS: Range<Duration> = Duration::from_millis(4_500)..Duration::from_secs(9);
 
 /// The contents of a replica's heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -30,3 +30,40 @@ fn restarted_slave_ranks_last_until_it_has_caught_up() {
     assert_eq!(fleet.decide(NOW, &[heard(1, 0), heard(2, 4_000), back(2, 99)]), []);
     assert_eq!(fleet.decide(NOW, &[heard(1, 0), back(2, 100)]), [Some(1)]);
 }
+
+#[test]
+fn whole_group_restarts_in_any_order_and_the_longest_log_wins() {
+    for order in [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]] {
+        let (mut group, mut running) = (three(), Vec::new());
+        for id in order {
+            assert!(!names_a_master(Fleet::new(1, &group).register(id, address(id), &running)));
+            group = restart(group, &[id], &running);
+            // The emptied master shows the latest epoch, and replica 2 has lost its tail.
+            let mut sighting = back(id, (id - 1) * 50);
+            sighting.heartbeat.epoch = i32::from(id == 1);
+            running.push(sighting);
+            assert_eq!(Fleet::new(1, &group).elect(id, &running), (running.len() == 3).then_some((3, 3)));
+        }
+    }
+}
+
+#[test]
+fn restarted_slave_does_not_follow_a_master_that_is_not_heard() {
+    let fleet = Fleet::new(1, &restart(three(), &[2], &[]));
+    for (idle, follows) in [(5_000, false), (0, true)] {
+        let sightings = [heard(1, idle), back(2, 100)];
+        assert_eq!(names_a_master(fleet.register(2, address(2), &sightings)), follows);
+        assert_eq!(names_a_master(fleet.ask(&GroupRequest::Elect(2), &sightings)), follows);
+    }
+}
+
+#[test]
+fn wait_for_a_missing_member_ends_with_an_unclean_election() {
+    let fleet = Fleet::new(1, &restart(three(), &[1, 2], &[]));
+    let after = |time| [Sighting { steady: ms(time), ..back(1, 10) }, back(2, 50)];
+    assert_eq!(fleet.elect(1, &after(6 * TIMEOUT - 1)), None);
+    assert_eq!(fleet.problem(0, &after(0)).unwrap(), "awaiting-replicas");
+    assert!(fleet.ask(&GroupRequest::Designate(1), &after(6 * TIMEOUT)).update.is_none());
+    let change = fleet.ask(&GroupRequest::Elect(1), &after(6 * TIMEOUT)).update.unwrap().change;
+    assert!(matches!(change, GroupChange::MasterElected(won) if won.id == 2 && won.is_unclean));
+}

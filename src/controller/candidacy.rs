@@ -74,6 +74,10 @@ pub(super) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), Objection> {
     restarts::hold(seen, id).map_or(Ok(()), |doubt| Err(Objection::Restarted(doubt)))
 }
 
+pub(super) fn has_lost_messages(seen: &Observed<'_>, id: i64) -> bool {
+    matches!(restarts::hold(seen, id), Some(Doubt::LongerLog(_)))
+}
+
 /// Returns the first objection to a candidate. Without a `target`, its offset is not checked.
 pub(super) fn may_win(
     seen: &Observed<'_>,
@@ -102,7 +106,7 @@ pub(super) fn ranked(seen: &Observed<'_>) -> Vec<Candidate> {
         let is_preferred = c.is_in_sync && may_win(seen, c, None).is_ok();
         // The epoch file outlives a lost log, so only the offset counts after a restart.
         let standing = (!seen.has_restarted(c.id)).then_some((c.epoch, is_preferred));
-        (Reverse((c.is_in_sync, standing, c.max_offset)), c.priority, c.id)
+        (Reverse((!has_lost_messages(seen, c.id), c.is_in_sync, standing, c.max_offset)), c.priority, c.id)
     });
     all
 }

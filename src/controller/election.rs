@@ -1,6 +1,6 @@
 //! The rules of elections.
 
-use super::candidacy::{self, Target, may_win, ranked, veto};
+use super::candidacy::{self, Target, has_lost_messages, may_win, ranked, veto};
 use super::observed::Observed;
 use super::replacement::{Objection, may_replace};
 use super::restarts;
@@ -83,9 +83,12 @@ fn successor(seen: &Observed<'_>) -> Option<Candidate> {
     (best.is_in_sync || !has_living_member(seen)).then_some(best)
 }
 
-/// Returns whether a member of the SyncStateSet other than the master is alive.
+/// Returns whether a member of the SyncStateSet other than the master is alive and may be intact.
 fn has_living_member(seen: &Observed<'_>) -> bool {
-    seen.group.sync_state_set.iter().any(|id| Some(*id) != seen.group.master && seen.is_alive(*id))
+    seen.group
+        .sync_state_set
+        .iter()
+        .any(|id| Some(*id) != seen.group.master && seen.is_alive(*id) && !has_lost_messages(seen, *id))
 }
 
 fn check(seen: &Observed<'_>) -> Result<(), NoElection> {

@@ -63,7 +63,10 @@ pub(super) fn hold(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
 
 /// Returns whether an election of this replica must raise an alert.
 pub(super) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
-    doubt(seen, id).is_some()
+    doubt(seen, id).is_some_and(|doubt| match doubt {
+        Doubt::Missing(other) => seen.group.sync_state_set.contains(&other),
+        Doubt::LongerLog(_) => true,
+    })
 }
 
 fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
@@ -73,8 +76,17 @@ fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
         return None;
     }
     let own = seen.newest(id)?.heartbeat.max_offset;
-    let others = group.sync_state_set.iter().copied().filter(|other| *other != id);
-    let longest = others.clone().filter_map(|other| returned(seen, other)).max_by_key(|h| h.max_offset);
+    let is_member = |other: i64| group.sync_state_set.contains(&other);
+    let others = group
+        .replicas
+        .keys()
+        .copied()
+        .filter(|other| *other != id && (is_member(*other) || group.sync_state_set.len() == 1));
+    // Losing the master started the current epoch. A longer log of an earlier master may be an unacknowledged tail.
+    let last_epoch = group.notes.adopted_epoch.unwrap_or(group.master_epoch - 1);
+    let counts = |h: &&Heartbeat| is_member(h.id) || h.epoch >= last_epoch;
+    let longest =
+        others.clone().filter_map(|other| returned(seen, other)).filter(counts).max_by_key(|h| h.max_offset);
     let longer = longest.filter(|h| h.max_offset > own).map(|h| Doubt::LongerLog(h.id));
     longer.or_else(|| others.clone().find(|other| returned(seen, *other).is_none()).map(Doubt::Missing))
 }

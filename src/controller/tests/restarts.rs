@@ -67,3 +67,23 @@ fn wait_for_a_missing_member_ends_with_an_unclean_election() {
     let change = fleet.ask(&GroupRequest::Elect(1), &after(6 * TIMEOUT)).update.unwrap().change;
     assert!(matches!(change, GroupChange::MasterElected(won) if won.id == 2 && won.is_unclean));
 }
+
+#[test]
+fn lone_master_does_not_win_with_less_than_a_slave_of_its_epoch() {
+    let fleet = Fleet::new(1, &restart(ControlledGroup { sync_state_set: [1].into(), ..three() }, &[1], &[]));
+    assert_eq!(fleet.elect(1, &[back(1, 100), heard(2, 0)]), None, "replica 3 is missing");
+    assert_eq!(fleet.elect(1, &[back(1, 100), heard(2, 0), heard(3, 0)]), Some((1, 3)));
+    assert_eq!(
+        fleet.elect(1, &[back(1, 99), in_epoch(2, 0), back(3, 99)]),
+        Some((1, 3)),
+        "a deposed master's tail"
+    );
+
+    let lost_tail = [Sighting { steady: ms(NOW), ..back(1, 99) }, heard(2, 0)];
+    assert_eq!(fleet.elect(1, &lost_tail), None);
+    assert_eq!(fleet.problem(0, &lost_tail).unwrap(), "log-lost");
+    assert_eq!(
+        fleet.apply(&lost_tail, |seen| recovery::force_election(seen, None, 0)).unwrap().group.master,
+        Some(2)
+    );
+}

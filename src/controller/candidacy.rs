@@ -18,6 +18,8 @@ pub(super) enum Objection {
     Behind(i64),
     /// See [`Observed::plain_master`].
     NotPlainMaster,
+    /// Its log ends before its own confirmed offset.
+    LostLog,
     Restarted(Doubt),
 }
 
@@ -40,6 +42,7 @@ impl Objection {
             Self::Restarted(Doubt::LongerLog(other)) => {
                 format!("has restarted with a shorter log than replica {other}; elect that one")
             }
+            Self::LostLog => "has lost its commit log; start or elect another replica".to_owned(),
             Self::Behind(bytes) => format!(
                 "is {bytes} bytes behind the master; try again once it has caught up, or give up those messages \
                  with `raft-namesrv controller elect --force`"
@@ -71,11 +74,14 @@ pub(super) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), Objection> {
     if seen.plain_master().is_some_and(|plain| seen.group.address(id) != Some(plain)) {
         return Err(Objection::NotPlainMaster);
     }
+    if seen.has_lost_log(id) {
+        return Err(Objection::LostLog);
+    }
     restarts::hold(seen, id).map_or(Ok(()), |doubt| Err(Objection::Restarted(doubt)))
 }
 
 pub(super) fn has_lost_messages(seen: &Observed<'_>, id: i64) -> bool {
-    matches!(restarts::hold(seen, id), Some(Doubt::LongerLog(_)))
+    seen.has_lost_log(id) || matches!(restarts::hold(seen, id), Some(Doubt::LongerLog(_)))
 }
 
 /// Returns the first objection to a candidate. Without a `target`, its offset is not checked.

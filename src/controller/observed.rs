@@ -105,6 +105,10 @@ impl<'a> Observed<'a> {
         self.idle(id).is_some_and(|idle| idle < (self.timeout(id) / 4).max(NEXT_HEARTBEAT_WITHIN))
     }
 
+    pub(super) fn has_lost_log(&self, id: i64) -> bool {
+        self.newest(id).is_some_and(|sighting| sighting.heartbeat.has_lost_log)
+    }
+
     pub(super) fn has_restarted(&self, id: i64) -> bool {
         self.group.notes.restarted.contains(&id)
     }

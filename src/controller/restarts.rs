@@ -63,10 +63,11 @@ pub(super) fn hold(seen: &Observed<'_>, id: i64) -> Option<Doubt> {
 
 /// Returns whether an election of this replica must raise an alert.
 pub(super) fn is_unclean(seen: &Observed<'_>, id: i64) -> bool {
-    doubt(seen, id).is_some_and(|doubt| match doubt {
-        Doubt::Missing(other) => seen.group.sync_state_set.contains(&other),
-        Doubt::LongerLog(_) => true,
-    })
+    seen.has_lost_log(id)
+        || doubt(seen, id).is_some_and(|doubt| match doubt {
+            Doubt::Missing(other) => seen.group.sync_state_set.contains(&other),
+            Doubt::LongerLog(_) => true,
+        })
 }
 
 fn doubt(seen: &Observed<'_>, id: i64) -> Option<Doubt> {

@@ -57,6 +57,7 @@ fn heard(id: i64, idle: u64) -> Sighting {
         epoch: 1,
         max_offset: 100,
         priority: 0,
+        has_lost_log: false,
         timeout: ms(TIMEOUT),
     };
     Sighting { heartbeat, link: Link::Open, idle: ms(idle), age: ms(idle), steady: ms(NOW) }

@@ -203,7 +203,11 @@ impl Liveness {
         let (votes, others) = self.driver.with(|Tracker { peers, .. }| {
             (peers.votes, peers.others.iter().map(|(id, peer)| (*id, peer.votes)).collect::<Vec<_>>())
         });
-        let message = Message::Survey(brokers.to_vec());
+        let message = if node.table().cluster_version() >= storage::ClusterVersion::SEVENTH {
+            Message::SurveyWithLostLogs(brokers.to_vec())
+        } else {
+            Message::Survey(brokers.to_vec())
+        };
         let deadline = Instant::now() + SURVEY_TIMEOUT;
         let replies =
             join_all(others.iter().map(|(to, _)| call(&node, *to, QUERY_CHANNEL, &message, deadline)));
@@ -211,7 +215,12 @@ impl Liveness {
         let mut survey = self.local_survey(brokers);
         let (mut answered, mut missing) = (usize::from(votes), 0);
         for ((_, votes), reply) in others.into_iter().zip(replies) {
-            if let Some(Reply::Survey(part)) = reply {
+            let part = match reply {
+                Some(Reply::Survey(part)) => Some(part),
+                Some(Reply::SurveyWithLostLogs(part, flags)) => Some(part.with_lost_logs(flags)),
+                _ => None,
+            };
+            if let Some(part) = part {
                 if !Bug::OwnHeartbeatsOnly.is_on() {
                     survey.merge(part);
                 }

@@ -29,6 +29,8 @@ pub(super) enum Message {
     Survey(Vec<Name>),
     /// The sender asks the leader which brokers the mass eviction guard is holding. Since cluster version 6.
     Held,
+    /// Like `Survey`. Since cluster version 7.
+    SurveyWithLostLogs(Vec<Name>),
 }
 
 /// The reply to a [`Message`].
@@ -43,6 +45,7 @@ pub(super) enum Reply {
     Refused,
     Survey(Survey),
     Held(Vec<BrokerKey>),
+    SurveyWithLostLogs(Survey, Vec<bool>),
 }
 
 /// One element of the ordered stream that a process sends to a leader.

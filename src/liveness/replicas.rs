@@ -30,6 +30,9 @@ pub(crate) struct Heartbeat {
     pub(crate) max_offset: i64,
     pub(crate) priority: i32,
     pub(crate) timeout: Duration,
+    /// The confirmed offset lies beyond the log's end. Sent beside a [`Survey`], whose encoding is fixed.
+    #[serde(skip)]
+    pub(crate) has_lost_log: bool,
 }
 
 impl Heartbeat {
@@ -78,6 +81,18 @@ pub(crate) struct Survey {
 impl Survey {
     pub(crate) fn of(&self, broker: &str) -> &[Sighting] {
         self.groups.get(broker).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns [`Heartbeat::has_lost_log`] of each sighting.
+    pub(super) fn lost_logs(&self) -> Vec<bool> {
+        self.groups.values().flatten().map(|sighting| sighting.heartbeat.has_lost_log).collect()
+    }
+
+    pub(super) fn with_lost_logs(mut self, flags: Vec<bool>) -> Self {
+        for (sighting, flag) in self.groups.values_mut().flatten().zip(flags) {
+            sighting.heartbeat.has_lost_log = flag;
+        }
+        self
     }
 
     pub(super) fn merge(&mut self, other: Self) {

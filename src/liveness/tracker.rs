@@ -292,6 +292,11 @@ impl Tracker {
             }
             Message::Ping => Reply::Received,
             Message::Survey(brokers) => Reply::Survey(self.survey(&brokers)),
+            Message::SurveyWithLostLogs(brokers) => {
+                let survey = self.survey(&brokers);
+                let flags = survey.lost_logs();
+                Reply::SurveyWithLostLogs(survey, flags)
+            }
             Message::IdleTimes | Message::Held if self.leader.is_none() || table.is_none() => Reply::Refused,
             Message::Held => Reply::Held(self.held().cloned().collect()),
             Message::IdleTimes => Reply::IdleTimes(self.idle_times().into_iter().collect()),

@@ -16,6 +16,7 @@ fn heartbeat(id: usize) -> Heartbeat {
         epoch: 1,
         max_offset: 0,
         priority: 0,
+        has_lost_log: false,
         timeout: secs(8),
     }
 }

@@ -44,13 +44,22 @@ pub(crate) struct Identity {
     /// The last master epoch in its store.
     pub(crate) epoch: i32,
     pub(crate) max_offset: i64,
+    pub(crate) confirm_offset: i64,
     pub(crate) timeout: Duration,
 }
 
 impl Identity {
     /// Returns a broker with an empty store.
     pub(crate) fn new(name: &str, id: i64, address: &str, timeout: Duration) -> Self {
-        Self { name: name.to_owned(), id, address: address.to_owned(), epoch: -1, max_offset: 0, timeout }
+        Self {
+            name: name.to_owned(),
+            id,
+            address: address.to_owned(),
+            epoch: -1,
+            max_offset: 0,
+            confirm_offset: 0,
+            timeout,
+        }
     }
 
     /// Builds a request that names the group.
@@ -77,6 +86,7 @@ impl Identity {
             .with("brokerAddr", &self.address)
             .with("epoch", &self.epoch.to_string())
             .with("maxOffset", &self.max_offset.to_string())
+            .with("confirmOffset", &self.confirm_offset.to_string())
             .with("heartbeatTimeoutMills", &self.timeout.as_millis().to_string())
     }
 

@@ -4,6 +4,7 @@
 mod availability;
 pub(crate) mod broker;
 mod java_quirks;
+mod lost_logs;
 mod plain;
 mod reported_faults;
 mod requests;

@@ -4,6 +4,7 @@
 use super::observed::Observed;
 use super::restarts::{self, Doubt, WAIT_TIMEOUTS};
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use storage::controller::Candidate;
 
@@ -52,7 +53,7 @@ impl Objection {
     }
 }
 
-/// The end of the master's log when a switchover was requested. Under load, a slave never reaches the current end.
+/// The end of the master's log at the time of a request. Under load, a slave never reaches the current end.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Target {
     pub(super) master_epoch: i32,
@@ -82,6 +83,28 @@ pub(super) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), Objection> {
 
 pub(super) fn has_lost_messages(seen: &Observed<'_>, id: i64) -> bool {
     seen.has_lost_log(id) || matches!(restarts::hold(seen, id), Some(Doubt::LongerLog(_)))
+}
+
+/// Returns the replicas that a master adds to its set, although their heartbeats show that they lack its log. An
+/// emptied slave reports to the master an offset that it does not have.
+pub(super) fn false_newcomers(
+    seen: &Observed<'_>,
+    members: &BTreeSet<i64>,
+    target: Option<Target>,
+) -> BTreeSet<i64> {
+    // An older heartbeat may be from before the replica caught up.
+    let is_behind = |id| {
+        seen.is_beating(id)
+            && seen
+                .newest(id)
+                .zip(target)
+                .is_some_and(|(own, target)| own.heartbeat.max_offset < target.offset)
+    };
+    members
+        .difference(&seen.group.sync_state_set)
+        .copied()
+        .filter(|id| seen.has_lost_log(*id) || is_behind(*id))
+        .collect()
 }
 
 /// Returns the first objection to a candidate. Without a `target`, its offset is not checked.

@@ -218,7 +218,17 @@ impl Controller {
         let mut target = None;
         match request {
             GroupRequest::Elect(id) => self.await_heartbeat(broker, *id).await,
-            GroupRequest::Designate(id) => target = self.await_catch_up(broker, Some(*id), caller).await?,
+            GroupRequest::Designate(id) => target = self.await_winner(broker, Some(*id), caller).await?,
+            GroupRequest::AlterSet { set, .. }
+                if !set.members.is_subset(&self.node.table().controlled_group(broker).sync_state_set) =>
+            {
+                // A master queues many proposals, so those that are refused anyway must not wait.
+                let is_behind = |seen: &Observed<'_>, target| {
+                    set.epoch >= seen.group.set_epoch
+                        && !candidacy::false_newcomers(seen, &set.members, target).is_empty()
+                };
+                target = self.await_catch_up(broker, caller, is_behind).await?;
+            }
             _ => {}
         }
         let decide = |seen: &Observed<'_>| {

@@ -33,7 +33,7 @@ impl Controller {
         force: bool,
         caller: &Caller<'_>,
     ) -> Result<Option<GroupChange>, Error> {
-        let target = if force { None } else { self.await_catch_up(broker, id, caller).await? };
+        let target = if force { None } else { self.await_winner(broker, id, caller).await? };
         let decide = |seen: &Observed<'_>| {
             let result = if force {
                 recovery::force_election(seen, id, self.runtime.unix_ms())
@@ -49,12 +49,27 @@ impl Controller {
         self.transact(broker, true, caller, decide).await?
     }
 
-    /// Gives the winner of a switchover time to report the offset that the master has now, and returns that.
-    pub(super) async fn await_catch_up(
+    pub(super) async fn await_winner(
         &self,
         broker: &Name,
         wanted: Option<i64>,
         caller: &Caller<'_>,
+    ) -> Result<Option<Target>, Error> {
+        self.await_catch_up(broker, caller, |seen, target| {
+            matches!(
+                election::designated(seen, wanted, target),
+                Err(NoElection::Unfit(_, Objection::Behind(_)))
+            )
+        })
+        .await
+    }
+
+    /// Gives a slave time to report the offset that the master has now, and returns that.
+    pub(super) async fn await_catch_up(
+        &self,
+        broker: &Name,
+        caller: &Caller<'_>,
+        is_behind: impl Fn(&Observed<'_>, Option<Target>) -> bool,
     ) -> Result<Option<Target>, Error> {
         let until = Instant::now() + NEXT_HEARTBEAT_WITHIN;
         let table = self.fresh_table(caller.deadline).await?;
@@ -63,8 +78,7 @@ impl Controller {
             let survey = self.survey(std::slice::from_ref(broker), caller.deadline).await?;
             let seen = Observed::new(&table, broker, &survey);
             target = target.or_else(|| Target::of(&seen));
-            let result = election::designated(&seen, wanted, target);
-            if !matches!(result, Err(NoElection::Unfit(_, Objection::Behind(_)))) || Instant::now() >= until {
+            if !is_behind(&seen, target) || Instant::now() >= until {
                 return Ok(target);
             }
             sleep(RETRY_DELAY).await;

@@ -1,7 +1,7 @@
 //! The rules of the requests about one group, as pure functions. Remarks that Java also has are worded as in
 //! Java, and its checks are made in the same order.
 
-use super::candidacy::Target;
+use super::candidacy::{Target, false_newcomers};
 use super::election::{self, NoElection, Update};
 use super::observed::{Observed, Presence};
 use super::request::{GroupRequest, SyncStateSet};
@@ -11,7 +11,7 @@ use crate::remoting::wire::codes::result;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use storage::command::Name;
-use storage::controller::{ControlledGroup, GroupChange, GroupNotes, GroupPhase, Replica};
+use storage::controller::{ControlledGroup, GroupChange, GroupNotes, GroupPhase, Replica, id_list};
 
 const UNKNOWN_GROUP: &str = "Broker metadata is not existed";
 const OUTDATED: &str = "the brokers of this group may know of elections that this controller lacks; \
@@ -76,7 +76,7 @@ pub(super) fn decide(seen: &Observed<'_>, request: &GroupRequest, target: Option
         GroupRequest::Designate(id) => election_result(seen, election::designated(seen, Some(*id), target)),
         GroupRequest::AlterSet { master, master_epoch, set } => {
             match check_set(seen, *master, *master_epoch, set) {
-                Ok(()) => alter_set(&seen.group, set),
+                Ok(()) => admit(seen, set, target),
                 Err(reply) => reply.with("newSyncStateSetEpoch", "0").into(),
             }
         }
@@ -273,6 +273,24 @@ fn check_set(seen: &Observed<'_>, master: i64, master_epoch: i32, set: &SyncStat
         return reject(result::CONTROLLER_ALTER_FAILED, why);
     }
     Ok(())
+}
+
+fn admit(seen: &Observed<'_>, set: &SyncStateSet, target: Option<Target>) -> Decision {
+    let lacking = false_newcomers(seen, &set.members, target);
+    // Even a refusal raises the set epoch, or the master would keep waiting for those replicas.
+    let decision =
+        alter_set(&seen.group, &SyncStateSet { members: &set.members - &lacking, epoch: set.epoch });
+    if lacking.is_empty() {
+        return decision;
+    }
+    let remark = format!(
+        "the replicas {{{}}} lack the master's log; see `raft-namesrv controller status`",
+        id_list(&lacking)
+    );
+    Decision {
+        reply: Reply::refused(result::CONTROLLER_INVALID_REPLICAS, remark).with("newSyncStateSetEpoch", "0"),
+        ..decision
+    }
 }
 
 fn alter_set(group: &ControlledGroup, set: &SyncStateSet) -> Decision {

@@ -52,7 +52,7 @@ async fn status_shows_the_lag_and_elect_switches_over_within_the_set() {
 async fn group_without_a_master_is_explained_and_a_forced_election_keeps_the_epochs() {
     let dir = tempfile::tempdir().unwrap();
     let node = node(dir.path());
-    let [master, _slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    let [master, slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
     master.sync(&[1]).await;
     master.kill().await;
     until_master(&node, None).await;
@@ -63,6 +63,7 @@ async fn group_without_a_master_is_explained_and_a_forced_election_keeps_the_epo
     assert!(refusal(&node, &["elect", NAME, "--force", "--id", "1"]).contains("is not running"));
     until_exits(0, &format!("controller elect {NAME} --force --id 2 --http {}", node.http()));
     assert_eq!(state(&node).await, State::new(Some(2), 3, &[2], 4));
+    slave.take_role().await;
     alerted(&node, &["single-copy", "unclean-election"]);
 }
 
@@ -121,7 +122,7 @@ async fn refused_plain_master_is_named_until_the_group_is_cleaned() {
     let plain = broker::Identity::new(NAME, 0, "plain.test:10911", LONG_TIMEOUT);
     let is_named = || crate::process::status(&node)["alerts"].to_string().contains(&plain.address);
     assert_eq!(broker::ask(node.address, &plain.register_route(true, 0)).await.code, 1);
-    until("an alert names it", is_named);
+    crate::process::until("an alert names it", is_named);
     broker::ask(node.address, &plain.request(broker::CLEAN).with("isCleanLivingBroker", "true")).await;
     assert!(!is_named());
 }

@@ -28,6 +28,7 @@ async fn election_shows_in_the_history_metrics_and_alerts_and_survives_a_restart
     let elected = ahead.notice(2).await;
     assert_eq!(elected, State::new(Some(3), 2, &[3], 3));
 
+    ahead.take_role().await;
     assert!(watcher.line(ELECTION).contains(&ahead.address()));
     drop(watcher);
     for subject in [NAME, &ahead.address()] {

@@ -58,7 +58,7 @@ async fn restored_controller_adopts_the_master_that_the_brokers_have() {
     assert_eq!(history(&node, NAME, "masterConfirmed").len(), 1);
     master.sync(&[1, 2]).await;
     master.kill().await;
-    assert_eq!(until_master(&node, Some(1)).await.master_epoch, 3);
+    assert_eq!(until_master(&node, Some(1)).await.master_epoch, 1_003);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -78,6 +78,7 @@ async fn recovered_controller_without_a_master_waits_for_a_forced_election() {
     assert!(refusal.contains("elections that the controller lacks"), "{refusal}");
 
     until_exits(0, &format!("controller elect {NAME} --force --id 2 --http {}", node.http()));
+    slave.take_role().await;
     let forced = state(&node).await;
     assert!(
         forced.master == Some(2) && forced.master_epoch > 1_000 && forced.set_epoch > 1_000_000,

@@ -17,6 +17,8 @@ const STAGE_WAIT: Duration = Duration::from_millis(500);
 /// The delay before the first repetition. It then doubles.
 const REPEAT_MIN: Duration = Duration::from_secs(1);
 const REPEAT_MAX: Duration = Duration::from_secs(60);
+/// The delay that follows the third notice.
+const REPORT_AT: Duration = Duration::from_secs(4);
 /// For this long after an election, the leader also asks the other nodes which replicas are alive.
 const RECENT_FOR: Duration = Duration::from_secs(2);
 
@@ -73,6 +75,9 @@ impl Notifier {
             let schedule =
                 announcement.sent.entry(id).or_insert(Schedule { first: now, next: now, delay: REPEAT_MIN });
             if now >= schedule.next {
+                if schedule.delay == REPORT_AT && !seen.has_taken_role(id) {
+                    tracing::warn!(broker = %seen.broker, id, "a running replica has ignored two notices of its role; check its log, its user and its TLS settings");
+                }
                 schedule.next = now + schedule.delay;
                 schedule.delay = (schedule.delay * 2).min(REPEAT_MAX);
                 due.extend(group.address(id).map(|address| (address.clone(), replies::role_notice(group))));

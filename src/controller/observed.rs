@@ -225,21 +225,27 @@ impl<'a> Observed<'a> {
         self.registrations().find_map(|(address, live)| (address == own).then_some(live))
     }
 
-    /// Returns whether the last winner should have registered as the master by now, and has not. Heartbeats are no
-    /// evidence: they go on while a change of role hangs.
+    /// Returns whether a replica has registered in the current epoch. Heartbeats are no evidence: they go on while a
+    /// change of role hangs.
+    pub(super) fn has_taken_role(&self, id: i64) -> bool {
+        match self.registration(id) {
+            Some(live) if registered_epoch(live) == 0 => {
+                self.group.notes.elected.is_none_or(|elected| live.incarnation.index > elected.revision)
+            }
+            Some(live) => registered_epoch(live) >= self.group.master_epoch,
+            // If no replica is in the routes, the brokers may use other nameservers.
+            None => self.registrations().next().is_none(),
+        }
+    }
+
+    /// Returns whether the last winner should have registered as the master by now, and has not.
     pub(super) fn is_winner_overdue(&self, unix_ms: u64) -> bool {
         let group = &*self.group;
         let Some((master, elected)) = group.master.zip(group.notes.elected) else { return false };
-        let is_pending = || match self.registration(master) {
-            Some(live) if registered_epoch(live) == 0 => live.incarnation.index <= elected.revision,
-            Some(live) => registered_epoch(live) < group.master_epoch,
-            // If no replica is in the routes, the brokers may use other nameservers.
-            None => self.registrations().next().is_some(),
-        };
         // Only a working master makes the set grow.
         group.sync_state_set.len() == 1
             && unix_ms >= elected.unix_ms.saturating_add(ROLE_TAKEN_WITHIN_MS)
-            && is_pending()
+            && !self.has_taken_role(master)
     }
 
     /// Returns the highest master epoch that a replica has shown, by registration or by heartbeat.

@@ -5,8 +5,9 @@ use crate::admin::{self, cluster_events, drain, member_status};
 use crate::namesrv::{event_log, min_broker_id, notices};
 use crate::node::{NodeConfig, RunningNode};
 use futures_util::future::join_all;
-use futures_util::stream;
+use futures_util::{StreamExt, stream};
 use std::sync::Arc;
+use storage::command::Name;
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -28,6 +29,8 @@ impl BackgroundTasks {
         let counters = Arc::clone(&running.notices);
         let serialization = config.server.serialization;
         let (notices, following) = min_broker_id::follow(&running.node, Arc::clone(&counters));
+        let signer = Arc::clone(&service);
+        let sign = move |(address, command): (Name, _)| (address.clone(), signer.sign_for(&address, command));
         let mut tasks = vec![
             tokio::spawn(async move { service.follow().await }),
             tokio::spawn(following),
@@ -36,8 +39,9 @@ impl BackgroundTasks {
             tokio::spawn(cluster_events::keep_recorded(running.clone())),
             tokio::spawn(questions.answer_all(running.clone())),
             tokio::spawn(drain::resign_while_drained(running.clone())),
-            tokio::spawn(min_broker_id::send_all(
-                notices,
+            tokio::spawn(notices::send_each(
+                "min-broker-id",
+                min_broker_id::all_requests(notices).map(sign.clone()),
                 serialization,
                 running.credentials.notices.clone(),
                 config.notice_connections_max,
@@ -54,7 +58,7 @@ impl BackgroundTasks {
         if let Some(mut role_notices) = running.service.take_role_notices() {
             tasks.push(tokio::spawn(notices::send_each(
                 "role",
-                stream::poll_fn(move |cx| role_notices.poll_recv(cx)),
+                stream::poll_fn(move |cx| role_notices.poll_recv(cx)).map(sign),
                 serialization,
                 running.credentials.notices.clone(),
                 config.notice_connections_max,

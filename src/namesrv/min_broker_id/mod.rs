@@ -7,6 +7,7 @@ mod due;
 mod sender;
 
 pub use super::notices::NoticeCounters;
+pub(crate) use sender::all_requests;
 pub use sender::send_all;
 
 use crate::limits::QUEUED_NOTICES_MAX;

@@ -5,7 +5,7 @@ use crate::namesrv::notices::send_each;
 use crate::remoting::protocol::notice::min_broker_id_changed;
 use crate::remoting::wire::{RemotingCommand, Serialization};
 use crate::security::credentials::Current;
-use futures_util::{StreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 use rustls::ClientConfig;
 use std::sync::Arc;
 use storage::command::Name;
@@ -15,15 +15,20 @@ use tokio::sync::mpsc;
 /// unreachable broker does not delay the others. Failed sends are not retried, because the broker learns of
 /// the change from the response to its next registration.
 pub async fn send_all(
-    mut notices: mpsc::Receiver<MinBrokerIdNotice>,
+    notices: mpsc::Receiver<MinBrokerIdNotice>,
     serialization: Serialization,
     tls: Option<Current<ClientConfig>>,
     concurrent_max: usize,
     counters: Arc<NoticeCounters>,
 ) {
+    send_each("min-broker-id", all_requests(notices), serialization, tls, concurrent_max, counters).await;
+}
+
+pub(crate) fn all_requests(
+    mut notices: mpsc::Receiver<MinBrokerIdNotice>,
+) -> impl Stream<Item = (Name, RemotingCommand)> {
     let numbered = stream::poll_fn(move |cx| notices.poll_recv(cx)).zip(stream::iter(1..=i32::MAX));
-    let requests = numbered.flat_map(|(notice, opaque)| stream::iter(requests(notice, opaque)));
-    send_each("min-broker-id", requests, serialization, tls, concurrent_max, counters).await;
+    numbered.flat_map(|(notice, opaque)| stream::iter(requests(notice, opaque)))
 }
 
 fn requests(notice: MinBrokerIdNotice, opaque: i32) -> Vec<(Name, RemotingCommand)> {

@@ -37,7 +37,7 @@ use crate::remoting::protocol::registration::{RegistrationHeader, RegistrationLi
 use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, asks_only_for_addresses};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::request::{OPERATE, REGISTER_BROKER};
-use crate::security::access::AuditLog;
+use crate::security::access::{AuditLog, BrokerKeys};
 use crate::util::budget::{BudgetLimits, Budgets};
 use crate::util::counter::Counter;
 use address_view::{ViewSelector, Viewer};
@@ -136,6 +136,7 @@ pub struct Service {
     proposer: Arc<Proposer>,
     registrar: Arc<Registrar>,
     pub(crate) controller: Arc<Controller>,
+    broker_keys: BrokerKeys,
     budgets: Arc<Budgets>,
     /// The audit log of refused requests and of requests that changed state.
     pub audit: Arc<AuditLog>,
@@ -194,6 +195,7 @@ impl Service {
             reader: Arc::new(reader),
             proposer,
             registrar: Arc::new(registrar),
+            broker_keys: BrokerKeys::default(),
             controller,
             budgets,
             audit,
@@ -212,6 +214,11 @@ impl Service {
     #[must_use]
     pub fn take_role_notices(&self) -> Option<mpsc::Receiver<(Name, RemotingCommand)>> {
         self.controller.take_notices()
+    }
+
+    /// Signs a request to a broker, if that broker signs its own.
+    pub(crate) fn sign_for(&self, address: &str, command: RemotingCommand) -> RemotingCommand {
+        self.broker_keys.sign(address, command, &self.node.table())
     }
 
     /// Subscribes to changes in this node's readiness to serve lookups.
@@ -290,6 +297,7 @@ impl Service {
 
     /// Starts a request, and completes it immediately if the local tables suffice.
     pub(crate) fn begin(&self, source: Source<'_>, command: RemotingCommand, table: &RouteInfo) -> Progress {
+        self.broker_keys.learn(&command, table);
         if let Some(progress) = self.begin_for_controller(source, &command, table) {
             return progress;
         }

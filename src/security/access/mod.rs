@@ -5,12 +5,14 @@
 //! [`AuditLog`] keeps this node's records, including those for the HTTP port.
 
 mod audit;
+mod broker_keys;
 mod networks;
 pub mod signature;
 mod writers;
 
 pub(crate) use audit::AuditedRequest;
 pub use audit::{AuditLog, AuditQuery, RequestRecord, Verdict};
+pub(crate) use broker_keys::BrokerKeys;
 pub use networks::Networks;
 pub(crate) use writers::KnownWriters;
 

@@ -405,10 +405,14 @@ impl Replica {
         old
     }
 
+    pub(crate) async fn any_notice(&mut self) -> RemotingCommand {
+        timeout(PATIENCE, self.notices.recv()).await.expect("no notice arrived").unwrap()
+    }
+
     /// Waits for a notice (code 1008) about this master epoch.
     pub(crate) async fn notice(&mut self, master_epoch: i32) -> State {
         loop {
-            let notice = timeout(PATIENCE, self.notices.recv()).await.expect("no notice arrived").unwrap();
+            let notice = self.any_notice().await;
             assert!(notice.code == 1008 && notice.is_oneway(), "{notice:?}");
             let state = State::of(&notice);
             if state.master_epoch == master_epoch {

@@ -2,6 +2,7 @@
 
 mod audit;
 mod http;
+mod notices;
 mod peers;
 mod roles;
 mod tls;

@@ -1242,7 +1242,7 @@ components:
             userChanged, settingsChanged, brokerDrained, brokerUndrained, viewChanged, permissionChanged,
             leaderElected, membersChanged, nodeDrained, nodeUndrained, clusterRestored, evictionGuardChanged,
             brokerRemoved, brokerNameGone, topicGone, brokerRegistered, topicsChanged, conflict, replicaAdded,
-            replicaRestarted, replicaCaughtUp,
+            replicaRestarted, replicaCaughtUp, switchoverStarted, masterFenced, switchoverAborted,
             replicaMoved, replicasRemoved, masterElected, masterLost, masterConfirmed, syncStateSetChanged,
             groupImported, topicNew, topicChanged, kvChanged]
         broker: {type: string, description: "The broker name, if the event is about one"}
@@ -1359,7 +1359,7 @@ components:
             code:
               type: string
               x-extensible-enum: [new, electing, no-in-sync-replica, imported, restored, unknown-history,
-                role-not-taken, plain-master, awaiting-replicas, log-lost]
+                role-not-taken, plain-master, awaiting-replicas, log-lost, switching]
             text: {type: string, description: "What is wrong, and what to do"}
 
     Replica:

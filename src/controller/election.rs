@@ -218,6 +218,7 @@ pub(super) fn without_master(group: &ControlledGroup) -> ControlledGroup {
     ControlledGroup {
         master: None,
         former_master: group.master,
+        notes: GroupNotes { fence: None, ..group.notes.clone() },
         master_epoch: next_epoch(group),
         phase: if group.phase == GroupPhase::Imported { GroupPhase::Active } else { group.phase },
         ..group.clone()

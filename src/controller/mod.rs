@@ -11,7 +11,7 @@
 //! - `request`, `replies`: the wire format.
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
 //! - `replacement`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
-//! - `rules`, `election`, `recovery`: the decisions, as pure functions.
+//! - `rules`, `election`, `fence`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
 //! - `operations`, `status`, `alerts`: what operators do and see.
 //!
@@ -20,6 +20,7 @@
 mod alerts;
 mod candidacy;
 mod election;
+mod fence;
 mod leader;
 mod notifier;
 mod observed;

@@ -1,5 +1,6 @@
 //! Encodes the controller's replies and notices as Java's controller does.
 
+use super::fence::told_set;
 use super::observed::Observed;
 use super::request::SyncStateSet;
 use crate::remoting::protocol::Reply;
@@ -53,7 +54,7 @@ fn encode(body: &impl Serialize) -> Bytes {
 
 /// Returns a successful reply whose body is the group's SyncStateSet.
 pub(super) fn with_set(group: &ControlledGroup) -> Reply {
-    Reply::with_body(encode(&SyncStateSet { members: group.sync_state_set.clone(), epoch: group.set_epoch }))
+    Reply::with_body(encode(&SyncStateSet { members: told_set(group), epoch: group.set_epoch }))
 }
 
 /// Adds the fields that name the master, if there is one.
@@ -86,7 +87,7 @@ pub(super) fn master_stays(broker: &str, group: &ControlledGroup) -> Reply {
     let id = group.master.unwrap_or_default();
     let remark =
         format!("The old master {id} is still alive, not need to elect new master for broker {broker}");
-    let body = encode(&json!({ "syncStateSet": group.sync_state_set }));
+    let body = encode(&json!({ "syncStateSet": told_set(group) }));
     with_master(Reply { body, ..Reply::refused(result::CONTROLLER_MASTER_STILL_EXIST, remark) }, group)
 }
 

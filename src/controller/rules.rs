@@ -5,7 +5,7 @@ use super::candidacy::{Target, false_newcomers};
 use super::election::{self, NoElection, Update};
 use super::observed::{Observed, Presence};
 use super::request::{GroupRequest, SyncStateSet};
-use super::{replies, restarts};
+use super::{fence, replies, restarts};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::codes::result;
 use std::collections::BTreeSet;
@@ -74,6 +74,13 @@ pub(super) fn decide(seen: &Observed<'_>, request: &GroupRequest, target: Option
         GroupRequest::ReplicaInfo => replica_info(seen).into(),
         GroupRequest::Elect(id) => election_result(seen, election::requested(seen, *id)),
         GroupRequest::Designate(id) => election_result(seen, election::designated(seen, Some(*id), target)),
+        GroupRequest::AlterSet { master, master_epoch, set } if seen.group.notes.fence.is_some() => {
+            let is_from_master =
+                (seen.group.master, seen.group.master_epoch) == (Some(*master), *master_epoch);
+            let reply = Reply::refused(result::CONTROLLER_ALTER_FAILED, "a switchover is in progress")
+                .with("newSyncStateSetEpoch", "0");
+            Decision { update: fence::proposed(&seen.group, set).filter(|_| is_from_master), ..reply.into() }
+        }
         GroupRequest::AlterSet { master, master_epoch, set } => {
             match check_set(seen, *master, *master_epoch, set) {
                 Ok(()) => admit(seen, set, target),

@@ -115,7 +115,7 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
             "role-not-taken",
             "the winner has not registered as the master, so it may refuse messages. Check its log, and restart it".to_owned(),
         ),
-        (GroupPhase::Active, Some(Presence::Alive)) => return None,
+        (GroupPhase::Active, Some(Presence::Alive)) => ("switching", format!("a switchover to replica {} is in progress", group.notes.fence?.winner)),
 (GroupPhase::Active, _) if vetoed.is_some() => {
 let (id, why) = vetoed?;
 let is_waiting = matches!(why, candidacy::Objection::Restarted(Doubt::Missing(_)));

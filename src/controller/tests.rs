@@ -1,6 +1,7 @@
 //! Tests of the pure rules, on observations that the test sets. `tests/in_process/controller` runs whole clusters.
 
 mod adoption;
+mod fences;
 mod problems;
 mod restarts;
 mod set;

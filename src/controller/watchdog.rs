@@ -4,7 +4,7 @@
 use super::election::{self, Update};
 use super::observed::{Observed, Presence};
 use super::replacement::{Memory, Objection, may_replace};
-use super::{recovery, restarts};
+use super::{fence, recovery, restarts};
 use crate::liveness::Link;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,6 +21,8 @@ pub(super) struct Watchdog {
     /// For each suspect master, by broker name and master epoch: the last time that a node heard it. That node
     /// may be gone by the next pass.
     heard_at: BTreeMap<(Name, i32), Duration>,
+    /// By broker name and set epoch.
+    fences: BTreeMap<(Name, i32), fence::Progress>,
     /// The last time that a pass found a mass silence.
     mass_silence_at: Option<Duration>,
     /// The groups whose recorded master is dead, as of the last pass.
@@ -45,6 +47,7 @@ pub(super) fn is_suspect(local: &Observed<'_>) -> bool {
         GroupPhase::Imported | GroupPhase::Restored { .. } => true,
         GroupPhase::Active => {
             local.is_outdated()
+                || local.group.notes.fence.is_some()
                 || local
                     .group
                     .master
@@ -65,6 +68,7 @@ impl Watchdog {
         Self {
             leading_since: now,
             heard_at: BTreeMap::new(),
+            fences: BTreeMap::new(),
             mass_silence_at: None,
             dead_masters: Vec::new(),
             held: Vec::new(),
@@ -74,6 +78,7 @@ impl Watchdog {
     /// Decides what to do about the suspect groups.
     pub(super) fn decide(&mut self, suspects: &[Observed<'_>], pass: Pass) -> Vec<(Name, Update)> {
         let heard_before = std::mem::take(&mut self.heard_at);
+        let mut fences_before = std::mem::take(&mut self.fences);
         self.dead_masters.clear();
         self.held.clear();
         // Masters time out one after another, so count them before the first one does.
@@ -91,10 +96,16 @@ impl Watchdog {
             let update = if seen.is_outdated() {
                 recovery::adopt_master(seen, pass.unix_ms)
             } else {
-                recovery::confirm_import(seen)
-                    .or_else(|| self.check_master(seen, heard, pass))
-                    .or_else(|| trust_again(seen))
+                recovery::confirm_import(seen).or_else(|| self.check_master(seen, heard, pass))
             };
+            let update = update.or_else(|| {
+                if seen.group.notes.fence.is_none() {
+                    return trust_again(seen);
+                }
+                let key = (seen.broker.clone(), seen.group.set_epoch);
+                let progress = fences_before.remove(&key).unwrap_or_default();
+                self.fences.entry(key).or_insert(progress).advance(seen, pass.now, pass.unix_ms)
+            });
             updates.extend(update.map(|update| (seen.broker.clone(), update)));
         }
         updates

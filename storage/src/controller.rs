@@ -52,6 +52,19 @@ pub struct GroupNotes {
     pub restarted: BTreeSet<i64>,
     /// The epoch of a master that was adopted. Stopped brokers may hold later ones.
     pub adopted_epoch: Option<i32>,
+    /// A switchover in progress.
+    pub fence: Option<Fence>,
+}
+
+/// Keeps a master from acknowledging messages until its successor has them all.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Fence {
+    /// The successor's id.
+    pub winner: i64,
+    /// Whether the master has shown that it is fenced.
+    pub is_confirmed: bool,
+    /// The clock of the node that started it.
+    pub started_unix_ms: u64,
 }
 
 impl GroupNotes {
@@ -173,6 +186,12 @@ pub enum GroupChange {
     Restarted { id: i64 },
     /// That slave has shown that it has the master's log. Since cluster version 7.
     CaughtUp { id: i64 },
+    /// An operator started a switchover to this replica. Since cluster version 7.
+    FenceStarted { id: i64 },
+    /// This master has shown that it is fenced. Since cluster version 7.
+    FenceConfirmed { id: i64 },
+    /// The master stays, and the SyncStateSet has these members. Since cluster version 7.
+    FenceAborted { why: SmolStr, members: BTreeSet<i64> },
 }
 
 /// The result of an election.
@@ -298,6 +317,13 @@ impl fmt::Display for GroupChange {
             }
             Self::Restarted { id } => write!(f, "replica {id} restarted, and may lack messages"),
             Self::CaughtUp { id } => write!(f, "replica {id} has the master's log again"),
+            Self::FenceStarted { id } => write!(f, "a switchover to replica {id} started"),
+            Self::FenceConfirmed { id } => write!(f, "the master, replica {id}, is fenced"),
+            Self::FenceAborted { why, members } => write!(
+                f,
+                "the switchover was aborted, because {why}; the SyncStateSet is {}",
+                id_list(members)
+            ),
             Self::Cleaned { ids } => write!(f, "replicas removed: {}", id_list(ids)),
             Self::Imported { master: Some(id), master_epoch } => {
                 write!(f, "imported with replica {id} as master in epoch {master_epoch}")

@@ -1,0 +1,110 @@
+//! The fence of a planned switchover, as pure functions. The master is told of a member that no broker has, so it
+//! cannot acknowledge another message. `docs/design/controller.md` gives the reasons.
+
+use super::candidacy::{Target, may_win, veto};
+use super::election::{self, Update};
+use super::observed::Observed;
+use super::request::SyncStateSet;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use storage::controller::{ControlledGroup, ElectionReason, Fence, GroupChange, GroupPhase};
+
+/// Never assigned, and not -1, which a replication connection has before its handshake.
+const ABSENT_MEMBER: i64 = -2;
+/// The master needs up to 5 s to learn of a fence, and 5 s more to show it.
+pub(super) const DEADLINE: Duration = Duration::from_secs(20);
+/// Arrivals that are closer together may be one heartbeat at two nodes.
+const HEARTBEATS_APART: Duration = Duration::from_millis(500);
+
+/// Returns the SyncStateSet that brokers are told.
+pub(super) fn told_set(group: &ControlledGroup) -> BTreeSet<i64> {
+    group.sync_state_set.iter().copied().chain(group.notes.fence.map(|_| ABSENT_MEMBER)).collect()
+}
+
+pub(super) fn start(group: &ControlledGroup, winner: i64, unix_ms: u64) -> Update {
+    let mut group = ControlledGroup { set_epoch: group.set_epoch.saturating_add(1), ..group.clone() };
+    group.notes.fence = Some(Fence { winner, is_confirmed: false, started_unix_ms: unix_ms });
+    Update { group, change: GroupChange::FenceStarted { id: winner } }
+}
+
+/// The new set epoch makes the master take the real set again.
+fn abort(mut group: ControlledGroup, why: &str) -> Update {
+    group.notes.fence = None;
+    group.set_epoch = group.set_epoch.saturating_add(1);
+    Update {
+        change: GroupChange::FenceAborted { why: why.into(), members: group.sync_state_set.clone() },
+        group,
+    }
+}
+
+/// Draws the consequences of the current master's code 1001, which is refused in any case.
+pub(super) fn proposed(group: &ControlledGroup, set: &SyncStateSet) -> Option<Update> {
+    let (fence, master) = group.notes.fence.zip(group.master)?;
+    let mut group = group.clone();
+    // A master that has not learned of the fence yet is one set epoch behind.
+    if !set.members.contains(&fence.winner) && set.epoch >= group.set_epoch - 1 {
+        group.sync_state_set.retain(|id| *id == master || set.members.contains(id));
+        group.notes.restarted.retain(|id| set.members.contains(id));
+        return Some(abort(group, "the master dropped the winner"));
+    }
+    group.notes.fence = Some(Fence { is_confirmed: true, ..fence });
+    (set.epoch == group.set_epoch && !fence.is_confirmed)
+        .then_some(Update { group, change: GroupChange::FenceConfirmed { id: master } })
+}
+
+/// What one leader has seen of a fence. The next leader starts over. All times are in-service time.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    since: Option<Duration>,
+    confirmed_at: Option<Duration>,
+    first_heartbeat_at: Option<Duration>,
+    target: Option<Target>,
+}
+
+impl Progress {
+    /// Returns the election or the abort, once one is due.
+    pub(super) fn advance(&mut self, seen: &Observed<'_>, now: Duration, unix_ms: u64) -> Option<Update> {
+        let group = &*seen.group;
+        let fence = group.notes.fence?;
+        // The stored time outlasts leaders, and this leader's own bounds a wrong clock.
+        let age = Duration::from_millis(unix_ms.saturating_sub(fence.started_unix_ms))
+            .max(now.saturating_sub(*self.since.get_or_insert(now)));
+        let why = if seen.has_restarted(fence.winner) {
+            "the winner restarted"
+        } else if !group.sync_state_set.contains(&fence.winner)
+            || group.phase != GroupPhase::Active
+            || seen.is_outdated()
+        {
+            "the group changed"
+        } else if fence.is_confirmed
+            && self.target(seen, now).is_some_and(|target| has_reached(seen, fence.winner, target))
+        {
+            return Some(election::elect(seen, fence.winner, ElectionReason::Designated));
+        } else if age < DEADLINE {
+            return None;
+        } else if self.target.is_some() {
+            "the winner did not catch up in time"
+        } else {
+            "the master did not confirm the fence in time"
+        };
+        Some(abort(group.clone(), why))
+    }
+
+    /// Returns the offset in the master's second heartbeat since the confirmation. The first may have been built
+    /// before it.
+    fn target(&mut self, seen: &Observed<'_>, now: Duration) -> Option<Target> {
+        let confirmed_at = *self.confirmed_at.get_or_insert(now);
+        let heard_at = now.saturating_sub(seen.newest(seen.group.master?)?.age);
+        if heard_at > confirmed_at
+            && heard_at >= *self.first_heartbeat_at.get_or_insert(heard_at) + HEARTBEATS_APART
+        {
+            self.target = self.target.or_else(|| Target::of(seen));
+        }
+        self.target
+    }
+}
+
+fn has_reached(seen: &Observed<'_>, winner: i64, target: Target) -> bool {
+    veto(seen, winner).is_ok()
+        && seen.candidates().iter().any(|c| c.id == winner && may_win(seen, c, Some(target)).is_ok())
+}

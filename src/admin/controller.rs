@@ -2,6 +2,7 @@
 
 use super::api::{ControllerView, ElectRequest, GroupResult, ImportRequest};
 use super::authorize::Operator;
+use super::broker_settings::{self, BrokerSettings};
 use super::error::ApiError;
 use crate::controller::{Caller, Error};
 use crate::node::RunningNode;
@@ -27,11 +28,49 @@ pub(super) async fn show(State(running): State<RunningNode>) -> Result<Json<Cont
 pub(super) async fn elect(
     State(running): State<RunningNode>,
     Extension(operator): Extension<Operator>,
-    Json(ElectRequest { broker, id, force }): Json<ElectRequest>,
+    Json(ElectRequest { broker, id, force, fence, dry_run }): Json<ElectRequest>,
 ) -> Result<Json<GroupResult>, ApiError> {
     let caller = caller(&running, operator, &broker)?;
-    let change = running.service.controller.elect(&broker, id, force, &caller).await;
-    result(&running, broker, change)
+    let (controller, fence) = (&running.service.controller, fence && !force);
+    if !fence && !dry_run {
+        let change = controller.elect(&broker, id, force, &caller).await;
+        return result(&running, broker, change);
+    }
+    let settings = broker_settings::of_master(&running, &broker).await;
+    if dry_run {
+        let preview =
+            controller.preview(&broker, id, force, &caller).await.map_err(|error| failed(error, &running))?;
+        let risk = risk(fence && preview.is_fenceable, settings);
+        return Ok(Json(GroupResult { broker, change: None, risk, preview: Some(preview) }));
+    }
+    let (change, is_fenced) =
+        controller.switch_over(&broker, id, &caller).await.map_err(|error| failed(error, &running))?;
+    let Some(change) = change else { return result(&running, broker, Ok(None)) };
+    if is_fenced {
+        let min_in_sync =
+            broker_settings::of_master(&running, &broker).await.map_or(1, |winner| winner.min_in_sync);
+        if !controller.await_service(&broker, min_in_sync).await {
+            let why =
+                format!("{change}. It does not accept messages yet; see `raft-namesrv controller status`");
+            return Err(ApiError::refused(StatusCode::CONFLICT, why));
+        }
+    }
+    Ok(Json(GroupResult {
+        broker,
+        change: Some(change.to_string()),
+        risk: risk(is_fenced, settings),
+        preview: None,
+    }))
+}
+
+fn risk(is_fenced: bool, master: Option<BrokerSettings>) -> Option<String> {
+    let why = match master {
+        _ if !is_fenced => "no master is fenced",
+        None => "the master did not tell whether it has allAckInSyncStateSet=true, which the fence needs",
+        Some(master) if master.awaits_whole_set => return None,
+        Some(_) => "the master lacks allAckInSyncStateSet=true, which the fence needs",
+    };
+    Some(format!("acknowledged messages can be lost: {why}"))
 }
 
 pub(super) async fn import(
@@ -60,7 +99,12 @@ fn result(
     change: Result<Option<GroupChange>, Error>,
 ) -> Result<Json<GroupResult>, ApiError> {
     let change = change.map_err(|error| failed(error, running))?;
-    Ok(Json(GroupResult { broker, change: change.map(|change| change.to_string()) }))
+    Ok(Json(GroupResult {
+        broker,
+        change: change.map(|change| change.to_string()),
+        risk: None,
+        preview: None,
+    }))
 }
 
 fn failed(error: Error, running: &RunningNode) -> ApiError {

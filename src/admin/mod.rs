@@ -12,6 +12,7 @@ pub mod api;
 pub(crate) mod authorize;
 mod backup;
 pub(crate) mod backup_schedule;
+mod broker_settings;
 mod browse;
 mod cluster;
 pub(crate) mod cluster_events;

@@ -1385,6 +1385,11 @@ components:
         broker: {type: string, description: "The broker name"}
         id: {type: [integer, "null"], description: "The new master; by default, the best other replica"}
         force: {type: boolean, default: false, description: "Allow a winner that may lack acknowledged messages."}
+        fence:
+          type: boolean
+          default: false
+          description: Stop the master first, and answer once the winner serves, within 75 s. Ignored with `force`.
+        dryRun: {type: boolean, default: false, description: "Return a preview, and change nothing."}
 
     Import:
       description: A group as another controller reports it
@@ -1430,6 +1435,16 @@ components:
       properties:
         broker: {type: string, description: "The broker name"}
         change: {type: [string, "null"], description: "What changed, in a sentence; null if nothing did"}
+        risk: {type: string, description: "With `fence` or `dryRun`: why acknowledged messages can be lost, if they can"}
+        preview:
+          description: What the election of a dry run would do
+          type: object
+          required: [winner, allowed, objections, bytesAtRisk]
+          properties:
+            winner: {type: [integer, "null"], description: "The winner's replica id"}
+            allowed: {type: boolean, description: "Whether the election would go ahead"}
+            objections: {type: array, items: {type: string}, description: "What speaks against the winner"}
+            bytesAtRisk: {type: [integer, "null"], description: "How far the winner's log is behind the longest"}
 
     # Users
 

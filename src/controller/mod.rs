@@ -13,7 +13,7 @@
 //! - `replacement`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
 //! - `rules`, `election`, `fence`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
-//! - `operations`, `status`, `alerts`: what operators do and see.
+//! - `operations`, `switchover`, `status`, `alerts`: what operators do and see.
 //!
 //! `docs/design/controller.md` gives the reasons.
 
@@ -32,6 +32,7 @@ mod request;
 mod restarts;
 mod rules;
 mod status;
+mod switchover;
 #[cfg(test)]
 mod tests;
 mod watchdog;
@@ -41,6 +42,7 @@ pub(crate) use recovery::ForeignGroup;
 pub(crate) use replies::SyncStateData;
 pub(crate) use request::{GroupRequest, Request, SyncStateSet, is_for_controller};
 pub(crate) use status::GroupStatus;
+pub(crate) use switchover::Preview;
 
 use crate::limits::QUEUED_NOTICES_MAX;
 use crate::liveness::{Heartbeat, Liveness, SessionId, Survey};
@@ -49,7 +51,7 @@ use crate::remoting::wire::RemotingCommand;
 use crate::util::counter::Counter;
 use alerts::Troubles;
 use election::Update;
-use observed::Observed;
+use observed::{NEXT_HEARTBEAT_WITHIN, Observed};
 use parking_lot::Mutex;
 use raft::{Node, NodeId, ProposeError, ReadError};
 use std::net::SocketAddr;
@@ -228,7 +230,7 @@ impl Controller {
                     set.epoch >= seen.group.set_epoch
                         && !candidacy::false_newcomers(seen, &set.members, target).is_empty()
                 };
-                target = self.await_catch_up(broker, caller, is_behind).await?;
+                target = self.await_catch_up(broker, NEXT_HEARTBEAT_WITHIN, caller, is_behind).await?;
             }
             _ => {}
         }

@@ -1,4 +1,4 @@
-//! The operator's commands: status, switchover and import.
+//! The operator's commands: status, an immediate election, and import.
 
 use super::candidacy::{Objection, Target};
 use super::election::{self, NoElection, Update};
@@ -6,6 +6,7 @@ use super::observed::{NEXT_HEARTBEAT_WITHIN, Observed};
 use super::recovery::{self, ForeignGroup};
 use super::status::GroupStatus;
 use super::{Caller, Controller, Error, RETRY_DELAY};
+use std::time::Duration;
 use storage::command::Name;
 use storage::controller::GroupChange;
 use tokio::time::{Instant, sleep};
@@ -55,7 +56,7 @@ impl Controller {
         wanted: Option<i64>,
         caller: &Caller<'_>,
     ) -> Result<Option<Target>, Error> {
-        self.await_catch_up(broker, caller, |seen, target| {
+        self.await_catch_up(broker, NEXT_HEARTBEAT_WITHIN, caller, |seen, target| {
             matches!(
                 election::designated(seen, wanted, target),
                 Err(NoElection::Unfit(_, Objection::Behind(_)))
@@ -68,10 +69,11 @@ impl Controller {
     pub(super) async fn await_catch_up(
         &self,
         broker: &Name,
+        limit: Duration,
         caller: &Caller<'_>,
         is_behind: impl Fn(&Observed<'_>, Option<Target>) -> bool,
     ) -> Result<Option<Target>, Error> {
-        let until = Instant::now() + NEXT_HEARTBEAT_WITHIN;
+        let until = Instant::now() + limit;
         let table = self.fresh_table(caller.deadline).await?;
         let mut target = None;
         loop {
@@ -104,7 +106,7 @@ impl Controller {
     }
 }
 
-fn explain(why: NoElection, broker: &str, id: Option<i64>, force: bool) -> String {
+pub(super) fn explain(why: NoElection, broker: &str, id: Option<i64>, force: bool) -> String {
     let what = match (why, id, force) {
         (NoElection::Unfit(id, why), ..) => return why.explain(broker, id),
         (NoElection::UnknownGroup, ..) => format!("the controller has no group named {broker}"),

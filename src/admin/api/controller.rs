@@ -1,6 +1,6 @@
 //! The controller's groups, and the requests that change them.
 
-use crate::controller::{ForeignGroup, GroupStatus};
+use crate::controller::{ForeignGroup, GroupStatus, Preview};
 use serde::{Deserialize, Serialize};
 use storage::command::Name;
 
@@ -14,7 +14,7 @@ pub(crate) struct ControllerView {
 
 /// `POST /api/v1/controller/elect`.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct ElectRequest {
     pub(crate) broker: Name,
     /// The new master; by default, the best other replica.
@@ -23,6 +23,11 @@ pub(crate) struct ElectRequest {
     /// Allows a winner that may lack acknowledged messages.
     #[serde(default)]
     pub(crate) force: bool,
+    /// Stops the master first, and waits until the winner serves. Earlier releases reject this field and the next.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) fence: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) dry_run: bool,
 }
 
 /// `POST /api/v1/controller/import`.
@@ -41,4 +46,9 @@ pub(crate) struct GroupResult {
     pub(crate) broker: Name,
     /// What changed, in a sentence; null if nothing did.
     pub(crate) change: Option<String>,
+    /// Why a switchover can lose acknowledged messages. Only with `fence` or `dryRun`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) risk: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) preview: Option<Preview>,
 }

@@ -1,12 +1,11 @@
 //! `controller`: shows and operates the groups whose masters the cluster elects.
 
+mod elect;
 mod import;
 
 use super::{Failure, http, output, output::Format, target::Target};
-use crate::admin::api::{ControllerView, ElectRequest, GroupResult, seconds};
+use crate::admin::api::{ControllerView, seconds};
 use crate::controller::GroupStatus;
-use hyper::Method;
-use serde_json::json;
 
 /// Flags of `controller`.
 #[derive(Debug, clap::Args)]
@@ -25,19 +24,7 @@ enum Action {
         target: Target,
     },
     /// Switch a group over to another in-sync replica
-    Elect {
-        /// The broker name
-        name: String,
-        /// Replica id of the new master [default: the best other replica]
-        #[arg(long, value_name = "ID")]
-        id: Option<i64>,
-        /// Allow a replica that is behind or outside the SyncStateSet, or a group that is restored or unknown; may
-        /// lose acknowledged messages
-        #[arg(long)]
-        force: bool,
-        #[command(flatten)]
-        target: Target,
-    },
+    Elect(elect::Args),
     /// Copy ids, masters, SyncStateSets and epochs from a Java controller
     Import(import::Args),
 }
@@ -49,9 +36,7 @@ enum Action {
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     match args.action {
         Action::Status { name, target } => status(name.as_deref(), &target).await,
-        Action::Elect { name, id, force, target } => {
-            elect(ElectRequest { broker: name.into(), id, force }, &target).await
-        }
+        Action::Elect(args) => elect::run(args).await,
         Action::Import(args) => import::run(&args).await,
     }
 }
@@ -112,17 +97,4 @@ fn rows(group: &GroupStatus) -> impl Iterator<Item = [String; 11]> {
             or_dash(replica.lag_bytes.map(|bytes| format!("{bytes} B"))),
         ]
     })
-}
-
-async fn elect(request: ElectRequest, target: &Target) -> Result<(), Failure> {
-    // Do not retry on another node: that could switch over twice.
-    let member = http::any_member(target).await?;
-    let body = json!(request).to_string();
-    let done: GroupResult =
-        http::api_at(&member.http, Method::POST, "/api/v1/controller/elect", body, target.timeout()).await?;
-    if target.format() == Format::Json {
-        return Ok(output::json(&done)?);
-    }
-    let change = done.change.as_deref().unwrap_or("that replica is already the master");
-    Ok(output::line(&format!("{}: {change}", done.broker))?)
 }

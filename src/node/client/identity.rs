@@ -48,6 +48,10 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
+    pub(crate) fn anonymous(rocketmq_tls: Option<Arc<ClientConfig>>) -> Self {
+        Self { rocketmq_tls, ..Self::default() }
+    }
+
     /// Signs the request if a user is configured.
     pub(crate) fn sign<'c>(&self, command: &'c RemotingCommand) -> Cow<'c, RemotingCommand> {
         match &self.user {

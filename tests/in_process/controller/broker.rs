@@ -19,6 +19,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
+const GET_BROKER_CONFIG: i32 = 26;
 pub(crate) const ALTER_SET: i32 = 1001;
 pub(crate) const ELECT: i32 = 1002;
 pub(crate) const REGISTER: i32 = 1003;
@@ -207,7 +208,12 @@ async fn retry<T>(what: &str, mut attempt: impl AsyncFnMut() -> Result<T, String
 }
 
 /// Waits until a node reports a state of the group for which `holds` is true.
-async fn state_where(node: SocketAddr, name: &str, what: &str, holds: impl Fn(&State) -> bool) -> State {
+pub(crate) async fn state_where(
+    node: SocketAddr,
+    name: &str,
+    what: &str,
+    holds: impl Fn(&State) -> bool,
+) -> State {
     let command = request(REPLICA_INFO, &[("brokerName", name)]);
     let attempt = async || {
         let reply = async { Connection::open(node).await?.call(&command).await }.await;
@@ -458,8 +464,18 @@ async fn send_heartbeats(identity: Arc<Mutex<Identity>>, link: Arc<tokio::sync::
 /// The controller opens one connection per notice.
 async fn receive_notices(port: TcpListener, received: mpsc::UnboundedSender<RemotingCommand>) {
     while let Ok((stream, _)) = port.accept().await {
-        if let Ok(notice) = async { Connection::new(stream)?.next().await }.await {
-            drop(received.send(notice));
+        let Ok(mut connection) = Connection::new(stream) else { continue };
+        match connection.next().await {
+            Ok(request) if request.code == GET_BROKER_CONFIG => {
+                let reply = RemotingCommand { flag: 1, ..RemotingCommand::request(0, request.opaque) };
+                drop(
+                    connection
+                        .send(&reply.with_body("allAckInSyncStateSet=true\nminInSyncReplicas=2\n"))
+                        .await,
+                );
+            }
+            Ok(notice) => drop(received.send(notice)),
+            Err(_) => {}
         }
     }
 }

@@ -8,6 +8,7 @@ mod commands;
 mod failover;
 mod import;
 mod restore;
+mod switchover;
 
 use crate::process::{Node, free_address, json_of, until};
 use broker::{Replica, State};

@@ -34,7 +34,7 @@ async fn restored_controller_adopts_the_master_that_the_brokers_have() {
     let [deposed, master] = broker::group(&[old.address], NAME, SHORT_TIMEOUT).await;
     until_exits(0, &format!("backup {file} --http {}", old.http()));
     assert_eq!(json_of(&["backup", "show", &file, "--json"])["controlledGroups"], 1);
-    until_exits(0, &format!("controller elect {NAME} --id 2 --http {}", old.http()));
+    until_exits(0, &format!("controller elect {NAME} --force --id 2 --http {}", old.http()));
     master.sync(&[1, 2]).await;
     for replica in [&master, &deposed] {
         replica.take_role().await;

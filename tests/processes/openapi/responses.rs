@@ -136,6 +136,18 @@ fn controller(api: &mut Api, node: &Node) {
         let (_, controller) = api.call(node, "GET /api/v1/controller", NO_BODY);
         controller["groups"][1]["syncStateSet"] == json!([1, 2])
     });
+    api.expect(
+        200,
+        node,
+        "POST /api/v1/controller/elect",
+        &json!({"broker": "play-broker-0", "id": 9, "fence": true, "dryRun": true}),
+    );
+    api.expect(
+        200,
+        node,
+        "POST /api/v1/controller/elect",
+        &json!({"broker": "play-broker-0", "dryRun": true}),
+    );
     let election = json!({"broker": "play-broker-0", "id": 2, "force": false});
     until("replica 2 is elected", || api.call(node, "POST /api/v1/controller/elect", &election).0 == 200);
     api.expect(409, node, "POST /api/v1/controller/elect", &json!({"broker": "unknown"}));

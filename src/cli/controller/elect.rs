@@ -1,0 +1,75 @@
+//! `controller elect`: a planned switchover, or its preview.
+
+use crate::admin::api::{ElectRequest, GroupResult};
+use crate::cli::{Failure, http, output, output::Format, target::Target};
+use crate::controller::Preview;
+use hyper::Method;
+use serde_json::json;
+use std::time::Duration;
+use storage::ClusterVersion;
+
+/// More than all of a node's waits for the brokers.
+const BROKERS_WAIT: Duration = Duration::from_secs(75);
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    /// The broker name
+    name: String,
+    /// Replica id of the new master [default: the best other replica]
+    #[arg(long, value_name = "ID")]
+    id: Option<i64>,
+    /// Elect at once, even a replica that is behind or outside the SyncStateSet, or in a group that is restored or
+    /// unknown; may lose acknowledged messages
+    #[arg(long)]
+    force: bool,
+    /// Show the winner, the objections and the risk, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub(super) async fn run(Args { name, id, force, dry_run, target }: Args) -> Result<(), Failure> {
+    // Do not retry on another node: that could switch over twice.
+    let member = http::any_member(&target).await?;
+    let can_fence = member.status.cluster_version >= ClusterVersion::SEVENTH.0;
+    if !can_fence {
+        if dry_run {
+            return Err(Failure::refused(
+                "--dry-run needs cluster version 7; upgrade all members".to_owned(),
+            ));
+        }
+        output::warning("acknowledged messages can be lost: the fence needs cluster version 7");
+    }
+    let fence = can_fence && !force;
+    let body = json!(ElectRequest { broker: name.into(), id, force, fence, dry_run }).to_string();
+    let timeout = target.timeout() + if fence || dry_run { BROKERS_WAIT } else { Duration::ZERO };
+    let done: GroupResult =
+        http::api_at(&member.http, Method::POST, "/api/v1/controller/elect", body, timeout).await?;
+    if target.format() == Format::Json {
+        output::json(&done)?;
+    } else if let Some(preview) = &done.preview {
+        output::lines(&describe(preview, done.risk.as_deref()))?;
+    } else {
+        let change = done.change.as_deref().unwrap_or("that replica is already the master");
+        output::line(&format!("{}: {change}", done.broker))?;
+        if let Some(risk) = &done.risk {
+            output::warning(risk);
+        }
+    }
+    if done.preview.is_some_and(|preview| !preview.allowed) {
+        return Err(Failure::refused("the election would be refused; see the objections".to_owned()));
+    }
+    Ok(())
+}
+
+fn describe(preview: &Preview, risk: Option<&str>) -> Vec<String> {
+    let or_dash = |number: Option<i64>| number.map_or_else(|| "-".to_owned(), |number| number.to_string());
+    let mut lines = vec![
+        format!("Winner:        {}", or_dash(preview.winner)),
+        format!("Bytes at risk: {}", or_dash(preview.bytes_at_risk)),
+        format!("Lossless:      {}", risk.map_or_else(|| "yes".to_owned(), |risk| format!("no; {risk}"))),
+    ];
+    lines.extend(preview.objections.iter().map(|why| format!("Objection:     {why}")));
+    lines
+}

@@ -1,0 +1,64 @@
+//! `controller elect` behind a fence.
+
+use super::broker::{self, Replica, State};
+use super::{LONG_TIMEOUT, NAME, ON, addresses, node, state, until_master, until_problem, until_version_5};
+use crate::operator::{until_exits, until_prints};
+use crate::process::{Node, cluster_with, failure_of, leader, stdout_of};
+use std::thread::{JoinHandle, spawn};
+
+/// Starts the command, and waits until brokers are told of the fence.
+async fn elect<T: Send + 'static>(node: &Node, run: fn(&[&str]) -> T) -> JoinHandle<T> {
+    let http = node.http();
+    let command =
+        spawn(move || run(&["controller", "elect", NAME, "--timeout-ms", "20000", "--http", &http]));
+    let fenced = State::new(Some(1), 1, &[-2, 1, 2], 3);
+    broker::state_where(node.address, NAME, "the fence is up", |state| *state == fenced).await;
+    command
+}
+
+/// A master's next check drops the member that it has never seen.
+async fn propose(master: &Replica, members: &[i64]) {
+    assert_ne!(master.ask(&master.identity().alter_set(1, members, 3)).await.code, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn next_leader_finishes_the_switchover_and_the_command_awaits_the_winner() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = cluster_with(dir.path(), &[ON]);
+    nodes.iter().for_each(until_version_5);
+    let [master, slave] = broker::group(&addresses(&nodes), NAME, LONG_TIMEOUT).await;
+    let first_leader = nodes.remove(leader(&nodes));
+    let command = elect(&nodes[0], stdout_of).await;
+    master.update(|me| me.max_offset = 500).await;
+    propose(&master, &[1, 2]).await;
+    first_leader.kill();
+    assert_eq!(state(&nodes[0]).await.master, Some(1));
+
+    slave.update(|me| me.max_offset = 500).await;
+    assert_eq!(until_master(&nodes[0], Some(2)).await, State::new(Some(2), 2, &[2], 4));
+    slave.take_role().await;
+    master.take_role().await;
+    assert!(!command.is_finished(), "the winner needs a second copy");
+    slave.sync(&[1, 2]).await;
+    assert!(command.join().unwrap().contains("elected master in epoch 2"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn dry_run_changes_nothing_and_an_abort_is_explained() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, _slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    let dry_run = format!("controller elect {NAME} --dry-run --http {}", node.http());
+    until_prints(0, &dry_run, "Winner:        2\nBytes at risk: 0\nLossless:      yes");
+    until_prints(0, &format!("{dry_run} --force"), "no master is fenced");
+
+    let command = elect(&node, failure_of).await;
+    until_problem(&node, Some("switching"));
+    master.update(|me| me.max_offset = 500).await;
+    propose(&master, &[-2, 1]).await;
+    let (code, message) = command.join().unwrap();
+    assert!(code == 1 && message.contains("aborted, because the master dropped the winner"), "{message}");
+    assert_eq!(state(&node).await, State::new(Some(1), 1, &[1], 4));
+    let refused = until_exits(1, &format!("{dry_run} --id 2"));
+    assert!(refused.contains("Bytes at risk: 500") && refused.contains("not a running member"), "{refused}");
+}

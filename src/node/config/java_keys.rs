@@ -62,6 +62,9 @@ pub(super) fn is_known(key: &str) -> bool {
     JAVA_PATHS.contains(&key) || UNUSED_KEYS.contains(&key)
 }
 
+/// The keys that name the port at which brokers reach Java's controller.
+pub(super) const CONTROLLER_PORTS: [&str; 2] = ["controllerDLegerPeers", "jRaftControllerRPCAddr"];
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -76,6 +79,3 @@ mod tests {
         }
     }
 }
-
-/// The keys that name the port at which brokers reach Java's controller.
-pub(super) const CONTROLLER_PORTS: [&str; 2] = ["controllerDLegerPeers", "jRaftControllerRPCAddr"];

@@ -27,7 +27,7 @@ pub(super) fn text(node: &Node, method: &str, path: &str, body: &str) -> String 
     response.split_once("\r\n\r\n").unwrap().1.to_owned()
 }
 
-pub(super) fn json(node: &Node, method: &str, path: &str, body: &str) -> Value {
+pub(crate) fn json(node: &Node, method: &str, path: &str, body: &str) -> Value {
     serde_json::from_str(&text(node, method, path, body)).unwrap()
 }
 

@@ -7,7 +7,7 @@
 mod commands;
 mod deprecated;
 mod exit_codes;
-mod http;
+pub(crate) mod http;
 mod json;
 mod list;
 mod metrics;

@@ -43,7 +43,8 @@ async fn status_shows_the_lag_and_elect_switches_over_within_the_set() {
 
     // Without `fence`, the route answers at once.
     let printed =
-        crate::http::json(&node, "POST", "/api/v1/controller/elect", r#"{"broker":"g"}"#).to_string();
+        crate::compatibility::http::json(&node, "POST", "/api/v1/controller/elect", r#"{"broker":"g"}"#)
+            .to_string();
     assert!(printed.contains("epoch 2: an operator asked for a switchover"), "{printed}");
     assert_eq!(master.notice(2).await, State::new(Some(2), 2, &[2], 4));
 }

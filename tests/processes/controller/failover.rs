@@ -47,6 +47,7 @@ async fn election_shows_in_the_history_metrics_and_alerts_and_survives_a_restart
     let node = node.kill().start();
     assert_eq!(state(&node).await, elected);
     assert_eq!(history(&node, NAME, "masterElected").len(), 2);
+    behind.update(|me| me.max_offset = 900).await;
     ahead.sync(&[2, 3]).await;
     until_exits(0, &format!("alerts --http {}", node.http()));
 }

@@ -20,7 +20,7 @@ async fn is_signed(replica: &mut Replica, code: i32) -> bool {
 async fn only_a_broker_that_has_the_secret_gets_signed_notices() {
     let dir = tempfile::tempdir().unwrap();
     let files = Files(dir.path());
-    let node = files.node(ON);
+    let node = files.node(&format!("{ON} -DnotifyMinBrokerIdChanged=true"));
     files.add_user(&node, "broker");
     let [master, mut honest, mut mistaken] = broker::group(&[node.address], "g", LONG_TIMEOUT).await;
     honest.done(&signed(honest.identity().heartbeat(), "broker")).await;

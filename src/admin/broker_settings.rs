@@ -14,6 +14,8 @@ pub(super) struct BrokerSettings {
     pub(super) awaits_whole_set: bool,
     /// `minInSyncReplicas`.
     pub(super) min_in_sync: usize,
+    /// `syncBrokerMetadataPeriod` plus `checkSyncStateSetPeriod`.
+    pub(super) reaction: Duration,
 }
 
 /// Asks a group's master. Returns `None` if it does not tell.
@@ -26,7 +28,9 @@ pub(super) async fn of_master(running: &RunningNode, broker: &Name) -> Option<Br
     let text = String::from_utf8_lossy(&reply.body);
     let value =
         |key: &str| text.lines().find_map(|line| Some(line.strip_prefix(key)?.strip_prefix('=')?.trim()));
+    let period = |key| Duration::from_millis(value(key).and_then(|text| text.parse().ok()).unwrap_or(0));
     Some(BrokerSettings {
+        reaction: period("syncBrokerMetadataPeriod") + period("checkSyncStateSetPeriod"),
         awaits_whole_set: value("allAckInSyncStateSet")?.eq_ignore_ascii_case("true"),
         min_in_sync: value("minInSyncReplicas")?.parse().ok()?,
     })

@@ -43,8 +43,11 @@ pub(super) async fn elect(
         let risk = risk(fence && preview.is_fenceable, settings);
         return Ok(Json(GroupResult { broker, change: None, risk, preview: Some(preview) }));
     }
-    let (change, is_fenced) =
-        controller.switch_over(&broker, id, &caller).await.map_err(|error| failed(error, &running))?;
+    let reaction = settings.as_ref().map(|master| master.reaction).unwrap_or_default();
+    let (change, is_fenced) = controller
+        .switch_over(&broker, id, reaction, &caller)
+        .await
+        .map_err(|error| failed(error, &running))?;
     let Some(change) = change else { return result(&running, broker, Ok(None)) };
     if is_fenced {
         let min_in_sync =

@@ -11,8 +11,10 @@ use storage::controller::{ControlledGroup, ElectionReason, Fence, GroupChange, G
 
 /// Never assigned, and not -1, which a replication connection has before its handshake.
 const ABSENT_MEMBER: i64 = -2;
-/// The master needs up to 5 s to learn of a fence, and 5 s more to show it.
-pub(super) const DEADLINE: Duration = Duration::from_secs(20);
+/// For two heartbeats of the master, one of the winner, and pauses.
+const HEARTBEATS_ALLOWANCE: Duration = Duration::from_secs(10);
+const LIMIT_MIN: Duration = Duration::from_secs(20);
+const LIMIT_MAX: Duration = Duration::from_secs(300);
 /// Arrivals that are closer together may be one heartbeat at two nodes.
 const HEARTBEATS_APART: Duration = Duration::from_millis(500);
 
@@ -21,9 +23,19 @@ pub(super) fn told_set(group: &ControlledGroup) -> BTreeSet<i64> {
     group.sync_state_set.iter().copied().chain(group.notes.fence.map(|_| ABSENT_MEMBER)).collect()
 }
 
-pub(super) fn start(group: &ControlledGroup, winner: i64, unix_ms: u64) -> Update {
+/// Returns the time for a fence, given how long the master takes to learn of it and to show that.
+pub(super) fn limit(reaction: Duration) -> Duration {
+    reaction.saturating_add(HEARTBEATS_ALLOWANCE).clamp(LIMIT_MIN, LIMIT_MAX)
+}
+
+pub(super) fn start(group: &ControlledGroup, winner: i64, unix_ms: u64, limit: Duration) -> Update {
     let mut group = ControlledGroup { set_epoch: group.set_epoch.saturating_add(1), ..group.clone() };
-    group.notes.fence = Some(Fence { winner, is_confirmed: false, started_unix_ms: unix_ms });
+    group.notes.fence = Some(Fence {
+        winner,
+        is_confirmed: false,
+        started_unix_ms: unix_ms,
+        limit_ms: limit.as_secs() * 1_000,
+    });
     Update { group, change: GroupChange::FenceStarted { id: winner } }
 }
 
@@ -80,7 +92,7 @@ impl Progress {
             && self.target(seen, now).is_some_and(|target| has_reached(seen, fence.winner, target))
         {
             return Some(election::elect(seen, fence.winner, ElectionReason::Designated));
-        } else if age < DEADLINE {
+        } else if age < Duration::from_millis(fence.limit_ms) {
             return None;
         } else if self.target.is_some() {
             "the winner did not catch up in time"

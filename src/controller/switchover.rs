@@ -102,14 +102,17 @@ impl Controller {
     }
 
     /// Like [`Controller::elect`], but behind a fence if there is a master to stop. Also returns whether there was.
+    /// For `reaction`, see [`fence::limit`].
     pub(crate) async fn switch_over(
         &self,
         broker: &Name,
         id: Option<i64>,
+        reaction: Duration,
         caller: &Caller<'_>,
     ) -> Result<(Option<GroupChange>, bool), Error> {
         let caller = &extended(caller);
         let target = self.await_fit_winner(broker, id, caller).await?;
+        let limit = fence::limit(reaction);
         let decide = |seen: &Observed<'_>| {
             if let Some(running) = seen.group.notes.fence {
                 return (
@@ -123,8 +126,8 @@ impl Controller {
             match election::designated(seen, id, target) {
                 Ok(update) => {
                     let winner = update.group.master.filter(|id| is_fenceable(seen, *id));
-                    let update =
-                        winner.map_or(update, |id| fence::start(&seen.group, id, self.runtime.unix_ms()));
+                    let update = winner
+                        .map_or(update, |id| fence::start(&seen.group, id, self.runtime.unix_ms(), limit));
                     (Ok(Some(update.clone())), Some(update))
                 }
                 Err(NoElection::MasterStays) => (Ok(None), None),
@@ -133,7 +136,7 @@ impl Controller {
         };
         match self.transact(broker, true, caller, decide).await?.map_err(Error::Refused)? {
             Some(update) if update.group.notes.fence.is_some() => {
-                Ok((Some(self.await_end(broker, &update.group).await?), true))
+                Ok((Some(self.await_end(broker, &update.group, limit).await?), true))
             }
             update => Ok((update.map(|update| update.change), false)),
         }
@@ -163,13 +166,18 @@ impl Controller {
         .await
     }
 
-    async fn await_end(&self, broker: &Name, started: &ControlledGroup) -> Result<GroupChange, Error> {
+    async fn await_end(
+        &self,
+        broker: &Name,
+        started: &ControlledGroup,
+        limit: Duration,
+    ) -> Result<GroupChange, Error> {
         let ended = |table: &RouteInfo| {
             let group = table.controlled_group(broker);
             (group.version != started.version && group.notes.fence.is_none()).then(|| ending(table, broker))
         };
         let winner = started.notes.fence.map(|fence| fence.winner);
-        let what = match self.await_tables(fence::DEADLINE + ALLOWANCE, ended).await.flatten() {
+        let what = match self.await_tables(limit + ALLOWANCE, ended).await.flatten() {
             Some(GroupChange::MasterElected(won))
                 if Some(won.id) == winner && won.reason == ElectionReason::Designated =>
             {

@@ -65,6 +65,8 @@ pub struct Fence {
     pub is_confirmed: bool,
     /// The clock of the node that started it.
     pub started_unix_ms: u64,
+    /// How long it may take.
+    pub limit_ms: u64,
 }
 
 impl GroupNotes {

@@ -6,7 +6,7 @@ use crate::controller::request::SyncStateSet;
 
 /// Has set epoch 1.
 fn started() -> ControlledGroup {
-    fence::start(&three(), 2, 0).group
+    fence::start(&three(), 2, 0, fence::limit(ms(10_000))).group
 }
 
 fn propose(master_epoch: i32, members: &[i64], epoch: i32) -> Option<ControlledGroup> {
@@ -77,4 +77,11 @@ fn loss_of_the_master_ends_the_fence() {
     let mut fleet = Fleet::new(1, &started());
     assert_eq!(fleet.decide(NOW, &[closed(1), heard(3, 0)]), [Some(3)]);
     assert_eq!(fleet.register(1, address(1), &[]).update.unwrap().group.notes.fence, None);
+}
+
+#[test]
+fn master_that_polls_rarely_gets_more_time() {
+    let mut fleet = Fleet::new(1, &fence::start(&three(), 2, 0, fence::limit(ms(65_000))).group);
+    let decided = [0, 74_999, 75_000].map(|time| fleet.decide(NOW + time, &[heard(1, 0), heard(2, 0)]).len());
+    assert_eq!(decided, [0, 0, 1]);
 }

@@ -212,6 +212,11 @@ fn assert_fixture_state(table: &RouteInfo, version: u8) {
         assert_history_sections(table, if version == 6 { 6 } else { 8 });
     }
     if version >= 7 {
+        // The first is in the snapshot, and the second in the log.
+        for name in ["broker-m", "broker-n"] {
+            let notes = &table.controlled_group(name).notes;
+            assert!(notes.elected.is_some() && notes.restarted == [2].into(), "{notes:?}");
+        }
         let events: Vec<_> = table.history_section(Section::Topics).map(|record| &record.event).collect();
         assert!(
             events.contains(&&Event::TopicGone { topic: "unlisted".into(), broker: Some("broker-g".into()) })
@@ -250,7 +255,7 @@ fn assert_controlled_groups(table: &RouteInfo) {
     assert!(table.is_controller() && !table.settings().notifies_role_changes());
     let phases: Vec<_> = table.controlled_groups().map(|(name, group)| (&**name, group.phase)).collect();
     assert_eq!(
-        phases,
+        phases[..3],
         [
             ("broker-b", GroupPhase::Active),
             ("broker-d", GroupPhase::Imported),

@@ -1,4 +1,4 @@
-//! The rolling upgrade to cluster version 5, which adds the controller.
+//! The rolling upgrades to cluster version 5, which adds the controller, and to 7, which adds its notes.
 
 use super::broker::{Identity, METADATA, State, ask};
 use super::{NAME, TIMEOUT, group, set, until_master};
@@ -41,4 +41,24 @@ async fn controller_starts_once_all_members_are_upgraded() {
     master.kill().await;
     assert_eq!(until_master(&nodes[0], Some(2)).await, State::new(Some(2), 2, &[2], 3));
     assert_hashes_agree(&nodes).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn restarts_are_recorded_once_all_members_are_upgraded() {
+    let mut nodes = simulated::cluster_with(3, |config| config.known_version = ClusterVersion::SIXTH).await;
+    assert_eq!(set(&nodes[0], "enableControllerInNamesrv=true").await.code, 0);
+    for upgraded in 0..=3 {
+        same_revision(&nodes).await;
+        let name = format!("g{upgraded}");
+        let [_master, slave] = super::broker::group(&super::addresses(&nodes), &name, TIMEOUT).await;
+        slave.kill().await;
+        super::outlast_timeout().await;
+        slave.done(&slave.identity().register()).await;
+        assert_hashes_agree(&nodes).await;
+        let group = nodes[0].running.node.table().controlled_group(&name);
+        assert_eq!(group.notes.restarted.contains(&2), upgraded == 3);
+        if upgraded < 3 {
+            upgrade_next(&mut nodes).await;
+        }
+    }
 }

@@ -69,7 +69,7 @@ fn directory_and_backup_of_version_6_are_served_with_their_overrides() {
 
 #[test]
 fn directory_and_backup_of_version_7_are_served_with_their_history() {
-    serve_directory_and_backup(7, "839d86bb795ce5e8c85df219537f7ce5", |node, _| {
+    serve_directory_and_backup(7, "799f659b4b0b69a2a1db9f24e4f66111", |node, _| {
         let events = get(node, "history?section=topics");
         assert!(events.to_string().contains("unlisted"), "{events}");
     });

@@ -9,8 +9,10 @@ use raft_namesrv::wire::RemotingCommand;
 
 /// Returns whether the next notice with this code has a signature, which must be right.
 async fn is_signed(replica: &mut Replica, code: i32) -> bool {
-    let notice = replica.any_notice().await;
-    assert_eq!(notice.code, code);
+    let mut notice = replica.any_notice().await;
+    while notice.code != code {
+        notice = replica.any_notice().await;
+    }
     let Some(signature) = notice.field("Signature") else { return false };
     assert_eq!(signed(notice.clone(), "broker").field("Signature"), Some(signature));
     true

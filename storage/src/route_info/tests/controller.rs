@@ -233,3 +233,27 @@ fn notes_are_stored_and_hashed_from_version_7_on() {
     assert_eq!(stored(since, &notes).0, notes);
     assert_ne!(stored(since, &notes).1, stored(since, &GroupNotes::default()).1);
 }
+
+#[test]
+fn notes_and_their_events_match_golden() {
+    let notes = GroupNotes {
+        elected: Some(Decided { revision: 300, unix_ms: 7 }),
+        plain_master: Some(address(1)),
+        restarted: [3].into(),
+        adopted_epoch: Some(5),
+        fence: Some(Fence { winner: 2, is_confirmed: true, started_unix_ms: 9, limit_ms: 20_000 }),
+    };
+    let Change::UpdateGroup(update) = update(three(), None) else { unreachable!() };
+    compare(vec![(
+        "update_group_with_notes",
+        command(Change::UpdateGroupWithNotes(update, Box::new(notes))),
+    )]);
+    let changes = [
+        GroupChange::Restarted { id: 1 },
+        GroupChange::CaughtUp { id: 2 },
+        GroupChange::FenceStarted { id: 3 },
+        GroupChange::FenceConfirmed { id: 4 },
+        GroupChange::FenceAborted { why: "w".into(), members: [5].into() },
+    ];
+    compare(vec![("group_changes_of_version_7", changes)]);
+}

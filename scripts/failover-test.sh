@@ -5,7 +5,8 @@
 # --release  which RocketMQ is started
 # --header   the header serialization that brokers and Java clients use
 # --secure   TLS and signed requests; without the 5.1.3 broker, which cannot sign
-# --rounds   instead: N failovers while nodes are killed and restarted; every fourth master hangs instead of dying
+# --rounds   instead: N failovers while nodes are killed and restarted; every fourth master hangs instead of dying.
+#            Each is followed by a switchover under load, during which a broker pauses
 # --import   instead: docs/runbooks/move-controller.md, from a stand-alone Java controller
 # --keep     leave the working folder, with all logs
 # Needs JDK 17 and Maven (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the release

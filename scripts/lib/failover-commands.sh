@@ -75,8 +75,8 @@ check_controller_settings() {
   done
 }
 
-# switch_over REPLICA TITLE COMMAND: the producer pauses. The deposed master is notified first, but on a busy machine
-# its slaves may still leave before it steps down, and 5.5.0 then acknowledges messages alone.
+# switch_over REPLICA TITLE COMMAND: the producer pauses. mqadmin does not fence the master, and a 5.5.0 winner that holds
+# half a message can hang. --rounds switches over under load.
 switch_over() {
   local id epoch
   check 'the SyncStateSet is full and stable' eventually 120 is_stable

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154  # variables of failover-test.sh
-# Sourced by failover-test.sh: repeated failovers while nodes are killed.
+# Sourced by failover-test.sh: repeated failovers while nodes are killed, and switchovers while brokers pause.
 
 check_rounds() {
   local round
@@ -7,7 +7,10 @@ check_rounds() {
   check 'three brokers get ids and roles, and are in sync' eventually 120 has_in_sync 3
   go_on
   start_load
-  for round in $(seq "$rounds"); do play_round "$round"; done
+  for round in $(seq "$rounds"); do
+    play_round "$round"
+    play_switchover "$round"
+  done
   # A returning master truncates its log, which must not affect the others.
   check 'the SyncStateSet is full again' eventually 120 is_stable
   audit
@@ -39,4 +42,31 @@ play_round() {
   audit
   echo "round $round, SIG$signal with the $role: $((acknowledged - acknowledged_before)) acknowledged," \
     "$((lost - lost_before)) lost; $timings" | tee -a "$work/rounds"
+}
+
+# The producer keeps sending. The winner pauses in odd rounds and the master in even ones, as in a garbage collection.
+play_switchover() {
+  local round=$1 old new paused id epoch since lost_before=$lost
+  wait_until 120 is_stable || die "round $round: the SyncStateSet does not become full: $(group_status 2>&1)"
+  old=$(eventually_print master) epoch=$(eventually_print master_epoch)
+  new=$(other_than "$old" "${replicas[round % 3]}")
+  id=$(eventually_print id_of "$new") paused=$new
+  [ $((round % 2)) -ne 0 ] || paused=$old
+  spawn pauses keep_pausing "${pids[$paused]}"
+  since=$(now_ms)
+  check "  a switchover from $old to $new, while $paused pauses" elect_with_cli "$new" "$id" $((epoch + 1))
+  timings="$(($(now_ms) - since)) ms"
+  end pauses KILL
+  kill -s CONT "${pids[$paused]}"
+  check '  both others follow it' eventually 120 is_stable
+  audit
+  echo "round $round, switchover from $old: $((lost - lost_before)) lost; $timings" | tee -a "$work/rounds"
+}
+
+keep_pausing() {
+  while kill -s STOP "$1"; do
+    sleep 1.5
+    kill -s CONT "$1"
+    sleep "1.$((RANDOM % 10))"
+  done
 }

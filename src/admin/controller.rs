@@ -2,18 +2,21 @@
 
 use super::api::{ControllerView, ElectRequest, GroupResult, ImportRequest};
 use super::authorize::Operator;
-use super::broker_settings::{self, BrokerSettings};
+use super::broker_queries::{self, BrokerSettings};
 use super::error::ApiError;
+use super::fence_probe;
 use crate::controller::{Caller, Error};
 use crate::node::RunningNode;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
+use futures_util::future::{FutureExt, join};
 use std::time::Duration;
 use storage::command::Name;
 use storage::controller::GroupChange;
 use storage::limits::NAME_BYTES_MAX;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 const TIMEOUT: Duration = Duration::from_millis(2500);
 
@@ -36,7 +39,7 @@ pub(super) async fn elect(
         let change = controller.elect(&broker, id, force, &caller).await;
         return result(&running, broker, change);
     }
-    let settings = broker_settings::of_master(&running, &broker).await;
+    let settings = broker_queries::master_settings(&running, &broker).await;
     if dry_run {
         let preview =
             controller.preview(&broker, id, force, &caller).await.map_err(|error| failed(error, &running))?;
@@ -44,14 +47,15 @@ pub(super) async fn elect(
         return Ok(Json(GroupResult { broker, change: None, risk, preview: Some(preview) }));
     }
     let reaction = settings.as_ref().map(|master| master.reaction).unwrap_or_default();
-    let (change, is_fenced) = controller
-        .switch_over(&broker, id, reaction, &caller)
-        .await
-        .map_err(|error| failed(error, &running))?;
+    let baseline = fence_probe::baseline(&running, &broker).await;
+    let done = CancellationToken::new();
+    let switching = controller.switch_over(&broker, id, reaction, &caller).inspect(|_| done.cancel());
+    let (ended, ()) = join(switching, fence_probe::run(&running, &broker, baseline, &caller, &done)).await;
+    let (change, is_fenced) = ended.map_err(|error| failed(error, &running))?;
     let Some(change) = change else { return result(&running, broker, Ok(None)) };
     if is_fenced {
         let min_in_sync =
-            broker_settings::of_master(&running, &broker).await.map_or(1, |winner| winner.min_in_sync);
+            broker_queries::master_settings(&running, &broker).await.map_or(1, |winner| winner.min_in_sync);
         if !controller.await_service(&broker, min_in_sync).await {
             let why =
                 format!("{change}. It does not accept messages yet; see `raft-namesrv controller status`");

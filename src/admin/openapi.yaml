@@ -1388,7 +1388,7 @@ components:
         fence:
           type: boolean
           default: false
-          description: Stop the master first, and answer once the winner serves, within 6 minutes. Ignored with `force`.
+          description: Stop the master first, and answer once the winner serves, within 7 minutes. Ignored with `force`.
         dryRun: {type: boolean, default: false, description: "Return a preview, and change nothing."}
 
     Import:

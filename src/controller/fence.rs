@@ -81,17 +81,13 @@ impl Progress {
         // The stored time outlasts leaders, and this leader's own bounds a wrong clock.
         let age = Duration::from_millis(unix_ms.saturating_sub(fence.started_unix_ms))
             .max(now.saturating_sub(*self.since.get_or_insert(now)));
-        let why = if seen.has_restarted(fence.winner) {
-            "the winner restarted"
-        } else if !group.sync_state_set.contains(&fence.winner)
-            || group.phase != GroupPhase::Active
-            || seen.is_outdated()
-        {
-            "the group changed"
+        let why = if let Some(why) = obstacle(seen, fence.winner) {
+            why
         } else if fence.is_confirmed
-            && self.target(seen, now).is_some_and(|target| has_reached(seen, fence.winner, target))
+            && let Some(target) = self.target(seen, now)
+            && let Some(election) = finish(seen, Some(target))
         {
-            return Some(election::elect(seen, fence.winner, ElectionReason::Designated));
+            return Some(election);
         } else if age < Duration::from_millis(fence.limit_ms) {
             return None;
         } else if self.target.is_some() {
@@ -116,7 +112,19 @@ impl Progress {
     }
 }
 
-fn has_reached(seen: &Observed<'_>, winner: i64, target: Target) -> bool {
-    veto(seen, winner).is_ok()
-        && seen.candidates().iter().any(|c| c.id == winner && may_win(seen, c, Some(target)).is_ok())
+fn obstacle(seen: &Observed<'_>, winner: i64) -> Option<&'static str> {
+    if seen.has_restarted(winner) {
+        return Some("the winner restarted");
+    }
+    let group = &*seen.group;
+    (!group.sync_state_set.contains(&winner) || group.phase != GroupPhase::Active || seen.is_outdated())
+        .then_some("the group changed")
+}
+
+/// Elects the winner, unless there is an objection. Without a `target`, its offset is not checked.
+pub(super) fn finish(seen: &Observed<'_>, target: Option<Target>) -> Option<Update> {
+    let winner = seen.group.notes.fence?.winner;
+    let is_fit = seen.candidates().iter().any(|c| c.id == winner && may_win(seen, c, target).is_ok());
+    (is_fit && obstacle(seen, winner).is_none() && veto(seen, winner).is_ok())
+        .then(|| election::elect(seen, winner, ElectionReason::Designated))
 }

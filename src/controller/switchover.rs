@@ -1,5 +1,5 @@
 //! An operator's side of a planned switchover: its preview, its start, and the wait for its result. The leader
-//! completes it even if the operator has gone.
+//! ends it even if the operator has gone.
 
 use super::candidacy::{Objection, Target, may_win, ranked, veto};
 use super::election::{self, NoElection};
@@ -140,6 +140,19 @@ impl Controller {
             }
             update => Ok((update.map(|update| update.change), false)),
         }
+    }
+
+    /// Elects the winner of the fence with this set epoch, which the caller has seen reach the fenced master's offset.
+    pub(crate) async fn finish_fence(
+        &self,
+        broker: &Name,
+        set_epoch: i32,
+        caller: &Caller<'_>,
+    ) -> Result<(), Error> {
+        let decide = |seen: &Observed<'_>| {
+            ((), fence::finish(seen, None).filter(|_| seen.group.set_epoch == set_epoch))
+        };
+        self.transact(broker, true, &extended(caller), decide).await
     }
 
     /// Waits until the master has taken its role, and has enough replicas in sync to accept messages.

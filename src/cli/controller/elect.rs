@@ -9,7 +9,7 @@ use std::time::Duration;
 use storage::ClusterVersion;
 
 /// More than all of a node's waits for the brokers.
-const BROKERS_WAIT: Duration = Duration::from_secs(360);
+const BROKERS_WAIT: Duration = Duration::from_secs(420);
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

@@ -46,6 +46,8 @@ pub(crate) struct Identity {
     pub(crate) epoch: i32,
     pub(crate) max_offset: i64,
     pub(crate) confirm_offset: i64,
+    /// Its answer to code 907, if it gives one.
+    pub(crate) in_sync_slaves: Option<usize>,
     pub(crate) timeout: Duration,
 }
 
@@ -59,6 +61,7 @@ impl Identity {
             epoch: -1,
             max_offset: 0,
             confirm_offset: 0,
+            in_sync_slaves: None,
             timeout,
         }
     }
@@ -282,7 +285,7 @@ impl Replica {
         let links: Vec<_> = nodes.iter().map(|node| Arc::new(tokio::sync::Mutex::new(link(node)))).collect();
         let (received, notices) = mpsc::unbounded_channel();
         let mut tasks = JoinSet::new();
-        tasks.spawn(receive_notices(port, received));
+        tasks.spawn(receive_notices(port, Arc::clone(&identity), received));
         for link in &links {
             tasks.spawn(send_heartbeats(Arc::clone(&identity), Arc::clone(link)));
         }
@@ -462,17 +465,24 @@ async fn send_heartbeats(identity: Arc<Mutex<Identity>>, link: Arc<tokio::sync::
 }
 
 /// The controller opens one connection per notice.
-async fn receive_notices(port: TcpListener, received: mpsc::UnboundedSender<RemotingCommand>) {
+async fn receive_notices(
+    port: TcpListener,
+    identity: Arc<Mutex<Identity>>,
+    received: mpsc::UnboundedSender<RemotingCommand>,
+) {
     while let Ok((stream, _)) = port.accept().await {
         let Ok(mut connection) = Connection::new(stream) else { continue };
         match connection.next().await {
-            Ok(request) if request.code == GET_BROKER_CONFIG => {
+            Ok(request) if !request.is_oneway() => {
+                let me = identity.lock().unwrap().clone();
+                let body = match request.code {
+                    GET_BROKER_CONFIG => "allAckInSyncStateSet=true\nminInSyncReplicas=2\n".to_owned(),
+                    907 => json!({"master": true, "inSyncSlaveNums": me.in_sync_slaves}).to_string(),
+                    1007 => json!({"maxOffset": me.max_offset}).to_string(),
+                    _ => continue,
+                };
                 let reply = RemotingCommand { flag: 1, ..RemotingCommand::request(0, request.opaque) };
-                drop(
-                    connection
-                        .send(&reply.with_body("allAckInSyncStateSet=true\nminInSyncReplicas=2\n"))
-                        .await,
-                );
+                drop(connection.send(&reply.with_body(body)).await);
             }
             Ok(notice) => drop(received.send(notice)),
             Err(_) => {}

@@ -62,3 +62,23 @@ async fn dry_run_changes_nothing_and_an_abort_is_explained() {
     let refused = until_exits(1, &format!("{dry_run} --id 2"));
     assert!(refused.contains("Bytes at risk: 500") && refused.contains("not a running member"), "{refused}");
 }
+
+/// A 5.1.3 master never proposes to drop a member that it has not seen.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn master_that_sends_no_proposal_is_asked_whether_it_is_fenced() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let [master, slave] = broker::group(&[node.address], NAME, LONG_TIMEOUT).await;
+    master.update(|me| me.in_sync_slaves = Some(1)).await;
+    let command = elect(&node, stdout_of).await;
+    // At first the master is not fenced, and then the winner is behind.
+    for replica in [&master, &slave] {
+        crate::leases::outlast(&node, std::time::Duration::from_secs(1));
+        assert_eq!(state(&node).await.master, Some(1));
+        replica.update(|me| (me.max_offset, me.in_sync_slaves) = (500, Some(2))).await;
+    }
+    until_master(&node, Some(2)).await;
+    slave.take_role().await;
+    slave.sync(&[1, 2]).await;
+    assert!(command.join().unwrap().contains("elected master in epoch 2"));
+}

@@ -5,7 +5,7 @@ use super::authorize::Operator;
 use super::error::ApiError;
 use super::freshness::Freshness;
 use crate::node::RunningNode;
-use crate::security::credentials::secrets::{SecretFile, USER_SECRET_BYTES_MIN};
+use crate::security::credentials::secrets::SecretFile;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -70,7 +70,7 @@ fn parse(request: UserChangeRequest) -> Result<SetUser, String> {
         UserChangeRequest::Delete { access_key, force } => (access_key, None, force),
         UserChangeRequest::Put { access_key, role, secrets } => {
             let file = SecretFile::parse("the user", secrets.as_bytes())?;
-            file.check("the user", USER_SECRET_BYTES_MIN)?;
+            file.check_for_user("the user")?;
             let secrets = file.secrets;
             if secrets.iter().any(|secret| secret.expose().len() > USER_KEY_BYTES_MAX) {
                 return Err(format!("a secret key must have at most {USER_KEY_BYTES_MAX} bytes"));

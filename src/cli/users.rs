@@ -2,7 +2,6 @@
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::{UserChangeRequest, UserView};
-use crate::security::credentials::secrets::USER_SECRET_BYTES_MIN;
 use hyper::Method;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -91,7 +90,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 /// Reads a user's secrets and returns them one per line.
 fn read_secrets(path: &str, user: &str) -> Result<String, String> {
     let file = crate::node::client::read_secrets(path, output::warning)?;
-    file.check(path, USER_SECRET_BYTES_MIN)?;
+    file.check_for_user(path)?;
     if let Some(named) = file.access_key.filter(|named| named != user) {
         return Err(format!("{path} has the accessKey {named}, not {user}; use the same name"));
     }

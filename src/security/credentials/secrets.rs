@@ -7,10 +7,15 @@ use yaml_rust2::{Yaml, YamlLoader};
 
 /// Brokers and clients often have existing secrets, and ACL 1.0 accepts any that is longer than six
 /// characters.
-pub(crate) const USER_SECRET_BYTES_MIN: usize = 7;
+const USER_SECRET_BYTES_MIN: usize = 7;
 
 const ACCESS_KEY: &str = "accessKey";
 const SECRET_KEY: &str = "secretKey";
+/// How the keys in other programs' credential files end, in lower case and without separators.
+const CREDENTIAL_KEYS: [&str; 10] =
+    ["user", "name", "login", "id", "key", "ak", "sk", "secret", "password", "token"];
+/// Random secrets that start like a comment are at least this long: 16 bytes in Base64.
+const RANDOM_SECRET_BYTES_MIN: usize = 22;
 
 /// The contents of a secret file.
 #[derive(Default)]
@@ -20,6 +25,8 @@ pub(crate) struct SecretFile {
     pub(crate) access_key: Option<String>,
     /// Warnings about ambiguous lines.
     pub(crate) warnings: Vec<String>,
+    /// The number of the first line that is plainly a label of the secret beside it.
+    label_line: Option<usize>,
 }
 
 impl SecretFile {
@@ -54,6 +61,11 @@ impl SecretFile {
                 warn("the only line looks like a comment, but is used as the secret; check the file");
             } else if is_yaml_entry(line) || text.starts_with("peerSecret=") {
                 warn("the whole line is used as the secret; remove the key, or write `secretKey: VALUE`");
+            } else if let Some(label) = Label::of(text) {
+                warn("the whole line is used as a secret; if it is a label, remove it or start it with #");
+                if label == Label::Certain && lines.len() > 1 {
+                    file.label_line.get_or_insert(line.number);
+                }
             } else if let Some(content) = text::suspicious_content(text) {
                 warn(&format!("the secret includes {content}; correct it if that is unintended"));
             } else if lines.len() > 1 && text.contains(text::is_blank) {
@@ -85,7 +97,17 @@ impl SecretFile {
         let secret = value(SECRET_KEY).ok_or_else(|| {
             format!("{source} has no secretKey with a string value; write `secretKey: \"VALUE\"`")
         })?;
-        Ok(Self { secrets: vec![Secret::new(secret)], access_key: value(ACCESS_KEY), warnings: Vec::new() })
+        Ok(Self { secrets: vec![Secret::new(secret)], access_key: value(ACCESS_KEY), ..Self::default() })
+    }
+
+    /// Checks the secrets of a user who is about to be stored. A label would be a secret that anyone can guess.
+    pub(crate) fn check_for_user(&self, source: &str) -> Result<(), String> {
+        match self.label_line {
+            Some(line) => Err(format!(
+                "line {line} of {source} has a label, which would be part of a secret; write only the secret on its line"
+            )),
+            None => self.check(source, USER_SECRET_BYTES_MIN),
+        }
     }
 
     /// Checks that there is one secret, or two during a rotation, and that each is at least `bytes_min` long.
@@ -100,6 +122,37 @@ impl SecretFile {
             ));
         }
         Ok(())
+    }
+}
+
+/// A line that has the form of a section header, a comment or `key=value`.
+#[derive(PartialEq)]
+enum Label {
+    /// A chosen password can look the same.
+    Possible,
+    Certain,
+}
+
+impl Label {
+    fn of(line: &str) -> Option<Self> {
+        let line = text::ascii_punctuation(line);
+        let is_words = |text: &str| {
+            text.starts_with(char::is_alphabetic)
+                && text.chars().all(|c| c.is_alphanumeric() || "_-. ".contains(c))
+        };
+        if line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).is_some_and(is_words) {
+            return Some(Self::Certain);
+        }
+        let comment = ["//", ";", "--", "!"].into_iter().find_map(|start| line.strip_prefix(start));
+        if comment.is_some_and(is_words) && line.len() < RANDOM_SECRET_BYTES_MIN {
+            return Some(Self::Possible);
+        }
+        // Base64 ends with `=`.
+        let (key, _) = line.trim_end_matches('=').split_once(['=', ':'])?;
+        let key = key.trim_matches(['{', '"', '\'', ' ']);
+        let letters = key.to_lowercase().replace(|c: char| !c.is_alphabetic(), "");
+        let is_known = CREDENTIAL_KEYS.iter().any(|known| letters.ends_with(known));
+        is_words(key).then_some(if is_known { Self::Certain } else { Self::Possible })
     }
 }
 
@@ -168,6 +221,23 @@ mod tests {
                 matches!(&warnings[..], [one] if one.starts_with(line) && !one.contains("sesame")),
                 "{text}"
             );
+        }
+    }
+
+    #[test]
+    fn label_never_becomes_a_secret_silently() {
+        let outcome = |first: &str| {
+            let file = SecretFile::parse("f", format!("{first}\nsesame-1\n").as_bytes()).unwrap();
+            (!file.warnings.is_empty(), file.check_for_user("f").is_err())
+        };
+        for label in ["username=ops", "ACCESS_KEY=ops", "AccessKey:ops", "user：ops", "[production]"] {
+            assert_eq!(outcome(label), (true, true), "{label}");
+        }
+        for label in ["//production", ";production", "stage=production"] {
+            assert_eq!(outcome(label), (true, false), "{label}");
+        }
+        for secret in ["c2VzYW1lc2VzYW1lIQ==", "//8AAQIDBAUGBwgJCgsMDQ", "0123456789abcdef"] {
+            assert_eq!(outcome(secret), (false, false), "{secret}");
         }
     }
 }

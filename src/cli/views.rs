@@ -121,6 +121,7 @@ impl SetArgs {
 }
 
 fn read_mappings(path: &Path, addresses: &mut BTreeMap<Name, Name>) -> Result<(), String> {
+    let mut is_empty = true;
     for line in text::read(path, FILE_BYTES_MAX)? {
         let content = line.text();
         // No address contains a `#`. A comment may be in any encoding.
@@ -128,7 +129,11 @@ fn read_mappings(path: &Path, addresses: &mut BTreeMap<Name, Name>) -> Result<()
         if !mapping.is_empty() {
             let added = mapping.parse().and_then(|mapping: Mapping| mapping.add_to(addresses));
             added.map_err(|why| format!("{}:{}: {why}", path.display(), line.number))?;
+            is_empty = false;
         }
+    }
+    if is_empty {
+        return Err(format!("{} has no mappings; for a view without any, omit --map-file", path.display()));
     }
     Ok(())
 }
@@ -186,6 +191,7 @@ mod tests {
         for (file, why) in [
             ("a=b\n\na=c\n", ":3: a is mapped to both b and c"),
             ("a=b\nc\n", ":2: expected one FROM=TO"),
+            ("# a=b\n", "has no mappings"),
             ("a=\n", ":1: expected one FROM=TO"),
             ("a=b,c=d\n", ":1: expected one FROM=TO"),
         ] {

@@ -212,6 +212,10 @@ impl Planner<'_> {
         }
         self.check_distinct_addresses(&view)?;
         self.warn_of_unknown_addresses(&view);
+        for (typed, stored) in spec.truncated_networks() {
+            self.report
+                .warn("network-truncated", format!("{typed} is stored as {stored}; check its prefix length"));
+        }
         let size = format!(
             "{}, {}",
             counted(view.networks.len(), "network"),
@@ -219,10 +223,23 @@ impl Planner<'_> {
         );
         match self.table.address_view(name) {
             Some(old) if *old == view => return self.unchanged(format!("view {name} is unchanged")),
-            Some(_) => self.summarize("replace", "replaced", &format!("view {name} ({size})")),
+            Some(old) => {
+                self.warn_of_removals(old, &view);
+                self.summarize("replace", "replaced", &format!("view {name} ({size})"));
+            }
             None => self.summarize("add", "added", &format!("view {name} ({size})")),
         }
         Ok(Some(Change::SetAddressView(Box::new(SetAddressView { name: name.clone(), view: Some(view) }))))
+    }
+
+    fn warn_of_removals(&mut self, old: &AddressView, new: &AddressView) {
+        let networks = old.networks.iter().filter(|network| !new.networks.contains(network));
+        let mappings = old.addresses.iter().filter(|(from, _)| !new.addresses.contains_key(*from));
+        let mappings = mappings.map(|(from, to)| format!("{from}={to}"));
+        let removed: Vec<String> = networks.map(ToString::to_string).chain(mappings).collect();
+        if !removed.is_empty() {
+            self.report.warn("view-shrinks", format!("this removes from the view: {}", first_few(&removed)));
+        }
     }
 
     /// Two brokers at one address would receive each other's messages.
@@ -298,7 +315,7 @@ impl Planner<'_> {
     }
 }
 
-fn first_few(names: &[&Name]) -> String {
+fn first_few(names: &[impl ToString]) -> String {
     first_of(names.get(..NAMED_MAX).unwrap_or(names), names.len())
 }
 

@@ -105,7 +105,8 @@ fn release_removes_only_held_brokers() {
 #[test]
 fn views_are_validated() {
     let mut fleet = Fleet::new();
-    assert!(set_view(&mut fleet, "v", "10.1.2.3/8", ["a:1", "x.example:7"]).unwrap().warnings.is_empty());
+    let truncated = set_view(&mut fleet, "v", "10.1.2.3/8", ["a:1", "x.example:7"]).unwrap();
+    assert!(truncated.warnings[0].text.contains("stored as 10.0.0.0/8"), "{truncated:?}");
     assert!(!set_view(&mut fleet, "v", "10.0.0.0/8", ["a:1", "x.example:7"]).unwrap().changed);
     assert_eq!(codes(&set_view(&mut fleet, "w", "::1", ["z", "[fd00::1]"]).unwrap()), ["unknown-address"]);
     let revision = fleet.table.revision();
@@ -120,6 +121,15 @@ fn views_are_validated() {
         ("x", "11.0.0.0/8", ["a:1", "x:65536"]),
         ("x", "11.0.0.0/8", ["a:1", "http://x:1"]),
         ("x", "11.0.0.0/8", ["a", ""]),
+        ("x", "0.0.0.0", ["a", "x"]),
+        ("x", "::", ["a", "x"]),
+        ("x", "11.0.0.0/8", ["a:1", "0.0.0.0:1"]),
+        ("x", "11.0.0.0/8", ["a:1", "[::]:1"]),
+        ("x", "11.0.0.0/8", ["a:1", "224.0.0.1:1"]),
+        ("x", "11.0.0.0/8", ["a:1", "203.0.113:1"]),
+        ("x", "11.0.0.0/8", ["a:1", "203.0.113.256:1"]),
+        ("x", "11.0.0.0/8", ["a:1", "x..example:1"]),
+        ("x", "11.0.0.0/8", ["a", "30911"]),
     ] {
         assert!(set_view(&mut fleet, name, client, mapping).is_err(), "{name} {client} {mapping:?}");
     }
@@ -131,4 +141,27 @@ fn dry_run_fails_like_the_real_one_before_the_upgrade() {
     let operation = Operation { force: true, dry_run: true, ..Operation::new(Verb::Drain, Some("a")) };
     let refusal = plan(&operation, &RouteInfo::default(), &Observations::default()).unwrap_err();
     assert!(refusal.contains("cluster version 6"), "{refusal}");
+}
+
+#[test]
+fn every_address_of_a_java_broker_can_be_mapped() {
+    for host in
+        ["0.0.0.0", "[fd00::1]", "fd00:0:0:0:0:0:0:1", "fd00::1:2", "fe80:0:0:0:0:0:0:1%eth0", "[fe80::1%2]"]
+    {
+        let address = format!("{host}:10911");
+        for (mapping, mapped) in [([host, "x"], "x:10911"), ([&address, "x:7"], "x:7")] {
+            let mut fleet = Fleet::new();
+            set_view(&mut fleet, "v", "10.0.0.0/8", mapping).unwrap();
+            assert_eq!(fleet.table.address_view("v").unwrap().map(&address.as_str().into()), mapped);
+        }
+    }
+}
+
+#[test]
+fn replacing_a_view_shows_what_it_removes() {
+    let mut fleet = Fleet::new();
+    set_view(&mut fleet, "v", "10.0.0.0/8", ["a", "x"]).unwrap();
+    assert!(set_view(&mut fleet, "v", "10.0.0.0/8", ["a", "y"]).unwrap().warnings.is_empty());
+    let replaced = set_view(&mut fleet, "v", "11.0.0.0/8", ["b", "y"]).unwrap();
+    assert!(replaced.warnings[0].text.ends_with(": 10.0.0.0/8, a=y"), "{replaced:?}");
 }

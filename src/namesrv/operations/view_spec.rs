@@ -3,7 +3,7 @@
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use storage::command::Name;
 use storage::overrides::{AddressView, Network, VIEW_ADDRESSES_MAX, VIEW_NETWORKS_MAX, VIEW_TEXT_BYTES_MAX};
 
@@ -33,12 +33,18 @@ impl ViewSpec {
             ));
         }
         for (from, to) in &self.addresses {
-            if has_port(from)? != has_port(to)? {
-                return Err(format!("cannot map {from} to {to}: give a port on both sides, or on neither"));
-            }
+            check_mapping(from, to)?;
         }
         let networks = self.clients.iter().map(|text| network(text)).collect::<Result<BTreeSet<_>, _>>()?;
         Ok(AddressView { networks: networks.into_iter().collect(), addresses: self.addresses.clone() })
+    }
+
+    /// Returns the networks that have bits beyond their prefix, each with the network that is stored.
+    pub(super) fn truncated_networks(&self) -> impl Iterator<Item = (&str, IpNet)> {
+        let parsed = self.clients.iter().filter_map(|text| Some((&**text, text.parse::<IpNet>().ok()?)));
+        parsed
+            .filter(|(_, network)| network.trunc() != *network)
+            .map(|(text, network)| (text, network.trunc()))
     }
 }
 
@@ -62,25 +68,50 @@ fn network(text: &str) -> Result<Network, String> {
     if parsed.network().to_canonical() != parsed.network() {
         return Err(format!("{text} would match no client; write it as an IPv4 network"));
     }
+    if parsed.addr().is_unspecified() && parsed.prefix_len() == parsed.max_prefix_len() {
+        return Err(format!("{text} would match no client; for all clients, write {}/0", parsed.addr()));
+    }
     Ok(Network { address: parsed.network(), prefix: parsed.prefix_len() })
 }
 
-/// Validates a `host` or `host:port`, and returns which one it is.
-fn has_port(address: &str) -> Result<bool, String> {
-    let is_host = |host: &str| {
-        let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-        bracketed.map_or_else(|| is_plain(host), |ip| ip.parse::<Ipv6Addr>().is_ok())
-    };
-    let is_port =
-        |port: &str| port.parse::<u16>().is_ok_and(|number| number > 0 && number.to_string() == port);
-    match address.rsplit_once(':') {
-        _ if is_host(address) => Ok(false),
-        // Java writes an IPv6 address and its port without brackets.
-        Some((host, port)) if (is_host(host) || host.parse::<Ipv6Addr>().is_ok()) && is_port(port) => {
-            Ok(true)
-        }
-        _ => Err(format!("'{}' is neither a host nor host:port", start(address))),
+fn check_mapping(from: &str, to: &str) -> Result<(), String> {
+    let invalid = |address| format!("'{}' is neither a host nor host:port", start(address));
+    // A bare IPv6 address can look like one with a port, so both readings count.
+    let hosts = |address| [host_before_port(address), is_host(address).then_some(address)];
+    let (sources, targets) = (hosts(from), hosts(to));
+    for (address, hosts) in [(from, sources), (to, targets)] {
+        hosts.into_iter().flatten().next().ok_or_else(|| invalid(address))?;
     }
+    let target = sources.into_iter().zip(targets).find_map(|(source, target)| source.and(target));
+    let target = target
+        .ok_or_else(|| format!("cannot map {from} to {to}: give a port on both sides, or on neither"))?;
+    let target = unbracketed(target);
+    let is_numeric = target.rsplit('.').next().is_some_and(|last| last.parse::<u64>().is_ok());
+    let is_usable = match target.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+        Ok(ip) => !ip.is_unspecified() && !ip.is_multicast() && ip != Ipv4Addr::BROADCAST,
+        Err(_) => !is_numeric && !target.starts_with(['.', '-']) && !target.contains(".."),
+    };
+    if is_usable {
+        return Ok(());
+    }
+    Err(format!("cannot map {from} to {to}: clients cannot connect to {target}; give the host that they use"))
+}
+
+fn unbracketed(host: &str) -> &str {
+    host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
+}
+
+/// Java writes IPv6 addresses with or without brackets, and with the interface after a `%`.
+fn is_host(host: &str) -> bool {
+    let (ip, interface) = unbracketed(host).split_once('%').unwrap_or((unbracketed(host), "none"));
+    is_plain(host)
+        || ip.parse::<Ipv6Addr>().is_ok() && is_plain(interface) && host.len() < VIEW_TEXT_BYTES_MAX / 2
+}
+
+fn host_before_port(address: &str) -> Option<&str> {
+    let (host, port) = address.rsplit_once(':')?;
+    let is_port = port.parse::<u16>().is_ok_and(|number| number > 0 && number.to_string() == port);
+    (is_port && is_host(host)).then_some(host)
 }
 
 /// Shortens invalid input for an error message.

@@ -3,17 +3,17 @@
 use super::api::{self, BrokerView};
 use super::error::ApiError;
 use super::freshness::Freshness;
-use crate::namesrv::health::{self, GroupHealth, Mark, Observations, TopicSample};
+use crate::namesrv::health::{self, GroupHealth, Mark, MarkInfo, Observations, TopicSample};
 use crate::namesrv::operations::ViewSpec;
 use crate::node::RunningNode;
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Name;
-use storage::route_info::BrokerKey;
 use storage::runtime::{Runtime, SystemRuntime};
 use tokio::time::Instant;
 
@@ -32,6 +32,9 @@ pub(crate) struct FleetView {
     /// The broker names that the query selects.
     pub(crate) groups: Vec<GroupHealth>,
     pub(crate) unwritable_topics: TopicSample,
+    /// All marks, the most severe first.
+    #[serde(default)]
+    pub(crate) legend: Vec<MarkInfo>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -89,6 +92,7 @@ fn fleet(table: &RouteInfo, seen: &Observations, query: &FleetQuery) -> FleetVie
         broker_names,
         groups,
         unwritable_topics,
+        legend: Mark::ALL.map(Mark::info).into(),
     }
 }
 
@@ -98,12 +102,22 @@ pub(super) async fn brokers(
 ) -> Result<Json<Vec<MarkedBroker>>, ApiError> {
     let seen = observe(&running).await;
     let table = freshness.table(&running).await?;
+    let groups: BTreeMap<_, _> = groups(&table, &seen).into_iter().map(|g| (g.broker.clone(), g)).collect();
     let marked = |process: BrokerView| {
-        let key = BrokerKey { cluster: (&process.cluster).into(), address: (&process.address).into() };
-        let marks = [health::name_marks(&table, &process.broker), seen.marks(&table, &key)].concat();
-        MarkedBroker { process, marks }
+        let marks = groups.get(&*process.broker).map(|group| marks_of(group, &process.address));
+        MarkedBroker { process, marks: marks.unwrap_or_default() }
     };
     Ok(Json(api::brokers(&table, |key| seen.idle_ms.get(key).copied()).into_iter().map(marked).collect()))
+}
+
+/// Returns the marks of a name, without those that only its other processes have.
+fn marks_of(group: &GroupHealth, address: &str) -> Vec<Mark> {
+    let of_members = |is_own: bool| -> BTreeSet<&Mark> {
+        let members = group.members.iter().filter(|member| (member.address == address) == is_own);
+        members.flat_map(|member| &member.marks).collect()
+    };
+    let (own, others) = (of_members(true), of_members(false));
+    group.marks.iter().filter(|mark| own.contains(mark) || !others.contains(mark)).copied().collect()
 }
 
 pub(super) async fn views(

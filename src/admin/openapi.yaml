@@ -1130,17 +1130,20 @@ components:
     # Brokers
 
     Mark:
-      description: |
-        Something about a broker name or process that an operator should see.
-
-        - `no-master`: no process with ID 0 is registered.
-        - `lost`: the name's last process died within the last hour, without unregistering.
-        - `write-wiped`: all of the name's topics are read-only, or most of them after a wipe of its write permission.
-        - `drained`: an operator has drained the name.
-        - `overdue`: a process has been idle for more than 60% of its timeout.
-        - `held`: a process seems dead, but the mass eviction guard keeps it in the routes.
+      description: Something about a broker name or process that an operator should see. `Fleet.legend` explains each.
       type: string
-      x-extensible-enum: [no-master, lost, write-wiped, drained, overdue, held]
+      x-extensible-enum: [lost, no-master, address-clash, held, overdue, single-copy, write-wiped, replica-lost, drained]
+
+    MarkInfo:
+      description: How to present a mark
+      type: object
+      required: [id, level, text, phrase, meaning]
+      properties:
+        id: {$ref: "#/components/schemas/Mark"}
+        level: {enum: [bad, warn, info]}
+        text: {type: string, description: "A label"}
+        phrase: {type: string, description: "Follows a count of broker names"}
+        meaning: {type: string, description: "A sentence"}
 
     Marks:
       type: array
@@ -1172,7 +1175,7 @@ components:
     Fleet:
       description: The health of brokers and topics. The query affects only `groups`.
       type: object
-      required: [revision, healthy, brokerNames, groups, unwritableTopics]
+      required: [revision, healthy, brokerNames, groups, unwritableTopics, legend]
       properties:
         revision: {$ref: "#/components/schemas/Revision"}
         healthy: {type: boolean, description: "Whether no name is marked, and `unwritableTopics` is empty"}
@@ -1185,11 +1188,12 @@ components:
           properties:
             count: {type: integer}
             names: {type: array, items: {type: string}, description: "The first 20"}
+        legend: {type: array, items: {$ref: "#/components/schemas/MarkInfo"}, description: "All marks, the most severe first"}
 
     BrokerGroup:
       description: A broker name. It has no members if it is only drained, controlled or lost.
       type: object
-      required: [broker, cluster, topics, marks, drainedBy, drainedUnixMs, members]
+      required: [broker, cluster, topics, marks, drainedBy, drainedUnixMs, members, lost]
       properties:
         broker: {type: string, description: "The broker name"}
         cluster: {type: [string, "null"], description: "The RocketMQ cluster, if known"}
@@ -1206,6 +1210,15 @@ components:
               - required: [marks]
                 properties:
                   marks: {$ref: "#/components/schemas/Marks", description: "Those of the process alone"}
+        lost:
+          description: The processes that died within the last hour and have not returned, as they were last registered
+          type: array
+          items:
+            type: object
+            required: [id, address]
+            properties:
+              id: {type: integer}
+              address: {type: string}
 
     AddressView:
       description: The broker addresses that the clients in some networks receive

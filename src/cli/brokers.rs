@@ -102,9 +102,8 @@ async fn list(args: &Args) -> Result<(), Failure> {
         }
     };
     let unmarked = if marked.is_some() { "ok" } else { "-" };
-    let absent =
-        marked.iter().flatten().filter(|g| g.members.is_empty() && is_selected(g.cluster.as_deref()));
-    let rows = brokers.iter().map(|broker| process_row(broker, unmarked)).chain(absent.map(absent_row));
+    let groups = marked.iter().flatten().filter(|group| is_selected(group.cluster.as_deref()));
+    let rows = brokers.iter().map(|broker| process_row(broker, unmarked)).chain(groups.flat_map(absent_rows));
     Ok(output::table(HEADER, rows.collect())?)
 }
 
@@ -122,8 +121,15 @@ fn process_row(MarkedBroker { process, marks }: &MarkedBroker, unmarked: &str) -
     ]
 }
 
-/// Returns the row of a broker name without a registered process.
-fn absent_row(group: &GroupHealth) -> [String; 8] {
-    let (cluster, state) = (group.cluster.as_deref().unwrap_or("-"), Mark::list(&group.marks));
-    [cluster, &group.broker, "-", "-", "-", "-", &group.topics.to_string(), &state].map(str::to_owned)
+/// Returns a row for each lost process, or one for a broker name that has no process at all.
+fn absent_rows(group: &GroupHealth) -> Vec<[String; 8]> {
+    let (cluster, topics) = (group.cluster.as_deref().unwrap_or("-"), group.topics.to_string());
+    let state = Mark::list(if group.members.is_empty() { &group.marks } else { &[Mark::Lost] });
+    let row = |id: &str, address: &str| {
+        [cluster, &group.broker, id, address, "-", "-", &topics, &state].map(str::to_owned)
+    };
+    if group.members.is_empty() && group.lost.is_empty() {
+        return vec![row("-", "-")];
+    }
+    group.lost.iter().map(|lost| row(&lost.id.to_string(), &lost.address)).collect()
 }

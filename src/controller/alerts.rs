@@ -90,8 +90,7 @@ impl Troubles {
                     || Observed::new(table, name, &Survey::default()).is_winner_overdue(unix_ms)
             }),
             single_copy: groups_where(&|name, group| {
-                has_plain_master(name, group)
-                    || group.master.is_some() && group.sync_state_set.len() == 1 && group.replicas.len() > 1
+                has_plain_master(name, group) || group.has_single_copy()
             }),
             unclean: groups_where(&|_, group| {
                 group.unclean_unix_ms.is_some_and(|at| unix_ms < at.saturating_add(UNCLEAN_ALERT_MS))

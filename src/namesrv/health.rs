@@ -1,20 +1,26 @@
 //! The health of brokers and topics. Every command and the web page get their marks from here.
 
+mod losses;
+mod mark;
+
+pub(crate) use mark::{Mark, MarkInfo};
+
+use super::view_clashes;
 use crate::liveness::Liveness;
+
 use crate::util::phrases::first_of;
+use losses::{Loss, LostProcess};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
-use storage::command::{Cause, Name, PERM_WRITE, QueueConfig};
-use storage::outcome::{Event, RemovedBy};
+use storage::command::{Name, PERM_WRITE, QueueConfig};
+use storage::outcome::Event;
 use storage::route_info::{BrokerKey, Section, TopicRow};
 use tokio::time::Instant;
 
 /// A broker is overdue once it has been idle for this share of its timeout. Java's longest registration period
 /// is half of the default timeout.
 const OVERDUE_PERCENT: u64 = 60;
-/// How long a broker name that died stays marked. It may have been shut down for good.
-const LOST_FOR_MS: u64 = 60 * 60 * 1000;
 /// The number of names in a [`TopicSample`].
 const SAMPLE_TOPICS: usize = 20;
 
@@ -28,45 +34,6 @@ const SYSTEM_TOPICS: [&str; 7] = [
     "OFFSET_MOVED_EVENT",
     "CHECKPOINT_TOPIC",
 ];
-
-/// Something about a broker name or process that an operator should see.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Mark {
-    /// No process with id 0 is registered.
-    NoMaster,
-    /// The name's last process died within the last hour, without unregistering.
-    Lost,
-    /// The name's registered queues are read-only.
-    WriteWiped,
-    Drained,
-    /// A process is late with its heartbeat.
-    Overdue,
-    /// A process seems dead, but the mass eviction guard keeps it in the routes.
-    Held,
-    /// A mark of a newer release.
-    #[serde(other)]
-    Unknown,
-}
-
-impl Mark {
-    pub(crate) fn text(self) -> &'static str {
-        match self {
-            Self::NoMaster => "no master",
-            Self::Lost => "lost",
-            Self::WriteWiped => "write permission wiped",
-            Self::Drained => "drained",
-            Self::Overdue => "heartbeat overdue",
-            Self::Held => "held by the eviction guard",
-            Self::Unknown => "unknown mark",
-        }
-    }
-
-    /// Formats marks as a comma-separated list.
-    pub(crate) fn list(marks: &[Self]) -> String {
-        marks.iter().map(|mark| mark.text()).collect::<Vec<_>>().join(", ")
-    }
-}
 
 /// What only the leader knows about the brokers.
 #[derive(Debug, Default)]
@@ -88,7 +55,7 @@ impl Observations {
         let is_overdue =
             times.is_some_and(|(idle, live)| *idle > live.timeout_ms.saturating_mul(OVERDUE_PERCENT) / 100);
         let is_held = self.held.as_ref().is_some_and(|held| held.contains(key));
-        present([(is_overdue, Mark::Overdue), (is_held, Mark::Held)])
+        present([(is_held, Mark::Held), (is_overdue, Mark::Overdue)])
     }
 }
 
@@ -108,6 +75,17 @@ pub(crate) struct GroupHealth {
     pub(crate) drained_by: Option<Name>,
     pub(crate) drained_unix_ms: Option<u64>,
     pub(crate) members: Vec<MemberHealth>,
+    #[serde(default)]
+    pub(crate) lost: Vec<LostProcess>,
+}
+
+impl GroupHealth {
+    /// Formats the marks, and the addresses of the lost processes.
+    pub(crate) fn state(&self) -> String {
+        let addresses: Vec<&str> = self.lost.iter().map(|lost| &*lost.address).collect();
+        let marks = Mark::list(&self.marks);
+        if addresses.is_empty() { marks } else { format!("{marks} (last at {})", addresses.join(", ")) }
+    }
 }
 
 /// A registered broker process.
@@ -124,14 +102,21 @@ pub(crate) struct MemberHealth {
 
 /// Returns all broker names, sorted. `unix_ms` is the current time.
 pub(crate) fn groups(table: &RouteInfo, seen: &Observations, unix_ms: u64) -> Vec<GroupHealth> {
-    let lost = lost_names(table, unix_ms);
+    let losses = losses::by_name(table, unix_ms);
+    let clashing = table.address_views().flat_map(|(_, view)| view_clashes::clashing(table, view)).collect();
     let mut names: BTreeSet<&Name> = table.groups().map(|(name, _)| name).collect();
-    names.extend(table.drains().map(|(name, _)| name).chain(lost.keys().copied()));
+    names.extend(table.drains().map(|(name, _)| name).chain(losses.keys().copied()));
     names.extend(table.controlled_groups().filter(|_| table.is_controller()).map(|(name, _)| name));
-    names.into_iter().map(|name| group(table, seen, name, lost.get(name).copied())).collect()
+    names.into_iter().map(|name| group(table, seen, name, losses.get(name), &clashing)).collect()
 }
 
-fn group(table: &RouteInfo, seen: &Observations, broker: &Name, lost_from: Option<&Name>) -> GroupHealth {
+fn group(
+    table: &RouteInfo,
+    seen: &Observations,
+    broker: &Name,
+    loss: Option<&Loss<'_>>,
+    clashing: &BTreeSet<&Name>,
+) -> GroupHealth {
     let registered = table.group(broker);
     let member = |(id, address): &(i64, Name)| {
         let key = table.broker_key(broker, address)?;
@@ -142,49 +127,41 @@ fn group(table: &RouteInfo, seen: &Observations, broker: &Name, lost_from: Optio
             ha_address: live.ha_address.clone(),
             idle_ms: seen.idle_ms.get(&key).copied(),
             timeout_ms: live.timeout_ms,
-            marks: seen.marks(table, &key),
+            marks: [present([(clashing.contains(address), Mark::AddressClash)]), seen.marks(table, &key)]
+                .concat(),
         })
     };
     let members: Vec<_> =
         registered.iter().flat_map(|group| group.brokers.iter()).filter_map(member).collect();
     let drain = table.drain(broker);
-    let mut marks = name_marks(table, broker);
-    marks.extend(lost_from.map(|_| Mark::Lost));
-    marks.extend(members.iter().flat_map(|member| &member.marks).collect::<BTreeSet<_>>());
+    let lost = loss.map(|loss| loss.processes.clone()).unwrap_or_default();
+    let has_lost_replica = !lost.is_empty() && has_master(table, broker);
+    let own = present([
+        (!lost.is_empty() && registered.is_none(), Mark::Lost),
+        (!has_master(table, broker), Mark::NoMaster),
+        (is_single_copy(table, broker, has_lost_replica && members.len() == 1), Mark::SingleCopy),
+        (is_wiped(table, broker), Mark::WriteWiped),
+        (has_lost_replica, Mark::ReplicaLost),
+        (drain.is_some(), Mark::Drained),
+    ]);
+    let marks: BTreeSet<Mark> =
+        members.iter().flat_map(|member| &member.marks).chain(&own).copied().collect();
     GroupHealth {
         broker: broker.clone(),
-        cluster: registered.map(|group| &group.cluster).or(lost_from).cloned(),
+        cluster: registered.map(|group| &group.cluster).or(loss.map(|loss| loss.cluster)).cloned(),
         topics: table.topic_count(broker),
-        marks,
+        marks: marks.into_iter().collect(),
         drained_by: drain.map(|origin| origin.peer.clone()),
         drained_unix_ms: drain.map(|origin| origin.unix_ms),
         members,
+        lost,
     }
 }
 
-/// Returns the marks that follow from the tables alone.
-pub(crate) fn name_marks(table: &RouteInfo, broker: &str) -> Vec<Mark> {
-    present([
-        (!has_master(table, broker), Mark::NoMaster),
-        (is_wiped(table, broker), Mark::WriteWiped),
-        (table.drain(broker).is_some(), Mark::Drained),
-    ])
-}
-
-/// Returns the lost names, each with its cluster. They have left the tables, so only the history knows them.
-fn lost_names(table: &RouteInfo, unix_ms: u64) -> BTreeMap<&Name, &Name> {
-    let mut lost = BTreeMap::new();
-    for record in table.history_section(Section::Removals) {
-        let Event::BrokerRemoved { cluster, broker, cause, .. } = &record.event else { continue };
-        let has_died = matches!(cause, RemovedBy::Removal(Cause::Expired { .. } | Cause::Disconnected));
-        if has_died && unix_ms.saturating_sub(record.origin.unix_ms) < LOST_FOR_MS {
-            lost.insert(broker, cluster);
-        } else {
-            lost.remove(broker);
-        }
-    }
-    lost.retain(|broker, _| table.group(broker).is_none());
-    lost
+/// Only a controller knows which replicas are in sync. Without one, `is_left_alone` decides.
+fn is_single_copy(table: &RouteInfo, broker: &str, is_left_alone: bool) -> bool {
+    let group = table.controlled_group(broker);
+    if group.is_absent() || !table.is_controller() { is_left_alone } else { group.has_single_copy() }
 }
 
 fn has_master(table: &RouteInfo, broker: &str) -> bool {

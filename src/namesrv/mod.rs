@@ -16,3 +16,4 @@ pub(crate) mod notices;
 pub(crate) mod operations;
 pub mod route_cache;
 pub mod service;
+mod view_clashes;

@@ -113,6 +113,12 @@ pub enum GroupPhase {
 }
 
 impl ControlledGroup {
+    /// Returns whether the group has slaves, but only its master is in sync.
+    #[must_use]
+    pub fn has_single_copy(&self) -> bool {
+        self.master.is_some() && self.sync_state_set.len() == 1 && self.replicas.len() > 1
+    }
+
     /// Returns whether the group was never created, or was cleaned.
     #[must_use]
     pub fn is_absent(&self) -> bool {

@@ -4,7 +4,6 @@ use crate::admin::fleet::FleetView;
 use crate::cli::cause::Cause;
 use crate::cli::target::Target;
 use crate::cli::{Failure, http, output};
-use crate::namesrv::health::Mark;
 use crate::util::phrases::counted;
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -87,7 +86,7 @@ fn describe(fleet: &FleetView) -> Vec<String> {
     let mut groups: Vec<_> = fleet.groups.iter().collect();
     groups.sort_by_key(|group| group.marks.iter().min());
     let listed = groups.iter().take(LISTED_MAX);
-    lines.extend(listed.map(|group| format!("  {}: {}", group.broker, Mark::list(&group.marks))));
+    lines.extend(listed.map(|group| format!("  {}: {}", group.broker, group.state())));
     if groups.len() > LISTED_MAX {
         lines.push(format!("  and {} more; see `raft-namesrv brokers`", groups.len() - LISTED_MAX));
     }

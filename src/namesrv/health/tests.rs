@@ -1,6 +1,8 @@
+use super::losses::LOST_FOR_MS;
 use super::*;
 use storage::command::{
-    DataVersion, Origin, RegisterTopic, Registration, Removal, RemoveBrokers, SetWritePermission, TopicConfig,
+    Cause, DataVersion, Origin, RegisterTopic, Registration, Removal, RemoveBrokers, SetWritePermission,
+    TopicConfig,
 };
 use storage::overrides::SetDrain;
 use storage::{Change, ClusterVersion, Command, LogId};
@@ -104,13 +106,13 @@ fn wipe_is_marked_until_a_registration_undoes_it() {
 fn name_that_died_is_lost_for_an_hour_but_one_that_left_is_not() {
     let mut fleet = Fleet::new();
     fleet.remove("a:2", Cause::Disconnected);
-    assert_eq!(fleet.health(), ["", ""], "a slave alone");
     fleet.remove("a:1", Cause::Expired { idle_ms: 1 });
     fleet.remove("b:2", Cause::Disconnected);
     fleet.remove("b:1", Cause::Asked);
-    assert_eq!(fleet.health(), ["a: no master, lost", ""]);
+    assert_eq!(fleet.health(), ["a: lost, no master", ""]);
     assert_eq!(fleet.marks_at(&Observations::default(), NOW_MS + LOST_FOR_MS), "");
     fleet.register("a", 0);
+    fleet.register("a", 1);
     assert_eq!(fleet.health(), ["", ""]);
 }
 
@@ -118,7 +120,7 @@ fn name_that_died_is_lost_for_an_hour_but_one_that_left_is_not() {
 fn name_has_the_marks_of_its_processes() {
     let idle_ms = [(key("a:1"), 72_000), (key("b:1"), 72_001), (key("b:2"), 200_000)].into();
     let seen = Observations { idle_ms, held: Some([key("b:2")].into()) };
-    assert_eq!(Fleet::new().marks_at(&seen, NOW_MS), "b: heartbeat overdue, held by the eviction guard");
+    assert_eq!(Fleet::new().marks_at(&seen, NOW_MS), "b: held by the eviction guard, heartbeat overdue");
 }
 
 #[test]
@@ -128,4 +130,25 @@ fn topics_are_classified_by_who_creates_them() {
     assert!(are(TopicClass::System, &["TBW102", "a", "c", "c_REPLY_TOPIC", "rmq_sys_REVIVE_LOG_c"]));
     assert!(are(TopicClass::Retry, &["%RETRY%g", "%DLQ%g"]));
     assert!(are(TopicClass::User, &["orders", "orders_REPLY_TOPIC", ""]));
+}
+
+#[test]
+fn master_is_marked_while_its_slave_is_dead() {
+    let mut fleet = Fleet::new();
+    let state = |fleet: &Fleet| groups(&fleet.table, &Observations::default(), NOW_MS)[0].state();
+    fleet.register("a", 2);
+    fleet.remove("a:2", Cause::Disconnected);
+    assert_eq!(state(&fleet), "replica lost (last at a:2)");
+    fleet.remove("a:3", Cause::Asked);
+    assert_eq!(state(&fleet), "one copy left, sends may be refused, replica lost (last at a:2)");
+    let moved = Registration::of_master("c".into(), "a".into(), "moved:2".into());
+    fleet.apply(Change::RegisterBroker(Box::new(Registration { id: 1, ..moved })));
+    assert_eq!(state(&fleet), "");
+}
+
+#[test]
+fn marks_are_ordered_by_severity() {
+    assert!(Mark::ALL.is_sorted() && Mark::Overdue < Mark::Drained);
+    let levels = Mark::ALL.map(|mark| serde_json::json!(mark.info())["level"].take());
+    assert!(levels.is_sorted_by_key(|level| ["bad", "warn", "info"].iter().position(|known| level == known)));
 }

@@ -1,12 +1,13 @@
 //! Selects the address view for a read.
 
 use super::session::Session;
-use crate::namesrv::handlers;
+use crate::namesrv::{handlers, view_clashes};
 use crate::remoting::protocol::{AS_CLIENT, Reply, Request};
 use crate::remoting::wire::RemotingCommand;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use storage::command::Name;
 use storage::overrides::AddressView;
 use storage::user::Role;
@@ -27,7 +28,11 @@ type NamedView<'t> = (&'t Name, &'t AddressView);
 pub(super) struct ViewSelector {
     /// The IP addresses of the registered brokers, and the version of the brokers that they are from.
     broker_hosts: Mutex<(Position, BTreeSet<IpAddr>)>,
+    corrections: Mutex<(Position, Corrections)>,
 }
+
+/// The result of [`view_clashes::without_clashes`], by the name of the view.
+type Corrections = BTreeMap<Name, Option<Arc<AddressView>>>;
 
 impl ViewSelector {
     /// Returns the view that applies to a read, if any. `table` must be the one that answers it.
@@ -52,6 +57,21 @@ impl ViewSelector {
             None
         };
         Ok(view.filter(|_| handlers::member_query(request).is_none()))
+    }
+
+    /// Returns the view to serve instead of a selected one that would give two brokers the same address.
+    pub(super) fn corrected(
+        &self,
+        (name, view): NamedView<'_>,
+        table: &RouteInfo,
+    ) -> Option<Arc<AddressView>> {
+        let (version, corrections) = &mut *self.corrections.lock();
+        if *version != table.brokers_version() {
+            *version = table.brokers_version();
+            corrections.clear();
+        }
+        let correct = || view_clashes::without_clashes(table, view).map(Arc::new);
+        corrections.entry(name.clone()).or_insert_with(correct).clone()
     }
 
     fn view_of<'t>(&self, client: IpAddr, table: &'t RouteInfo) -> Option<NamedView<'t>> {

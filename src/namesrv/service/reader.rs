@@ -118,7 +118,9 @@ impl Reader {
             Ok(view) => view,
             Err(refusal) => return refusal,
         };
-        let mut reply = handlers::read_in(request, context, view.map(|(_, view)| view));
+        let corrected = view.and_then(|view| self.views.corrected(view, table));
+        let mut reply =
+            handlers::read_in(request, context, corrected.as_deref().or(view.map(|(_, view)| view)));
         if let Some((name, _)) = view.filter(|_| options.wants_revision) {
             reply = reply.with(VIEW, name);
         }

@@ -22,6 +22,7 @@ fn responses_match_the_document() {
     health(api, &node);
     alerts(api, &node);
     tables(api, &node);
+    marks(api, &node);
     controller(api, &node);
     users(api, &node);
     history(api, &node);
@@ -152,6 +153,13 @@ fn controller(api: &mut Api, node: &Node) {
     until("replica 2 is elected", || api.call(node, "POST /api/v1/controller/elect", &election).0 == 200);
     api.expect(409, node, "POST /api/v1/controller/elect", &json!({"broker": "unknown"}));
     api.get(node, "fleet");
+}
+
+fn marks(api: &mut Api, node: &Node) {
+    let mut dying = Client::connect(node.address).unwrap();
+    dying.call_ok(&registration("broker-a", "2", "127.0.0.1:10914", &["orders", "TBW102"]));
+    drop(dying);
+    until("the slave is lost", || api.get(node, "fleet?broker=broker-a")["groups"][0]["lost"][0]["id"] == 2);
 }
 
 fn users(api: &mut Api, node: &Node) {

@@ -152,3 +152,29 @@ fn output_stays_short_for_a_topic_on_300_marked_brokers() {
     }
     assert_eq!(succeed(&node, "why wide --json").json()["marked"].as_array().unwrap().len(), 300);
 }
+
+#[test]
+fn dead_slave_is_shown_with_its_last_address() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let _master = Broker::master(&node, "broker-a", "10.0.0.1:1", &["orders"]);
+    drop(Broker::start(&node, "broker-a", "1", "10.0.0.2:1", &["orders"]));
+    assert_marked(&node, "broker-a", "orders", "single-copy", "sends may be refused");
+    succeed(&node, "status").line("replica lost (last at 10.0.0.2:1)");
+    assert!(succeed(&node, "brokers").line("10.0.0.2:1").ends_with(" lost"));
+}
+
+#[test]
+fn broker_that_registers_later_does_not_share_an_address_in_a_view() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let mut first = Broker::master(&node, "broker-a", "10.0.0.1:1", &["orders"]);
+    succeed(&node, "views set office --clients 192.0.2.0/24 --map 10.0.0.1=gateway --map 10.0.0.2=gateway");
+    let mapped = || succeed(&node, "route orders --as-client 192.0.2.1").stdout.matches("gateway:1").count();
+    assert_eq!(mapped(), 1);
+    let _second = Broker::master(&node, "broker-b", "10.0.0.2:1", &["orders"]);
+    assert_eq!(mapped(), 0);
+    assert_marked(&node, "broker-b", "orders", "address-clash", "address clash");
+    first.unregister();
+    assert_eq!(mapped(), 1);
+}

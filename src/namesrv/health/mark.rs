@@ -1,0 +1,110 @@
+//! The marks, with their severity and their wording.
+
+use serde::{Deserialize, Serialize};
+
+/// Something about a broker name or process that an operator should see. The most severe is first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Mark {
+    Lost,
+    NoMaster,
+    AddressClash,
+    Held,
+    Overdue,
+    SingleCopy,
+    WriteWiped,
+    ReplicaLost,
+    Drained,
+    /// A mark of a newer release.
+    #[serde(other)]
+    Unknown,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Level {
+    Bad,
+    Info,
+    #[serde(other)]
+    Warn,
+}
+
+/// How to present a mark. `GET /api/v1/fleet` serves these, so that no client has its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MarkInfo {
+    id: Mark,
+    level: Level,
+    text: String,
+    /// Follows "2 broker names".
+    phrase: String,
+    meaning: String,
+}
+
+impl Mark {
+    pub(crate) const ALL: [Self; 9] = [
+        Self::Lost,
+        Self::NoMaster,
+        Self::AddressClash,
+        Self::Held,
+        Self::Overdue,
+        Self::SingleCopy,
+        Self::WriteWiped,
+        Self::ReplicaLost,
+        Self::Drained,
+    ];
+
+    pub(crate) fn text(self) -> &'static str {
+        match self {
+            Self::Lost => "lost",
+            Self::NoMaster => "no master",
+            Self::AddressClash => "address clash in a view",
+            Self::Held => "held by the eviction guard",
+            Self::Overdue => "heartbeat overdue",
+            Self::SingleCopy => "one copy left, sends may be refused",
+            Self::WriteWiped => "write permission wiped",
+            Self::ReplicaLost => "replica lost",
+            Self::Drained => "drained",
+            Self::Unknown => "unknown mark",
+        }
+    }
+
+    pub(crate) fn info(self) -> MarkInfo {
+        let (level, phrase) = match self {
+            Self::NoMaster => (Level::Bad, "without a master"),
+            Self::AddressClash => (Level::Bad, "with an address clash"),
+            Self::Lost | Self::Held => (Level::Bad, self.text()),
+            Self::Overdue => (Level::Warn, "overdue"),
+            Self::SingleCopy => (Level::Warn, "with one copy left"),
+            Self::WriteWiped => (Level::Warn, "without write permission"),
+            Self::ReplicaLost => (Level::Warn, "with a lost replica"),
+            Self::Drained => (Level::Info, self.text()),
+            Self::Unknown => (Level::Warn, "marked"),
+        };
+        let [text, phrase, meaning] = [self.text(), phrase, self.meaning()].map(str::to_owned);
+        MarkInfo { id: self, level, text, phrase, meaning }
+    }
+
+    fn meaning(self) -> &'static str {
+        match self {
+            Self::Lost => "The last process died within the past hour, and its queues have left the routes.",
+            Self::NoMaster => "Producers cannot send to a broker name that has no master.",
+            Self::AddressClash => {
+                "A view maps a process to another's address, so its clients get the registered one."
+            }
+            Self::Held => "A process seems dead, but the mass eviction guard keeps it in the routes.",
+            Self::Overdue => "A process is late with its heartbeat, and will be removed at its timeout.",
+            Self::SingleCopy => {
+                "Only the master has the messages. It refuses sends if its settings require a slave."
+            }
+            Self::WriteWiped => "All of its topics are read-only, or most of them after a wipe.",
+            Self::ReplicaLost => "A process died within the past hour, and has not returned.",
+            Self::Drained => "Producers send elsewhere, and consumers still read the backlog.",
+            Self::Unknown => "A newer release reports this mark.",
+        }
+    }
+
+    /// Formats marks as a comma-separated list.
+    pub(crate) fn list(marks: &[Self]) -> String {
+        marks.iter().map(|mark| mark.text()).collect::<Vec<_>>().join(", ")
+    }
+}

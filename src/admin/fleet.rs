@@ -3,7 +3,7 @@
 use super::api::{self, BrokerView};
 use super::error::ApiError;
 use super::freshness::Freshness;
-use crate::namesrv::health::{self, GroupHealth, Mark, MarkInfo, Observations, TopicSample};
+use crate::namesrv::health::{self, GroupHealth, Mark, MarkInfo, Observations, StrandedZone, TopicSample};
 use crate::namesrv::operations::ViewSpec;
 use crate::node::RunningNode;
 use axum::Json;
@@ -32,6 +32,8 @@ pub(crate) struct FleetView {
     /// The broker names that the query selects.
     pub(crate) groups: Vec<GroupHealth>,
     pub(crate) unwritable_topics: TopicSample,
+    #[serde(default)]
+    pub(crate) stranded_zones: Vec<StrandedZone>,
     /// All marks, the most severe first.
     #[serde(default)]
     pub(crate) legend: Vec<MarkInfo>,
@@ -92,6 +94,7 @@ fn fleet(table: &RouteInfo, seen: &Observations, query: &FleetQuery) -> FleetVie
         broker_names,
         groups,
         unwritable_topics,
+        stranded_zones: health::zones_stranded_now(table),
         legend: Mark::ALL.map(Mark::info).into(),
     }
 }

@@ -1175,20 +1175,31 @@ components:
     Fleet:
       description: The health of brokers and topics. The query affects only `groups`.
       type: object
-      required: [revision, healthy, brokerNames, groups, unwritableTopics, legend]
+      required: [revision, healthy, brokerNames, groups, unwritableTopics, strandedZones, legend]
       properties:
         revision: {$ref: "#/components/schemas/Revision"}
         healthy: {type: boolean, description: "Whether no name is marked, and `unwritableTopics` is empty"}
         brokerNames: {type: integer, description: "The number of broker names, including those without a process"}
         groups: {type: array, items: {$ref: "#/components/schemas/BrokerGroup"}, description: "Sorted by name"}
-        unwritableTopics:
-          description: The topics of class `user` that have no writable queue
-          type: object
-          required: [count, names]
-          properties:
-            count: {type: integer}
-            names: {type: array, items: {type: string}, description: "The first 20"}
+        unwritableTopics: {$ref: "#/components/schemas/TopicSample", description: "The topics of class `user` that have no writable queue"}
+        strandedZones:
+          description: The zones whose marked names leave clients in zone mode without a writable queue that other zones have
+          type: array
+          items:
+            type: object
+            required: [zone, topics]
+            properties:
+              zone: {type: string, description: "In lower case"}
+              topics: {$ref: "#/components/schemas/TopicSample"}
         legend: {type: array, items: {$ref: "#/components/schemas/MarkInfo"}, description: "All marks, the most severe first"}
+
+    TopicSample:
+      description: A set of topics
+      type: object
+      required: [count, names]
+      properties:
+        count: {type: integer}
+        names: {type: array, items: {type: string}, description: "The first 20"}
 
     BrokerGroup:
       description: A broker name. It has no members if it is only drained, controlled or lost.

@@ -2,38 +2,29 @@
 
 mod losses;
 mod mark;
+mod topics;
 
 pub(crate) use mark::{Mark, MarkInfo};
+pub(crate) use topics::{
+    StrandedZone, TopicClass, TopicSample, accepts_writes, is_writable, stranded_zones, unwritable_topics,
+    zones_stranded_now,
+};
 
 use super::view_clashes;
 use crate::liveness::Liveness;
 
-use crate::util::phrases::first_of;
 use losses::{Loss, LostProcess};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
-use storage::command::{Name, PERM_WRITE, QueueConfig};
+use storage::command::Name;
 use storage::outcome::Event;
-use storage::route_info::{BrokerKey, Section, TopicRow};
+use storage::route_info::{BrokerKey, Section};
 use tokio::time::Instant;
 
 /// A broker is overdue once it has been idle for this share of its timeout. Java's longest registration period
 /// is half of the default timeout.
 const OVERDUE_PERCENT: u64 = 60;
-/// The number of names in a [`TopicSample`].
-const SAMPLE_TOPICS: usize = 20;
-
-/// Topics that brokers create for their own use, apart from those named after a cluster or broker.
-const SYSTEM_TOPICS: [&str; 7] = [
-    "TBW102",
-    "SCHEDULE_TOPIC_XXXX",
-    "BenchmarkTest",
-    "TRANS_CHECK_MAX_TIME_TOPIC",
-    "SELF_TEST_TOPIC",
-    "OFFSET_MOVED_EVENT",
-    "CHECKPOINT_TOPIC",
-];
 
 /// What only the leader knows about the brokers.
 #[derive(Debug, Default)]
@@ -178,70 +169,6 @@ pub(crate) fn is_wiped(table: &RouteInfo, broker: &str) -> bool {
     // A topic that is created after a wipe is writable, and leaves the others as they are.
     let (read_only, all) = (table.read_only_topic_count(broker), table.topic_count(broker));
     read_only > all / 2 && (read_only == all || last_was_wipe() == Some(true))
-}
-
-/// Returns whether producers send to these registered queues.
-pub(crate) fn accepts_writes(table: &RouteInfo, broker: &str, queues: QueueConfig) -> bool {
-    queues.write > 0
-        && table.served_queues(broker, queues).perm & PERM_WRITE != 0
-        && has_master(table, broker)
-}
-
-/// Returns whether a topic has a queue that producers send to.
-pub(crate) fn is_writable(table: &RouteInfo, topic: TopicRow<'_>) -> bool {
-    topic.queues().any(|(broker, queues)| accepts_writes(table, broker, *queues))
-}
-
-/// Returns the users' topics that have no writable queue. Scans all topics.
-pub(crate) fn unwritable_topics(table: &RouteInfo) -> TopicSample {
-    let topics = table.topics_without(|broker, queues| accepts_writes(table, broker, queues));
-    topics.map(|topic| topic.name).filter(|name| TopicClass::of(table, name) == TopicClass::User).collect()
-}
-
-/// Who creates a topic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum TopicClass {
-    User,
-    /// Brokers create these for themselves. Some are never writable.
-    System,
-    /// A consumer group's retry or dead-letter topic.
-    Retry,
-}
-
-impl TopicClass {
-    pub(crate) fn of(table: &RouteInfo, topic: &str) -> Self {
-        if topic.starts_with("%RETRY%") || topic.starts_with("%DLQ%") {
-            return Self::Retry;
-        }
-        let is_system = SYSTEM_TOPICS.contains(&topic)
-            || topic.starts_with("rmq_sys_")
-            || topic.starts_with("RMQ_SYS_")
-            || table.group(topic).is_some()
-            || table.has_cluster(topic.strip_suffix("_REPLY_TOPIC").unwrap_or(topic));
-        if is_system { Self::System } else { Self::User }
-    }
-}
-
-/// The size of a set of topics, and its first names.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TopicSample {
-    pub(crate) count: usize,
-    pub(crate) names: Vec<Name>,
-}
-
-impl<'a> FromIterator<&'a Name> for TopicSample {
-    fn from_iter<I: IntoIterator<Item = &'a Name>>(topics: I) -> Self {
-        let mut topics = topics.into_iter();
-        let names: Vec<Name> = topics.by_ref().take(SAMPLE_TOPICS).cloned().collect();
-        Self { count: names.len() + topics.count(), names }
-    }
-}
-
-impl std::fmt::Display for TopicSample {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&first_of(&self.names, self.count))
-    }
 }
 
 #[cfg(test)]

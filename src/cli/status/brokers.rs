@@ -62,6 +62,7 @@ impl BrokerHealth {
                 "brokerNames": fleet.broker_names,
                 "marked": fleet.groups,
                 "unwritableTopics": fleet.unwritable_topics,
+                "strandedZones": fleet.stranded_zones,
             }),
             Self::Unknown(why) => json!({ "healthy": null, "error": why }),
         }
@@ -94,5 +95,6 @@ fn describe(fleet: &FleetView) -> Vec<String> {
     if topics.count > 0 {
         lines.push(format!("{} without a writable queue: {topics}", counted(topics.count, "topic")));
     }
+    lines.extend(fleet.stranded_zones.iter().map(ToString::to_string));
     lines
 }

@@ -1,8 +1,8 @@
 use super::losses::LOST_FOR_MS;
 use super::*;
 use storage::command::{
-    Cause, DataVersion, Origin, RegisterTopic, Registration, Removal, RemoveBrokers, SetWritePermission,
-    TopicConfig,
+    Cause, DataVersion, Origin, QueueConfig, RegisterTopic, Registration, Removal, RemoveBrokers,
+    SetWritePermission, TopicConfig,
 };
 use storage::overrides::SetDrain;
 use storage::{Change, ClusterVersion, Command, LogId};

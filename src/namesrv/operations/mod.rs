@@ -280,9 +280,9 @@ impl Planner<'_> {
     /// Finds the topics whose only writable queues are on the names that are drained or lose their master.
     fn find_unwritable_topics(&mut self, change: &Change) {
         let masters = self.report.brokers.iter().filter(|process| process.id == MASTER_ID);
-        let closed: BTreeSet<&Name> = match change {
-            Change::SetDrain(set) if set.drained => [&set.broker].into(),
-            Change::RemoveBrokers(_) => masters.map(|process| &process.broker).collect(),
+        let closed: BTreeSet<Name> = match change {
+            Change::SetDrain(set) if set.drained => [set.broker.clone()].into(),
+            Change::RemoveBrokers(_) => masters.map(|process| process.broker.clone()).collect(),
             _ => return,
         };
         let table = self.table;
@@ -301,6 +301,10 @@ impl Planner<'_> {
             self.report.warn("no-writable-queue", text);
         }
         self.report.unwritable_topics = topics;
+        let had_writes = |broker: &Name, queues| health::accepts_writes(table, broker, queues);
+        for zone in health::stranded_zones(table, |broker| closed.contains(broker), had_writes) {
+            self.report.warn("no-writable-queue-in-zone", format!("this leaves {zone}"));
+        }
     }
 
     fn summarize(&mut self, verb: &str, past: &str, object: &str) {

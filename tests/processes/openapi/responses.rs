@@ -67,7 +67,8 @@ fn populate(node: &Node) -> Client {
     brokers.call_ok(&master_with_every_route_field());
     let slave = registration("broker-a", "1", "127.0.0.1:10912", &["orders", "TBW102"]);
     brokers.call_ok(&slave.with("__ZONE_NAME", "east"));
-    brokers.call_ok(&registration("broker-b", "0", "127.0.0.1:10921", &["orders", "payments"]));
+    let drained = registration("broker-b", "0", "127.0.0.1:10921", &["orders", "payments"]);
+    brokers.call_ok(&drained.with("__ZONE_NAME", "west"));
     command(node, "settings set orderMessageEnable true");
     command(node, "kv put ORDER_TOPIC_CONFIG orders broker-a:4");
     command(node, "brokers drain broker-b");

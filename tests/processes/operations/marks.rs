@@ -178,3 +178,21 @@ fn broker_that_registers_later_does_not_share_an_address_in_a_view() {
     first.unregister();
     assert_eq!(mapped(), 1);
 }
+
+#[test]
+fn drain_of_the_last_name_in_a_zone_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let mut brokers = Client::connect(node.address).unwrap();
+    for (name, zone) in [("east-1", "East"), ("east-2", "east"), ("west-1", "west")] {
+        let command = registration(name, "0", &format!("{name}:1"), &["orders", "TBW102"]);
+        brokers.call_ok(&command.with("__ZONE_NAME", zone).with("heartbeatTimeoutMillis", "3600000"));
+    }
+    let stranded = "1 topic without a writable queue in zone east: orders";
+    assert_eq!(succeed(&node, "brokers drain east-1").stderr, "");
+    assert!(!succeed(&node, "status").stdout.contains("zone"));
+    assert!(succeed(&node, "brokers drain east-2 --dry-run").stderr.contains(stranded));
+    succeed(&node, "brokers drain east-2");
+    succeed(&node, "status").line(stranded);
+    assert_eq!(succeed(&node, "status --json").json()["brokers"]["strandedZones"][0]["zone"], "east");
+}

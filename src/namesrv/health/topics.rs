@@ -1,0 +1,143 @@
+//! Which topics producers can send to.
+
+use super::{has_master, is_wiped};
+use crate::util::phrases::{counted, first_of};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use storage::RouteInfo;
+use storage::command::{Name, PERM_WRITE, QueueConfig};
+use storage::route_info::TopicRow;
+
+/// The number of names in a [`TopicSample`].
+const SAMPLE_TOPICS: usize = 20;
+
+/// Topics that brokers create for their own use, apart from those named after a cluster or broker.
+const SYSTEM_TOPICS: [&str; 7] = [
+    "TBW102",
+    "SCHEDULE_TOPIC_XXXX",
+    "BenchmarkTest",
+    "TRANS_CHECK_MAX_TIME_TOPIC",
+    "SELF_TEST_TOPIC",
+    "OFFSET_MOVED_EVENT",
+    "CHECKPOINT_TOPIC",
+];
+
+/// Returns whether producers send to these registered queues.
+pub(crate) fn accepts_writes(table: &RouteInfo, broker: &str, queues: QueueConfig) -> bool {
+    queues.write > 0
+        && table.served_queues(broker, queues).perm & PERM_WRITE != 0
+        && has_master(table, broker)
+}
+
+/// Returns whether a topic has a queue that producers send to.
+pub(crate) fn is_writable(table: &RouteInfo, topic: TopicRow<'_>) -> bool {
+    topic.queues().any(|(broker, queues)| accepts_writes(table, broker, *queues))
+}
+
+/// Returns the users' topics that have no writable queue. Scans all topics.
+pub(crate) fn unwritable_topics(table: &RouteInfo) -> TopicSample {
+    let topics = table.topics_without(|broker, queues| accepts_writes(table, broker, queues));
+    topics.map(|topic| topic.name).filter(|name| TopicClass::of(table, name) == TopicClass::User).collect()
+}
+
+/// A zone whose clients have no writable queue of some topics, although other zones have one. A client in zone mode
+/// gets only the masters of its own zone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StrandedZone {
+    /// In lower case, as lookups compare it.
+    pub(crate) zone: String,
+    pub(crate) topics: TopicSample,
+}
+
+impl std::fmt::Display for StrandedZone {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { zone, topics } = self;
+        write!(f, "{} without a writable queue in zone {zone}: {topics}", counted(topics.count, "topic"))
+    }
+}
+
+/// Returns the zones in which the names that are `is_closed` have the only queues that `had_writes`. Scans all
+/// topics for each zone with such a name.
+pub(crate) fn stranded_zones(
+    table: &RouteInfo,
+    is_closed: impl Fn(&Name) -> bool,
+    had_writes: impl Fn(&Name, QueueConfig) -> bool,
+) -> Vec<StrandedZone> {
+    let zones: BTreeMap<&Name, String> = table
+        .groups()
+        .filter_map(|(name, group)| Some((name, group.zone.as_ref()?.to_lowercase())))
+        .collect();
+    let affected: BTreeSet<&String> =
+        zones.iter().filter(|(name, _)| is_closed(name)).map(|(_, z)| z).collect();
+    let is_open = |broker: &Name, queues| !is_closed(broker) && accepts_writes(table, broker, queues);
+    let stranded = |zone: &String| {
+        let is_local = |broker: &Name| zones.get(broker) == Some(zone);
+        let topics = table.topics_without(|broker, queues| is_local(broker) && is_open(broker, queues));
+        let topics = topics.filter(|topic| {
+            topic.queues().any(|(broker, queues)| is_local(broker) && had_writes(broker, *queues))
+                && topic.queues().any(|(broker, queues)| is_open(broker, *queues))
+                && TopicClass::of(table, topic.name) == TopicClass::User
+        });
+        StrandedZone { zone: zone.clone(), topics: topics.map(|topic| topic.name).collect() }
+    };
+    affected.into_iter().map(stranded).filter(|zone| zone.topics.count > 0).collect()
+}
+
+/// Returns the zones that are stranded by a drain, a wipe or a missing master.
+pub(crate) fn zones_stranded_now(table: &RouteInfo) -> Vec<StrandedZone> {
+    let is_closed = |broker: &&Name| {
+        table.drain(broker).is_some() || !has_master(table, broker) || is_wiped(table, broker)
+    };
+    let closed: BTreeSet<&Name> = table.groups().map(|(name, _)| name).filter(is_closed).collect();
+    stranded_zones(
+        table,
+        |broker| closed.contains(broker),
+        |broker, queues| closed.contains(broker) && queues.write > 0,
+    )
+}
+
+/// Who creates a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum TopicClass {
+    User,
+    /// Brokers create these for themselves. Some are never writable.
+    System,
+    /// A consumer group's retry or dead-letter topic.
+    Retry,
+}
+
+impl TopicClass {
+    pub(crate) fn of(table: &RouteInfo, topic: &str) -> Self {
+        if topic.starts_with("%RETRY%") || topic.starts_with("%DLQ%") {
+            return Self::Retry;
+        }
+        let is_system = SYSTEM_TOPICS.contains(&topic)
+            || topic.starts_with("rmq_sys_")
+            || topic.starts_with("RMQ_SYS_")
+            || table.group(topic).is_some()
+            || table.has_cluster(topic.strip_suffix("_REPLY_TOPIC").unwrap_or(topic));
+        if is_system { Self::System } else { Self::User }
+    }
+}
+
+/// The size of a set of topics, and its first names.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TopicSample {
+    pub(crate) count: usize,
+    pub(crate) names: Vec<Name>,
+}
+
+impl<'a> FromIterator<&'a Name> for TopicSample {
+    fn from_iter<I: IntoIterator<Item = &'a Name>>(topics: I) -> Self {
+        let mut topics = topics.into_iter();
+        let names: Vec<Name> = topics.by_ref().take(SAMPLE_TOPICS).cloned().collect();
+        Self { count: names.len() + topics.count(), names }
+    }
+}
+
+impl std::fmt::Display for TopicSample {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&first_of(&self.names, self.count))
+    }
+}

@@ -297,6 +297,72 @@ tests:
         eval_time: 20m
         exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
 
+  - name: NamesrvBrokerLost
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-a",instance="1",mark="lost"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-b",instance="1",mark="lost"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvBrokerLost, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvBrokerLost",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvReplicaLost
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-a",instance="1",mark="replica_lost"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-b",instance="1",mark="replica_lost"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvReplicaLost, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvReplicaLost",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvAddressClash
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-a",instance="1",mark="address_clash"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-b",instance="1",mark="address_clash"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvAddressClash, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvAddressClash",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvDrainForgotten
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-a",instance="1",mark="drained"}', values: 1x410}
+      - {series: 'rocketmq_namesrv_broker_names_marked{job="namesrv-b",instance="1",mark="drained"}', values: 0x60 1x350}
+    alert_rule_test: [{alertname: NamesrvDrainForgotten, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvDrainForgotten",alertstate="firing"})
+        eval_time: 400m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvTopicUnwritable
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_topics_unwritable{job="namesrv-a",instance="1",scope="zone"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_topics_unwritable{job="namesrv-b",instance="1",scope="zone"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvTopicUnwritable, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvTopicUnwritable",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
+  - name: NamesrvCertificateExpiring
+    interval: 1m
+    input_series:
+      - {series: 'rocketmq_namesrv_credential_problems{job="namesrv-a",instance="1"}', values: 1x30}
+      - {series: 'rocketmq_namesrv_credential_problems{job="namesrv-b",instance="1"}', values: 1 0x29}
+    alert_rule_test: [{alertname: NamesrvCertificateExpiring, eval_time: 0m, exp_alerts: []}]
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="NamesrvCertificateExpiring",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{job="namesrv-a"}', value: 1}]
+
   - name: NamesrvBackupTooOld
     interval: 1m
     input_series:

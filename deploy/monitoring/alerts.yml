@@ -172,6 +172,60 @@ groups:
           summary: "A broker name of {{ $labels.job }} has only slaves, so it takes no messages."
           description: "raft-namesrv brokers shows which one lacks id 0; start its master."
 
+      - alert: NamesrvBrokerLost
+        expr: |
+          max by (job) (rocketmq_namesrv_broker_names_marked{mark="lost"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A broker name of {{ $labels.job }} died, and its queues have left the routes."
+          description: "raft-namesrv status shows its name and last address; start it."
+
+      - alert: NamesrvReplicaLost
+        expr: |
+          max by (job) (rocketmq_namesrv_broker_names_marked{mark="replica_lost"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A master of {{ $labels.job }} has lost a slave, and may refuse sends."
+          description: "raft-namesrv status shows its name and last address; start it."
+
+      - alert: NamesrvAddressClash
+        expr: |
+          max by (job) (rocketmq_namesrv_broker_names_marked{mark="address_clash"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "A view of {{ $labels.job }} maps two brokers to one address, so it applies to neither."
+          description: "raft-namesrv brokers shows them; map each to its own port."
+
+      - alert: NamesrvDrainForgotten
+        expr: |
+          max by (job) (rocketmq_namesrv_broker_names_marked{mark="drained"}) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "A broker name of {{ $labels.job }} has been drained for six hours."
+          description: "raft-namesrv brokers shows which one; undrain it when the work is done."
+
+      - alert: NamesrvTopicUnwritable
+        expr: |
+          max by (job) (rocketmq_namesrv_topics_unwritable) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Producers of {{ $labels.job }} have no writable queue of a topic."
+          description: "raft-namesrv status names the topics and zones, and raft-namesrv why TOPIC the cause."
+
+      - alert: NamesrvCertificateExpiring
+        expr: |
+          rocketmq_namesrv_credential_problems > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires soon, or its credentials failed to reload."
+          description: "raft-namesrv alerts names the file. Replace it; no restart is needed."
+
       - alert: NamesrvGroupWithoutMaster
         expr: |
           max by (job) (rocketmq_namesrv_controller_problem_groups{problem="no_master"}) > 0

@@ -4,6 +4,7 @@
 mod consensus;
 mod controller;
 mod disk;
+mod fleet;
 mod out;
 mod process;
 
@@ -30,6 +31,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use storage::RouteInfo;
+use storage::runtime::{Runtime, SystemRuntime};
 
 /// The sources of a node's metrics. Cheap to clone.
 #[derive(Clone)]
@@ -68,6 +70,7 @@ impl Collector for NodeMetrics {
         versions(&mut out, &status)?;
         self.disk.write(&mut out)?;
         tables(&mut out, running, self.state_bytes_max)?;
+        fleet::write(&mut out, &running.node.table())?;
         backups(&mut out, &running.node.table())?;
         port(&mut out, running)?;
         responses(&mut out, &running.server.counters().responses)?;
@@ -305,6 +308,12 @@ fn security(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
     let audited =
         Verdict::ALL.map(|verdict| (verdict.text().replace(' ', "_"), running.service.audit.total(verdict)));
     out.counters("audited_requests", "Mutating and refused requests, by access verdict", "verdict", audited)?;
+    out.gauge(
+        "credential_problems",
+        "Credentials of this node that expire soon or failed to reload",
+        None,
+        running.credentials.alerts(SystemRuntime.unix_ms()).into_iter().count() as u64,
+    )?;
     let ends = running.credentials.certificate_ends();
     out.gauges(
         "certificate_expiry_timestamp",

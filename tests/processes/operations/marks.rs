@@ -2,7 +2,7 @@
 
 use super::{Broker, assert_fails, attempt, eventually, single_node, succeed, three_nodes};
 use crate::client::{Client, registration, request};
-use crate::process::{Node, Play, until, until_broker_count};
+use crate::process::{Node, Play, metric, until, until_broker_count};
 use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
 
@@ -26,6 +26,10 @@ fn assert_marked(node: &Node, broker: &str, topic: &str, mark: &str, text: &str)
         assert!(is_shown(&finished.stdout), "{command}: {finished:?}");
     }
     assert_eq!(attempt(node, "status --check-brokers").code, 5);
+    if !["held", "overdue"].contains(&mark) {
+        let name = format!("rocketmq_namesrv_broker_names_marked{{mark=\"{}\"}}", mark.replace('-', "_"));
+        assert!(metric::<u64>(node, &name) > 0, "{name}");
+    }
 }
 
 /// Asserts that the nodes are healthy, and that `orders` is the only topic without a writable queue.
@@ -37,6 +41,7 @@ fn assert_orders_is_unwritable(node: &Node) {
     assert!(status["healthy"] == true && status["brokers"]["healthy"] == false, "{status}");
     assert_eq!(status["brokers"]["unwritableTopics"], json!({"count": 1, "names": ["orders"]}));
     assert_fails(node, "status --check-brokers", 5, "1 topic without a writable queue");
+    assert_eq!(metric::<u64>(node, "rocketmq_namesrv_topics_unwritable{scope=\"all\"}"), 1);
     succeed(node, "route orders").line("orders has no writable queue");
     succeed(node, "why orders").line("orders has no writable queue");
     assert_eq!(succeed(node, "route orders --json").json()[0]["writable"], false);
@@ -195,4 +200,5 @@ fn drain_of_the_last_name_in_a_zone_is_reported() {
     succeed(&node, "brokers drain east-2");
     succeed(&node, "status").line(stranded);
     assert_eq!(succeed(&node, "status --json").json()["brokers"]["strandedZones"][0]["zone"], "east");
+    assert_eq!(metric::<u64>(&node, "rocketmq_namesrv_topics_unwritable{scope=\"zone\"}"), 1);
 }

@@ -1,0 +1,33 @@
+//! The health of brokers and topics, as `status` reports it.
+
+use super::out::MetricWriter;
+use crate::admin::fleet;
+use crate::namesrv::health::{self, Mark, Observations};
+use std::fmt;
+use storage::RouteInfo;
+
+pub(super) fn write(out: &mut MetricWriter<'_>, table: &RouteInfo) -> fmt::Result {
+    // A scrape must not wait for the leader, which alone knows the held and the overdue brokers.
+    let groups = fleet::groups(table, &Observations::default());
+    let marks = Mark::ALL.into_iter().filter(|mark| !matches!(mark, Mark::Held | Mark::Overdue));
+    let count = |mark: Mark| {
+        let label = serde_json::json!(mark).as_str().unwrap_or_default().replace('-', "_");
+        (label, groups.iter().filter(|group| group.marks.contains(&mark)).count() as u64)
+    };
+    out.gauges(
+        "broker_names_marked",
+        "Broker names that need attention, by mark",
+        None,
+        "mark",
+        marks.map(count),
+    )?;
+    let in_zones: usize = health::zones_stranded_now(table).iter().map(|zone| zone.topics.count).sum();
+    let topics = [("all", health::unwritable_topics(table).count), ("zone", in_zones)];
+    out.gauges(
+        "topics_unwritable",
+        "User topics without a writable queue, for all clients or for those of a zone",
+        None,
+        "scope",
+        topics.map(|(scope, count)| (scope.to_owned(), count as u64)),
+    )
+}

@@ -62,10 +62,12 @@ async fn read_local(
 
 /// Queries all members concurrently.
 async fn all(running: RunningNode, lookup: Lookup) -> Json<Vec<Value>> {
+    Json(ask_all(&running, &lookup, Instant::now() + RESPONSE_TIMEOUT).await)
+}
+
+pub(super) async fn ask_all(running: &RunningNode, lookup: &Lookup, deadline: Instant) -> Vec<Value> {
     let status = running.node.status();
-    let deadline = Instant::now() + RESPONSE_TIMEOUT;
     let ids: BTreeSet<_> = status.members.iter().map(|m| m.member.id).chain([status.node_id]).collect();
-    let (running, lookup) = (&running, &lookup);
     let ask = |id| async move {
         let answer = if id == status.node_id {
             member_status::look_up_here(running, lookup.clone()).await
@@ -77,7 +79,7 @@ async fn all(running: RunningNode, lookup: Lookup) -> Json<Vec<Value>> {
             |answer| json!({"id": id, "answer": answer}),
         )
     };
-    Json(join_all(ids.into_iter().map(ask)).await)
+    join_all(ids.into_iter().map(ask)).await
 }
 
 /// The replicated settings that have an effect, and the node settings that code 319 reports to any client.

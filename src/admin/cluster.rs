@@ -3,14 +3,17 @@
 use super::api::{AcknowledgeRequest, AlertView, ClusterView, NodeView, StatusView};
 use super::authorize::Operator;
 use super::error::ApiError;
-use super::member_status;
+use super::lists::Lookup;
+use super::{browse, member_status};
 use crate::limits::ACKNOWLEDGED_DAYS_MAX;
 use crate::node::RunningNode;
+use crate::node::acknowledgments::{self, Acknowledgments, COVERED_GROUPS_MAX};
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use serde::Deserialize;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use storage::command::AcknowledgeAlert;
 use storage::limits::NAME_BYTES_MAX;
@@ -21,6 +24,8 @@ use tokio::time::Instant;
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The maximum timeout that a request may specify.
 const RESPONSE_TIMEOUT_MAX: Duration = Duration::from_secs(30);
+/// Timeout for asking the members which groups an alert is about. A command waits 3 s for the whole request.
+const GROUPS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for proposing an acknowledgment.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_millis(2500);
 
@@ -68,13 +73,39 @@ pub(super) async fn acknowledge(
     let origin = operator.origin(&running.node);
     let until_unix_ms = (seconds > 0).then_some(origin.unix_ms + seconds * 1000);
     tracing::info!(peer = %origin.peer, key, seconds, "asked to acknowledge an alert");
-    let command = Command {
-        origin,
-        change: Change::AcknowledgeAlert(AcknowledgeAlert { key: key.into(), until_unix_ms }),
-    };
-    let proposed = running.node.propose(command, Instant::now() + PROPOSAL_TIMEOUT).await;
-    proposed.map_err(|error| ApiError::of_write(&error, &running.node))?;
+    let changes = changes(&running, key, until_unix_ms).await;
+    let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+    // In this order, an acknowledgment that fails halfway does not cover more than was asked.
+    for step in changes {
+        let propose = |alert| {
+            let command = Command { origin: origin.clone(), change: Change::AcknowledgeAlert(alert) };
+            running.node.propose(command, deadline)
+        };
+        try_join_all(step.into_iter().map(propose))
+            .await
+            .map_err(|e| ApiError::of_write(&e, &running.node))?;
+    }
     Ok(Json(request))
+}
+
+/// Returns the steps that add the affected groups, set the key itself, and remove the former groups.
+async fn changes(running: &RunningNode, key: &str, until_unix_ms: Option<u64>) -> [Vec<AcknowledgeAlert>; 3] {
+    let mut covered = BTreeSet::new();
+    if until_unix_ms.is_some() && AlertView::new(key, String::new()).is_about_groups() {
+        let lookup = Lookup::TroubledGroups(key.to_owned());
+        let replies = browse::ask_all(running, &lookup, Instant::now() + GROUPS_TIMEOUT).await;
+        let groups = replies.iter().filter_map(|reply| reply["answer"].as_array()).flatten();
+        covered.extend(groups.filter_map(|group| Some(acknowledgments::entry(key, group.as_str()?))));
+    }
+    if covered.len() > COVERED_GROUPS_MAX {
+        covered.clear();
+    }
+    let table = running.node.table();
+    let stored = Acknowledgments::at(&table, 0);
+    let former = stored.entries_of(key).filter(|entry| !covered.contains(*entry));
+    let former = former.map(|entry| AcknowledgeAlert { key: entry.into(), until_unix_ms: None }).collect();
+    let set = |key| AcknowledgeAlert { key, until_unix_ms };
+    [covered.into_iter().map(set).collect(), vec![set(key.into())], former]
 }
 
 fn check(AcknowledgeRequest { key, seconds }: &AcknowledgeRequest) -> Result<(), String> {

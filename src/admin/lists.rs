@@ -79,6 +79,8 @@ pub(super) enum Lookup {
     Topics(TopicsQuery),
     Route(RouteQuery),
     Requests(AuditQuery),
+    /// The groups that the alert with this key is about.
+    TroubledGroups(String),
 }
 
 impl Lookup {
@@ -88,6 +90,7 @@ impl Lookup {
             Self::Requests(query) => json!(running.service.audit.records(query)),
             Self::Topics(query) => topics::list(table, query),
             Self::Route(RouteQuery { topic }) => route(table, topic),
+            Self::TroubledGroups(key) => json!(running.troubled_groups().remove(key).unwrap_or_default()),
         }
     }
 }

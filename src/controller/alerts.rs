@@ -106,8 +106,24 @@ impl Troubles {
     }
 }
 
+/// The alerts about groups, in the order of [`Summary::troubled`].
+pub(crate) const GROUP_ALERTS: [AlertKey; 5] = [
+    AlertKey::NoMaster,
+    AlertKey::SingleCopy,
+    AlertKey::UncleanElection,
+    AlertKey::FailoverSuspended,
+    AlertKey::RefusedBrokers,
+];
+
 impl Summary {
-    pub(crate) fn alerts(&self) -> Vec<Alert> {
+    /// Returns each alert's groups.
+    pub(crate) fn troubled(&self) -> impl Iterator<Item = (AlertKey, &Vec<Name>)> {
+        let groups = [&self.without_master, &self.single_copy, &self.unclean, &self.suspended, &self.refused];
+        GROUP_ALERTS.into_iter().zip(groups)
+    }
+
+    /// An alert names only a few groups, so those that are `is_new` come first.
+    pub(crate) fn alerts(&self, is_new: impl Fn(&AlertKey, &Name) -> bool) -> Vec<Alert> {
         const STATUS: &str = "See `raft-namesrv controller status`";
         let advice = self.refusals.iter().map(|refusal| match refusal {
             Refusal::UnknownIdentity => {
@@ -118,34 +134,23 @@ impl Summary {
         });
         let plain = self.plain.first().map(|(broker, address)| plain_master_advice(broker, address));
         let refused_advice = advice.chain(plain.as_deref()).collect::<Vec<_>>().join(". ");
-        let all = [
-            (AlertKey::NoMaster, &self.without_master, "no living master", STATUS),
+        let texts = [
+            ("no living master", STATUS),
+            ("only the master is in sync, so no failover is possible", STATUS),
+            ("an unclean election in the last hour may have lost messages", "See `raft-namesrv why NAME`"),
             (
-                AlertKey::SingleCopy,
-                &self.single_copy,
-                "only the master is in sync, so no failover is possible",
-                STATUS,
-            ),
-            (
-                AlertKey::UncleanElection,
-                &self.unclean,
-                "an unclean election in the last hour may have lost messages",
-                "See `raft-namesrv why NAME`",
-            ),
-            (
-                AlertKey::FailoverSuspended,
-                &self.suspended,
                 "automatic failover is suspended after an import, a restore, or the silence of most masters",
                 STATUS,
             ),
-            (AlertKey::RefusedBrokers, &self.refused, "the controller refuses brokers", &refused_advice),
+            ("the controller refuses brokers", &refused_advice),
         ];
-        let raised = all.into_iter().filter(|(_, brokers, ..)| !brokers.is_empty());
-        raised
-            .map(|(key, brokers, what, advice)| {
-                Alert::new(&key, format!("{}: {what}. {advice}", named(brokers)))
-            })
-            .collect()
+        let raised = self.troubled().zip(texts).filter(|((_, brokers), _)| !brokers.is_empty());
+        let alert = |((key, brokers), (what, advice)): ((AlertKey, &Vec<Name>), _)| {
+            let mut brokers = brokers.clone();
+            brokers.sort_by_cached_key(|broker| !is_new(&key, broker));
+            Alert::new(&key, format!("{}: {what}. {advice}", named(&brokers)))
+        };
+        raised.map(alert).collect()
     }
 }
 

@@ -37,7 +37,7 @@ mod switchover;
 mod tests;
 mod watchdog;
 
-pub(crate) use alerts::Summary;
+pub(crate) use alerts::{GROUP_ALERTS, Summary};
 pub(crate) use recovery::ForeignGroup;
 pub(crate) use replies::SyncStateData;
 pub(crate) use request::{GroupRequest, Request, SyncStateSet, is_for_controller};

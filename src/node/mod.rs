@@ -1,6 +1,7 @@
 //! The parts of a node: its [`config`], its files, its ports, its log, and the handles to its components.
 //! [`run`](crate::run()) puts them together.
 
+pub(crate) mod acknowledgments;
 mod addresses;
 pub(crate) mod client;
 pub mod config;

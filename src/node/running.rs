@@ -1,6 +1,7 @@
 //! Handles to the components of a running node.
 
 use super::Advertised;
+use super::acknowledgments::{Acknowledgments, TroubledGroups, cluster_key};
 use crate::liveness::{GuardStatus, Liveness};
 use crate::namesrv::event_log::ConflictCounters;
 use crate::namesrv::min_broker_id::NoticeCounters;
@@ -78,7 +79,10 @@ impl RunningNode {
         alerts.extend(guard_alert(self.liveness.totals().guard));
         alerts.extend(self.service.adoption().alert().map(|text| Alert::new(&AlertKey::Adoption, text)));
         if self.node.is_current() {
-            alerts.extend(self.service.controller.summary().alerts());
+            let table = self.node.table();
+            let acknowledged = Acknowledgments::at(&table, SystemRuntime.unix_ms());
+            let summary = self.service.controller.summary();
+            alerts.extend(summary.alerts(|key, broker| acknowledged.leave_out(&cluster_key(key), broker)));
         }
         let is_enforcing = self.server.access().mode == AclMode::Enforce;
         if is_enforcing && self.node.table().user_count() == 0 && self.node.is_current() {
@@ -86,6 +90,13 @@ impl RunningNode {
             alerts.push(Alert::new(&AlertKey::NoUsers, text.to_owned()));
         }
         alerts
+    }
+
+    /// Returns the groups that this node's alerts are about.
+    pub(crate) fn troubled_groups(&self) -> TroubledGroups {
+        let summary = self.service.controller.summary();
+        let troubled = summary.troubled().filter(|_| self.node.is_current());
+        troubled.map(|(key, groups)| (cluster_key(&key), groups.iter().cloned().collect())).collect()
     }
 
     /// Where clients and operators reach this node.

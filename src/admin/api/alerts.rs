@@ -1,5 +1,7 @@
 //! Cluster alerts and their keys. `docs/runbooks/alerts.md` lists the keys.
 
+use crate::controller::GROUP_ALERTS;
+use crate::node::acknowledgments::cluster_key;
 use raft::{AlertKey, NodeId};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
@@ -105,5 +107,10 @@ impl AlertView {
 
     pub(crate) fn new(key: impl Into<String>, text: String) -> Self {
         Self { key: key.into(), text, acknowledged_for_seconds: None }
+    }
+
+    /// Returns whether the alert concerns controlled broker groups rather than the nodes.
+    pub(crate) fn is_about_groups(&self) -> bool {
+        GROUP_ALERTS.iter().any(|key| cluster_key(key) == self.key)
     }
 }

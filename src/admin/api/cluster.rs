@@ -4,6 +4,7 @@
 use super::alerts::{AlertView, ClusterKey, STATE_MISMATCH};
 use super::members::MemberView;
 use super::status::StatusView;
+use crate::node::acknowledgments::cluster_key;
 use raft::AlertKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -28,11 +29,8 @@ impl ClusterView {
         let mut keys = BTreeSet::new();
         let found = find_alerts(&nodes).into_iter().chain(further);
         let mut alerts: Vec<_> = found.filter(|alert| keys.insert(alert.key.clone())).collect();
-        let newest =
-            nodes.iter().filter_map(|node| node.status.as_ref()).max_by_key(|status| status.revision);
         for alert in &mut alerts {
-            alert.acknowledged_for_seconds =
-                newest.and_then(|status| status.acknowledged.get(&alert.key)).copied();
+            alert.acknowledged_for_seconds = acknowledgment(&nodes, alert);
         }
         let voters = || nodes.iter().filter(|node| node.voter);
         let follows = |status: &StatusView| status.leader.is_some() && !status.behind;
@@ -101,6 +99,20 @@ impl NodeView {
         self.error = None;
         self.status = Some(status);
     }
+}
+
+/// Returns the seconds for which an alert is acknowledged.
+fn acknowledgment(nodes: &[NodeView], alert: &AlertView) -> Option<u64> {
+    let statuses = || nodes.iter().filter_map(|node| node.status.as_ref());
+    let left = |status: &StatusView| status.acknowledged.get(&alert.key).copied();
+    // Nodes know of different groups, and each omits an acknowledgment that leaves out one of its own.
+    let is_raised = |status: &&StatusView| {
+        status.alerts.iter().any(|own| cluster_key(&AlertKey::decode(&own.key)) == alert.key)
+    };
+    if alert.is_about_groups() && statuses().filter(is_raised).any(|status| left(status).is_none()) {
+        return None;
+    }
+    left(statuses().max_by_key(|status| status.revision)?)
 }
 
 /// Returns all alerts, most severe first. Keys may repeat.

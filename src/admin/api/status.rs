@@ -4,6 +4,7 @@ use super::alerts::ClusterKey;
 use super::members::MemberView;
 use crate::liveness::GuardStatus;
 use crate::namesrv::service::{NotReady, Ready};
+use crate::node::acknowledgments::Acknowledgments;
 use crate::node::{RunningNode, guard_alert};
 use crate::security::access::AclMode;
 use raft::{Alert, AlertKey, Phase, Status};
@@ -185,12 +186,11 @@ impl StatusView {
         let now = SystemRuntime.unix_ms();
         let acl_mode = running.server.access().mode;
         let verdict = running.readiness();
-        let acknowledged = table
-            .acknowledged_alerts()
-            .filter_map(|(key, until)| Some((key.to_string(), until.checked_sub(now)? / 1000)))
-            .collect();
+        let alerts = running.alerts();
+        // After the alerts, so that a group that fails in between is not taken for acknowledged.
+        let acknowledged = Acknowledgments::at(&table, now).in_force(&running.troubled_groups());
         let mut view = Self {
-            alerts: running.alerts().into_iter().map(|Alert { key, text }| NodeAlert { key, text }).collect(),
+            alerts: alerts.into_iter().map(|Alert { key, text }| NodeAlert { key, text }).collect(),
             not_ready_code: verdict.as_ref().err().map(|reason| reason.code().to_owned()),
             acl_mode: Some(acl_mode),
             certificates_not_after: running.credentials.certificate_ends().collect(),

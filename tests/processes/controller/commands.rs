@@ -128,3 +128,41 @@ async fn refused_plain_master_is_named_until_the_group_is_cleaned() {
     broker::ask(node.address, &plain.request(broker::CLEAN).with("isCleanLivingBroker", "true")).await;
     assert!(!is_named());
 }
+
+#[test]
+fn acknowledgment_does_not_cover_a_group_that_fails_later() {
+    use crate::process::{Play, run, stdout_of};
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = crate::process::cluster_with(dir.path(), &[super::ON]);
+    nodes.iter().for_each(super::until_version_5);
+    let (at, all) = (nodes[0].at(), nodes.iter().map(|node| node.at()).collect::<Vec<_>>().join(","));
+    let alert = || {
+        let alerts: serde_json::Value =
+            serde_json::from_slice(&run(&["alerts", "--json", "-n", &at]).stdout).unwrap_or_default();
+        alerts
+            .as_array()
+            .and_then(|all| all.iter().find(|a| a["key"] == "no-master").cloned())
+            .unwrap_or_default()
+    };
+    for first in ["1", "2"] {
+        let name = format!("play-broker-{first}");
+        let flags = ["--first", first, "--brokers", "1", "--replicas", "2", "--broker-timeout-ms", "2000"];
+        let play = Play::start(&all, &flags);
+        until("the group has a master", || {
+            let status = run(&["controller", "status", &name, "-n", &at]).stdout;
+            String::from_utf8_lossy(&status).contains(" master ")
+        });
+        drop(play);
+        until("the group is named first in an open alert", || {
+            let alert = alert();
+            alert["text"].as_str().is_some_and(|text| text.contains(&format!("reports: {name}")))
+                && alert["acknowledgedForSeconds"].is_null()
+        });
+        until("the alert is acknowledged", || {
+            run(&["alerts", "ack", "no-master", "-n", &at]);
+            alert()["acknowledgedForSeconds"].is_u64()
+        });
+    }
+    stdout_of(&["alerts", "unack", "no-master", "-n", &at]);
+    until("the alert is open", || alert()["acknowledgedForSeconds"].is_null());
+}

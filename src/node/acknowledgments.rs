@@ -1,0 +1,56 @@
+//! What an acknowledgment covers.
+//!
+//! An alert about broker groups has one key for all of them. So that it does not hide a group that fails later, its
+//! acknowledgment is stored with an entry `KEY/NAME` for each group that it covers. Without such entries it covers all.
+
+use raft::AlertKey;
+use std::collections::{BTreeMap, BTreeSet};
+use storage::RouteInfo;
+use storage::command::Name;
+use storage::limits::NAME_BYTES_MAX;
+
+/// The tables keep 128 acknowledgments, and five alerts are about groups.
+pub(crate) const COVERED_GROUPS_MAX: usize = 20;
+
+/// The acknowledgments that have not expired, each with the seconds left.
+pub(crate) struct Acknowledgments<'t>(BTreeMap<&'t str, u64>);
+
+impl<'t> Acknowledgments<'t> {
+    pub(crate) fn at(table: &'t RouteInfo, unix_ms: u64) -> Self {
+        let all = table.acknowledged_alerts();
+        Self(all.filter_map(|(key, until)| Some((&**key, until.checked_sub(unix_ms)? / 1000))).collect())
+    }
+
+    /// Returns the entries for the groups that the acknowledgment of `key` covers.
+    pub(crate) fn entries_of(&self, key: &str) -> impl Iterator<Item = &'t str> {
+        let prefix = entry(key, "");
+        self.0.keys().copied().filter(move |stored| stored.starts_with(&*prefix))
+    }
+
+    /// Returns whether the alert is acknowledged, but not for this group.
+    pub(crate) fn leave_out(&self, key: &str, broker: &str) -> bool {
+        self.entries_of(key).next().is_some() && !self.0.contains_key(&*entry(key, broker))
+    }
+
+    /// Returns the acknowledgments that cover all that this node reports.
+    pub(crate) fn in_force(&self, troubled: &TroubledGroups) -> BTreeMap<String, u64> {
+        let is_complete =
+            |key: &str| !troubled.get(key).into_iter().flatten().any(|g| self.leave_out(key, g));
+        let keys = self.0.iter().filter(|(key, _)| !key.contains('/') && is_complete(key));
+        keys.map(|(key, seconds)| ((*key).to_owned(), *seconds)).collect()
+    }
+}
+
+/// The broker names that each alert is about, by its key in the cluster.
+pub(crate) type TroubledGroups = BTreeMap<String, BTreeSet<Name>>;
+
+/// Returns the key that operators use for an alert about groups.
+pub(crate) fn cluster_key(key: &AlertKey) -> String {
+    key.name().replace(' ', "-")
+}
+
+/// Returns the stored key that adds a group to the acknowledgment of `key`.
+pub(crate) fn entry(key: &str, broker: &str) -> Name {
+    let entry = format!("{key}/{broker}");
+    entry.split_at(entry.floor_char_boundary(NAME_BYTES_MAX)).0.into()
+}

@@ -51,7 +51,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
                 Format::Text if survey.cluster.alerts.is_empty() => output::line("no alerts")?,
                 Format::Text => print(&survey.cluster.alerts)?,
             }
-            survey.result()
+            survey.result(|_| true)
         }
         Some(Action::Ack { key, time, target }) => {
             if Survey::take(target, false).await?.cluster.alerts.iter().all(|alert| alert.key != *key) {

@@ -38,8 +38,11 @@ pub(crate) struct Args {
     /// Also exit with code 5 if a broker is marked, a topic has no writable queue, or their health is unknown
     #[arg(long)]
     check_brokers: bool,
+    /// Ignore the alerts about controlled broker groups in the exit code and in --wait
+    #[arg(long, conflicts_with = "check_brokers")]
+    nodes_only: bool,
     /// Refresh until Ctrl-C; with --json, print one document per line
-    #[arg(long, conflicts_with_all = ["wait", "check_brokers"])]
+    #[arg(long, conflicts_with_all = ["wait", "check_brokers", "nodes_only"])]
     watch: bool,
     /// Pause between the refreshes of --watch
     #[arg(long, value_name = "TIME", default_value = "2s", requires = "watch", value_parser = refresh::parse_interval)]
@@ -57,7 +60,9 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         return refresh::run(args).await;
     }
     let begun = Instant::now();
-    let is_healthy = |status: &Status| status.survey.cluster.healthy && status.check_brokers(args).is_ok();
+    let counts = |alert: &AlertView| !(args.nodes_only && alert.is_about_groups());
+    let is_healthy =
+        |status: &Status| status.survey.open_alerts(counts).is_empty() && status.check_brokers(args).is_ok();
     let status = loop {
         let status = Status::take(&args.target, args.hash).await;
         if status.as_ref().is_ok_and(is_healthy) || begun.elapsed() >= args.wait.unwrap_or_default() {
@@ -70,7 +75,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         Format::Text => status.print(),
     };
     // A broken pipe exits with code 0, which must not mask an unhealthy cluster.
-    status.survey.result().and(status.check_brokers(args)).and(printed)
+    status.survey.result(counts).and(status.check_brokers(args)).and(printed)
 }
 
 /// The state of the nodes and of the brokers.
@@ -101,6 +106,9 @@ impl Status {
         let health = match (cluster.healthy, self.brokers.needs_attention()) {
             (true, false) => "healthy",
             (true, true) => "brokers need attention, the nodes are fine",
+            _ if self.survey.open_alerts(|alert| !alert.is_about_groups()).is_empty() => {
+                "not healthy, but the nodes are fine"
+            }
             (false, _) => "not healthy",
         };
         Ok(output::line(&format!("{health}; {}", tolerance(cluster)))?)

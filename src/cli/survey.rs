@@ -63,11 +63,16 @@ impl Survey {
         Ok(Self { cluster: ClusterView::new(nodes, disagreements(&reports)), reporters, unanswered })
     }
 
-    /// Returns the command's result, once the cluster view has been printed.
-    pub(super) fn result(&self) -> Result<(), Failure> {
-        warn_skipped(&self.unanswered);
+    /// Returns the keys of the unacknowledged alerts that `counts` selects.
+    pub(super) fn open_alerts(&self, counts: impl Fn(&AlertView) -> bool) -> Vec<&str> {
         let open = self.cluster.alerts.iter().filter(|alert| alert.acknowledged_for_seconds.is_none());
-        let keys: Vec<&str> = open.map(|alert| alert.key.as_str()).collect();
+        open.filter(|alert| counts(alert)).map(|alert| alert.key.as_str()).collect()
+    }
+
+    /// Returns the command's result, once the cluster view has been printed.
+    pub(super) fn result(&self, counts: impl Fn(&AlertView) -> bool) -> Result<(), Failure> {
+        warn_skipped(&self.unanswered);
+        let keys = self.open_alerts(counts);
         if keys.is_empty() {
             return Ok(());
         }

@@ -165,4 +165,8 @@ fn acknowledgment_does_not_cover_a_group_that_fails_later() {
     }
     stdout_of(&["alerts", "unack", "no-master", "-n", &at]);
     until("the alert is open", || alert()["acknowledgedForSeconds"].is_null());
+
+    let status = stdout_of(&["status", "--nodes-only", "--wait", "50s", "-n", &at]);
+    assert!(status.contains("\nno-master: ") && status.contains("but the nodes are fine"), "{status}");
+    assert_eq!(run(&["status", "-n", &at]).status.code(), Some(5));
 }

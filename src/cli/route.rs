@@ -9,7 +9,7 @@ use super::client::Client;
 use super::discovery::{self, Discovery};
 use super::{Failure, http, output, output::Format, target::Target, target::warn_skipped};
 use crate::admin::fleet::FleetView;
-use crate::remoting::protocol::{AS_CLIENT, VIEW};
+use crate::remoting::protocol::{AS_CLIENT, STALE, VIEW};
 use crate::remoting::wire::codes::{request, result};
 use futures_util::future::{join_all, select_ok};
 use health::RouteHealth;
@@ -44,6 +44,7 @@ struct RouteLookup {
     revision: Option<String>,
     /// The address view that the nameserver applied.
     view: Option<String>,
+    is_stale: bool,
 }
 
 /// What the command learns through a node's HTTP port. Empty if that is unreachable.
@@ -75,6 +76,11 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         }
         Format::Text => print(args, &lookups, fleet.as_ref())?,
     }
+    for RouteLookup { address, .. } in lookups.iter().filter(|lookup| lookup.is_stale) {
+        output::warning(&format!(
+            "warning: {address} has no leader or lags, so its route may be out of date"
+        ));
+    }
     warn_skipped(unanswered.iter().filter_map(|lookup| lookup.route.as_ref().err()));
     if let Some(Ok(route)) = given.first().map(|lookup| &lookup.route) {
         warn_of_differences(route, &discovered);
@@ -105,6 +111,7 @@ async fn look_up(address: &str, args: &Args, timeout: Duration) -> RouteLookup {
         route: Err(failure),
         revision: None,
         view: None,
+        is_stale: false,
     })
 }
 
@@ -128,11 +135,17 @@ async fn fetch(address: &str, args: &Args, timeout: Duration) -> Result<RouteLoo
     let [revision, view] = ["__REVISION", VIEW].map(|key| response.field(key).map(str::to_owned));
     let route = serde_json::from_slice(&response.body)
         .map_err(|e| Failure::refused(format!("{address}: invalid JSON in the route: {e}")))?;
-    Ok(RouteLookup { address: address.to_owned(), route: Ok(route), revision, view })
+    Ok(RouteLookup {
+        address: address.to_owned(),
+        route: Ok(route),
+        revision,
+        view,
+        is_stale: response.field(STALE).is_some(),
+    })
 }
 
 fn as_json(lookup: &RouteLookup, discovered: bool, fleet: Option<&FleetView>) -> Value {
-    let RouteLookup { address, route, revision, view } = lookup;
+    let RouteLookup { address, route, revision, view, is_stale } = lookup;
     match route {
         Ok(route) => {
             let health = RouteHealth::new(route, fleet);
@@ -142,6 +155,7 @@ fn as_json(lookup: &RouteLookup, discovered: bool, fleet: Option<&FleetView>) ->
                 "revision": revision,
                 "route": route,
                 "view": view,
+                "stale": is_stale,
                 "marked": health.marked(),
                 "writable": health.writable,
             })

@@ -9,7 +9,7 @@ use super::{Progress, revision_of, with_revision};
 use crate::liveness::Liveness;
 use crate::namesrv::handlers::{self, NodeSettings, ReadContext, replies};
 use crate::namesrv::route_cache::RouteCache;
-use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, VIEW};
+use crate::remoting::protocol::{ReadMode, ReadOptions, Reply, Request, STALE, VIEW};
 use crate::remoting::wire::RemotingCommand;
 use crate::util::budget::{self, Budgets, has_own_charge};
 use raft::Node;
@@ -133,6 +133,8 @@ impl Reader {
         // report a miss.
         let may_lack = handlers::denies(request, &reply, table) && !is_newest && !self.node.is_current();
         let reply = if may_lack { replies::not_in_this_table() } else { reply };
+        let is_stale = options.wants_revision && !is_newest && !self.node.is_current();
+        let reply = if is_stale { reply.with(STALE, "true") } else { reply };
         with_revision(reply, options, table.revision().map(|id| id.index))
     }
 

@@ -45,6 +45,8 @@ impl ReadOptions {
 pub(crate) const AS_CLIENT: &str = "__AS_CLIENT";
 /// The field that names the address view applied to a response. Sent only with `__REVISION`.
 pub(crate) const VIEW: &str = "__VIEW";
+/// The field that marks the response of a node that has no leader or lags. Sent only with `__REVISION`.
+pub(crate) const STALE: &str = "__STALE";
 
 /// The header field that limits code 319 to the node's addresses. The CLI uses it to discover the HTTP port.
 pub(crate) const ADDRESSES_ONLY: &str = "__ADDRESSES_ONLY";

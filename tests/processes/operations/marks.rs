@@ -202,3 +202,14 @@ fn drain_of_the_last_name_in_a_zone_is_reported() {
     assert_eq!(succeed(&node, "status --json").json()["brokers"]["strandedZones"][0]["zone"], "east");
     assert_eq!(metric::<u64>(&node, "rocketmq_namesrv_topics_unwritable{scope=\"zone\"}"), 1);
 }
+
+#[test]
+fn route_of_a_node_without_a_leader_is_flagged() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = three_nodes(dir.path(), &[]);
+    let _master = Broker::master(&nodes[0], "broker-a", "10.0.0.1:1", &["orders"]);
+    eventually(&nodes[0], "route orders --json", |route| route.json()[0]["stale"] == false);
+    nodes.truncate(1);
+    eventually(&nodes[0], "route orders --no-discover", |route| route.stderr.contains("may be out of date"));
+    assert_eq!(succeed(&nodes[0], "route orders --no-discover --json").json()[0]["stale"], true);
+}

@@ -99,8 +99,9 @@ impl HistoryView {
     #[must_use]
     pub fn new(table: &RouteInfo, about: &str, limit: usize) -> Self {
         let subject = Subject::new(table, about);
-        let now =
-            now(table, about).ok_or_else(|| format!("{about} is neither a topic nor a broker in the table"));
+        let now = now(table, about).ok_or_else(|| {
+            format!("{about} is neither a topic nor a broker in the table{}", possible_hosts(table, &subject))
+        });
         let sections = [Section::Admin, Section::Removals, Section::Brokers, Section::Topics];
         Self::collect(table, &sections, about.to_owned(), now, limit, |event| subject.concerns(event))
     }
@@ -290,6 +291,24 @@ impl<'a> Subject<'a> {
     fn is(&self, broker: &Name) -> bool {
         **broker == *self.name || self.hosting_brokers.contains(broker)
     }
+}
+
+/// The history does not list every topic of a broker. For a name that it lacks, points to the brokers that have left.
+fn possible_hosts(table: &RouteInfo, subject: &Subject<'_>) -> String {
+    let removals = || table.history_section(Section::Removals).rev().map(|record| &record.event);
+    if !subject.hosting_brokers.is_empty() || removals().any(|event| subject.concerns(event)) {
+        return String::new();
+    }
+    let mut seen = BTreeSet::new();
+    let gone: Vec<&Name> = removals()
+        .filter_map(|event| if let Event::NameGone { broker, .. } = event { Some(broker) } else { None })
+        .filter(|broker| table.group(broker).is_none() && seen.insert(*broker))
+        .collect();
+    if gone.is_empty() {
+        return String::new();
+    }
+    let listed = first_of(gone.get(..LISTED_BROKERS_MAX).unwrap_or(&gone), gone.len());
+    format!(". The history does not list every topic; this one may have left with {listed}")
 }
 
 /// Describes the current state of a name; `None` if it is not in the tables.

@@ -5,7 +5,7 @@ use crate::namesrv::event_log::describe_conflict;
 use crate::util::phrases::{counted, first_of};
 use storage::command::{Cause, ClusterEvent, Name, PERM_READ, PERM_WRITE, QueueConfig};
 use storage::controller::GroupChange;
-use storage::outcome::{Event, PermissionCause, RegistrationSummary, RemovedBy};
+use storage::outcome::{ConflictKind, Event, PermissionCause, RegistrationSummary, RemovedBy};
 
 /// Returns the topic and the broker name that an event refers to.
 pub(super) fn names(event: &Event) -> (Option<&Name>, Option<&Name>) {
@@ -71,6 +71,12 @@ pub(super) fn describe(event: &Event) -> Option<(&'static str, String)> {
             };
             ("permissionChanged", format!("write permission of {broker} {what} ({topics} topics){why}"))
         }
+        Event::Conflict { kind: ConflictKind::StateVersion, broker, id, holder, claimant } => (
+            "conflict",
+            format!(
+                "{broker} id {id} has passed to {holder}, so an outdated registration of {claimant} was ignored; this is normal during a failover"
+            ),
+        ),
         Event::Conflict { kind, broker, id, holder, claimant } => (
             "conflict",
             format!(

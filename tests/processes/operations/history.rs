@@ -74,3 +74,14 @@ fn every_section_can_be_shown_but_not_together_with_a_subject() {
     assert_fails(&node, "why orders --section admin", 2, "cannot be used with");
     assert_fails(&node, "why --refused --section admin", 2, "cannot be used with");
 }
+
+#[test]
+fn why_leads_from_an_unlisted_topic_to_the_broker_that_has_left() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let names: Vec<String> = (0..600).map(|group| format!("%RETRY%{group}")).collect();
+    let topics: Vec<&str> = names.iter().map(String::as_str).chain(["orders"]).collect();
+    assert!(!super::attempt(&node, "why orders").stdout.contains("may have left"));
+    Broker::master(&node, "broker-a", "10.0.0.1:1", &topics).unregister();
+    super::attempt(&node, "why orders").line("may have left with broker-a");
+}

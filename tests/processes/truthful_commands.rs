@@ -164,3 +164,21 @@ fn cluster_script_fails_when_it_kills_nothing() {
         !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("node 1 is not running")
     );
 }
+
+#[test]
+fn removed_voter_gives_its_reason_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = stable_cluster(dir.path());
+    healthy(&nodes[0]);
+    let (stays, leaves) = (leader(&nodes), (leader(&nodes) + 1) % 3);
+    until_exits(0, &format!("members remove {} -n {}", leaves + 1, nodes[stays].at()));
+    // The alert about a half-done change would need two seconds.
+    let mut reason = String::new();
+    until("the node has known of its removal for a while", || {
+        reason = crate::process::get(&nodes[leaves].http(), "/readyz");
+        let seconds =
+            reason.split("NEW_ID` (for ").nth(1).and_then(|rest| rest.split(' ').next()?.parse().ok());
+        seconds >= Some(3)
+    });
+    assert!(reason.matches("was removed").count() == 1 && !reason.contains("half done"), "{reason}");
+}

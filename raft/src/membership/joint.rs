@@ -42,7 +42,8 @@ impl JointEnd {
         let mut seen = None;
         loop {
             sleep(POLL_INTERVAL).await;
-            let joint = self.joint();
+            // A removed voter never receives the entry that completes its removal.
+            let joint = self.joint().filter(|_| !self.local.members.is_removed());
             match joint.filter(|_| joint == seen) {
                 Some(index) => self.handle_abandoned(index).await,
                 None => self.local.alerts.clear(&AlertKey::Joint),

@@ -83,11 +83,13 @@ pub(crate) fn refused_by_peer(local: &LocalNode, target: NodeId, address: &str, 
         Refusal::CallerDirectory => return own_directory(local, &format!("node {target} at {address}")),
         Refusal::CallerRemoved => {
             local.members.set_removed(true);
-            format!(
+            let text = format!(
                 "node {me} was removed from the cluster. To rejoin, it needs an empty data directory and an \
                  unused ID: `raft-namesrv members add NEW_ID=HOST:PEERPORT`, then `raft-namesrv members \
                  promote NEW_ID`"
-            )
+            );
+            // Every peer says so, and the fault is not theirs.
+            return local.alerts.raise_expiring(AlertKey::Peer(me), text);
         }
         Refusal::OtherVersion(theirs) => {
             let text = other_version(me, target, address, *theirs);

@@ -61,28 +61,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 async fn quorum_risk(address: &str, timeout: Duration) -> Option<String> {
     let survey = async {
         let id = http::status_at(address.to_owned(), timeout).await?.status.node_id;
-        Ok::<_, Failure>((id, http::cluster_at(address, false, timeout).await?.nodes))
+        Ok::<_, Failure>(http::cluster_at(address, false, timeout).await?.quorum_risk(id))
     };
-    let (id, nodes) = match survey.await {
-        Ok(survey) => survey,
-        Err(failure) => return Some(format!("cannot check the other voters: {}", failure.message)),
-    };
-    let voters: Vec<_> = nodes.iter().filter(|node| node.voter).collect();
-    let others = voters.iter().filter(|node| node.id != id);
-    let unavailable = others.clone().filter_map(|node| {
-        let state = match &node.status {
-            None => "unreachable",
-            // A drained node is about to stop too.
-            Some(status) if status.drained => "drained",
-            Some(status) if status.leader.is_none() || status.behind => "not following the leader",
-            Some(_) => return None,
-        };
-        Some(format!("node {} is {state}", node.id))
-    });
-    let unavailable: Vec<_> = unavailable.collect();
-    let remaining = others.count() - unavailable.len();
-    let cause =
-        if unavailable.is_empty() { "there are too few voters".to_owned() } else { unavailable.join(", ") };
-    (remaining <= voters.len() / 2)
-        .then(|| format!("stopping node {id} would lose the majority and block all writes, because {cause}"))
+    survey.await.unwrap_or_else(|failure| Some(format!("cannot check the other voters: {}", failure.message)))
 }

@@ -182,3 +182,12 @@ fn removed_voter_gives_its_reason_once() {
     });
     assert!(reason.matches("was removed").count() == 1 && !reason.contains("half done"), "{reason}");
 }
+
+#[test]
+fn alert_string_has_every_alert() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), &["-DaclMode=enforce"]);
+    until("the string has the alert about missing users", || {
+        crate::process::status(&node)["alert"].as_str().is_some_and(|alert| alert.contains("without users"))
+    });
+}

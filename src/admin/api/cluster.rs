@@ -33,14 +33,34 @@ impl ClusterView {
             alert.acknowledged_for_seconds = acknowledgment(&nodes, alert);
         }
         let voters = || nodes.iter().filter(|node| node.voter);
-        let follows = |status: &StatusView| status.leader.is_some() && !status.behind;
-        let following = voters().filter(|node| node.status.as_ref().is_some_and(follows)).count();
+        // A drained voter still votes.
+        let following = voters().filter(|node| node.why_not_following().is_none()).count();
         Self {
             healthy: alerts.iter().all(|alert| alert.acknowledged_for_seconds.is_some()),
             failure_tolerance: following.saturating_sub(voters().count() / 2 + 1),
             alerts,
             nodes,
         }
+    }
+
+    /// Returns the reason, if any, that stopping node `id` may lose the majority.
+    pub(crate) fn quorum_risk(&self, id: u64) -> Option<String> {
+        let voters = || self.nodes.iter().filter(|node| node.voter);
+        let others = || voters().filter(|node| node.id != id);
+        let unavailable = |node: &NodeView| {
+            // A drained node is about to stop too.
+            let drained = node.status.as_ref().filter(|status| status.drained).map(|_| "drained");
+            Some(format!("node {} is {}", node.id, drained.or(node.why_not_following())?))
+        };
+        let unavailable: Vec<_> = others().filter_map(unavailable).collect();
+        let cause = if unavailable.is_empty() {
+            "there are too few voters".to_owned()
+        } else {
+            unavailable.join(", ")
+        };
+        (others().count() - unavailable.len() <= voters().count() / 2).then(|| {
+            format!("stopping node {id} would lose the majority and block all writes, because {cause}")
+        })
     }
 }
 
@@ -67,6 +87,11 @@ pub struct NodeView {
 }
 
 impl NodeView {
+    fn why_not_following(&self) -> Option<&'static str> {
+        let Some(status) = &self.status else { return Some("unreachable") };
+        (status.leader.is_none() || status.behind).then_some("not following the leader")
+    }
+
     /// Returns the node that reported `status` and all members it knows, sorted by id. The others have no
     /// status yet.
     pub(crate) fn all_known_to(status: StatusView) -> Vec<Self> {

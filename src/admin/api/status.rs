@@ -190,6 +190,7 @@ impl StatusView {
         // After the alerts, so that a group that fails in between is not taken for acknowledged.
         let acknowledged = Acknowledgments::at(&table, now).in_force(&running.troubled_groups());
         let mut view = Self {
+            alert: alerts.iter().map(|alert| &*alert.text).collect::<Vec<_>>().join("; "),
             alerts: alerts.into_iter().map(|Alert { key, text }| NodeAlert { key, text }).collect(),
             not_ready_code: verdict.as_ref().err().map(|reason| reason.code().to_owned()),
             acl_mode: Some(acl_mode),

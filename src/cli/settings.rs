@@ -203,7 +203,8 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     let send = async |address: &str| {
         // One blacklisted key or control character makes a node reject the whole request, even if the value
         // is unchanged.
-        let now = settings(address, None, target).await?;
+        let mut client = Client::connect(address, target.timeout()).await?;
+        let now: Pairs = client.settings_in(ReadMode::Linearizable).await?.into_iter().collect();
         let mut sent = wanted.clone();
         let listed = now.get("configBlackList").map_or("", String::as_str);
         sent.retain(|key, value| {
@@ -211,14 +212,26 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
                 listed.split(';').any(|listed| listed == key) || value.contains(char::is_control);
             now.get(key) != Some(value) || !is_refused
         });
-        update(address, &sent, target).await
+        update(address, &sent, target).await?;
+        sent.retain(|key, value| now.get(key) != Some(value));
+        Ok(sent.into_iter().map(|(key, to)| Changed { from: now.get(&key).cloned(), key, to }).collect())
     };
-    target.first(send).await?;
-    match target.format() {
-        Format::Json => output::json(&json!({ "set": wanted.len() }))?,
-        Format::Text => output::line(&format!("{} settings imported", wanted.len()))?,
+    let changed: Vec<Changed> = target.first(send).await?;
+    if target.format() == Format::Json {
+        return Ok(output::json(&json!({ "set": wanted.len(), "changed": changed }))?);
     }
-    Ok(())
+    for Changed { key, from, to } in &changed {
+        output::line(&format!("{key}={to} (was {})", from.as_deref().unwrap_or("not set")))?;
+    }
+    Ok(output::line(&format!("{} settings imported", wanted.len()))?)
+}
+
+/// A setting that an import has changed.
+#[derive(serde::Serialize)]
+struct Changed {
+    key: String,
+    from: Option<String>,
+    to: String,
 }
 
 /// Formats a properties file. Escapes everything but printable ASCII, so that any value round-trips.

@@ -26,6 +26,8 @@ pub(super) struct Troubles {
     refused: BTreeMap<Name, (Instant, Refusal)>,
     /// The address of the last refused plain master, by broker name.
     plain: BTreeMap<Name, (Instant, Name)>,
+    /// When each group last sent a heartbeat while the controller was off.
+    ignored: BTreeMap<Name, Instant>,
     dead_masters: Vec<Name>,
     held: Vec<Name>,
 }
@@ -41,6 +43,7 @@ pub(crate) struct Summary {
     /// Broker names whose brokers this node has refused lately.
     pub(crate) refused: Vec<Name>,
     refusals: BTreeSet<Refusal>,
+    is_off: bool,
     /// The broker names and addresses of refused plain masters.
     pub(super) plain: Vec<(Name, Name)>,
 }
@@ -59,6 +62,24 @@ impl Troubles {
             && self.plain.insert(broker.clone(), (now, address.clone())).is_none()
         {
             tracing::warn!("{}", plain_master_advice(broker, address).escape_debug());
+        }
+    }
+
+    pub(super) fn ignore(&mut self, broker: Name, now: Instant) {
+        if self.ignored.len() >= REFUSED_GROUPS_MAX && !self.ignored.contains_key(&broker) {
+            self.ignored.retain(|_, at| now < *at + REFUSAL_ALERT_FOR);
+        }
+        if self.ignored.len() < REFUSED_GROUPS_MAX || self.ignored.contains_key(&broker) {
+            self.ignored.insert(broker, now);
+        }
+    }
+
+    pub(super) fn summary_while_off(&self, now: Instant) -> Summary {
+        let ignored = self.ignored.iter().filter(|(_, at)| now < **at + REFUSAL_ALERT_FOR);
+        Summary {
+            suspended: ignored.map(|(name, _)| name.clone()).collect(),
+            is_off: true,
+            ..Summary::default()
         }
     }
 
@@ -102,6 +123,7 @@ impl Troubles {
             refused: refused().map(|(name, _)| name.clone()).collect(),
             plain: plain.map(|(name, (_, address))| (name.clone(), address.clone())).collect(),
             refusals: refused().map(|(_, (_, refusal))| *refusal).collect(),
+            is_off: false,
         }
     }
 }
@@ -134,14 +156,22 @@ impl Summary {
         });
         let plain = self.plain.first().map(|(broker, address)| plain_master_advice(broker, address));
         let refused_advice = advice.chain(plain.as_deref()).collect::<Vec<_>>().join(". ");
+        let suspended = if self.is_off {
+            (
+                "there is no failover, because the controller is off",
+                "Run `raft-namesrv settings set enableControllerInNamesrv true`, or correct their controllerAddr",
+            )
+        } else {
+            (
+                "automatic failover is suspended after an import, a restore, or the silence of most masters",
+                STATUS,
+            )
+        };
         let texts = [
             ("no living master", STATUS),
             ("only the master is in sync, so no failover is possible", STATUS),
             ("an unclean election in the last hour may have lost messages", "See `raft-namesrv why NAME`"),
-            (
-                "automatic failover is suspended after an import, a restore, or the silence of most masters",
-                STATUS,
-            ),
+            suspended,
             ("the controller refuses brokers", &refused_advice),
         ];
         let raised = self.troubled().zip(texts).filter(|((_, brokers), _)| !brokers.is_empty());

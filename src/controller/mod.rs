@@ -147,11 +147,11 @@ impl Controller {
         self.notices.lock().take()
     }
 
-    /// Returns the groups that need attention. It is empty while the controller is off.
+    /// Returns the groups that need attention.
     pub(crate) fn summary(&self) -> Summary {
         let table = self.node.table();
         if !table.is_controller() {
-            return Summary::default();
+            return self.troubles.lock().summary_while_off(Instant::now());
         }
         let mut summary = self.troubles.lock().summary(&table, Instant::now(), self.runtime.unix_ms());
         summary.plain.retain(|(broker, address)| self.is_plain_claimant(&table, broker, address));
@@ -174,6 +174,11 @@ impl Controller {
     fn is_plain_claimant(&self, table: &RouteInfo, broker: &Name, address: &Name) -> bool {
         let survey = self.liveness.local_survey(std::slice::from_ref(broker));
         Observed::new(table, broker, &survey).is_plain_claimant(address)
+    }
+
+    /// Notes a heartbeat for the controller while it is off.
+    pub(crate) fn ignore_heartbeat(&self, broker: Name) {
+        self.troubles.lock().ignore(broker, Instant::now());
     }
 
     /// Handles code 904.

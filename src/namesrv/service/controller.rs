@@ -25,9 +25,15 @@ impl Service {
     ) -> Option<Progress> {
         let is_about_settings =
             matches!(command.code, code::UPDATE_CONTROLLER_CONFIG | code::GET_CONTROLLER_CONFIG);
-        if !(is_about_settings || controller::is_for_controller(command))
-            || !table.settings().enables_controller()
-        {
+        if !(is_about_settings || controller::is_for_controller(command)) {
+            return None;
+        }
+        if !table.settings().enables_controller() {
+            if command.code == code::BROKER_HEARTBEAT
+                && let Ok(ControllerRequest::Heartbeat(broker, _)) = ControllerRequest::parse(command)
+            {
+                self.controller.ignore_heartbeat(broker);
+            }
             return None;
         }
         if !table.is_controller() {

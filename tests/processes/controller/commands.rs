@@ -131,7 +131,7 @@ async fn refused_plain_master_is_named_until_the_group_is_cleaned() {
 
 #[test]
 fn acknowledgment_does_not_cover_a_group_that_fails_later() {
-    use crate::process::{Play, run, stdout_of};
+    use crate::process::{Play, run, stdout_of, until};
     let dir = tempfile::tempdir().unwrap();
     let nodes = crate::process::cluster_with(dir.path(), &[super::ON]);
     nodes.iter().for_each(super::until_version_5);
@@ -169,4 +169,23 @@ fn acknowledgment_does_not_cover_a_group_that_fails_later() {
     let status = stdout_of(&["status", "--nodes-only", "--wait", "50s", "-n", &at]);
     assert!(status.contains("\nno-master: ") && status.contains("but the nodes are fine"), "{status}");
     assert_eq!(run(&["status", "-n", &at]).status.code(), Some(5));
+}
+
+#[test]
+fn import_that_switches_the_controller_off_says_so_and_raises_an_alert() {
+    use crate::process::{Play, run, stdout_of, until};
+    let dir = tempfile::tempdir().unwrap();
+    let node = super::node(&dir.path().join("data"));
+    let (at, file) = (node.at(), dir.path().join("settings").display().to_string());
+    let shows = |command: &[&str], text: &str| {
+        String::from_utf8_lossy(&run(&[command, &["-n", &at]].concat()).stdout).contains(text)
+    };
+    let _play = Play::start(&at, &["--brokers", "1", "--replicas", "2"]);
+    until("the group has a master", || shows(&["controller", "status"], " master "));
+    std::fs::write(&file, "enableControllerInNamesrv=false\nenableTopicList=true\n").unwrap();
+    let said = stdout_of(&["settings", "import", &file, "-n", &at]);
+    assert_eq!(said, "enableControllerInNamesrv=false (was true)\n2 settings imported\n");
+    until("the alert is raised", || shows(&["alerts"], "because the controller is off"));
+    stdout_of(&["settings", "set", "enableControllerInNamesrv", "true", "-n", &at]);
+    assert!(!shows(&["alerts"], "because the controller is off"));
 }

@@ -3,6 +3,7 @@
 use super::survey::Survey;
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::{AcknowledgeRequest, AlertView};
+use crate::util::near_miss::near_miss;
 use clap::Subcommand;
 use hyper::Method;
 use std::time::Duration;
@@ -61,7 +62,14 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
             }
             acknowledge(key, time.as_secs(), target).await
         }
-        Some(Action::Unack { key, target }) => acknowledge(key, 0, target).await,
+        Some(Action::Unack { key, target }) => {
+            let nodes = Survey::take(target, false).await?.cluster.nodes;
+            let keys = || nodes.iter().flat_map(|node| &node.status).flat_map(|s| s.acknowledged.keys());
+            if let Some(mistake) = near_miss(key, keys()) {
+                output::warning(&format!("warning: {mistake} and stays acknowledged"));
+            }
+            acknowledge(key, 0, target).await
+        }
     }
 }
 

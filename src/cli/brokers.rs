@@ -7,6 +7,7 @@ use crate::admin::api::seconds;
 use crate::admin::fleet::{FleetView, MarkedBroker};
 use crate::namesrv::health::{GroupHealth, Mark};
 use crate::namesrv::operations::{Operation, Verb};
+use crate::util::near_miss::hint;
 use clap::Subcommand;
 use hyper::{Method, StatusCode};
 
@@ -87,6 +88,12 @@ async fn list(args: &Args) -> Result<(), Failure> {
     let is_selected = |cluster: Option<&str>| args.cluster.is_none() || args.cluster.as_deref() == cluster;
     let (http, mut brokers): (_, Vec<MarkedBroker>) =
         http::table_and_source(target, "/api/v1/brokers").await?;
+    if let Some(cluster) = &args.cluster
+        && brokers.iter().all(|broker| broker.process.cluster != *cluster)
+    {
+        let hint = hint(cluster, brokers.iter().map(|broker| &broker.process.cluster));
+        output::warning(&format!("warning: no broker is registered in cluster {cluster}{hint}"));
+    }
     brokers.retain(|broker| is_selected(Some(&broker.process.cluster)));
     if target.format() == Format::Json {
         return Ok(output::json(&brokers)?);

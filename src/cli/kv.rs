@@ -2,17 +2,27 @@
 
 use super::client::Client;
 use super::{Failure, http, output, output::Format, target::Target};
+use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
 use crate::remoting::wire::codes::{request, result};
+use crate::util::near_miss::near_miss;
 use crate::util::text;
 use clap::Subcommand;
+use futures_util::future::select_ok;
+use futures_util::{StreamExt, stream};
 use indicatif::ProgressBar;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// Maximum size of an imported file.
 const FILE_BYTES_MAX: u64 = 1 << 30;
+/// How long a change waits for the keys that it is compared with.
+const NEAR_MISS_WAIT: Duration = Duration::from_secs(1);
+/// How many new keys of a namespace are compared with all of its existing ones.
+const NEAR_MISS_KEYS_MAX: usize = 100;
 
 /// Flags of `kv`.
 #[derive(Debug, clap::Args)]
@@ -95,6 +105,7 @@ struct KvConfigFile {
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     match &args.action {
         Action::Put { namespace, key, value, target } => {
+            warn_of_near_misses(namespace, [key], target).await;
             target
                 .first(async |address| put(&mut connect(address, target).await?, namespace, key, value).await)
                 .await?;
@@ -102,6 +113,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         }
         Action::Get { namespace, key, target } => get(namespace, key, target).await,
         Action::Delete { namespace, key, target } => {
+            warn_of_near_misses(namespace, [key], target).await;
             target.first(async |address| delete(address, namespace, key, target).await).await?;
             done(target, &json!({ "namespace": namespace, "key": key }))
         }
@@ -113,6 +125,25 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 
 async fn connect(address: &str, target: &Target) -> Result<Client, Failure> {
     Client::connect(address, target.timeout()).await
+}
+
+/// Any name is valid, so a mistyped one would silently be another entry. Only the HTTP port lists the namespaces, so
+/// this knows just the one that RocketMQ uses.
+async fn warn_of_near_misses(namespace: &str, keys: impl IntoIterator<Item = &String>, target: &Target) {
+    let lookups =
+        target.addresses().iter().map(|address| Box::pin(namespace_entries(address, namespace, target)));
+    let entries = timeout(NEAR_MISS_WAIT, select_ok(lookups)).await.ok().and_then(Result::ok);
+    let existing = entries.and_then(|(mut found, _)| found.remove(namespace)).unwrap_or_default();
+    let keys = keys.into_iter().filter(|key| !existing.contains_key(*key)).take(NEAR_MISS_KEYS_MAX);
+    let of_keys = keys.filter_map(|key| near_miss(key, existing.keys()).or_else(|| invisible(key)));
+    let of_namespace = near_miss(namespace, [ORDER_TOPIC_NAMESPACE]).or_else(|| invisible(namespace));
+    for mistake in of_namespace.into_iter().chain(of_keys) {
+        output::warning(&format!("warning: {mistake}"));
+    }
+}
+
+fn invisible(name: &str) -> Option<String> {
+    text::suspicious_content(name).map(|content| format!("{name:?} includes {content}"))
 }
 
 /// Reports success: silently in text mode, and as a document with `--json`.
@@ -226,6 +257,9 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
     let entries = config.config_table.values().map(BTreeMap::len).sum::<usize>();
     // Fail over only while connecting. A later failure reports how many entries were written.
     let mut client = target.first(async |address| connect(address, target).await).await?;
+    let checks =
+        config.config_table.iter().map(|(name, keys)| warn_of_near_misses(name, keys.keys(), target));
+    drop(timeout(NEAR_MISS_WAIT, stream::iter(checks).for_each(|check| check)).await);
     let progress = ProgressBar::new(u64::try_from(entries).unwrap_or(0));
     let mut done = 0usize;
     for (namespace, keys) in &config.config_table {

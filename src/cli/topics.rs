@@ -62,6 +62,11 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 async fn compare(args: &Args) -> Result<(), Failure> {
     let all = args.target.each(async |address| list(address, args).await).await;
     let Some((first_address, first)) = all.responses.first() else { return all.result(None) };
+    if let Some(cluster) = args.cluster.as_ref().filter(|_| first.is_empty()) {
+        output::warning(&format!(
+            "warning: cluster {cluster:?} has no topics; `raft-namesrv brokers` lists the clusters"
+        ));
+    }
     match args.target.format() {
         Format::Json => output::json(first)?,
         Format::Text if !first.is_empty() => output::lines(first)?,

@@ -2,6 +2,7 @@
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::{UserChangeRequest, UserView};
+use crate::util::near_miss::near_miss;
 use hyper::Method;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -68,12 +69,20 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         .into_iter()
         .map(|node| (node.id, json!(node.status.and_then(|status| status.acl_mode))))
         .collect();
+    let put = match &change {
+        Some(UserChangeRequest::Put { access_key, .. }) => Some(access_key.clone()),
+        _ => None,
+    };
     let users: Vec<UserView> = match change {
         Some(change) => {
             http::api_at(&at, Method::POST, "/api/v1/users", json!(change).to_string(), timeout).await?
         }
         None => http::table(&target, "/api/v1/users").await?,
     };
+    let others = users.iter().map(|user| &user.access_key).filter(|key| Some(*key) != put.as_ref());
+    if let Some(mistake) = put.as_ref().and_then(|name| near_miss(name, others)) {
+        output::warning(&format!("warning: {mistake}; that user is unchanged"));
+    }
     if target.format() == Format::Json {
         return Ok(output::json(&json!({ "users": users, "aclModes": modes }))?);
     }

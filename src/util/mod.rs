@@ -3,6 +3,7 @@
 pub mod budget;
 pub mod counter;
 pub(crate) mod dns;
+pub(crate) mod near_miss;
 pub(crate) mod phrases;
 pub(crate) mod printable;
 pub(crate) mod text;

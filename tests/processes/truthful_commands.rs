@@ -191,3 +191,26 @@ fn alert_string_has_every_alert() {
         crate::process::status(&node)["alert"].as_str().is_some_and(|alert| alert.contains("without users"))
     });
 }
+
+#[test]
+fn near_miss_of_an_existing_name_gets_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(&dir.path().join("data"), &[]);
+    let secret = dir.path().join("secret").display().to_string();
+    std::fs::write(&secret, "sesame-123").unwrap();
+    healthy(&node);
+    let warns = |command: &str| {
+        let output = run(&[&command.split(' ').collect::<Vec<_>>()[..], &["-n", &node.at()]].concat());
+        assert!(output.status.success(), "{command}: {output:?}");
+        String::from_utf8(output.stderr).unwrap().contains("warning: ")
+    };
+    assert!(!warns("kv put ORDER_TOPIC_CONFIG orders a:1") && !warns("kv put ORDER_TOPIC_CONFIG orders a:2"));
+    for command in
+        ["kv put order_topic_config t v", "kv put n k\u{200b} v", "brokers --cluster c", "topics --cluster c"]
+    {
+        assert!(warns(command), "{command}");
+    }
+    until("the keys arrive in time", || warns("kv delete ORDER_TOPIC_CONFIG Orders"));
+    assert!(!warns(&format!("users put ops --role admin --secret-from {secret}")));
+    assert!(warns(&format!("users put Ops --role admin --secret-from {secret}")));
+}

@@ -14,6 +14,7 @@ pub(crate) use view_spec::ViewSpec;
 use super::health::{self, Observations, TopicClass, TopicSample};
 use crate::limits::REMOVALS_MAX;
 use crate::remoting::protocol::body::ORDER_TOPIC_NAMESPACE;
+use crate::util::near_miss::{hint, near_miss};
 use crate::util::phrases::{counted, first_of};
 use report::Process;
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,10 +72,19 @@ impl Planner<'_> {
         if !(1..=NAME_BYTES_MAX).contains(&broker.len()) {
             return Err(format!("a broker name must have 1 to {NAME_BYTES_MAX} bytes"));
         }
-        if self.table.group(broker).is_none() && !force {
-            return Err(format!(
-                "no broker named {broker} is registered; check the name, or use --force to drain it in advance"
-            ));
+        match (self.mistaken_for(broker), force) {
+            (Some(mistake), true) => {
+                self.report.warn("near-miss", format!("{mistake}; nothing is drained yet"))
+            }
+            (Some(mistake), false) => {
+                return Err(format!("no broker named {broker} is registered: {mistake}"));
+            }
+            (None, false) if self.table.group(broker).is_none() => {
+                return Err(format!(
+                    "no broker named {broker} is registered; check the name, or use --force to drain it in advance"
+                ));
+            }
+            (None, _) => {}
         }
         let is_ordered = |topic: &str| {
             self.table.settings().order_message_enable
@@ -94,11 +104,24 @@ impl Planner<'_> {
         Ok(Some(Change::SetDrain(SetDrain { broker: broker.clone(), drained: true })))
     }
 
+    /// Says which broker name a name that is not registered was probably meant to be.
+    fn mistaken_for(&self, typed: &Name) -> Option<String> {
+        let mut processes = self.table.live_brokers().filter(|_| self.table.group(typed).is_none());
+        let at_address = processes.find(|(key, _)| {
+            key.address == *typed || key.address.rsplit_once(':').is_some_and(|(host, _)| typed == host)
+        });
+        let at_address = at_address.map(|(_, live)| format!("{typed} is the address of {}", live.broker));
+        at_address.or_else(|| near_miss(typed, self.table.groups().map(|(name, _)| name)))
+    }
+
     fn undrain(&mut self, broker: &Name) -> Planned {
         if self.table.drain(broker).is_none() {
             return match self.table.group(broker) {
                 Some(_) => self.unchanged(format!("{broker} is not drained")),
-                None => Err(format!("no broker named {broker} is drained or registered; check the name")),
+                None => {
+                    let hint = hint(broker, self.table.drains().map(|(name, _)| name));
+                    Err(format!("no broker named {broker} is drained or registered; check the name{hint}"))
+                }
             };
         }
         if health::is_wiped(self.table, broker) {
@@ -151,8 +174,10 @@ impl Planner<'_> {
             .filter(|(key, live)| live.broker == *subject || key.address == *subject);
         let keys: Vec<BrokerKey> = found.map(|(key, _)| key.clone()).collect();
         if keys.is_empty() {
+            let hint =
+                hint(subject, self.table.live_brokers().flat_map(|(key, live)| [&live.broker, &key.address]));
             return Err(format!(
-                "no registered broker has the name or address {subject}, so there is nothing to remove"
+                "no registered broker has the name or address {subject}, so there is nothing to remove{hint}"
             ));
         }
         Ok(keys)
@@ -185,7 +210,8 @@ impl Planner<'_> {
 
     fn delete_topic(&mut self, topic: &Name, cluster: Option<&Name>) -> Planned {
         if self.table.topic_row(topic).is_none() {
-            return Err(format!("there is no topic {topic}"));
+            let hint = hint(topic, self.table.topic_rows().map(|row| row.name));
+            return Err(format!("there is no topic {topic}{hint}"));
         }
         let command = DeleteTopic { topic: topic.clone(), cluster: cluster.cloned() };
         let affected = self.table.plan_delete_topic(&command);
@@ -212,6 +238,9 @@ impl Planner<'_> {
         }
         self.check_distinct_addresses(&view)?;
         self.warn_of_unknown_addresses(&view);
+        if let Some(mistake) = near_miss(name, self.table.address_views().map(|(name, _)| name)) {
+            self.report.warn("near-miss", format!("{mistake}; this is another view"));
+        }
         for (typed, stored) in spec.truncated_networks() {
             self.report
                 .warn("network-truncated", format!("{typed} is stored as {stored}; check its prefix length"));

@@ -165,3 +165,18 @@ fn replacing_a_view_shows_what_it_removes() {
     let replaced = set_view(&mut fleet, "v", "11.0.0.0/8", ["b", "y"]).unwrap();
     assert!(replaced.warnings[0].text.ends_with(": 10.0.0.0/8, a=y"), "{replaced:?}");
 }
+
+#[test]
+fn near_miss_of_a_name_is_reported_even_with_force() {
+    let mut fleet = Fleet::new();
+    for typed in ["A", "a\u{200b}", "a:1"] {
+        let refusal = simple(&mut fleet, Verb::Drain, typed).unwrap_err();
+        assert!(!refusal.contains("--force"), "{refusal}");
+        let forced = Operation { force: true, ..Operation::new(Verb::Drain, Some(typed)) };
+        assert_eq!(codes(&run(&mut fleet, &forced, &Observations::default()).unwrap()), ["near-miss"]);
+    }
+    assert!(simple(&mut fleet, Verb::Evict, "B").unwrap_err().contains(r#"is not "b""#));
+    assert!(simple(&mut fleet, Verb::DeleteTopic, "Shared").unwrap_err().contains(r#"is not "shared""#));
+    set_view(&mut fleet, "office", "10.0.0.0/8", ["a", "x"]).unwrap();
+    assert_eq!(codes(&set_view(&mut fleet, "Office", "11.0.0.0/8", ["a", "x"]).unwrap()), ["near-miss"]);
+}

@@ -1,0 +1,40 @@
+//! Names that were probably meant to be another name.
+
+use super::text::{ascii_punctuation, is_blank, undecorated};
+
+/// Returns a sentence about the first of `names` that differs from `typed` only in case, blanks, quotes or the width
+/// of its punctuation. Invisible characters are shown as escapes.
+pub(crate) fn near_miss(typed: &str, names: impl IntoIterator<Item = impl AsRef<str>>) -> Option<String> {
+    let folded = |name: &str| ascii_punctuation(undecorated(name)).replace(is_blank, "").to_lowercase();
+    let wanted = folded(typed);
+    let mut found = None;
+    for name in names {
+        if name.as_ref() == typed {
+            return None;
+        }
+        if found.is_none() && folded(name.as_ref()) == wanted {
+            found = Some(format!("{typed:?} is not {:?}, which exists", name.as_ref()));
+        }
+    }
+    found
+}
+
+/// Like [`near_miss`], as the end of an error message. Empty if there is none.
+pub(crate) fn hint(typed: &str, names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    near_miss(typed, names).map_or_else(String::new, |sentence| format!(" ({sentence})"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_name_that_looks_the_same_is_a_near_miss() {
+        for typed in ["Broker-A", "broker-a ", "broker\u{200b}-a", "“broker-a”", "broker-a\r"] {
+            assert!(near_miss(typed, ["other", "broker-a"]).is_some(), "{typed:?}");
+        }
+        assert_eq!(hint("a\u{200b}", ["a"]), r#" ("a\u{200b}" is not "a", which exists)"#);
+        assert_eq!(near_miss("broker-b", ["broker-a"]), None);
+        assert_eq!(near_miss("a", ["A", "a"]), None);
+    }
+}

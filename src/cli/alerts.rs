@@ -25,7 +25,7 @@ enum Action {
         /// Alert key, as listed by `alerts`
         key: String,
         /// How long the acknowledgment lasts, such as 30m or 2d
-        #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = humantime::parse_duration)]
+        #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = super::arguments::whole_seconds)]
         time: Duration,
         #[command(flatten)]
         target: Target,

@@ -7,6 +7,7 @@ use crate::util::text;
 use std::sync::OnceLock;
 
 static IDENTITY: OnceLock<Identity> = OnceLock::new();
+static FILES: OnceLock<Vec<String>> = OnceLock::new();
 
 #[derive(Debug, clap::Args)]
 #[group(id = "identity")]
@@ -46,9 +47,16 @@ pub(super) fn get() -> &'static Identity {
     IDENTITY.get_or_init(Identity::default)
 }
 
+/// Returns the files that the identity was loaded from.
+pub(super) fn files() -> &'static [String] {
+    FILES.get_or_init(Vec::new)
+}
+
 impl Args {
     /// Loads the credential files. Called before any command runs.
     pub(super) fn load(self) -> Result<(), String> {
+        let files = [&self.token_file, &self.secret_key_file, &self.cacert, &self.cert, &self.cert_key];
+        FILES.get_or_init(|| files.into_iter().flatten().cloned().collect());
         let credentials = ClientCredentials {
             token_file: self.token_file,
             access_key: self.access_key,

@@ -284,6 +284,7 @@ async fn import(file: &Path, target: &Target) -> Result<(), Failure> {
 }
 
 async fn export(file: &Path, stale: bool, target: &Target) -> Result<(), Failure> {
+    super::arguments::check_output(file, None)?;
     let path = if stale { "/api/v1/kv" } else { "/api/v1/kv?linearizable=true" };
     let config = KvConfigFile { config_table: http::table(target, path).await? };
     if file.as_os_str() == "-" {

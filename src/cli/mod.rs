@@ -3,6 +3,7 @@
 //! nodes.
 
 mod alerts;
+mod arguments;
 mod bench;
 mod brokers;
 mod cause;

@@ -172,6 +172,7 @@ fn print_set(key: &str, value: &str, target: &Target) -> Result<(), Failure> {
 }
 
 async fn export(file: &Path, stale: bool, target: &Target) -> Result<(), Failure> {
+    super::arguments::check_output(file, None)?;
     let mode = if stale { ReadMode::Local } else { ReadMode::Linearizable };
     let read =
         async |address: &str| Client::connect(address, target.timeout()).await?.settings_in(mode).await;

@@ -33,7 +33,7 @@ pub(crate) struct Args {
     #[arg(long)]
     hash: bool,
     /// Wait up to this long, such as 60s, for the cluster to become healthy
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = super::arguments::duration)]
     wait: Option<Duration>,
     /// Also exit with code 5 if a broker is marked, a topic has no writable queue, or their health is unknown
     #[arg(long)]

@@ -214,3 +214,44 @@ fn near_miss_of_an_existing_name_gets_a_warning() {
     assert!(!warns(&format!("users put ops --role admin --secret-from {secret}")));
     assert!(warns(&format!("users put Ops --role admin --secret-from {secret}")));
 }
+
+#[test]
+fn output_never_overwrites_an_input() {
+    let dir = tempfile::tempdir().unwrap();
+    let history = crate::chaos::empty_history(dir.path());
+    let [secret, link] = ["secret", "link"].map(|name| dir.path().join(name).display().to_string());
+    std::fs::write(&secret, "sesame-123").unwrap();
+    std::os::unix::fs::symlink(&secret, &link).unwrap();
+    let signed = ["--access-key", "ops", "--secret-key-file", &link, "-n", "127.0.0.1:0"];
+    for command in [
+        vec!["chaos", "check", &history, "--report", &history],
+        [&["backup", &secret][..], &signed].concat(),
+        [&["kv", "export", &secret][..], &signed].concat(),
+        [&["settings", "export", &secret][..], &signed].concat(),
+    ] {
+        let (code, text) = failure_of(&command);
+        assert!(code == 2 && text.contains("would overwrite"), "{command:?}: {text}");
+    }
+}
+
+#[test]
+fn argument_that_means_something_else_is_not_taken_silently() {
+    let said =
+        |command: &str| failure_of(&format!("{command} -n 127.0.0.1:0").split(' ').collect::<Vec<_>>()).1;
+    assert!(said("backup list").contains("write ./list"));
+    assert!(said("alerts ack disk-1 --for 500ms").contains("at least 1s"));
+    assert_eq!(said("alerts ack disk-1 --for 1M").matches("means months").count(), 1);
+    assert!(!said("alerts ack disk-1 --for 1m").contains("months"));
+}
+
+#[test]
+fn history_that_an_editor_has_saved_gives_the_same_verdict() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = crate::chaos::stale_read_history(dir.path());
+    let clean = run(&["chaos", "check", &path]);
+    let saved = format!("\u{feff}{}\r\n \r\n", std::fs::read_to_string(&path).unwrap().replace('\n', "\r\n"));
+    for bytes in [saved.clone().into_bytes(), saved.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
+        std::fs::write(&path, bytes).unwrap();
+        assert_eq!(run(&["chaos", "check", &path]), clean);
+    }
+}

@@ -2,10 +2,10 @@
 
 use crate::cli::Failure;
 use crate::cli::replicas::GroupState;
+use crate::util::text;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::{BufRead, BufReader};
 use std::path::Path;
 
 /// Microseconds since the start of the run, on the monotonic clock of the one process that records it.
@@ -15,6 +15,8 @@ pub(super) const SECOND: Micros = 1_000_000;
 pub(super) type Slot = usize;
 /// The version of the file format.
 pub(super) const FORMAT: u32 = 1;
+/// A day of a run with three nodes takes about 5 GB.
+const FILE_BYTES_MAX: u64 = 16 << 30;
 
 /// One line of the file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -243,11 +245,13 @@ impl History {
             let path = path.display();
             Failure::refused(format!("cannot read {path}: {why}. Pass the history.jsonl of a chaos run."))
         };
-        let file = std::fs::File::open(path).map_err(|e| invalid(e.to_string()))?;
-        let mut lines = (1..).zip(BufReader::new(file).lines()).peekable();
+        let file = std::fs::File::open(path).and_then(|file| text::read_bounded(file, FILE_BYTES_MAX));
+        let lines = text::lines(&file.map_err(|e| invalid(e.to_string()))?);
+        let mut lines = lines.iter().filter(|line| !line.trimmed().is_empty()).peekable();
         let mut records = Vec::new();
-        while let Some((number, line)) = lines.next() {
-            match serde_json::from_str(&line.map_err(|e| invalid(e.to_string()))?) {
+        while let Some(line) = lines.next() {
+            let number = line.number;
+            match serde_json::from_slice(line.trimmed()) {
                 Ok(record) => records.push(record),
                 // A killed run can leave a truncated last line.
                 Err(error) if error.is_eof() && lines.peek().is_none() => {}

@@ -40,6 +40,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
 }
 
 fn check(file: &Path, page: Option<&Path>) -> Result<(), Failure> {
+    page.map_or(Ok(()), |page| super::arguments::check_output(page, Some(file)))?;
     let history = History::read(file)?;
     let verdict = checker::check(&history);
     let report = report::Report::new(&history, &verdict);

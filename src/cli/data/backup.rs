@@ -4,7 +4,7 @@ use super::backup_directory::BackupDirectory;
 use super::report::Report;
 use crate::admin::backup_schedule::ScheduleReport;
 use crate::cli::output::{self, Format};
-use crate::cli::{Failure, http, stop_signal, target::Target, why};
+use crate::cli::{Failure, arguments, http, stop_signal, target::Target, why};
 use clap::Subcommand;
 use hyper::{Method, StatusCode};
 use indicatif::{HumanBytes, ProgressBar};
@@ -68,7 +68,7 @@ fn parse_keep(text: &str) -> Result<NonZeroUsize, String> {
 }
 
 fn parse_max_age(text: &str) -> Result<Duration, String> {
-    let age = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    let age = arguments::duration(text)?;
     if age.as_secs() == 0 { Err("expected at least 1s".to_owned()) } else { Ok(age) }
 }
 
@@ -79,6 +79,9 @@ fn parse_max_age(text: &str) -> Result<Duration, String> {
 pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
     if let Some(Action::Show { file, json }) = &args.action {
         return open(file)?.0.print(*json);
+    }
+    if let Some(file) = &args.file {
+        check_file_name(file)?;
     }
     let stored = async {
         // Reported first, so that a job that never succeeds raises the alert too.
@@ -100,6 +103,19 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         () = report_to_cluster(args, true) => {}
     }
     report.print(args.target.format() == Format::Json)
+}
+
+/// A backup has the users' secrets, so a guess at a subcommand must not leave one behind.
+fn check_file_name(file: &Path) -> Result<(), Failure> {
+    const VERBS: &str =
+        "list ls status info show verify check create save take now run restore delete prune help";
+    let name = file.to_string_lossy();
+    if VERBS.split(' ').any(|verb| verb.eq_ignore_ascii_case(&name)) {
+        return Err(Failure::arguments(format!(
+            "backup has no subcommand {name}; for a file of that name, write ./{name}"
+        )));
+    }
+    arguments::check_output(file, None)
 }
 
 /// Implements `--alert-after`. A failure is only a warning: the backup matters more, and a missing report

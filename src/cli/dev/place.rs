@@ -4,6 +4,7 @@ use super::Args;
 use crate::cli::{Failure, output};
 use crate::node::config::{HTTP_PORT_DISTANCE, PEER_PORT_DISTANCE};
 use crate::server::Port;
+use crate::util::text;
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::path::Path;
@@ -59,7 +60,8 @@ fn former_size(data: &Path) -> Option<u16> {
         drop(std::fs::remove_file(record));
         return None;
     };
-    let recorded = std::fs::read_to_string(&record).ok().and_then(|text| text.trim().parse().ok());
+    let recorded =
+        text::read(&record, 1024).ok().and_then(|lines| text::trim(&lines.first()?.text()).parse().ok());
     if recorded.is_none() {
         // Only advice depends on it.
         drop(std::fs::write(record, format!("{directories}\n")));

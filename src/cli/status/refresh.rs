@@ -12,11 +12,11 @@ use storage::runtime::{Runtime, SystemRuntime};
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 pub(super) fn parse_interval(text: &str) -> Result<Duration, String> {
-    match humantime::parse_duration(text) {
-        Ok(interval) if interval >= INTERVAL_MIN => Ok(interval),
-        Ok(_) => Err(format!("the minimum is {}", humantime::format_duration(INTERVAL_MIN))),
-        Err(error) => Err(error.to_string()),
+    let interval = crate::cli::arguments::duration(text)?;
+    if interval < INTERVAL_MIN {
+        return Err(format!("the minimum is {}", humantime::format_duration(INTERVAL_MIN)));
     }
+    Ok(interval)
 }
 
 /// Runs until Ctrl-C or SIGTERM. Fails only if stdout does.

@@ -63,9 +63,17 @@ impl Cause {
         }
     }
 
-    /// What an operator can do, printed below the message.
-    pub(crate) fn advice(self) -> Option<&'static str> {
+    /// What an operator can do, printed below the message. It does not name `command`, which has just failed, or a
+    /// flag that it lacks.
+    pub(crate) fn advice(self, command: &str) -> Option<&'static str> {
         Some(match self {
+            Self::Unreachable | Self::PortClosed | Self::WrongPort if command == "drain" => {
+                "is it running? Set the address of its HTTP port (by default 10076) with --http"
+            }
+            Self::Unreachable | Self::PortClosed if command == "chaos" => "is it running? Check --addr",
+            Self::NoLeader if ["status", "alerts"].contains(&command) => {
+                "is a majority running? See `raft-namesrv docs lost-quorum`"
+            }
             Self::Unreachable => "is it running? Set the address with --addr or NAMESRV_ADDR",
             Self::PortClosed => {
                 "is it running? Set the address with --addr or NAMESRV_ADDR. A node that is not ready closes its \

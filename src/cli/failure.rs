@@ -5,6 +5,10 @@ use crate::node::RunError;
 use crate::node::logging::LogFormat;
 use hyper::StatusCode;
 use std::io;
+use std::sync::OnceLock;
+
+/// The name of the command that this process runs.
+pub(super) static COMMAND: OnceLock<String> = OnceLock::new();
 
 /// A failed command.
 #[derive(Debug)]
@@ -61,7 +65,7 @@ impl Failure {
     }
 
     pub(super) fn advice(&self) -> Option<&'static str> {
-        self.cause?.advice()
+        self.cause?.advice(COMMAND.get().map_or("", String::as_str))
     }
 
     /// Returns the stable error code used in JSON output.

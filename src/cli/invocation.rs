@@ -1,6 +1,6 @@
 //! Parses the process's arguments and environment into a command.
 
-use super::{Cli, Command, help, output, serve};
+use super::{Cli, Command, failure, help, output, serve};
 use clap::{Arg, CommandFactory, FromArgMatches};
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -83,6 +83,7 @@ fn parse_with(mut arguments: Vec<OsString>, client_variables: bool) -> Result<Cl
         command = command.mut_subcommand("serve", with_java_options);
     }
     let matches = command.try_get_matches_from(arguments)?;
+    failure::COMMAND.get_or_init(|| matches.subcommand_name().unwrap_or_default().to_owned());
     let mut cli = Cli::from_arg_matches(&matches)?;
     if let (true, Command::Serve(args)) = (is_drop_in, &mut cli.command) {
         args.is_drop_in = true;

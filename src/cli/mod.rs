@@ -141,6 +141,12 @@ pub fn main() -> ExitCode {
         Err(StartError::Usage(error)) => {
             if error.use_stderr() {
                 output::failure_as_json(&Failure::arguments(error.to_string().trim().to_owned()));
+                // The parsers' messages may quote the argument in any way.
+                if let Some(argument) = unprintable_arguments().next() {
+                    let why = error.kind().as_str().unwrap_or("invalid usage");
+                    let message = format!("{why}; {argument:?} has an unprintable character. See --help");
+                    return report_failure(&Failure::arguments(message));
+                }
             }
             error.exit()
         }
@@ -203,13 +209,28 @@ fn report_failure(failure: &Failure) -> ExitCode {
         let advice = failure.advice().map_or_else(String::new, |advice| format!("\n  {advice}"));
         let text = format!("raft-namesrv: {}{advice}\n", failure.message);
         let text = match failure.log_format {
-            LogFormat::Text => printable(&text, Keep::LineBreaks).into_owned(),
+            LogFormat::Text => {
+                // A message has line breaks of its own, but those of an argument must not start a line.
+                let escape = |text: String, raw: String| text.replace(&raw, &printable(&raw, Keep::Nothing));
+                let arguments = unprintable_arguments().filter(|raw| !raw.trim().is_empty());
+                printable(&arguments.fold(text, escape), Keep::LineBreaks).into_owned()
+            }
             LogFormat::Json => logging::json_line(tracing::Level::ERROR, text.trim_end()) + "\n",
         };
         // Do not block on a full pipe: the supervisor cannot restart a node until it has exited.
         logging::briefly(move || drop(io::stderr().write_all(text.as_bytes())));
     }
     ExitCode::from(failure.exit_code)
+}
+
+/// Returns the arguments, or the values of `--flag=value`, that a terminal would not show as they are.
+fn unprintable_arguments() -> impl Iterator<Item = String> {
+    let values = std::env::args_os().skip(1).map(|argument| {
+        let argument = argument.to_string_lossy();
+        let value = argument.strip_prefix("--").and_then(|flag| flag.split_once('='));
+        value.map_or(&*argument, |(_, value)| value).to_owned()
+    });
+    values.filter(|value| printable(value, Keep::Nothing) != *value)
 }
 
 /// Resolves on Ctrl-C or SIGTERM.

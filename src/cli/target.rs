@@ -204,8 +204,24 @@ pub(crate) fn combine_failures(failures: Vec<Failure>) -> Failure {
     let http_status = failures.first().and_then(|failure| failure.http_status);
     let http_status =
         http_status.filter(|_| failures.iter().all(|failure| failure.http_status == http_status));
-    let messages: Vec<String> = failures.into_iter().map(|failure| failure.message).collect();
-    Failure { exit_code, cause, http_status, ..Failure::refused(messages.join("\n")) }
+    Failure { exit_code, cause, http_status, ..Failure::refused(merge_messages(&failures)) }
+}
+
+/// Joins messages. Those that differ only in the `HOST:PORT: ` at their start become one.
+fn merge_messages(failures: &[Failure]) -> String {
+    let mut merged: Vec<(Vec<&str>, &str)> = Vec::new();
+    for Failure { message, .. } in failures {
+        let parts = message.split_once(": ").filter(|(start, _)| start.contains(':') && !start.contains(' '));
+        let (address, text) = parts.map_or((None, &**message), |(address, text)| (Some(address), text));
+        match merged.iter_mut().find(|(_, known)| *known == text) {
+            Some((addresses, _)) => addresses.extend(address),
+            None => merged.push((address.into_iter().collect(), text)),
+        }
+    }
+    let line = |(addresses, text): &(Vec<&str>, &str)| {
+        if addresses.is_empty() { (*text).to_owned() } else { format!("{}: {text}", addresses.join(", ")) }
+    };
+    merged.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
@@ -240,5 +256,13 @@ mod tests {
             let error = text.parse::<Addresses>().unwrap_err();
             assert!(error.contains(why), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn refusal_that_all_nodes_give_is_printed_once() {
+        let messages =
+            ["a:1: code 1: no", "b:1: code 1: no", "cannot connect to c:1: down", "usage", "usage"];
+        let combined = combine_failures(messages.map(|message| Failure::refused(message.to_owned())).into());
+        assert_eq!(combined.message, "a:1, b:1: code 1: no\ncannot connect to c:1: down\nusage");
     }
 }

@@ -255,3 +255,33 @@ fn history_that_an_editor_has_saved_gives_the_same_verdict() {
         assert_eq!(run(&["chaos", "check", &path]), clean);
     }
 }
+
+#[test]
+fn advice_names_neither_the_command_nor_a_flag_that_it_lacks() {
+    let (_, text) = failure_of(&["drain", "--http", &free_address()]);
+    assert!(text.contains("with --http") && !text.contains("--addr"), "{text}");
+    let (_, text) = failure_of(&["chaos", "--faults", "none", "-n", &free_address()]);
+    assert!(text.contains("Check --addr") && !text.contains("NAMESRV_ADDR"), "{text}");
+
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = crate::process::cluster(dir.path());
+    nodes.truncate(1);
+    until("status advises the runbook alone", || {
+        let text = String::from_utf8(run(&["status", "--http", &nodes[0].http()]).stderr).unwrap();
+        text.contains("lost-quorum") && !text.contains("raft-namesrv status")
+    });
+}
+
+#[test]
+fn arguments_in_errors_are_escaped() {
+    let forged = "x\nhealthy\u{202e}";
+    for command in [
+        &["kv", "import", forged][..],
+        &["status", "--wait", forged],
+        &[forged],
+        &["status", &format!("--addr={forged}")],
+    ] {
+        let (_, text) = failure_of(command);
+        assert!(text.contains(r"x\nhealthy\u{202e}") && !text.contains("\nhealthy"), "{text}");
+    }
+}

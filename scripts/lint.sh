@@ -3,7 +3,7 @@
 #   scripts/lint.sh [LANGUAGE...]        without a language: all
 # shell       shellcheck
 # python      ruff; mypy outside tests/
-# javascript  eslint; tsc outside tests/
+# javascript  eslint; tsc outside tests/, with the types of the OpenAPI document
 # go          go vet
 # The files in scripts/lint/exempt.txt are not checked. Needs scripts/install-build-deps.sh lint, and Node.js 20 or later.
 # The last line is 'N passed, N failed'; the exit code is 1 if any failed.
@@ -55,6 +55,7 @@ for language in "$@"; do
       ;;
     javascript)
       npm ci --prefix scripts/lint --ignore-scripts --no-audit --no-fund >/dev/null
+      openapi-typescript src/admin/openapi.yaml --output src/admin/page/openapi.d.ts >/dev/null
       lint "$(files '*.js' '*.mjs')" eslint --config scripts/lint/eslint.config.js
       lint "$(files '*.js' '*.mjs' '*.ts' ':!tests/')" tsc --noEmit --strict --allowJs --checkJs --skipLibCheck \
         --target es2022 --module nodenext

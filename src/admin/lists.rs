@@ -6,7 +6,7 @@ mod topics;
 
 use super::api::{route_body, route_json};
 use super::history::RecordView;
-use crate::namesrv::health::is_writable;
+use crate::namesrv::health::accepts_writes;
 use crate::node::RunningNode;
 use crate::security::access::AuditQuery;
 use order::{directed, first, natural};
@@ -96,10 +96,14 @@ impl Lookup {
 }
 
 fn route(table: &RouteInfo, topic: &str) -> Value {
+    let queues = table.topic_row(topic).into_iter().flat_map(|topic| topic.queues());
+    let open = queues.filter(|(broker, queues)| accepts_writes(table, broker, *queues));
+    let writable_on: Vec<_> = open.map(|(broker, _)| broker).collect();
     json!({
         "revision": table.revision().map(|id| id.index),
         "route": route_json(&route_body(table, topic)),
-        "writable": table.topic_row(topic).is_some_and(|topic| is_writable(table, topic)),
+        "writable": !writable_on.is_empty(),
+        "writableOn": writable_on,
     })
 }
 

@@ -1028,6 +1028,7 @@ components:
         revision: {$ref: "#/components/schemas/Revision"}
         route: {$ref: "#/components/schemas/Route"}
         writable: {type: boolean, description: "Whether producers have a queue to send to; absent in older releases"}
+        writableOn: {type: array, items: {type: string}, description: "The broker names that they send to; absent in older releases"}
 
     Route:
       description: >-

@@ -47,7 +47,20 @@ test('a broker name whose only process died is lost', async (t) => {
   await text('No longer in this route: broker-b lost');
   await page.locator('#health').getByRole('link').click();
   await until(firstCells, ['broker-b']);
-  await row(/^broker-b lost no master shop/);
+  await row(/^broker-b lost no master shop .* \(master, lost\)$/);
+});
+
+test('a master whose slave has died may refuse sends', async (t) => {
+  await Broker.start(t, { name: 'broker-d', topics: TOPICS });
+  const slave = await Broker.start(t, { name: 'broker-d', id: 1, topics: TOPICS });
+  slave.die();
+  await open('route?topic=orders');
+  await health('1 broker name with one copy left');
+  await text('Sends may be refused by 1 with one copy left');
+  await follow('broker-d');
+  await text(/The slave 1 was at \S+:\d+/);
+  await inspect('dead-slave');
+  await slave.register();
 });
 
 test('a drain is a notice, unless it leaves a topic without a writable queue', async (t) => {
@@ -87,7 +100,7 @@ test('overdue, held and unknown marks are shown in words', async (t) => {
   // On real brokers, the first two last only until a timeout.
   const group = (broker, marks) => ({ broker, cluster: 'shop', topics: 2, marks, members: [] });
   const groups = [group('late', ['overdue']), group('kept', ['overdue', 'held'])];
-  await intercept(t, '**/api/v1/fleet*', (route) => route.fulfill({ json: { groups, unwritableTopics: { count: 0, names: [] } } }));
+  await intercept(t, '**/api/v1/fleet*', async (route) => route.fulfill({ json: { ...await (await route.fetch()).json(), groups } }));
   await open('brokers');
   await row(/^kept held by the eviction guard heartbeat overdue shop/);
   await row(/^late heartbeat overdue shop/);

@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { offenses } from './support/browser.js';
 
 import './browsing.js';
+import './orientation.js';
 import './history.js';
 import './sorting.js';
 import './charts.js';

@@ -47,7 +47,8 @@ const drainDetails = ({ drainedBy, drainedUnixMs }) => [
 
 /** @type {(group: Group) => Content} */
 const markNotices = (group) => bySeverity(group.marks).map(({ id, level, text, meaning }) =>
-  notice(level, element('strong', { class: 'sentence' }, `${text}.`), ' ', meaning, id === 'drained' && drainDetails(group)));
+  notice(level, element('strong', { class: 'sentence' }, `${text}.`), ' ', meaning, id === 'drained' && drainDetails(group),
+    id.endsWith('lost') && group.lost?.map(({ id, address }) => ` The ${role(id)} was at ${address}.`)));
 
 /** @type {(place: Place, group: Group) => Content} */
 const registration = (place, group) => [

@@ -36,7 +36,10 @@ const TABLE = {
     {
       head: 'Addresses', id: 'address', layout: 'bare',
       by: (group) => group.members[0]?.address,
-      cell: (group) => group.members.map(({ id, address }) => block(`${address} (${role(id)})`)),
+      cell: ({ members, lost }) => [
+        members.map(({ id, address }) => block(`${address} (${role(id)})`)),
+        lost?.map(({ id, address }) => block(`${address} (${role(id)}, lost)`)),
+      ],
     },
   ],
 };

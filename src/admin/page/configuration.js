@@ -63,7 +63,9 @@ const SETTINGS_PAGE_ITEMS = 1000;
 /** @type {(context: Context) => Promise<Content>} */
 export async function settingsView(context) {
   const all = await context.api('settings');
-  const [cluster, node] = [all.cluster, all.node].map((list) => matching(context, list, ({ name }) => [name]));
+  /** @type {Setting[][]} */
+  const lists = [all.cluster, all.node];
+  const [cluster, node] = lists.map((list) => matching(context, list, ({ name }) => [name]));
   return [
     element('p', { class: 'count' }, `${cluster.length} cluster settings, ${node.length} node settings`),
     heading('Cluster settings'),

@@ -33,22 +33,29 @@ export const duration = (ms) => scaled(ms, { s: 1e3, min: 6e4, h: 36e5, d: 864e5
 /** @type {(count: number | null | undefined) => Content} */
 export const bytes = (count) => scaled(count, { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 });
 
+const MINUTE_MS = 60000;
+
 /**
- * Splits a time into day and time of day, in UTC like the logs. Another machine's clock may report any number.
- * @type {(unixMs: number) => { day: string, clock: Content }}
+ * Splits a time into the browser's day, time of day and zone. The tooltip has UTC, as the logs do. Another
+ * machine's clock may report any number.
+ * @type {(unixMs: number) => { day: string, clock: Content, zone?: string }}
  */
 export function timeParts(unixMs) {
   if (unixMs === 0) return { day: 'Bootstrap', clock: null };
-  const text = new Date(unixMs).toJSON();
-  if (!text) return { day: `${unixMs} ms`, clock: null };
-  const [day, clock] = text.split('T');
-  return { day, clock: element('time', { datetime: text }, clock.slice(0, 8)) };
+  const date = new Date(unixMs);
+  const minutes = -date.getTimezoneOffset();
+  const [utc, local] = [date.toJSON(), new Date(unixMs + minutes * MINUTE_MS).toJSON()];
+  if (!utc || !local) return { day: `${unixMs} ms`, clock: null };
+  const [day, clock] = local.split('T');
+  const offset = new Date(Math.abs(minutes) * MINUTE_MS).toJSON().slice(11, 16);
+  const zone = minutes === 0 ? 'UTC' : `UTC${minutes < 0 ? '-' : '+'}${offset}`;
+  return { day, clock: element('time', { datetime: utc, title: utc }, clock.slice(0, 8)), zone };
 }
 
 /** @type {(unixMs: number) => Content} */
 export function time(unixMs) {
-  const { day, clock } = timeParts(unixMs);
-  return element('span', { class: 'whole' }, clock ? [day, ' ', clock, ' UTC'] : day);
+  const { day, clock, zone } = timeParts(unixMs);
+  return element('span', { class: 'whole' }, clock ? [day, ' ', clock, ' ', zone] : day);
 }
 
 /** @type {(id: number | string) => string} */

@@ -1,9 +1,10 @@
 // Shows the view that the URL names, and keeps it current.
 
-/** @import { Place, Status } from './types.js' */
+/** @import { Cluster, Place, Status } from './types.js' */
 import { jsonApi } from './api.js';
 import { badge, notice, update } from './dom.js';
 import { time } from './format.js';
+import { hasLegend, learnLegend } from './marks.js';
 import { FIRST_PAGE, currentPlace, href, toggled } from './place.js';
 import { sample } from './traffic.js';
 import { verdict } from './verdict.js';
@@ -11,6 +12,7 @@ import { views } from './views.js';
 
 const REFRESH_MS = 2000;
 const TYPING_PAUSE_MS = 200;
+const CLUSTER_ID_DIGITS = 8;
 
 const part = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 const live = /** @type {HTMLInputElement} */ (part('live'));
@@ -40,6 +42,21 @@ function showSource({ nodeId, ready, leader }) {
   update(part('updated'), `Read only. From node ${nodeId} at `, time(Date.now()), '.');
 }
 
+/**
+ * The first member's host and the start of the cluster's ID. Every node gives the same name.
+ * @type {(cluster: Cluster, status: Status) => string}
+ */
+function clusterName({ nodes: [first] }, { clusterId }) {
+  const host = (first.clientAddress ?? first.peerAddress)?.replace(/:\d+$/, '');
+  return [host, clusterId && `(${clusterId.slice(0, CLUSTER_ID_DIGITS)})`].filter(Boolean).join(' ');
+}
+
+/** @type {(name: string | null) => void} */
+function showName(name) {
+  update(part('cluster'), name);
+  document.title = [part('title').textContent, name, 'raft-namesrv'].filter(Boolean).join(' · ');
+}
+
 async function refresh({ announce = false } = {}) {
   cancel();
   const { signal } = (loading = new AbortController());
@@ -48,17 +65,18 @@ async function refresh({ announce = false } = {}) {
     ...place(),
     api,
     cluster: api('cluster'),
-    marked: api('fleet', { marked: true, stale: true }).catch(() => null),
+    marked: api('fleet', { marked: true, stale: true }).then(learnLegend).catch(() => null),
     // Every view samples, so that the charts have no gaps when the user returns to them.
     sampled: sample(signal),
   };
   try {
-    const [cluster, fleet, status, content] =
-      await Promise.all([context.cluster, context.marked, api('status'), views[context.view].show(context)]);
+    const shown = Promise.resolve(hasLegend() || context.marked).then(() => views[context.view].show(context));
+    const [cluster, fleet, status, content] = await Promise.all([context.cluster, context.marked, api('status'), shown]);
     if (signal.aborted) return;
     update(part('health'), verdict(cluster, fleet));
     update(part('view'), content);
     showSource(status);
+    showName(clusterName(cluster, status));
     if (announce) update(part('found'), part('view').querySelector('.count')?.textContent);
     part('view').classList.remove('outdated');
   } catch (error) {
@@ -75,7 +93,7 @@ function open() {
   const { view, query } = place();
   const { title, search: placeholder, under = view } = views[view];
   update(part('title'), title(query));
-  document.title = `${title(query)} · raft-namesrv`;
+  showName(part('cluster').textContent);
   for (const tab of document.querySelectorAll('nav a')) {
     tab.ariaCurrent = tab.getAttribute('href') === `#${under}` ? 'page' : null;
   }

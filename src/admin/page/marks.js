@@ -1,52 +1,27 @@
-// The marks of broker names, which src/namesrv/health.rs defines.
+// The marks of broker names. The node serves their severity and wording.
 
-/** @import { Content, Fleet, Level } from './types.js' */
+/** @import { Content, Fleet, Mark } from './types.js' */
 import { badge, joined } from './dom.js';
 import { link } from './place.js';
 
-/**
- * @typedef {object} Mark
- * @property {string} id
- * @property {Level} level
- * @property {string} text
- * @property {string} phrase Follows "2 broker names".
- * @property {string} meaning
- */
-
 /** @type {Mark[]} The most severe first. */
-const MARKS = [
-  {
-    id: 'lost', level: 'bad', text: 'lost', phrase: 'lost',
-    meaning: 'The last process died within the past hour, and its queues have left the routes.',
-  },
-  {
-    id: 'no-master', level: 'bad', text: 'no master', phrase: 'without a master',
-    meaning: 'Producers cannot send to a broker name that has no master.',
-  },
-  {
-    id: 'held', level: 'bad', text: 'held by the eviction guard', phrase: 'held by the eviction guard',
-    meaning: 'A process seems dead, but the mass eviction guard keeps it in the routes.',
-  },
-  {
-    id: 'overdue', level: 'warn', text: 'heartbeat overdue', phrase: 'overdue',
-    meaning: 'A process is late with its heartbeat, and will be removed at its timeout.',
-  },
-  {
-    id: 'write-wiped', level: 'warn', text: 'write permission wiped', phrase: 'without write permission',
-    meaning: 'None of the registered queues is writable.',
-  },
-  {
-    id: 'drained', level: 'info', text: 'drained', phrase: 'drained',
-    meaning: 'Producers send elsewhere, and consumers still read the backlog.',
-  },
-];
+let legend = [];
+
+export const hasLegend = () => legend.length > 0;
+
+/** @type {(fleet: Fleet) => Fleet} */
+export function learnLegend(fleet) {
+  // An older node serves none.
+  legend = fleet.legend ?? legend;
+  return fleet;
+}
 
 /** @type {(id: string) => Mark} */
-export const markOf = (id) => MARKS.find((mark) => mark.id === id)
-  ?? { id, level: 'warn', text: id, phrase: `marked ${id}`, meaning: 'A newer release reports this mark.' };
+export const markOf = (id) => legend.find((mark) => mark.id === id)
+  ?? { id, level: 'warn', text: id, phrase: `marked ${id}`, meaning: 'Another release reports this mark.' };
 
 /** @type {(id: string) => number} */
-const rank = (id) => MARKS.findIndex((mark) => mark.id === id);
+const rank = (id) => legend.findIndex((mark) => mark.id === id);
 
 /** @type {(ids: string[]) => Mark[]} */
 export const bySeverity = (ids) => ids.toSorted((a, b) => rank(a) - rank(b)).map(markOf);
@@ -55,7 +30,7 @@ export const bySeverity = (ids) => ids.toSorted((a, b) => rank(a) - rank(b)).map
  * A sort value that puts the most severe marks first, and no marks last.
  * @type {(ids: string[]) => number}
  */
-export const urgency = (ids) => Math.min(MARKS.length, ...ids.map(rank));
+export const urgency = (ids) => Math.min(legend.length, ...ids.map(rank));
 
 /** @type {(ids: string[]) => Content} */
 export const markBadges = (ids) => joined(bySeverity(ids).map(({ level, text }) => badge(level, text)), ' ');

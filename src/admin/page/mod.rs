@@ -10,7 +10,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; c
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, type and content.
-const FILES: [(&str, &str, &str); 25] = [
+const FILES: [(&str, &str, &str); 27] = [
     ("/", "text/html; charset=utf-8", include_str!("index.html")),
     ("/page/style.css", "text/css; charset=utf-8", include_str!("style.css")),
     ("/page/main.js", SCRIPT, include_str!("main.js")),
@@ -31,6 +31,8 @@ const FILES: [(&str, &str, &str); 25] = [
     ("/page/paging.js", SCRIPT, include_str!("paging.js")),
     ("/page/place.js", SCRIPT, include_str!("place.js")),
     ("/page/route.js", SCRIPT, include_str!("route.js")),
+    ("/page/runbook.js", SCRIPT, include_str!("runbook.js")),
+    ("/page/alerts.md", "text/plain; charset=utf-8", include_str!("../../../docs/runbooks/alerts.md")),
     ("/page/table.js", SCRIPT, include_str!("table.js")),
     ("/page/timeline.js", SCRIPT, include_str!("timeline.js")),
     ("/page/topics.js", SCRIPT, include_str!("topics.js")),

@@ -61,7 +61,7 @@ const NODES = {
 
 /** @type {(alert: Alert) => Element} */
 const alertNotice = ({ key, text, acknowledgedForSeconds: seconds }) => notice(key === 'no-quorum' ? 'bad' : 'warn',
-  element('strong', {}, `Alert ${key}: `), text, seconds != null && [' (acknowledged for ', duration(seconds * 1000), ')']);
+  element('strong', {}, 'Alert ', link('alert', { key }, key), ': '), text, seconds != null && [' (acknowledged for ', duration(seconds * 1000), ')']);
 
 /** @type {(context: Context) => Promise<Content>} */
 export async function nodesView(context) {
@@ -73,9 +73,7 @@ export async function nodesView(context) {
   ]);
   const best = bestStatus(cluster);
   return [
-    block(
-      cluster.alerts.map(alertNotice),
-      cluster.alerts.length > 0 && quiet('Run ', code('raft-namesrv docs alerts'), ' for what to do.')),
+    block(cluster.alerts.map(alertNotice)),
     block(fleetNotices(fleet)),
     figures({
       Leader: best?.leader == null ? 'none' : `node ${best.leader}`,

@@ -13,28 +13,23 @@ const PERM_READ = 4;
 const PERM_WRITE = 2;
 const LISTED_NAMES_MAX = 5;
 
-/** @typedef {RouteBroker & RouteQueues} Row */
+/** @typedef {Partial<RouteBroker> & Pick<RouteBroker, 'brokerAddrs'> & RouteQueues} Registered */
+/** @typedef {Registered & { acceptsWrites: boolean }} Row */
 /** @typedef {Row & { marks: string[], differs: boolean }} MarkedRow */
 
-/** @type {(route: Route | null) => Row[]} */
+/** @type {(route: Route) => Registered[]} */
 function rowsOf(route) {
   const brokers = new Map(route?.brokerDatas.map((broker) => [broker.brokerName, broker]));
   return route?.queueDatas.map((queues) => ({ brokerAddrs: {}, ...brokers.get(queues.brokerName), ...queues })) ?? [];
 }
 
-/** @type {(row: Row) => boolean} */
+/** @type {(row: Registered) => boolean} */
 const hasMaster = (row) => '0' in row.brokerAddrs;
 
-/**
- * Producers skip a broker name without a master, whatever its permission.
- * @type {(row: Row) => boolean}
- */
-const acceptsWrites = (row) => (row.perm & PERM_WRITE) !== 0 && row.writeQueueNums > 0 && hasMaster(row);
-
 /** @type {(row: Row) => string} */
-function access(row) {
-  if ((row.perm & PERM_READ) !== 0) return acceptsWrites(row) ? 'read and write' : 'read only';
-  return acceptsWrites(row) ? 'write only' : 'no access';
+function access({ perm, acceptsWrites }) {
+  if ((perm & PERM_READ) !== 0) return acceptsWrites ? 'read and write' : 'read only';
+  return acceptsWrites ? 'write only' : 'no access';
 }
 
 /** @type {Column<MarkedRow>[]} */
@@ -58,26 +53,33 @@ const COLUMNS = [
   },
 ];
 
-/** @type {(rows: Row[], writable: boolean | undefined) => Element} */
+/** @type {(rows: MarkedRow[], writable: boolean | undefined) => Element} */
 function writability(rows, writable) {
-  const accepting = rows.filter(acceptsWrites).length;
-  if (writable ?? accepting > 0) {
-    return paragraph(`Producers can send to ${number(accepting)} of ${counted(rows.length, 'broker name')}.`);
+  const accepting = rows.filter((row) => row.acceptsWrites);
+  const alone = accepting.filter((row) => row.marks.includes('single-copy')).length;
+  if (writable ?? accepting.length > 0) {
+    return paragraph(
+      `Producers can send to ${number(accepting.length)} of ${counted(rows.length, 'broker name')}.`,
+      alone > 0 && ` Sends may be refused by ${number(alone)} with one copy left.`);
   }
   return notice('bad', element('strong', {}, 'Not writable: '), 'producers have no queue to send to.');
 }
 
-/** @type {(place: Place, nodes: Answered<RouteAnswer>[], mark: (row: Row) => MarkedRow) => Element} */
+/** @type {(place: Place, nodes: Answered<RouteAnswer>[], mark: (row: Registered) => Omit<MarkedRow, 'acceptsWrites'>) => Element} */
 function routeOn(place, nodes, mark) {
   const { route, revision, writable } = nodes[0].answer;
   const title = heading(`On ${named(nodes)}, revision ${revision ?? 0}`);
   if (!route) return block(title, paragraph('No route.'));
-  const rows = rowsOf(route);
+  const listed = nodes.find(({ answer }) => answer.writableOn)?.answer.writableOn;
+  const writableOn = listed && new Set(listed);
+  // Of older nodes, only the permission is known.
+  const rows = rowsOf(route)
+    .map((row) => ({ ...mark(row), acceptsWrites: writableOn?.has(row.brokerName) ?? (row.perm & PERM_WRITE) !== 0 }));
   const found = matching(place, rows, (row) => [row.brokerName, row.cluster, ...Object.values(row.brokerAddrs)]);
   return block(
     title,
     writability(rows, writable),
-    sortedTable(place, found.map(mark), { label: `Route on ${named(nodes)}`, columns: COLUMNS, sort: 'state' }),
+    sortedTable(place, found, { label: `Route on ${named(nodes)}`, columns: COLUMNS, sort: 'state' }),
     element('details', {},
       element('summary', {}, 'Raw response'),
       element('pre', { tabindex: 0 }, JSON.stringify(route, null, 2))));
@@ -101,7 +103,7 @@ export async function routeView(context) {
   const groups = variants(replies, (answer) => JSON.stringify(answer.route));
   const rowSets = groups.map(([{ answer }]) => new Set(rowsOf(answer.route).map((row) => JSON.stringify(row))));
   const marksOf = marksIn(fleet);
-  /** @type {(row: Row) => MarkedRow} */
+  /** @type {(row: Registered) => Omit<MarkedRow, 'acceptsWrites'>} */
   const mark = (row) => ({
     ...row,
     // The route may come from another node than the marks.

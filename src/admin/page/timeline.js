@@ -74,8 +74,8 @@ export function timeline(records, fleet) {
   /** @type {{ day: string, entries: Element[] }[]} */
   const days = [];
   for (const record of records) {
-    const { day, clock } = timeParts(record.unixMs);
-    const label = clock ? `${day} (UTC)` : day;
+    const { day, zone } = timeParts(record.unixMs);
+    const label = zone ? `${day} (${zone})` : day;
     if (days.at(-1)?.day !== label) days.push({ day: label, entries: [] });
     days[days.length - 1].entries.push(entry(record, record.broker ? marksOf(record.broker) : []));
   }

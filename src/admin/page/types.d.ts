@@ -1,6 +1,11 @@
-// The parts of the JSON API that the page reads, and the types that its modules share. Not served.
+// The types that the page's modules share. Not served. scripts/lint.sh generates openapi.d.ts from openapi.yaml.
 
 /// <reference lib="es2024" />
+
+import type { components } from './openapi.js';
+
+type Schemas = components['schemas'];
+type ClusterSetting = Schemas['Settings']['cluster'][number];
 
 /** Anything that can go into an element. Absent and false values are skipped. */
 export type Content = Node | string | number | false | null | undefined | Content[];
@@ -58,197 +63,41 @@ export interface Responses {
   cluster: Cluster;
   'cluster/route': Reply<RouteAnswer>[];
   'cluster/topics': Reply<Page<Topic>>[];
-  controller: { enabled: boolean; groups: ControlledGroup[] };
+  controller: Schemas['Controller'];
   fleet: Fleet;
   history: History;
   'kv/entries': Page<KvEntry>;
-  settings: { cluster: Setting[]; node: Setting[] };
+  settings: Schemas['Settings'];
   status: Status;
   views: AddressView[];
 }
 
-export interface Page<Item> {
-  revision: number | null;
-  total: number;
-  offset: number;
-  items: Item[];
-}
-
-export interface Reply<Answer> {
-  id: number;
-  answer?: Answer;
-  code?: string;
-  error?: string;
-}
+export type Page<Item> = Schemas['Page'] & { items: Item[] };
+export type Reply<Answer> = Schemas['MemberAnswer'] & { answer?: Answer };
 
 export interface Answered<Answer> {
   id: number;
   answer: Answer;
 }
 
-export interface Cluster {
-  healthy: boolean;
-  failureTolerance: number | null;
-  alerts: Alert[];
-  nodes: ClusterNode[];
-}
-
-export interface Alert {
-  key: string;
-  text: string;
-  acknowledgedForSeconds?: number | null;
-}
-
-export interface ClusterNode {
-  id: number;
-  status?: Status | null;
-  error?: string | null;
-  clientAddress?: string | null;
-  httpAddress?: string | null;
-}
-
-export interface Status {
-  nodeId: number;
-  clusterId: string;
-  clusterVersion: number;
-  version: string;
-  role: string;
-  leader: number | null;
-  leading: boolean;
-  ready: boolean;
-  stale: boolean;
-  drained: boolean;
-  notReadyBecause: string | null;
-  term: number;
-  revision: number | null;
-  lagEntries: number | null;
-  diskFreeBytes: number | null;
-  snapshotAgeSeconds: number | null;
-  counts: { brokers: number; topics: number };
-  members: Member[];
-}
-
-export interface Member {
-  id: number;
-  address: string;
-  voter: boolean;
-  reachable: boolean;
-  matchedIndex: number | null;
-}
-
-export interface Fleet {
-  brokerNames: number;
-  groups: Group[];
-  unwritableTopics: { count: number; names: string[] };
-}
-
-export interface Group {
-  broker: string;
-  cluster: string | null;
-  topics: number;
-  marks: string[];
-  drainedBy: string | null;
-  drainedUnixMs: number | null;
-  members: GroupMember[];
-}
-
-export interface GroupMember {
-  id: number;
-  address: string;
-  haAddress: string | null;
-  idleMs: number | null;
-  timeoutMs: number;
-  marks: string[];
-}
-
-export interface ControlledGroup {
-  broker: string;
-  cluster: string;
-  master: number | null;
-  masterEpoch: number;
-  syncStateSet: number[];
-  syncStateSetEpoch: number;
-  replicas: Replica[];
-  problem: { code: string; text: string } | null;
-}
-
-export interface Replica {
-  id: number;
-  address: string;
-  inSync: boolean;
-  alive: boolean;
-  lagBytes: number | null;
-}
-
-/** Older nodes omit `writable` and `class`. */
-export interface Topic {
-  name: string;
-  brokerNames: number;
-  readQueues: number;
-  writeQueues: number;
-  routeDigest: string;
-  writable?: boolean;
-  class?: string;
-}
-
-export interface RouteAnswer {
-  revision: number | null;
-  route: Route | null;
-  writable?: boolean;
-}
-
-export interface Route {
-  brokerDatas: RouteBroker[];
-  queueDatas: RouteQueues[];
-}
-
-export interface RouteBroker {
-  brokerName: string;
-  cluster?: string;
-  brokerAddrs: Record<string, string>;
-}
-
-export interface RouteQueues {
-  brokerName: string;
-  readQueueNums: number;
-  writeQueueNums: number;
-  perm: number;
-}
-
-export interface Change {
-  unixMs: number;
-  revision: number;
-  node: number;
-  peer: string;
-  kind: string;
-  what: string;
-  broker?: string;
-  topic?: string;
-  section?: string;
-}
-
-export interface History {
-  records: Change[];
-  leftOut: number;
-  marked?: { broker: string; marks: string[] }[];
-}
-
-export interface AddressView {
-  name: string;
-  clients: string[];
-  addresses: Record<string, string>;
-}
-
-export interface KvEntry {
-  namespace: string;
-  key: string;
-  value: string;
-  bytesLeftOut: number;
-}
-
-export interface Setting {
-  name: string;
-  value: string;
-  default?: string;
-  help?: string;
-}
+export type AddressView = Schemas['AddressView'];
+export type Alert = Schemas['ClusterAlert'];
+export type Change = Schemas['HistoryRecord'] & { section?: Schemas['Section'] };
+export type Cluster = Schemas['Cluster'];
+export type ClusterNode = Schemas['ClusterNode'];
+export type ControlledGroup = Schemas['ControlledGroup'];
+export type Fleet = Schemas['Fleet'];
+export type Group = Schemas['BrokerGroup'];
+export type GroupMember = Group['members'][number];
+export type History = Schemas['History'];
+export type KvEntry = Schemas['KvPage']['items'][number];
+export type Mark = Schemas['MarkInfo'];
+export type Member = Schemas['Member'];
+export type Replica = Schemas['Replica'];
+export type Route = Schemas['Route'];
+export type RouteAnswer = Schemas['RouteLookup'];
+export type RouteBroker = NonNullable<Route>['brokerDatas'][number];
+export type RouteQueues = NonNullable<Route>['queueDatas'][number];
+export type Setting = Pick<ClusterSetting, 'name' | 'value'> & Partial<ClusterSetting>;
+export type Status = Schemas['Status'];
+export type Topic = Schemas['Topic'];

@@ -1,7 +1,6 @@
 // The overall verdict on nodes, brokers and topics: badges for the header, and notices for the first view.
 
-/** @import { Cluster, Content, Fleet, Group } from './types.js' */
-/** @import { Mark } from './marks.js' */
+/** @import { Cluster, Content, Fleet, Group, Mark } from './types.js' */
 import { badge, element, joined, notice } from './dom.js';
 import { counted, firstOf } from './format.js';
 import { brokerLink, bySeverity, topicLink } from './marks.js';
@@ -48,8 +47,9 @@ export function verdict(cluster, fleet) {
   if (!fleet) return joined([nodesBadge(cluster), badge('warn', 'Broker health unknown')], ' ');
   const found = findings(fleet);
   const hasUnwritable = fleet.unwritableTopics.count > 0;
+  const zones = fleet.strandedZones?.length;
   const [worst, ...others] = found;
-  if (cluster.healthy && !hasUnwritable) {
+  if (cluster.healthy && !hasUnwritable && !zones) {
     if (!worst) return badge('good', 'Healthy');
     if (worst.mark.level === 'info') return link('brokers', MARKED, badge('info', `Healthy, ${summary(worst)}`));
   }
@@ -58,6 +58,7 @@ export function verdict(cluster, fleet) {
     nodesBadge(cluster),
     worst && link('brokers', MARKED, badge(worst.mark.level, [summary(worst), more > 0 && `, ${more} more marked`])),
     hasUnwritable && link('topics', UNWRITABLE, badge(unwritableLevel(found), unwritableSummary(fleet))),
+    zones > 0 && link('nodes', {}, badge('warn', `${counted(zones, 'zone')} not writable`)),
   ], ' ');
 }
 
@@ -76,5 +77,8 @@ export function fleetNotices(fleet) {
     count > 0 && notice(unwritableLevel(found),
       element('strong', {}, link('topics', UNWRITABLE, unwritableSummary(fleet)), ': '),
       someLinks(names, count, topicLink), '.'),
+    fleet.strandedZones?.map(({ zone, topics }) => notice('warn',
+      element('strong', {}, `${counted(topics.count, 'topic')} not writable in zone ${zone}: `),
+      someLinks(topics.names, topics.count, topicLink), '.')),
   ];
 }

@@ -8,6 +8,7 @@ import { kvView, settingsView } from './configuration.js';
 import { controllerView } from './controller.js';
 import { membersView, nodesView } from './nodes.js';
 import { routeView } from './route.js';
+import { alertView } from './runbook.js';
 import { historyView } from './timeline.js';
 import { topicsView } from './topics.js';
 
@@ -16,6 +17,7 @@ const BROKER_SEARCH = 'name, cluster or address';
 /** @type {Record<string, View>} */
 export const views = {
   nodes: { title: () => 'Nodes', show: nodesView },
+  alert: { title: ({ key = '' }) => `Alert ${key}`, show: alertView, under: 'nodes' },
   topics: { title: () => 'Topics', show: topicsView, search: 'topic' },
   route: { title: ({ topic = '' }) => `Route of ${topic}`, show: routeView, search: BROKER_SEARCH, under: 'topics' },
   brokers: { title: () => 'Brokers', show: brokersView, search: BROKER_SEARCH },

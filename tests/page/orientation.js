@@ -1,0 +1,40 @@
+// What tells an operator where and when they are: the cluster's name, local times, and the runbook of an alert.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { follow, inspect, intercept, open, page, text, until } from './support/browser.js';
+
+test('the header and the title name the cluster', async () => {
+  await open('members');
+  await page.locator('#cluster').filter({ hasText: /^127\.0\.0\.1 \([0-9a-f]{8}\)$/ }).waitFor();
+  const name = await page.locator('#cluster').textContent();
+  await text(`Cluster ${name.slice(-9, -1)}`);
+  await until(() => page.title(), `Members · ${name} · raft-namesrv`);
+});
+
+test('times are local', async (t) => {
+  const session = await page.context().newCDPSession(page);
+  t.after(() => session.detach());
+  await session.send('Emulation.setTimezoneOverride', { timezoneId: 'Asia/Kolkata' });
+  await open('history');
+  await text(/^\d{4}-\d\d-\d\d \(UTC\+05:30\)$/);
+  const [utc, shown] = await page.locator('#view time').first().evaluate((time) => [time.dateTime, time.textContent]);
+  assert.equal(shown, new Date(Date.parse(utc) + 330 * 60000).toJSON().slice(11, 19));
+});
+
+test('an alert links to its runbook', async (t) => {
+  await intercept(t, '**/api/v1/cluster?*', async (route) => {
+    const alerts = ['unreachable-3', 'credentials-peer-secret-2', 'newer'].map((key) => ({ key, text: 'made up' }));
+    await route.fulfill({ json: { ...await (await route.fetch()).json(), healthy: false, alerts } });
+  });
+  for (const [key, advice] of [
+    ['credentials-peer-secret-2', 'Replace the file.'],
+    ['newer', 'own text says what to do'],
+    ['unreachable-3', 'replace it (raft-namesrv docs replace-a-node)'],
+  ]) {
+    await open('nodes');
+    await follow(key);
+    await text(advice);
+  }
+  await inspect('runbook');
+});

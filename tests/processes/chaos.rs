@@ -235,6 +235,7 @@ fn violation_is_shown_with_its_proof_and_markup_is_escaped() {
         assert!(stdout.contains(&text), "{stdout}");
     }
     let page = std::fs::read_to_string(page).unwrap();
+    assert!(page.contains(r#"<rect class="violated""#), "{page}");
     assert!(page.contains("&lt;script&gt;") && !page.contains("<script"), "{page}");
 }
 

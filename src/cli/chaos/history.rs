@@ -1,7 +1,7 @@
 //! The history of a run: one JSON object per line. It is the only input to the checker and the report.
 
-use crate::cli::Failure;
 use crate::cli::replicas::GroupState;
+use crate::cli::{Failure, why};
 use crate::util::text;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -32,6 +32,7 @@ pub(super) enum Record {
     Broker(BrokerEvent),
     Controller(ControllerReply),
     Replica(ReplicaEvent),
+    ControlledRoute(ControlledRoute),
     Status(Status),
     Fault(Fault),
     /// A node exited although no fault had stopped it.
@@ -54,6 +55,15 @@ pub(super) struct Run {
     pub(super) wants_faults: bool,
     /// The `heartbeatTimeoutMillis` of the simulated brokers.
     pub(super) broker_timeout: Micros,
+    /// The kinds of fault that the run was asked for.
+    #[serde(default)]
+    pub(super) faults: Vec<String>,
+    /// Whether the nodes are not this command's own processes.
+    #[serde(default)]
+    pub(super) attached: bool,
+    /// The wall-clock time at which the run's clock started.
+    #[serde(default)]
+    pub(super) started_unix_ms: Option<u64>,
 }
 
 /// One request and its result.
@@ -154,12 +164,29 @@ pub(super) struct ReplicaEvent {
     pub(super) running: bool,
 }
 
+/// A controlled group in the route that a linearizable lookup between `start` and `end` returned.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct ControlledRoute {
+    pub(super) start: Micros,
+    pub(super) end: Micros,
+    pub(super) node: Slot,
+    pub(super) group: String,
+    pub(super) route: Route,
+    /// What the replicas register: their addresses by replica id, and their queue count.
+    pub(super) replicas: BTreeMap<u64, String>,
+    pub(super) queues: u64,
+}
+
 /// The route of the workload's topic, by broker name.
 pub(super) type Route = BTreeMap<String, Group>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct Group {
     pub(super) queues: u64,
+    /// Present if it differs from `queues`, the count for reading. No broker of the workload registers that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) write_queues: Option<u64>,
     /// Addresses by broker id.
     pub(super) brokers: BTreeMap<u64, String>,
 }
@@ -231,6 +258,7 @@ pub(super) struct History {
     pub(super) brokers: Vec<BrokerEvent>,
     pub(super) controller_replies: Vec<ControllerReply>,
     pub(super) replicas: Vec<ReplicaEvent>,
+    pub(super) controlled_routes: Vec<ControlledRoute>,
     pub(super) statuses: Vec<Status>,
     pub(super) faults: Vec<Fault>,
     pub(super) crashes: Vec<Note>,
@@ -275,6 +303,7 @@ impl History {
                 Record::Broker(event) => history.brokers.push(event),
                 Record::Controller(reply) => history.controller_replies.push(reply),
                 Record::Replica(event) => history.replicas.push(event),
+                Record::ControlledRoute(route) => history.controlled_routes.push(route),
                 Record::Status(status) => history.statuses.push(status),
                 Record::Fault(fault) => history.faults.push(fault),
                 Record::Crash(note) => history.crashes.push(note),
@@ -294,6 +323,11 @@ impl History {
 
     pub(super) fn slots(&self) -> impl Iterator<Item = Slot> + use<> {
         1..=self.run.addresses.len()
+    }
+
+    /// Formats a time as the nodes' logs do, if the history has the start of the run.
+    pub(super) fn clock(&self, at: Micros) -> Option<String> {
+        Some(why::time(self.run.started_unix_ms?.saturating_add(at / 1000)))
     }
 
     /// The impacts on a node that overlap an interval.
@@ -407,6 +441,7 @@ impl fmt::Display for ControllerReply {
 impl fmt::Display for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.brokers.iter().try_for_each(|(id, address)| write!(f, "{id}={address} "))?;
+        self.write_queues.iter().try_for_each(|count| write!(f, "with {count} write queues and "))?;
         write!(f, "with {} queues", self.queues)
     }
 }

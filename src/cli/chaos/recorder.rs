@@ -5,17 +5,20 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use storage::runtime::{Runtime, SystemRuntime};
 use tokio::time::Instant;
 
 pub(super) struct Recorder {
     started: Instant,
+    pub(super) started_unix_ms: u64,
     /// Holds the error after a failed write, because a history with a gap could show a false violation.
     file: Mutex<io::Result<BufWriter<File>>>,
 }
 
 impl Recorder {
     pub(super) fn create(path: &Path) -> io::Result<Self> {
-        Ok(Self { started: Instant::now(), file: Mutex::new(Ok(BufWriter::new(File::create_new(path)?))) })
+        let file = Mutex::new(Ok(BufWriter::new(File::create_new(path)?)));
+        Ok(Self { started: Instant::now(), started_unix_ms: SystemRuntime.unix_ms(), file })
     }
 
     pub(super) fn now(&self) -> Micros {
@@ -38,8 +41,10 @@ impl Recorder {
 
     /// Ends the history. Later records are dropped.
     pub(super) fn finish(&self) -> io::Result<()> {
-        self.record(&Record::End(self.now()));
-        std::mem::replace(&mut *lock(&self.file), Err(io::Error::other("the history has ended")))?.flush()
+        let mut file =
+            std::mem::replace(&mut *lock(&self.file), Err(io::Error::other("the history has ended")))?;
+        writeln!(file, "{}", serde_json::to_string(&Record::End(self.now()))?)?;
+        file.flush()
     }
 }
 

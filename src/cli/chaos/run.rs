@@ -73,6 +73,9 @@ pub(super) async fn run(args: &Args) -> Result<(PathBuf, Arc<Target>), Failure> 
         addresses: target.addresses(),
         wants_faults: !kinds.is_empty(),
         broker_timeout: BROKER_TIMEOUT.as_secs() * SECOND,
+        faults: kinds.iter().map(|kind| kind.name()).collect(),
+        attached: args.addr.is_some(),
+        started_unix_ms: Some(recorder.started_unix_ms),
     }));
     let (stop, abort) = (CancellationToken::new(), CancellationToken::new());
     let experiment =

@@ -9,7 +9,7 @@ use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -19,6 +19,9 @@ use tokio::time::Instant;
 
 /// The request timeout of Java's brokers.
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The queue count of each topic.
+pub(super) const QUEUES: u64 = 4;
 
 /// What all replicas of a group share.
 pub(super) struct GroupOptions {
@@ -134,6 +137,16 @@ impl Group {
 
     pub(super) fn id(&self, index: usize) -> Option<i64> {
         self.shared.replicas[index].store.lock().id
+    }
+
+    /// Returns a function that lists the addresses of the replicas that have an id.
+    pub(super) fn directory(&self) -> impl Fn() -> BTreeMap<u64, String> + use<> {
+        let shared = Arc::clone(&self.shared);
+        move || {
+            let entry =
+                |replica: &Replica| Some((replica.store.lock().id?.cast_unsigned(), replica.address.clone()));
+            shared.replicas.iter().filter_map(entry).collect()
+        }
     }
 
     pub(super) fn address(&self, index: usize) -> &str {

@@ -1,6 +1,6 @@
 //! The tasks of one simulated replica: heartbeats and registrations to every node, and its role.
 
-use super::{GroupState, Observation, Replica, Role, Shared, TIMEOUT};
+use super::{GroupState, Observation, QUEUES, Replica, Role, Shared, TIMEOUT};
 use crate::cli::Failure;
 use crate::cli::client::Client;
 use crate::controller::SyncStateSet;
@@ -116,8 +116,10 @@ impl Process {
             address: self.replica().address.clone(),
             id: if role.is_master { 0 } else { id.cast_unsigned() },
         };
-        header
-            .register(&header.address, &TopicTable::new(version, options.topics.iter().map(|name| (name, 4))))
+        header.register(
+            &header.address,
+            &TopicTable::new(version, options.topics.iter().map(|name| (name, QUEUES))),
+        )
     }
 
     async fn follow_controller(&self, client: &mut Client) -> Result<(), Failure> {

@@ -57,7 +57,7 @@ pub(super) fn lookups_succeed(history: &History) -> Finding {
         }
         if is_bracketed && op.outcome != Outcome::TimedOut {
             let summary = format!("node {} failed a lookup while it was ready", op.node);
-            finding.violation(summary, || vec![history.describe(previous), history.describe(op)]);
+            finding.violation(op.end, summary, || vec![history.describe(previous), history.describe(op)]);
         } else if finding.doubt.is_none() {
             let op = history.describe(op);
             finding.doubt = Some(format!("a lookup failed at a healthy node, perhaps from overload: {op}"));
@@ -96,7 +96,7 @@ pub(super) fn converged(history: &History) -> Finding {
             finding.doubt = Some(format!("node {node} had not converged when the run ended"));
             continue;
         }
-        finding.violation(format!("node {node} did not converge on the live brokers"), || {
+        finding.violation(last.end, format!("node {node} did not converge on the live brokers"), || {
             let names: BTreeSet<_> = model.keys().chain(route.keys()).collect();
             let differences =
                 names.into_iter().filter(|name| model.get(*name) != route.get(*name)).map(|name| {
@@ -115,7 +115,7 @@ pub(super) fn no_crash(history: &History) -> Finding {
     let mut finding = Finding { exercised: history.run.addresses.len(), ..Finding::default() };
     for crash in &history.crashes {
         let proof = || vec![format!("{:.4} s: {}", seconds(crash.at), crash.text)];
-        finding.violation("a node exited by itself".to_owned(), proof);
+        finding.violation(crash.at, "a node exited by itself".to_owned(), proof);
     }
     finding
 }

@@ -189,13 +189,19 @@ pub(super) fn live_stay(history: &History) -> Finding {
                 continue;
             }
             is_reported = true;
-            finding.violation(format!("node {} lacks the live broker {broker}", view.op.node), || {
-                let mut proof = vec![history.describe(op), describe(history, view, &broker.group)];
-                let is_barrier = |read: &&Op| read.is_linearizable_read() && read.start == view.floor;
-                let barrier = history.ops.iter().find(is_barrier).filter(|read| *read != view.op);
-                proof.extend(barrier.filter(|read| op.end < read.start).map(|read| history.describe(read)));
-                proof
-            });
+            finding.violation(
+                view.op.end,
+                format!("node {} lacks the live broker {broker}", view.op.node),
+                || {
+                    let mut proof = vec![history.describe(op), describe(history, view, &broker.group)];
+                    let is_barrier = |read: &&Op| read.is_linearizable_read() && read.start == view.floor;
+                    let barrier = history.ops.iter().find(is_barrier).filter(|read| *read != view.op);
+                    proof.extend(
+                        barrier.filter(|read| op.end < read.start).map(|read| history.describe(read)),
+                    );
+                    proof
+                },
+            );
         }
     }
     finding
@@ -233,10 +239,14 @@ pub(super) fn dead_stay_away(history: &History) -> Finding {
         let returned =
             views.iter().find(|view| view.op.revision > removal.op.revision && shows(view) == Some(true));
         if let Some(returned) = returned {
-            finding.violation(format!("the dead broker {address} of {group} returned"), || {
-                let died = format!("{:.4} s: {} dies", seconds(death.at), death.broker);
-                vec![died, describe(history, removal, group), describe(history, returned, group)]
-            });
+            finding.violation(
+                returned.op.end,
+                format!("the dead broker {address} of {group} returned"),
+                || {
+                    let died = format!("{:.4} s: {} dies", seconds(death.at), death.broker);
+                    vec![died, describe(history, removal, group), describe(history, returned, group)]
+                },
+            );
         }
     }
     finding

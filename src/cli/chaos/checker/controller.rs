@@ -17,15 +17,20 @@ fn by_group(history: &History) -> impl Iterator<Item = Vec<&ControllerReply>> {
 }
 
 fn report(finding: &mut Finding, summary: String, replies: [&ControllerReply; 2]) {
-    finding.violation(summary, || replies.map(ToString::to_string).to_vec());
+    finding.violation(replies[1].end, summary, || replies.map(ToString::to_string).to_vec());
 }
 
-/// Each master epoch has at most one master.
+/// Each master epoch has at most one master, and each set epoch one set.
 pub(super) fn one_master(history: &History) -> Finding {
     let mut finding = Finding::default();
     for replies in by_group(history) {
-        let mut first = BTreeMap::new();
+        let (mut first, mut sets) = (BTreeMap::new(), BTreeMap::new());
         for reply in replies {
+            let earlier: &ControllerReply = sets.entry(reply.state.set_epoch).or_insert(reply);
+            if earlier.state.set != reply.state.set {
+                let summary = format!("{} has two sets in set epoch {}", reply.group, reply.state.set_epoch);
+                report(&mut finding, summary, [earlier, reply]);
+            }
             let epoch = reply.state.master_epoch;
             let earlier: &ControllerReply = first.entry(epoch).or_insert(reply);
             finding.exercised += 1;

@@ -1,5 +1,7 @@
 //! The result of checking one rule.
 
+use crate::cli::chaos::history::Micros;
+
 /// Maximum violations shown per rule. The rest are only counted.
 const SHOWN_MAX: usize = 3;
 
@@ -16,16 +18,21 @@ pub(in crate::cli::chaos) struct Finding {
 
 #[derive(Debug)]
 pub(in crate::cli::chaos) struct Violation {
+    pub(in crate::cli::chaos) at: Micros,
     pub(in crate::cli::chaos) summary: String,
     /// The few records that demonstrate the violation.
     pub(in crate::cli::chaos) proof: Vec<String>,
 }
 
 impl Finding {
-    pub(super) fn violation(&mut self, summary: String, proof: impl FnOnce() -> Vec<String>) {
+    pub(super) fn is_full(&self) -> bool {
+        self.violations.len() >= SHOWN_MAX
+    }
+
+    pub(super) fn violation(&mut self, at: Micros, summary: String, proof: impl FnOnce() -> Vec<String>) {
         self.violated += 1;
-        if self.violations.len() < SHOWN_MAX {
-            self.violations.push(Violation { summary, proof: proof() });
+        if !self.is_full() {
+            self.violations.push(Violation { at, summary, proof: proof() });
         }
     }
 }

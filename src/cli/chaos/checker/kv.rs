@@ -67,10 +67,14 @@ pub(super) fn linearizable(history: &History) -> Finding {
             CheckResult::Unknown => {
                 finding.doubt = Some(format!("the search for an order of key {key} timed out"))
             }
-            CheckResult::Illegal => finding
-                .violation(format!("no order of these operations on {key} is valid"), || {
-                    shrink(ops).into_iter().map(|op| history.describe(op)).collect()
-                }),
+            CheckResult::Illegal => {
+                // The search for a proof is slow, and only the first violations are shown.
+                let proof = if finding.is_full() { Vec::new() } else { shrink(ops) };
+                let at = proof.last().map_or(0, |op| op.end);
+                finding.violation(at, format!("no order of these operations on {key} is valid"), || {
+                    proof.iter().map(|op| history.describe(op)).collect()
+                });
+            }
         }
     }
     finding
@@ -147,7 +151,7 @@ pub(super) fn read_your_writes(history: &History) -> Finding {
             if !ops.iter().any(explains) {
                 let summary =
                     format!("node {} returned a value of {key} from before the client's write", op.node);
-                finding.violation(summary, || vec![history.describe(own), history.describe(op)]);
+                finding.violation(op.end, summary, || vec![history.describe(own), history.describe(op)]);
             }
         }
     }

@@ -5,9 +5,12 @@
 
 mod availability;
 mod brokers;
+mod consistency;
 mod controller;
 mod finding;
 mod kv;
+mod progress;
+mod provenance;
 mod revisions;
 #[cfg(test)]
 mod tests;
@@ -30,31 +33,56 @@ pub(super) struct Verdict {
     pub(super) rules: Vec<(&'static str, Finding)>,
     /// Reasons why the run is inconclusive even without a violation.
     pub(super) doubts: Vec<String>,
+    /// What even a pass says nothing about.
+    pub(super) omissions: Vec<String>,
 }
 
 pub(super) fn check(history: &History) -> Verdict {
     let mut rules = vec![
         ("KV operations are linearizable", kv::linearizable(history)),
+        ("every value was written", provenance::values_were_written(history)),
         ("a client reads its own writes", kv::read_your_writes(history)),
         ("revisions never go backward", revisions::monotonic(history)),
+        ("linearizable reads are current", revisions::current(history)),
+        ("a term has one leader", revisions::one_leader(history)),
         ("equal revisions give equal bytes", revisions::deterministic(history)),
+        ("routes have only what was registered", provenance::routes_were_registered(history)),
         ("a live broker is never missing", brokers::live_stay(history)),
+        ("a dead broker leaves", progress::dead_brokers_leave(history)),
         ("a dead broker never returns", brokers::dead_stay_away(history)),
         ("lookups at a healthy node succeed", availability::lookups_succeed(history)),
+        ("writes at a healthy majority succeed", progress::writes_succeed(history)),
         ("all nodes converge", availability::converged(history)),
-        ("no node crashes", availability::no_crash(history)),
     ];
-    if !history.controller_replies.is_empty() {
+    let mut omissions = Vec::new();
+    if history.run.attached {
+        omissions.push("Not checked: crashes, because this command did not start the nodes".to_owned());
+    } else {
+        rules.push(("no node crashes", availability::no_crash(history)));
+    }
+    // The command's own nodes are always controllers.
+    if history.run.attached && history.controller_replies.is_empty() {
+        omissions.push("Not checked: the controller, which did not answer".to_owned());
+    } else {
         rules.extend([
             ("an epoch has one master", controller::one_master(history)),
             ("epochs never decrease", controller::epochs_increase(history)),
             ("the winner was in sync", controller::winner_in_sync(history)),
             ("a healthy master stays", controller::healthy_master_stays(history)),
+            ("a dead master is replaced", progress::dead_masters_are_replaced(history)),
+            ("routes lead to the elected master", provenance::controlled_routes_match(history)),
         ]);
+    }
+    let wanted = history.run.faults.iter().map(String::as_str);
+    let left_out: Vec<_> =
+        wanted.filter(|kind| history.faults.iter().all(|fault| fault.kind != *kind)).collect();
+    if !left_out.is_empty() {
+        omissions.push(format!("Not injected: {}. --rounds 1 injects each kind", left_out.join(", ")));
     }
     let problems = history.problems.iter();
     let mut doubts: Vec<_> =
         problems.map(|note| format!("at {:.1} s: {}", seconds(note.at), note.text)).collect();
+    doubts.extend(consistency::flaw(history).map(|flaw| format!("the history is damaged: {flaw}")));
     if history.end.is_none() {
         doubts.push("the history is incomplete".to_owned());
     }
@@ -68,7 +96,7 @@ pub(super) fn check(history: &History) -> Verdict {
             None => {}
         }
     }
-    Verdict { rules, doubts }
+    Verdict { rules, doubts, omissions }
 }
 
 impl Verdict {

@@ -1,5 +1,8 @@
 //! Small histories for each rule: what it must report, and what it must allow. Times are in milliseconds.
 
+mod bounds;
+mod mutations;
+
 use super::*;
 use crate::cli::chaos::history::*;
 

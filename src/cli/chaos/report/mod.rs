@@ -15,7 +15,7 @@ const RULE_COLUMNS: [&str; 3] = ["RULE", "EXERCISED", "VIOLATIONS"];
 const FAULT_COLUMNS: [&str; 5] =
     ["FAULT", "COUNT", "LONGEST WRITE OUTAGE", "FAILED LOOKUPS AT HEALTHY NODES", "DEAD BROKER STAYED"];
 /// CSS classes and their labels.
-const LEGEND: [(&str, &str); 10] = [
+const LEGEND: [(&str, &str); 13] = [
     ("leader", "leader"),
     ("follower", "follower"),
     ("leaderless", "no leader"),
@@ -24,6 +24,9 @@ const LEGEND: [(&str, &str); 10] = [
     ("paused", "paused"),
     ("cut-off", "cut off"),
     ("slow", "slowed"),
+    ("death", "broker dies"),
+    ("election", "master elected"),
+    ("violated", "violation"),
     ("lookups", "lookups"),
     ("writes", "writes"),
 ];
@@ -85,11 +88,14 @@ impl<'a> Report<'a> {
         let mut lines = Vec::new();
         for (rule, finding) in &self.verdict.rules {
             for violation in &finding.violations {
-                lines.push(format!("Violation of \"{rule}\": {}", violation.summary));
+                let clock =
+                    self.history.clock(violation.at).map_or_else(String::new, |at| format!(" at {at}"));
+                lines.push(format!("Violation of \"{rule}\"{clock}: {}", violation.summary));
                 lines.extend(violation.proof.iter().map(|line| format!("    {line}")));
             }
         }
         lines.extend(self.verdict.doubts.iter().map(|doubt| format!("Inconclusive: {doubt}")));
+        lines.extend(self.verdict.omissions.iter().cloned());
         lines
     }
 
@@ -122,7 +128,7 @@ impl<'a> Report<'a> {
 <title>Chaos run {seed}: {conclusion}</title>
 <style>{style}</style>
 <h1>Chaos run: <span class="{conclusion}">{conclusion}</span></h1>
-<p>{totals}<br><code>{command}</code></p>
+<p>{totals}{started}<br><code>{command}</code></p>
 <pre>{findings}</pre>
 {timeline}
 <p class="legend">{legend}</p>
@@ -132,9 +138,10 @@ impl<'a> Report<'a> {
 "#,
             style = include_str!("style.css"),
             totals = self.totals(),
+            started = self.history.clock(0).map_or_else(String::new, |at| format!("; started at {at}")),
             command = escape(&self.history.run.command),
             findings = escape(&self.findings().join("\n")),
-            timeline = timeline::render(self.history),
+            timeline = timeline::render(self.history, self.verdict),
             faults = table(FAULT_COLUMNS, &self.faults),
             rules = table(RULE_COLUMNS, &self.rules()),
         )

@@ -1,7 +1,9 @@
 //! The timeline as SVG: the faults, a row per node, and charts on the same time axis.
 
 use super::markup::escape;
+use crate::cli::chaos::checker::Verdict;
 use crate::cli::chaos::history::{Effect, Fault, History, Micros, Op, Role, SECOND, Slot, seconds};
+use std::collections::BTreeSet;
 
 const LEFT: f64 = 110.0;
 const WIDTH: f64 = 980.0;
@@ -23,12 +25,15 @@ struct Timeline<'a> {
     y: f64,
 }
 
-pub(super) fn render(history: &History) -> String {
+pub(super) fn render(history: &History, verdict: &Verdict) -> String {
     let end = history.ops.iter().map(|op| op.end).max().unwrap_or(0).max(SECOND);
     let mut timeline = Timeline { history, end, svg: String::new(), y: 0.0 };
     timeline.faults();
     history.slots().for_each(|node| timeline.node(node));
+    timeline.brokers();
+    timeline.elections();
     timeline.charts();
+    timeline.violations(verdict);
     timeline.axis();
     let shade = |fault: &Fault| {
         let (x, width) = timeline.span(fault.start, fault.end);
@@ -36,7 +41,7 @@ pub(super) fn render(history: &History) -> String {
     };
     let shades: String = history.faults.iter().map(shade).collect();
     let Timeline { svg, y, .. } = timeline;
-    let (width, height) = (LEFT + WIDTH + 20.0, y + 20.0);
+    let (width, height) = (LEFT + WIDTH + 20.0, y + 32.0);
     format!(
         r#"<svg viewBox="0 0 {width} {height}" role="img" aria-label="Timeline of the run">{shades}{svg}</svg>"#
     )
@@ -114,6 +119,50 @@ impl Timeline<'_> {
         self.y += ROW_HEIGHT + 4.0;
     }
 
+    /// Draws a vertical line at a time, from `top` to `bottom`.
+    fn mark(&mut self, class: &str, at: Micros, (top, bottom): (f64, f64), title: &str) {
+        let clock = self.history.clock(at).map_or_else(String::new, |clock| format!(" ({clock})"));
+        let (x, title) = (self.x(at) - 1.0, escape(&format!("{title}, at {:.1} s{clock}", seconds(at))));
+        self.svg += &format!(
+            r#"<rect class="{class}" x="{x:.1}" y="{top}" width="2" height="{}"><title>{title}</title></rect>"#,
+            bottom - top
+        );
+    }
+
+    fn lane(&mut self, name: &str, class: &str, events: impl Iterator<Item = (Micros, String)>) {
+        self.text("", 0.0, self.y + 15.0, name);
+        events
+            .for_each(|(at, title)| self.mark(class, at, (self.y + 4.0, self.y + ROW_HEIGHT - 4.0), &title));
+        self.y += ROW_HEIGHT + 4.0;
+    }
+
+    fn brokers(&mut self) {
+        let plain = self.history.brokers.iter().filter(|event| !event.alive);
+        let replicas = self.history.replicas.iter().filter(|event| !event.running);
+        let plain = plain.map(|event| (event.at, format!("{} dies", event.broker)));
+        let replicas =
+            replicas.map(|event| (event.at, format!("replica {} of {} stops", event.id, event.group)));
+        self.lane("brokers", "death", plain.chain(replicas));
+    }
+
+    fn elections(&mut self) {
+        let mut seen = BTreeSet::new();
+        let elections = self.history.controller_replies.iter().filter_map(|reply| {
+            let (group, master, epoch) = (&reply.group, reply.state.master?, reply.state.master_epoch);
+            seen.insert((group, epoch))
+                .then(|| (reply.end, format!("master {master} of {group} in epoch {epoch}")))
+        });
+        self.lane("elections", "election", elections);
+    }
+
+    fn violations(&mut self, verdict: &Verdict) {
+        for (rule, finding) in &verdict.rules {
+            for violation in &finding.violations {
+                self.mark("violated", violation.at, (0.0, self.y), &format!("{rule}: {}", violation.summary));
+            }
+        }
+    }
+
     fn charts(&mut self) {
         let width = (self.end / BUCKETS_MAX).max(SECOND / 2);
         let mut buckets = vec![Vec::new(); usize::try_from(self.end / width).unwrap_or(0)];
@@ -167,12 +216,20 @@ impl Timeline<'_> {
 
     fn axis(&mut self) {
         let total = self.end / SECOND;
+        if self.history.clock(0).is_some() {
+            self.text("small", 0.0, self.y + 28.0, "UTC");
+        }
         let step = [1, 2, 5, 10, 30, 60, 120, 300, 600]
             .into_iter()
             .find(|step| total / step <= 15)
             .unwrap_or(total / 10);
         for second in (0..=total / step).map(|tick| tick * step) {
             self.text("small middle", self.x(second * SECOND), self.y + 16.0, &format!("{second} s"));
+            if let Some(clock) =
+                self.history.clock(second * SECOND).as_ref().and_then(|time| time.get(11..19))
+            {
+                self.text("small middle", self.x(second * SECOND), self.y + 28.0, clock);
+            }
         }
     }
 }

@@ -19,11 +19,16 @@ const BEAT: Duration = Duration::from_millis(400);
 const STEP: Duration = Duration::from_millis(300);
 /// The number of steps between broker deaths.
 const STEPS_PER_DEATH: u32 = 10;
+/// The number of steps between the slaves that die without a successor, and the step at which each does.
+const STEPS_PER_VISITOR: u32 = 50;
+const VISITOR_DIES_AT: u32 = 4;
 
 struct Process {
     state: watch::Sender<Broker>,
     /// One task per node. Aborting them closes the connections.
     connections: JoinSet<Session>,
+    /// Stops the process from sending, but leaves its connections open.
+    hang: CancellationToken,
 }
 
 pub(super) struct Brokers {
@@ -31,6 +36,10 @@ pub(super) struct Brokers {
     random: StdRng,
     /// The master and the slave of each group, by broker id.
     groups: Vec<[Process; 2]>,
+    /// An extra slave in group 0, with an id that no other process ever has.
+    visitor: Option<Process>,
+    /// The last visitor that hangs.
+    hung: Option<Process>,
     /// Every address that was used, for the cleanup.
     pub(super) started: Vec<Broker>,
     epoch: u64,
@@ -43,6 +52,8 @@ impl Brokers {
             context,
             random,
             groups: Vec::new(),
+            visitor: None,
+            hung: None,
             started: Vec::new(),
             epoch: 0,
             silence: CancellationToken::new(),
@@ -60,8 +71,13 @@ impl Brokers {
 
     /// Returns the expected route for the live brokers.
     pub(super) fn model(&self) -> Route {
-        let brokers: Vec<_> =
-            self.groups.iter().flatten().map(|process| process.state.borrow().clone()).collect();
+        let brokers: Vec<_> = self
+            .groups
+            .iter()
+            .flatten()
+            .chain(&self.visitor)
+            .map(|process| process.state.borrow().clone())
+            .collect();
         route_of(&brokers)
     }
 
@@ -69,7 +85,7 @@ impl Brokers {
     pub(super) async fn silence(&mut self) -> Vec<Session> {
         self.silence.cancel();
         let mut sessions = Vec::new();
-        for process in self.groups.iter_mut().flatten() {
+        for process in self.groups.iter_mut().flatten().chain(&mut self.visitor) {
             sessions.extend(std::mem::take(&mut process.connections).join_all().await);
         }
         sessions
@@ -95,21 +111,22 @@ impl Brokers {
         let state = watch::Sender::new(broker);
         let sessions =
             (1..=self.context.addresses.len()).map(|node| Session::new(self.context.clone(), node));
+        let hang = self.silence.child_token();
         Process {
-            connections: sessions
-                .map(|session| register(session, state.subscribe(), self.silence.clone()))
-                .collect(),
+            connections: sessions.map(|session| register(session, state.subscribe(), hang.clone())).collect(),
             state,
+            hang,
         }
     }
 
-    /// Changes the brokers until `stop` is cancelled. All of them are alive when it returns.
+    /// Changes the brokers until `stop` is cancelled. All pairs are alive when it returns.
     pub(super) async fn churn(&mut self, stop: &CancellationToken) {
         for step in 0.. {
             if stop.run_until_cancelled(sleep(STEP)).await.is_none() {
                 return;
             }
-            // Group 0 only changes its topic, so that the topic always has a route.
+            self.visit(step).await;
+            // The pair of group 0 only changes its topic, so that the topic always has a route.
             let group = self.random.random_range(1..GROUPS);
             if step % STEPS_PER_DEATH == 1 {
                 self.restart(group, stop).await;
@@ -118,6 +135,26 @@ impl Brokers {
             } else {
                 let group = self.random.random_range(0..GROUPS);
                 self.change(group, 0, |master| master.queues += 1);
+            }
+        }
+    }
+
+    /// Starts a visitor, or ends it. Every other one hangs, so that only its timeout removes it.
+    async fn visit(&mut self, step: u32) {
+        let number = step / STEPS_PER_VISITOR;
+        if step.is_multiple_of(STEPS_PER_VISITOR) {
+            let slave = self.groups[0][1].state.borrow().clone();
+            let visitor = Broker { id: 2 + u64::from(number), address: self.new_address(), ..slave };
+            self.visitor = Some(self.spawn(visitor));
+        } else if let Some(mut visitor) =
+            self.visitor.take_if(|_| step % STEPS_PER_VISITOR == VISITOR_DIES_AT)
+        {
+            self.record(&visitor.state.borrow(), false);
+            if number.is_multiple_of(2) {
+                visitor.connections.shutdown().await;
+            } else {
+                visitor.hang.cancel();
+                self.hung = Some(visitor);
             }
         }
     }

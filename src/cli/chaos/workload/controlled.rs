@@ -1,16 +1,20 @@
 //! Broker groups in controller mode, whose replicas are killed and hung.
 
-use super::session::RunContext;
+use super::session::{RunContext, parse_route};
 use crate::cli::Failure;
-use crate::cli::chaos::history::{ControllerReply, Micros, Record, ReplicaEvent};
+use crate::cli::chaos::history::{
+    ControlledRoute, ControllerReply, Micros, Record, ReplicaEvent, Route, Slot,
+};
 use crate::cli::client::Client;
-use crate::cli::replicas::{Group, GroupOptions, GroupState, Observation};
+use crate::cli::replicas::{Group, GroupOptions, GroupState, Observation, QUEUES};
 use crate::remoting::wire::codes::request;
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand::rngs::StdRng;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -19,6 +23,7 @@ const REPLICAS: usize = 3;
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(4);
 /// The time between one replica's return and the next fault.
 const REST: Duration = Duration::from_millis(2_500);
+const LOOKUP_PERIOD: Duration = Duration::from_millis(300);
 const POLL_PERIOD: Duration = Duration::from_millis(100);
 /// If this process is not scheduled for this long, its replicas do not count as healthy.
 const STALL: Duration = Duration::from_secs(1);
@@ -28,11 +33,13 @@ pub(super) struct ControlledGroups {
     random: StdRng,
     /// Each group, with the newest state that a reply has shown.
     groups: Vec<(Group, Arc<Mutex<GroupState>>)>,
+    lookups: JoinSet<()>,
 }
 
 impl ControlledGroups {
     pub(super) async fn start(context: Arc<RunContext>, random: StdRng) -> Result<Self, Failure> {
         let mut groups = Vec::new();
+        let mut lookups = JoinSet::new();
         for number in 0..GROUPS {
             let broker = format!("{}-controlled-{number}", context.name);
             let newest = Arc::<Mutex<GroupState>>::default();
@@ -46,9 +53,17 @@ impl ControlledGroups {
             };
             let mut group = Group::new(options, REPLICAS).await?;
             (0..REPLICAS).for_each(|index| group.start(index));
+            for node in 1..=context.addresses.len() {
+                lookups.spawn(record_routes(
+                    Arc::clone(&context),
+                    node,
+                    group.name().to_owned(),
+                    group.directory(),
+                ));
+            }
             groups.push((group, newest));
         }
-        Ok(Self { context, random, groups })
+        Ok(Self { context, random, groups, lookups })
     }
 
     fn record(&self, number: usize, index: usize, running: bool, at: Micros) {
@@ -145,6 +160,7 @@ impl ControlledGroups {
 
     /// Stops the replicas, and removes their groups. Returns whether that succeeded.
     pub(super) async fn remove(&mut self) -> bool {
+        self.lookups.shutdown().await;
         let mut is_removed = true;
         for number in 0..GROUPS {
             (0..REPLICAS).for_each(|index| self.record(number, index, false, self.context.recorder.now()));
@@ -176,9 +192,36 @@ fn recording(
     })
 }
 
-async fn routed_master(node: &str, topic: &str) -> Option<String> {
-    let mut client = Client::connect(node, HEARTBEAT_TIMEOUT).await.ok()?;
+async fn look_up(client: &mut Client, topic: &str) -> Option<Route> {
     let command = client.request(request::GET_ROUTEINFO_BY_TOPIC).with("topic", topic);
-    let route: serde_json::Value = serde_json::from_slice(&client.must(&command).await.ok()?.body).ok()?;
-    Some(route.pointer("/brokerDatas/0/brokerAddrs/0")?.as_str()?.to_owned())
+    let command = command.with("acceptStandardJsonOnly", "true").with("__READ_MODE", "linearizable");
+    parse_route(&client.must(&command).await.ok()?.body).ok()
+}
+
+async fn routed_master(node: &str, group: &str) -> Option<String> {
+    let mut client = Client::connect(node, HEARTBEAT_TIMEOUT).await.ok()?;
+    look_up(&mut client, group).await?.remove(group)?.brokers.remove(&0)
+}
+
+async fn record_routes(
+    context: Arc<RunContext>,
+    node: Slot,
+    group: String,
+    directory: impl Fn() -> BTreeMap<u64, String>,
+) {
+    let recorder = &context.recorder;
+    loop {
+        sleep(LOOKUP_PERIOD).await;
+        let Ok(mut client) = Client::connect(&context.addresses[node - 1], HEARTBEAT_TIMEOUT).await else {
+            continue;
+        };
+        loop {
+            let start = recorder.now();
+            let Some(route) = look_up(&mut client, &group).await else { break };
+            let (end, group, replicas) = (recorder.now(), group.clone(), directory());
+            let found = ControlledRoute { start, end, node, group, route, replicas, queues: QUEUES };
+            recorder.record(&Record::ControlledRoute(found));
+            sleep(LOOKUP_PERIOD).await;
+        }
+    }
 }

@@ -96,7 +96,7 @@ impl RunContext {
     }
 }
 
-fn parse_route(body: &[u8]) -> serde_json::Result<Route> {
+pub(super) fn parse_route(body: &[u8]) -> serde_json::Result<Route> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Body {
@@ -111,14 +111,19 @@ fn parse_route(body: &[u8]) -> serde_json::Result<Route> {
         broker_addrs: BTreeMap<u64, String>,
         #[serde(default)]
         read_queue_nums: u64,
+        #[serde(default)]
+        write_queue_nums: u64,
     }
     let Body { broker_datas, queue_datas } = serde_json::from_slice(body)?;
-    let group = |entry: Entry| {
-        let queues = queue_datas.iter().find(|queues| queues.broker_name == entry.broker_name);
-        let queues = queues.map_or(0, |queues| queues.read_queue_nums);
-        (entry.broker_name, Group { queues, brokers: entry.broker_addrs })
-    };
-    Ok(broker_datas.into_iter().map(group).collect())
+    let mut route = Route::new();
+    for entry in broker_datas {
+        route.entry(entry.broker_name).or_default().brokers = entry.broker_addrs;
+    }
+    for Entry { broker_name, read_queue_nums: read, write_queue_nums: write, .. } in queue_datas {
+        let group: &mut Group = route.entry(broker_name).or_default();
+        (group.queues, group.write_queues) = (read, (write != read).then_some(write));
+    }
+    Ok(route)
 }
 
 /// A client that sends one request at a time, and reconnects after a request gets no response.

@@ -14,9 +14,9 @@ use std::path::PathBuf;
 pub(crate) struct Args {
     #[command(subcommand)]
     pub(super) action: Option<Action>,
-    /// How long to inject faults
-    #[arg(long, value_name = "N", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..))]
-    pub(super) seconds: u32,
+    /// How long to inject faults [default: 60, or longer until each kind was injected]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(super) seconds: Option<u32>,
     /// Inject each fault this many times, instead of for --seconds
     #[arg(long, value_name = "N", conflicts_with = "seconds", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) rounds: Option<u32>,
@@ -116,7 +116,9 @@ impl Args {
         };
         let commands: String =
             self.commands.flags().map(|(flag, command)| format!(" {flag} {}", shell_word(command))).collect();
-        let (unit, length) = self.rounds.map_or(("seconds", self.seconds), |rounds| ("rounds", rounds));
-        format!("raft-namesrv chaos --seed {seed} --{unit} {length} --faults {faults} {cluster}{commands}")
+        let lengths = [("seconds", self.seconds), ("rounds", self.rounds)];
+        let length = lengths.into_iter().find_map(|(unit, length)| Some(format!(" --{unit} {}", length?)));
+        let length = length.unwrap_or_default();
+        format!("raft-namesrv chaos --seed {seed}{length} --faults {faults} {cluster}{commands}")
     }
 }

@@ -77,12 +77,22 @@ pub(super) struct Nemesis<'a> {
 
 impl Nemesis<'_> {
     /// Injects each kind once per round, in random order. All faults are healed when it returns.
-    pub(super) async fn run(&self, kinds: &[Kind], rounds: Option<u32>, seed: u64) {
+    /// `first_round` is cancelled once each kind was injected.
+    pub(super) async fn run(
+        &self,
+        kinds: &[Kind],
+        rounds: Option<u32>,
+        seed: u64,
+        first_round: &CancellationToken,
+    ) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut remaining = Vec::new();
         let mut started = 0;
         loop {
             if remaining.is_empty() {
+                if started > 0 || kinds.is_empty() {
+                    first_round.cancel();
+                }
                 if rounds == Some(started) {
                     return;
                 }

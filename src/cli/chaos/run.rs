@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 pub(super) const HISTORY_FILE: &str = "history.jsonl";
+const DEFAULT_SECONDS: u32 = 60;
 const BOOT_WAIT: Duration = Duration::from_secs(60);
 const CONNECT_WAIT: Duration = Duration::from_secs(3);
 
@@ -149,10 +150,14 @@ impl Experiment<'_> {
             return Ok(());
         }
         self.introduce().await?;
-        let (seconds, timer) = (Duration::from_secs(self.args.seconds.into()), stop.clone());
+        let first_round = CancellationToken::new();
+        let (seconds, timer, round) = (self.args.seconds, stop.clone(), first_round.clone());
         let _timer = self.args.rounds.is_none().then(|| {
             AbortOnDropHandle::new(tokio::spawn(async move {
-                sleep(seconds).await;
+                sleep(Duration::from_secs(seconds.unwrap_or(DEFAULT_SECONDS).into())).await;
+                if seconds.is_none() {
+                    round.cancelled().await;
+                }
                 timer.cancel();
             }))
         });
@@ -161,7 +166,7 @@ impl Experiment<'_> {
             Workload::start(self.name.clone(), target.addresses(), self.seed, recorder.clone()).await?;
         let nemesis = Nemesis { target, monitor: &monitor, recorder, display: &display, stop };
         let faults = async {
-            nemesis.run(&self.kinds, self.args.rounds, self.seed).await;
+            nemesis.run(&self.kinds, self.args.rounds, self.seed, &first_round).await;
             stop.cancel();
         };
         let phases = async {
@@ -214,9 +219,12 @@ impl Experiment<'_> {
             rows.push([slot.to_string(), address.clone(), page]);
         }
         output::table(["NODE", "ADDRESS", "PAGE"], rows)?;
-        let (all, name, seed, seconds) = (addresses.join(","), &self.name, self.seed, self.args.seconds);
-        let length =
-            self.args.rounds.map_or_else(|| format!("for {seconds} s"), |last| format!("to round {last}"));
+        let (all, name, seed) = (addresses.join(","), &self.name, self.seed);
+        let length = match (self.args.rounds, self.args.seconds) {
+            (Some(last), _) => format!("to round {last}"),
+            (None, Some(seconds)) => format!("for {seconds} s"),
+            (None, None) => format!("for at least {DEFAULT_SECONDS} s"),
+        };
         Ok(output::text(&format!(
             "\nQuery the nodes meanwhile: raft-namesrv route {name} -n {all}\n\
              Running {length} with seed {seed}. Ctrl-C heals the faults and checks the history so far.\n"

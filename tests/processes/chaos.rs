@@ -191,8 +191,9 @@ fn attached_run_needs_confirmation_and_removes_its_data() {
     assert_no_violation(&output);
     if !String::from_utf8_lossy(&output.stderr).contains("could not remove") {
         let stdout = String::from_utf8(output.stdout).unwrap();
-        let name = stdout.split(' ').find(|word| word.starts_with("chaos-")).unwrap();
-        assert!(!String::from_utf8(run(&["kv", "list", name, "-n", &at]).stdout).unwrap().contains("key-"));
+        assert!(stdout.contains("Not checked: crashes") && !stdout.contains("no node crashes"), "{stdout}");
+        let left = crate::process::json_of(&["kv", "list", "--json", "-n", &at]);
+        assert!(left == json!({"raft-namesrv-chaos": {}}) || left == json!({}), "{left}");
         until("the brokers are gone", || status(&node)["counts"]["brokers"] == 0);
         assert!(!status(&node)["alerts"].to_string().contains("eviction guard"));
     }

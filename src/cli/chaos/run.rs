@@ -7,7 +7,7 @@ use super::history::{FORMAT, Record, Run, SECOND};
 use super::monitor::Monitor;
 use super::nemesis::{Kind, Nemesis};
 use super::recorder::Recorder;
-use super::workload::{BROKER_TIMEOUT, Workload};
+use super::workload::{BROKER_TIMEOUT, NAMESPACE, Workload};
 use crate::cli::client::Client;
 use crate::cli::dev::stop_signal;
 use crate::cli::{Failure, http, output};
@@ -162,8 +162,14 @@ impl Experiment<'_> {
             }))
         });
         let display = Display::new(recorder.clone());
-        let mut workload =
-            Workload::start(self.name.clone(), target.addresses(), self.seed, recorder.clone()).await?;
+        let mut workload = Workload::start(
+            self.name.clone(),
+            target.addresses(),
+            self.seed,
+            recorder.clone(),
+            self.args.addr.is_some(),
+        )
+        .await?;
         let nemesis = Nemesis { target, monitor: &monitor, recorder, display: &display, stop };
         let faults = async {
             nemesis.run(&self.kinds, self.args.rounds, self.seed, &first_round).await;
@@ -187,7 +193,7 @@ impl Experiment<'_> {
         } else if !workload.remove_data().await {
             let name = &self.name;
             output::warning(&format!(
-                "could not remove all data of the run. Its brokers expire; delete the keys of `raft-namesrv kv list {name}`."
+                "could not remove all data of the run. Its brokers expire; delete the keys of {name} in `raft-namesrv kv list {NAMESPACE}`."
             ));
         }
         Ok(())

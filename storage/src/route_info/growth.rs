@@ -10,6 +10,9 @@ use crate::controller::{GroupChange, UpdateGroup};
 use crate::limits::{BROKERS_MAX, KV_NAMESPACE_BYTES_MAX, KV_NAMESPACES_MAX, REPLICAS_MAX, USERS_MAX};
 use crate::overrides::VIEWS_MAX;
 
+/// Maximum number of KV namespaces, including the emptied ones.
+const KV_NAMESPACES_EVER_MAX: usize = 4 * KV_NAMESPACES_MAX;
+
 impl Change {
     /// Returns the KV namespace that this change adds to and an upper bound on the bytes added.
     #[must_use]
@@ -108,13 +111,26 @@ impl RouteInfo {
         }
     }
 
-    fn check_kv_growth(&self, put: &PutKv, in_flight: usize) -> Result<(), String> {
-        if self.kv.len() >= KV_NAMESPACES_MAX && !self.kv.contains_key(&put.namespace) {
+    /// An emptied namespace stays, as in Java, and no request removes it. So it has a limit of its own.
+    fn check_namespace_count(&self, namespace: &str) -> Result<(), String> {
+        let keys = self.kv.get(namespace);
+        if self.kv.len() < KV_NAMESPACES_MAX || keys.is_some_and(|keys| !keys.is_empty()) {
+            return Ok(());
+        }
+        let used = self.kv.values().filter(|keys| !keys.is_empty()).count();
+        if used >= KV_NAMESPACES_MAX {
+            return Err(format!("there are {used} KV namespaces; the limit is {KV_NAMESPACES_MAX}"));
+        }
+        if keys.is_none() && self.kv.len() >= KV_NAMESPACES_EVER_MAX {
             return Err(format!(
-                "there are {} KV namespaces; the limit is {KV_NAMESPACES_MAX}",
-                self.kv.len()
+                "{KV_NAMESPACES_EVER_MAX} KV namespaces have been created; reuse an emptied one"
             ));
         }
+        Ok(())
+    }
+
+    fn check_kv_growth(&self, put: &PutKv, in_flight: usize) -> Result<(), String> {
+        self.check_namespace_count(&put.namespace)?;
         let after = kv::entry_bytes(&put.key, put.value.as_ref());
         let as_new_key = self.kv_namespace_bytes(&put.namespace) + in_flight + after;
         if as_new_key <= KV_NAMESPACE_BYTES_MAX {

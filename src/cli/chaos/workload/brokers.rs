@@ -122,7 +122,7 @@ impl Brokers {
     /// Changes the brokers until `stop` is cancelled. All pairs are alive when it returns.
     pub(super) async fn churn(&mut self, stop: &CancellationToken) {
         for step in 0.. {
-            if stop.run_until_cancelled(sleep(STEP)).await.is_none() {
+            if stop.run_until_cancelled(self.next_step()).await.is_none() {
                 return;
             }
             self.visit(step).await;
@@ -136,6 +136,13 @@ impl Brokers {
                 let group = self.random.random_range(0..GROUPS);
                 self.change(group, 0, |master| master.queues += 1);
             }
+        }
+    }
+
+    async fn next_step(&self) {
+        sleep(STEP).await;
+        while !self.context.broker_steps.take(self.context.recorder.now()) {
+            sleep(STEP).await;
         }
     }
 

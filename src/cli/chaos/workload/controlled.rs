@@ -98,6 +98,9 @@ impl ControlledGroups {
             if stop.is_cancelled() {
                 return;
             }
+            if !self.context.replica_faults.take(self.context.recorder.now()) {
+                continue;
+            }
             let number = self.random.random_range(0..GROUPS);
             let any = self.random.random_range(0..REPLICAS);
             let master = self.groups[number].0.master().filter(|_| self.random.random_ratio(2, 3));

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const ACTIVE_KEYS: usize = 3;
+const ABSENT_KEY: &str = "absent";
 const VALUES: [Option<&str>; 3] = [Some("a"), Some("b"), None];
 /// A key is retired when its budget is spent. Writes with an unknown outcome cost more: the linearizability
 /// search is exponential in their number, and each can mask one wrong read.
@@ -49,10 +50,15 @@ pub(super) async fn run(mut session: Session, keys: Arc<Keys>, mut random: StdRn
         let (generation, _) = lock(&keys.0)[index];
         let key = key(index, generation);
         let request = if random.random() {
+            Request::Read { key: key.clone(), linearizable: true }
+        } else if session.context.kv_writes.take(session.context.recorder.now()) {
             let value = VALUES[random.random_range(0..VALUES.len())].map(str::to_owned);
             Request::Write { key: key.clone(), value }
         } else {
-            Request::Read { key: key.clone(), linearizable: true }
+            // It changes nothing, but only a majority can acknowledge it.
+            session.call(Request::Write { key: ABSENT_KEY.to_owned(), value: None }).await;
+            sleep(Duration::from_millis(100)).await;
+            continue;
         };
         let op = session.call(request).await;
         let cost = if op.is_write() && op.is_unknown() { UNKNOWN_COST } else { op.is_ok().into() };

@@ -1,11 +1,12 @@
 //! The workload: brokers, lookups and KV clients against every node, over the RocketMQ protocol only.
 
+mod allowance;
 mod brokers;
 mod controlled;
 mod kv;
 mod session;
 
-pub(super) use session::BROKER_TIMEOUT;
+pub(super) use session::{BROKER_TIMEOUT, NAMESPACE};
 
 use super::history::{Record, Request, Route};
 use super::recorder::Recorder;
@@ -48,10 +49,11 @@ impl Workload {
         addresses: Vec<String>,
         seed: u64,
         recorder: Arc<Recorder>,
+        is_attached: bool,
     ) -> Result<Self, Failure> {
         let has_controller = join_all(addresses.iter().map(|address| is_controller(address))).await;
         let has_controller = has_controller.into_iter().any(|answer| answer.unwrap_or(false));
-        let context = Arc::new(RunContext::new(name, addresses, recorder));
+        let context = Arc::new(RunContext::new(name, addresses, recorder, is_attached));
         let keys = Arc::<Keys>::default();
         let mut random = StdRng::seed_from_u64(!seed);
         let brokers = Brokers::start(context.clone(), StdRng::from_rng(&mut random));
@@ -155,9 +157,10 @@ impl Workload {
                 .then_some(())?;
         }
         for key in self.keys.all() {
-            let fields =
-                |command: RemotingCommand| command.with("namespace", &context.name).with("key", &key);
-            session.send(request::DELETE_KV_CONFIG, fields).await.then_some(())?;
+            session
+                .send(request::DELETE_KV_CONFIG, |command| context.with_key(command, &key))
+                .await
+                .then_some(())?;
         }
         Some(())
     }

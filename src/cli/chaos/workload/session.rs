@@ -1,5 +1,6 @@
 //! A client for one node that records each request with its outcome.
 
+use super::allowance::Allowance;
 use crate::cli::chaos::history::{Broker, Group, Op, Outcome, Record, Request, Route, Slot};
 use crate::cli::chaos::recorder::{Recorder, lock};
 use crate::cli::client::Client;
@@ -19,19 +20,46 @@ use tokio::time::Instant;
 const TIMEOUT: Duration = Duration::from_secs(3);
 pub(in crate::cli::chaos) const BROKER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// All runs share it, because RocketMQ has no request that removes a namespace.
+pub(in crate::cli::chaos) const NAMESPACE: &str = "raft-namesrv-chaos";
+
 /// The state shared by all clients of a run.
 pub(super) struct RunContext {
-    /// The KV namespace, the cluster name and the topic, and the prefix of all other names.
+    /// The cluster name and the topic, and the prefix of all keys and other names.
     pub(super) name: String,
     pub(super) addresses: Vec<String>,
     pub(super) recorder: Arc<Recorder>,
+    /// Together these add at most about 1,000 records to a section of a user's history, which holds 5,000.
+    pub(super) kv_writes: Allowance,
+    pub(super) broker_steps: Allowance,
+    pub(super) replica_faults: Allowance,
     connections: AtomicU64,
     routes: Mutex<HashMap<String, Route>>,
 }
 
 impl RunContext {
-    pub(super) fn new(name: String, addresses: Vec<String>, recorder: Arc<Recorder>) -> Self {
-        Self { name, addresses, recorder, connections: AtomicU64::new(0), routes: Mutex::default() }
+    pub(super) fn new(
+        name: String,
+        addresses: Vec<String>,
+        recorder: Arc<Recorder>,
+        is_attached: bool,
+    ) -> Self {
+        let allowance = |total| Allowance::new(is_attached.then_some(total));
+        Self {
+            name,
+            addresses,
+            recorder,
+            kv_writes: allowance(1_000),
+            broker_steps: allowance(400),
+            replica_faults: allowance(30),
+            connections: AtomicU64::new(0),
+            routes: Mutex::default(),
+        }
+    }
+
+    /// Adds the fields that name one of the run's keys.
+    pub(super) fn with_key(&self, command: RemotingCommand, key: &str) -> RemotingCommand {
+        command.with("namespace", NAMESPACE).with("key", &format!("{}-{key}", self.name))
     }
 
     /// A registration with a single topic is treated as incremental, so the brokers have a second topic.
@@ -56,7 +84,7 @@ impl RunContext {
     }
 
     fn encode(&self, client: &mut Client, request: &Request) -> RemotingCommand {
-        let mut kv = |code, key| client.request(code).with("namespace", &self.name).with("key", key);
+        let mut kv = |code, key| self.with_key(client.request(code), key);
         let mode = |linearizable: bool| if linearizable { "linearizable" } else { "local" };
         match request {
             Request::Write { key, value: Some(value) } => {
@@ -128,7 +156,7 @@ pub(super) fn parse_route(body: &[u8]) -> serde_json::Result<Route> {
 
 /// A client that sends one request at a time, and reconnects after a request gets no response.
 pub(super) struct Session {
-    context: Arc<RunContext>,
+    pub(super) context: Arc<RunContext>,
     node: Slot,
     client: Option<Client>,
     connection: u64,

@@ -111,7 +111,7 @@ fn kv_namespaces_are_limited() {
     w.run(put("k", 1));
     let mut full = w.table.clone();
     for n in 1..KV_NAMESPACES_MAX {
-        full.kv.insert(format!("n{n}").into(), OrdMap::new());
+        full.kv.insert(format!("n{n}").into(), OrdMap::unit(crate::command::Name::from("k"), None));
     }
     let put_in = |namespace: &str| {
         Change::PutKv(PutKv { namespace: namespace.into(), key: "new".into(), value: Some("v".into()) })
@@ -122,6 +122,13 @@ fn kv_namespaces_are_limited() {
             .unwrap_err()
             .starts_with("there are 1024 KV namespaces")
     );
+    full.kv.insert("n7".into(), OrdMap::new());
+    assert_eq!(full.check_growth(&put_in("new"), 0, usize::MAX), Ok(()));
+    for n in 0..3 * KV_NAMESPACES_MAX {
+        full.kv.insert(format!("emptied{n}").into(), OrdMap::new());
+    }
+    assert!(full.check_growth(&put_in("new"), 0, usize::MAX).unwrap_err().contains("reuse"));
+    assert_eq!(full.check_growth(&put_in("n7"), 0, usize::MAX), Ok(()));
 }
 
 #[test]

@@ -312,7 +312,7 @@ fn security(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
         "credential_problems",
         "Credentials of this node that expire soon or failed to reload",
         None,
-        running.credentials.alerts(SystemRuntime.unix_ms()).into_iter().count() as u64,
+        running.credentials.alerts(SystemRuntime.unix_ms()).count() as u64,
     )?;
     let ends = running.credentials.certificate_ends();
     out.gauges(

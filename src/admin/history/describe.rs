@@ -189,8 +189,8 @@ fn reason(cause: RemovedBy) -> String {
         RemovedBy::Removal(Cause::Released) => {
             "an operator released it from the mass eviction guard".to_owned()
         }
-        RemovedBy::Moved => "its address registered elsewhere".to_owned(),
-        RemovedBy::Replaced => "another address took its id".to_owned(),
+        RemovedBy::Moved => "the same process took another id, as in an election, or another name".to_owned(),
+        RemovedBy::Replaced => "another address took its id, as in an election or a move".to_owned(),
     }
 }
 

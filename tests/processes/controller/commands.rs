@@ -189,3 +189,15 @@ fn import_that_switches_the_controller_off_says_so_and_raises_an_alert() {
     stdout_of(&["settings", "set", "enableControllerInNamesrv", "true", "-n", &at]);
     assert!(!shows(&["alerts"], "because the controller is off"));
 }
+
+#[test]
+fn why_describes_a_failover_as_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node(dir.path());
+    let _play =
+        crate::process::Play::start(&node.at(), &["--brokers", "1", "--replicas", "2", "--die-every", "2"]);
+    crate::process::until("the winner has left its id as a slave", || {
+        let why = crate::process::run(&["why", "play-broker-0", "-n", &node.at()]).stdout;
+        String::from_utf8_lossy(&why).contains("took another id, as in an election")
+    });
+}

@@ -5,7 +5,6 @@ use crate::node::RunningNode;
 use futures_util::future::join_all;
 use std::time::Duration;
 use storage::command::{ClusterEvent, Name, Origin};
-use storage::runtime::{Runtime, SystemRuntime};
 use storage::{Change, ClusterVersion, Command};
 use tokio::time::{Instant, timeout};
 
@@ -55,7 +54,7 @@ fn current_events(running: &RunningNode) -> Vec<ClusterEvent> {
 pub(super) async fn record(running: &RunningNode, event: ClusterEvent, peer: Name) -> bool {
     let node = &running.node;
     let change = Change::RecordClusterEvent(Box::new(event));
-    let origin = Origin { node: node.status().node_id, peer, unix_ms: SystemRuntime.unix_ms() };
+    let origin = Origin { node: node.status().node_id, peer, unix_ms: running.runtime.unix_ms() };
     let proposed = node.propose(Command { origin, change }, Instant::now() + PROPOSAL_TIMEOUT).await;
     proposed.inspect_err(|error| tracing::debug!(%error, "failed to record a cluster event")).is_ok()
 }

@@ -31,7 +31,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use storage::RouteInfo;
-use storage::runtime::{Runtime, SystemRuntime};
 
 /// The sources of a node's metrics. Cheap to clone.
 #[derive(Clone)]
@@ -312,7 +311,7 @@ fn security(out: &mut MetricWriter<'_>, running: &RunningNode) -> fmt::Result {
         "credential_problems",
         "Credentials of this node that expire soon or failed to reload",
         None,
-        running.credentials.alerts(SystemRuntime.unix_ms()).count() as u64,
+        running.credentials.alerts(running.runtime.unix_ms()).count() as u64,
     )?;
     let ends = running.credentials.certificate_ends();
     out.gauges(

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use storage::command::MemberAddresses;
-use storage::runtime::{Runtime, SystemRuntime};
+use storage::runtime::Runtime;
 use storage::snapshots::Snapshots;
 use tokio::sync::{Mutex, Semaphore, watch};
 
@@ -33,6 +33,7 @@ pub struct RunningNode {
     pub(crate) disk_free_bytes: watch::Receiver<Option<u64>>,
     pub(crate) credentials: Arc<Credentials>,
     pub(crate) snapshots: Arc<dyn Snapshots>,
+    pub(crate) runtime: Arc<dyn Runtime>,
     /// Held during a leadership transfer, so that only one successor is chosen.
     pub(crate) resigning: Arc<Mutex<()>>,
     /// One permit for each backup that the node may send at a time.
@@ -75,12 +76,12 @@ impl RunningNode {
     /// Returns all alerts of this node.
     pub(crate) fn alerts(&self) -> Vec<Alert> {
         let mut alerts = self.node.alerts();
-        alerts.extend(self.credentials.alerts(SystemRuntime.unix_ms()));
+        alerts.extend(self.credentials.alerts(self.runtime.unix_ms()));
         alerts.extend(guard_alert(self.liveness.totals().guard));
         alerts.extend(self.service.adoption().alert().map(|text| Alert::new(&AlertKey::Adoption, text)));
         if self.node.is_current() {
             let table = self.node.table();
-            let acknowledged = Acknowledgments::at(&table, SystemRuntime.unix_ms());
+            let acknowledged = Acknowledgments::at(&table, self.runtime.unix_ms());
             let summary = self.service.controller.summary();
             alerts.extend(summary.alerts(|key, broker| acknowledged.leave_out(&cluster_key(key), broker)));
         }

@@ -11,7 +11,7 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 const NICENESS: i32 = -10;
 
 /// The runtime that Raft runs on.
-pub(super) struct ConsensusRuntime {
+pub(crate) struct ConsensusRuntime {
     /// `None` if the caller's runtime is single-threaded. Raft then shares that runtime.
     handle: Option<Handle>,
     /// Shut down on drop.
@@ -41,7 +41,7 @@ pub(crate) fn build(
 
 impl ConsensusRuntime {
     /// Starts a runtime, unless the caller provides one.
-    pub(super) fn start(provided: Option<Handle>) -> Result<Self, RunError> {
+    pub(crate) fn start(provided: Option<Handle>) -> Result<Self, RunError> {
         if provided.is_some() || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
             return Ok(Self { handle: provided, runtime: None });
         }

@@ -1,7 +1,7 @@
 //! Draining. A drained server accepts no connections, and disconnects each client between requests. Until
 //! then, the client is still served.
 
-use super::port::Port;
+use super::port::ClientPort;
 use super::{Listening, Server};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -40,7 +40,7 @@ impl Server {
         }
     }
 
-    pub(super) async fn listen_unless_drained(&self, mut port: Port) {
+    pub(super) async fn listen_unless_drained(&self, mut port: impl ClientPort) {
         let mut drained = self.context.drained.subscribe();
         while drained.wait_for(|drained| !drained).await.is_ok() {
             tokio::select! {

@@ -12,7 +12,7 @@ mod counters;
 mod drain;
 pub(crate) mod dual_stack;
 mod limits;
-mod port;
+pub(crate) mod port;
 mod registry;
 mod response_times;
 mod socket;
@@ -21,8 +21,8 @@ mod worker;
 
 pub use counters::{Counters, PerCode};
 pub use limits::{DeadPeer, Limits};
-pub(crate) use port::ACCEPT_QUEUE;
 pub use port::Port;
+pub(crate) use port::{ACCEPT_QUEUE, ClientListener, ClientPort};
 pub use response_times::ResponseTimes;
 pub use socket::ClientStream;
 
@@ -39,7 +39,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -170,6 +169,10 @@ impl Server {
     /// Accepts connections while this node is ready, until [`Server::stop`]. Closes the sessions received on
     /// `expired`, and closes client connections when this node is not ready.
     pub async fn run(&self, port: Port, expired: mpsc::UnboundedReceiver<SessionId>) {
+        self.run_on(port, expired).await;
+    }
+
+    pub(crate) async fn run_on(&self, port: impl ClientPort, expired: mpsc::UnboundedReceiver<SessionId>) {
         tokio::select! {
             biased;
             () = self.stopping.cancelled() => {}
@@ -189,7 +192,7 @@ impl Server {
 
     /// A client keeps a working connection regardless of the responses, and connects to any node that
     /// accepts. So a node that is not ready refuses new connections and closes existing ones.
-    async fn listen_while_ready(&self, port: &mut Port) {
+    async fn listen_while_ready(&self, port: &mut impl ClientPort) {
         let mut wanted = self.context.service.port();
         // The channel never closes, because this server keeps the service alive.
         while wanted.wait_for(|state| *state == PortState::Open).await.is_ok() {
@@ -207,7 +210,8 @@ impl Server {
                 () = not_ready(&mut wanted) => {}
                 () = self.accept_all(&listener) => {}
             }
-            port.close(listener);
+            drop(listener);
+            port.keep();
             self.context.listening.send_replace(Listening::No);
             let open = self.context.counters.connections_now.get();
             tracing::warn!(
@@ -220,13 +224,10 @@ impl Server {
         }
     }
 
-    async fn accept_all(&self, listener: &TcpListener) {
+    async fn accept_all(&self, listener: &impl ClientListener) {
         loop {
             match listener.accept().await {
-                Ok((stream, peer)) => match socket::set_up(&stream) {
-                    Ok(()) => self.take(stream, dual_stack::canonical(peer)),
-                    Err(error) => tracing::debug!(%peer, %error, "failed to set up a connection"),
-                },
+                Ok((stream, peer)) => self.take(stream, peer),
                 Err(error) => self.accept_failed(&error).await,
             }
         }

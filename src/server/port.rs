@@ -1,12 +1,40 @@
 //! The listening socket, which stays bound while the node runs and listens only while it is ready.
 
+use super::socket::{self, ClientStream};
 use std::io;
 use std::net::SocketAddr;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 /// The listen backlog. After a restart, all of a node's clients connect at once. Java uses 1,024. The kernel
 /// caps it at `net.core.somaxconn`.
 pub(crate) const ACCEPT_QUEUE: u32 = 4_096;
+
+/// The RocketMQ port: a [`Port`], or a simulated one.
+pub trait ClientPort: Send + 'static {
+    /// Refuses new connections once it is dropped. Accepted ones stay open.
+    type Listener: ClientListener;
+
+    /// The bound address.
+    fn address(&self) -> SocketAddr;
+
+    /// Starts listening.
+    ///
+    /// # Errors
+    /// Another process has taken the port.
+    fn listen(&mut self) -> io::Result<Self::Listener>;
+
+    /// Reserves the port again after its listener was dropped.
+    fn keep(&mut self);
+}
+
+/// A listening [`ClientPort`].
+pub trait ClientListener: Send + Sync {
+    /// A connection.
+    type Stream: ClientStream;
+
+    /// Waits for a connection that is ready for use, and returns it with its peer.
+    fn accept(&self) -> impl Future<Output = io::Result<(Self::Stream, SocketAddr)>> + Send;
+}
 
 /// A port that this process has bound. It refuses connections until the server listens.
 #[derive(Debug)]
@@ -32,25 +60,39 @@ impl Port {
     pub fn address(&self) -> SocketAddr {
         self.address
     }
+}
 
-    /// Starts listening.
-    pub(crate) fn listen(&mut self) -> io::Result<TcpListener> {
+impl ClientPort for Port {
+    type Listener = TcpListener;
+
+    fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    fn listen(&mut self) -> io::Result<TcpListener> {
         let socket = self.reserved.take().map_or_else(|| reserve(self.address), Ok)?;
         // Accepted connections inherit this, so that they do not block this node from binding again.
         socket.set_reuseaddr(true)?;
         socket.listen(ACCEPT_QUEUE)
     }
 
-    /// Stops listening. Accepted connections stay open.
-    pub(super) fn close(&mut self, listener: TcpListener) {
-        drop(listener);
-        self.keep();
-    }
-
-    /// Binds the port again after its listener was dropped.
-    pub(super) fn keep(&mut self) {
+    fn keep(&mut self) {
         // If another process got there first, the next `listen` reports it.
         self.reserved = self.reserved.take().or_else(|| reserve(self.address).ok());
+    }
+}
+
+impl ClientListener for TcpListener {
+    type Stream = TcpStream;
+
+    async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        loop {
+            let (stream, peer) = Self::accept(self).await?;
+            match socket::set_up(&stream) {
+                Ok(()) => return Ok((stream, super::dual_stack::canonical(peer))),
+                Err(error) => tracing::debug!(%peer, %error, "failed to set up a connection"),
+            }
+        }
     }
 }
 
@@ -75,7 +117,6 @@ fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
 mod tests {
     use super::*;
     use std::time::Duration;
-    use tokio::net::TcpStream;
 
     fn any() -> SocketAddr {
         "127.0.0.1:0".parse().unwrap()
@@ -107,7 +148,8 @@ mod tests {
             drop(accepted);
             drop(client);
             assert!(is_in_use(at) && Port::bind(at).is_err());
-            port.close(listener);
+            drop(listener);
+            port.keep();
         }
         assert!(refuses(at).await);
         drop(port);

@@ -11,7 +11,6 @@ use raft::{Alert, AlertKey, Phase, Status};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 use std::collections::BTreeMap;
-use storage::runtime::{Runtime, SystemRuntime};
 use storage::{ClusterVersion, RouteInfo};
 
 /// `GET /api/v1/status`.
@@ -183,7 +182,7 @@ impl StatusView {
         let table = running.node.table();
         let guard = running.liveness.totals().guard;
         let addresses = running.addresses();
-        let now = SystemRuntime.unix_ms();
+        let now = running.runtime.unix_ms();
         let acl_mode = running.server.access().mode;
         let verdict = running.readiness();
         let alerts = running.alerts();

@@ -82,6 +82,13 @@ impl Credentials {
         })
     }
 
+    /// Returns credentials without files or TLS.
+    #[cfg(feature = "test-kit")]
+    pub(crate) fn unencrypted() -> Self {
+        let peers = PeerCredentials::unencrypted(b"secret");
+        Self { server: None, notices: None, http: None, peers, watched: Vec::new() }
+    }
+
     /// Watches the files until the task is dropped. `peer_address` returns this node's peer address.
     pub(crate) async fn follow(self: Arc<Self>, peer_address: impl Fn() -> Option<String>) {
         self.watched.iter().for_each(|watched| watched.warn_if_unfit(peer_address().as_deref(), now()));

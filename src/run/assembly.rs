@@ -1,0 +1,172 @@
+//! Builds a node from its storage and networks, and stops it. The program, embedders and tests all use this, so
+//! nothing here may touch the operating system.
+
+use super::background::{BackgroundTasks, Outbox};
+use super::consensus_runtime::ConsensusRuntime;
+use crate::admin::{drain, member_status};
+use crate::limits::BACKUPS_MAX;
+use crate::liveness::{self, Liveness};
+use crate::namesrv::service::Service;
+use crate::node::config::POD_NAME_KEY;
+use crate::node::{NodeConfig, RunError, RunningNode};
+use crate::security::credentials::Credentials;
+use crate::server::{ClientPort, Server};
+use raft::{Member, PeerNetwork};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use storage::log::Log;
+use storage::runtime::Runtime;
+use storage::snapshots::Snapshots;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+/// How long a stopping leader tries to transfer its leadership.
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1500);
+/// How long a stopping node waits for its clients to pause between requests.
+const CLIENTS_TIMEOUT: Duration = Duration::from_millis(700);
+
+/// What a node runs on.
+pub struct Parts<P> {
+    /// The Raft log.
+    pub log: Arc<dyn Log>,
+    /// The snapshot store.
+    pub snapshots: Arc<dyn Snapshots>,
+    /// The rest of the data directory.
+    pub directory: Arc<dyn raft::Directory>,
+    /// The data directory's id.
+    pub directory_id: u128,
+    /// The network between the nodes.
+    pub network: Arc<dyn PeerNetwork>,
+    /// The address that `network` listens on.
+    pub peer_address: SocketAddr,
+    /// The RocketMQ port.
+    pub clients: P,
+    /// The wall clock and randomness.
+    pub runtime: Arc<dyn Runtime>,
+    /// Takes the notices for brokers. `None` sends them over TCP.
+    pub outbox: Option<Outbox>,
+}
+
+/// What only a node on a real machine has more than a default of.
+pub(crate) struct Machine<'a> {
+    pub(crate) credentials: Arc<Credentials>,
+    pub(crate) http_address: Option<SocketAddr>,
+    pub(crate) disk_free_bytes: watch::Receiver<Option<u64>>,
+    pub(crate) consensus: &'a ConsensusRuntime,
+}
+
+/// A node's components and their tasks, which are aborted on drop.
+pub struct Assembled {
+    serving: AbortOnDropHandle<()>,
+    background: BackgroundTasks,
+    /// The components.
+    pub running: RunningNode,
+}
+
+impl Drop for Assembled {
+    fn drop(&mut self) {
+        // Liveness and the Raft node refer to each other, which would keep the log and the peer port open.
+        self.running.liveness.stop();
+    }
+}
+
+pub(crate) async fn assemble(
+    config: &NodeConfig,
+    parts: Parts<impl ClientPort>,
+    machine: Machine<'_>,
+) -> Result<Assembled, RunError> {
+    let Parts { log, snapshots, directory, directory_id, network, peer_address, clients, runtime, outbox } =
+        parts;
+    let liveness::Parts { liveness, messages, expired } =
+        Liveness::new(config.liveness.clone(), Arc::clone(&runtime));
+    let (messages, questions) = member_status::dispatcher(messages);
+    let parts = raft::Parts {
+        log,
+        snapshots: Arc::clone(&snapshots),
+        runtime: Arc::clone(&runtime),
+        network,
+        directory_id,
+        directory,
+        messages,
+    };
+    let opening = raft::Node::open(raft_options(config, &machine.credentials, peer_address), parts);
+    let node = machine.consensus.run(opening).await??;
+    liveness.start(node.clone());
+
+    let service = Arc::new(Service::new(
+        node.clone(),
+        liveness.clone(),
+        Arc::clone(&runtime),
+        config.settings.clone(),
+        config.service.clone(),
+    ));
+    service.controller.is_advertised.store(!config.advertised.client.is_empty(), Ordering::Relaxed);
+    let running = RunningNode {
+        address: clients.address(),
+        credentials: machine.credentials,
+        peer_address,
+        http_address: machine.http_address,
+        advertised: Arc::new(config.advertised.clone()),
+        disk_free_bytes: machine.disk_free_bytes,
+        snapshots,
+        runtime,
+        backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
+        resigning: Arc::default(),
+        server: Server::new(Arc::clone(&service), config.server.clone()),
+        service,
+        liveness,
+        is_pod: config.shown_settings.get(POD_NAME_KEY).is_some_and(|name| !name.is_empty()),
+        shown_settings: Arc::new(config.shown_settings.clone()),
+        notices: Arc::default(),
+        role_notices: Arc::default(),
+        conflicts: Arc::default(),
+        node,
+    };
+    let background = BackgroundTasks::of_node(&running, config, questions, outbox);
+    let server = running.server.clone();
+    let serving = AbortOnDropHandle::new(tokio::spawn(async move { server.run_on(clients, expired).await }));
+    Ok(Assembled { serving, background, running })
+}
+
+fn raft_options(config: &NodeConfig, credentials: &Credentials, peer_address: SocketAddr) -> raft::Options {
+    let alone = || vec![Member { id: config.node_id, address: peer_address.to_string() }];
+    raft::Options {
+        node_id: config.node_id,
+        members: if config.members.is_empty() { alone() } else { config.members.clone() },
+        listen_address: Some(peer_address.to_string()),
+        timing: config.timing,
+        credentials: Arc::clone(&credentials.peers),
+        initial_commands: config.bootstrap.clone(),
+        snapshots: config.snapshots,
+        batch_commands_max: config.batch_commands_max,
+        state_bytes_max: config.state_bytes_max,
+        known_version: config.known_version,
+    }
+}
+
+impl Assembled {
+    /// Stops the node. Unless Raft or the disk `has_failed`, it first hands over its leadership and its clients, and
+    /// keeps serving meanwhile.
+    pub async fn end(&mut self, has_failed: bool) {
+        let running = &self.running;
+        running.server.set_drained(true);
+        if !has_failed {
+            // If this fails, Raft tries again with any voter during shutdown.
+            if let Err(why) = drain::resign(running, TRANSFER_TIMEOUT).await {
+                tracing::warn!("leadership could not be transferred before stopping: {why}");
+            }
+            let _ = timeout(CLIENTS_TIMEOUT, running.server.disconnect_clients()).await;
+        }
+        self.serving.abort();
+        running.service.stop();
+        running.server.stop().await;
+        running.liveness.stop();
+        running.node.shutdown().await;
+        // An aborted task still holds its port until the runtime drops it.
+        drop((&mut self.serving).await);
+        self.background.stop().await;
+    }
+}

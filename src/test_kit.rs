@@ -1,0 +1,26 @@
+//! The real node on simulated storage and networks, for this project's tests. Not API.
+
+pub use crate::run::assembly::{Assembled, Parts};
+pub use crate::run::background::Outbox;
+pub use crate::server::port::{ClientListener, ClientPort};
+
+use crate::node::{NodeConfig, RunError};
+use crate::run::assembly::{self, Machine};
+use crate::run::consensus_runtime::ConsensusRuntime;
+use crate::security::credentials::Credentials;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// Starts a node without an HTTP port or TLS, on the caller's single-threaded runtime.
+///
+/// # Errors
+/// Raft cannot open the storage.
+pub async fn assemble(config: &NodeConfig, parts: Parts<impl ClientPort>) -> Result<Assembled, RunError> {
+    let machine = Machine {
+        credentials: Arc::new(Credentials::unencrypted()),
+        http_address: None,
+        disk_free_bytes: watch::channel(None).1,
+        consensus: &ConsensusRuntime::start(None)?,
+    };
+    assembly::assemble(config, parts, machine).await
+}

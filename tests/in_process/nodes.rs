@@ -7,14 +7,11 @@
 pub(crate) mod simulated;
 
 use raft::Timing;
-use raft_namesrv::liveness::Liveness;
-use raft_namesrv::min_broker_id::NoticeCounters;
-use raft_namesrv::server::{Listening, Port, Server};
-use raft_namesrv::service::{Ready, Service};
+use raft_namesrv::server::{Listening, Port};
+use raft_namesrv::service::Ready;
 use raft_namesrv::{Listeners, LocalCluster, NodeConfig, RunError, RunningNode, run};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use storage::ClusterVersion;
@@ -35,34 +32,12 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 const PATIENT_TIMING: Timing = Timing { heartbeat_ms: 100, election_min_ms: 1_000, election_max_ms: 2_000 };
 
 pub(crate) struct Node {
-    pub(crate) running: Running,
+    pub(crate) running: RunningNode,
     /// Dropping this sender stops the node.
     stop: oneshot::Sender<()>,
     task: JoinHandle<Result<(), RunError>>,
     host: Host,
     pub(crate) config: NodeConfig,
-}
-
-/// The fields of a [`RunningNode`] that simulated nodes also have.
-#[derive(Clone)]
-pub(crate) struct Running {
-    pub(crate) address: SocketAddr,
-    pub(crate) peer_address: SocketAddr,
-    pub(crate) http_address: Option<SocketAddr>,
-    pub(crate) node: raft::Node,
-    pub(crate) service: Arc<Service>,
-    pub(crate) server: Server,
-    pub(crate) liveness: Liveness,
-    pub(crate) notices: Arc<NoticeCounters>,
-}
-
-impl From<RunningNode> for Running {
-    fn from(running: RunningNode) -> Self {
-        let RunningNode {
-            address, peer_address, http_address, node, service, server, liveness, notices, ..
-        } = running;
-        Self { address, peer_address, http_address, node, service, server, liveness, notices }
-    }
 }
 
 /// Where a node runs.
@@ -168,7 +143,7 @@ impl Node {
             run(run_config, listeners, shutdown, |running| drop(started.send(running.clone()))).await
         });
         let Ok(running) = starting.await else { return Err(task.await.unwrap()) };
-        Ok(Self { running: running.into(), stop, task, host: Host::Real(machine, dir), config })
+        Ok(Self { running, stop, task, host: Host::Real(machine, dir), config })
     }
 
     /// The address for brokers and clients.
@@ -190,9 +165,10 @@ impl Node {
         let address = self.address().to_string();
         let is_published =
             || table().addresses_of(self.config.node_id).is_some_and(|at| *at.client == address);
-        until("the node has settled", async || match self.host {
-            Host::Real(..) => self.config.known_version == ClusterVersion::FIRST || is_published(),
-            Host::Simulated(_) => table().cluster_version() == self.config.known_version,
+        let has_version =
+            || matches!(self.host, Host::Real(..)) || table().cluster_version() == self.config.known_version;
+        until("the node has settled", async || {
+            has_version() && (self.config.known_version == ClusterVersion::FIRST || is_published())
         })
         .await;
         until("the leader has recorded its term and members", async || {
@@ -201,8 +177,7 @@ impl Node {
             let has_members = table.history().iter().any(|record| {
                 matches!(&record.event, Event::Cluster(event) if matches!(**event, ClusterEvent::MembersChanged { .. }))
             });
-            matches!(self.host, Host::Simulated(_))
-                || table.cluster_version() < ClusterVersion::SIXTH
+            table.cluster_version() < ClusterVersion::SIXTH
                 || (has_members && !table.is_new_cluster_event(&elected))
         })
         .await;

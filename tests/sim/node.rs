@@ -1,20 +1,18 @@
-//! A simulated node: the real consensus, tables, liveness, service and server on a simulated host.
+//! The real node on a simulated host, started and stopped as in the program.
 
 use crate::controlled::{RoleNotice, has_controller};
 use crate::dice::{Dice, SeededRuntime};
-use crate::disk::{Disk, OpenDisk};
+use crate::disk::Disk;
 use crate::host::{Clock, Host, Moment};
 use crate::invariants::progress::NAMESPACE;
 use crate::invariants::routes::Readiness;
-use crate::network::{HostId, Network, PEER_USER_TIMEOUT, SimPeers, client_address, peer_address};
+use crate::network::{Network, PEER_USER_TIMEOUT, SimPeers, SimPort, peer_address};
 use crate::record::Record;
-use raft::{Member, NodeId, Options, Parts, SnapshotPolicy, Timing};
-use raft_namesrv::handlers::NodeSettings;
-use raft_namesrv::liveness::{self, Liveness, LivenessOptions, SessionId};
-use raft_namesrv::min_broker_id;
-use raft_namesrv::server::{Server, ServerOptions};
-use raft_namesrv::service::{ReadinessOptions, Ready, Service, ServiceOptions};
-use std::net::SocketAddr;
+use raft::{Member, NodeId, SnapshotPolicy};
+use raft_namesrv::service::{ReadinessOptions, Ready};
+use raft_namesrv::test_kit::{Assembled, Outbox, Parts, assemble};
+use raft_namesrv::{NodeConfig, RunningNode};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use storage::command::{Cause, Removal, RemoveBrokers};
@@ -23,9 +21,10 @@ use storage::marker::Outdated;
 use storage::outcome::Event;
 use storage::route_info::AuditRecord;
 use storage::runtime::Runtime;
-use storage::snapshots::Snapshots;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 pub(crate) const NODES: [NodeId; 3] = [1, 2, 3];
 /// Time limit for a leadership transfer.
@@ -57,25 +56,19 @@ pub(crate) struct SimNode {
     process: Option<Process>,
     processes: u64,
     pub(crate) paused_until: Moment,
-    stopping: bool,
 }
 
 struct Process {
     host: Host,
     node: RunningSlot,
+    /// The process exits when this task ends.
+    main: JoinHandle<()>,
+    /// SIGTERM.
+    stop: CancellationToken,
 }
 
 /// Filled once the process has opened its Raft node.
-type RunningSlot = Arc<Mutex<Option<Running>>>;
-
-/// Handles to the components of a running process.
-#[derive(Clone)]
-struct Running {
-    node: raft::Node,
-    liveness: Liveness,
-    service: Arc<Service>,
-    server: Server,
-}
+type RunningSlot = Arc<Mutex<Option<RunningNode>>>;
 
 impl SimNode {
     pub(crate) fn new(id: NodeId, setup: Setup, network: &Arc<Network>, record: &Arc<Record>) -> Self {
@@ -88,7 +81,6 @@ impl SimNode {
             process: None,
             processes: 0,
             paused_until: Moment::ZERO,
-            stopping: false,
         }
     }
 
@@ -102,7 +94,7 @@ impl SimNode {
 
     /// Whether a graceful shutdown has begun, after which the node may stop applying entries at any time.
     pub(crate) fn is_stopping(&self) -> bool {
-        self.is_up() && self.stopping
+        self.process.as_ref().is_some_and(|process| process.stop.is_cancelled())
     }
 
     /// Returns the Raft node, once it is open.
@@ -127,7 +119,7 @@ impl SimNode {
         self.running().is_some_and(|running| *running.service.ready().borrow() == Ready::Yes)
     }
 
-    fn running(&self) -> Option<Running> {
+    fn running(&self) -> Option<RunningNode> {
         self.process.as_ref()?.node.lock().unwrap().clone()
     }
 
@@ -171,20 +163,9 @@ impl SimNode {
         process.host.spawn(async move { drop(node.propose(command, Instant::now() + PUT_WITHIN).await) });
     }
 
-    /// Starts a graceful shutdown, in the same order as the real program. The caller must kill the process
-    /// later.
-    pub(crate) fn stop(&mut self) {
-        self.stopping = true;
-        let (Some(process), Some(running)) = (&self.process, self.running()) else { return };
-        process.host.spawn(async move {
-            running.service.stop();
-            if running.node.is_leader_with_lease().is_some() {
-                let _ = running.node.transfer(None, Instant::now() + TRANSFER_WITHIN).await;
-            }
-            running.server.stop().await;
-            running.liveness.stop();
-            running.node.shutdown().await;
-        });
+    /// Starts a graceful shutdown.
+    pub(crate) fn stop(&self) {
+        self.process.iter().for_each(|process| process.stop.cancel());
     }
 
     pub(crate) fn start(&mut self, now: Moment) {
@@ -203,11 +184,11 @@ impl SimNode {
             runtime: Arc::new(SeededRuntime::new(dice.clone(), dice.within(0, 1 << 40))),
             dice,
         };
-        host.spawn(starting.run(Arc::clone(&slot)));
+        let stop = CancellationToken::new();
+        let main = host.spawn(starting.run(Arc::clone(&slot), stop.clone()));
         self.paused_until = now;
-        self.stopping = false;
         self.record.process_started(now, self.id);
-        self.process = Some(Process { host, node: slot });
+        self.process = Some(Process { host, node: slot, main, stop });
     }
 
     pub(crate) fn run_until(&mut self, at: Moment) {
@@ -216,6 +197,9 @@ impl SimNode {
         }
         if let Some(process) = &mut self.process {
             process.host.run_until(at);
+            if process.main.is_finished() {
+                self.kill();
+            }
         }
     }
 
@@ -283,130 +267,76 @@ struct Starting {
 }
 
 impl Starting {
-    async fn run(mut self, slot: RunningSlot) {
-        let disk = match self.disk.open(self.id, Arc::clone(&self.runtime), &self.record) {
-            Ok(disk) => disk,
-            Err(error) => {
-                self.record.violation(error);
-                return;
-            }
+    async fn run(mut self, slot: RunningSlot, stop: CancellationToken) {
+        let mut assembled = match self.start().await {
+            Ok(assembled) => assembled,
+            Err(error) => return self.record.violation(error),
         };
-        let log = Arc::clone(&disk.log);
-        let clock = self.clock;
-        let dice = Dice::of(self.dice.next(), "disk", 0);
-        let stall_one_in = self.setup.disk_stall_one_in;
-        tokio::spawn(async move { log.write(clock, dice, stall_one_in).await });
-        let mut options = LivenessOptions {
-            guard: self.setup.guard,
-            guard_hold: GUARD_HOLD,
-            ..LivenessOptions::new(self.id)
-        };
-        options.sessions_max = self.setup.sessions_max.unwrap_or(options.sessions_max);
-        let liveness::Parts { liveness, messages, expired } =
-            Liveness::new(options, Arc::clone(&self.runtime));
-        self.network.listen(self.id, &peer_address(self.id), Some(PEER_USER_TIMEOUT));
-        let node = match raft::Node::open(self.options(), self.parts(disk, messages)).await {
-            Ok(node) => node,
-            Err(error) => {
-                self.record.violation(format!("node {} failed to start: {error}", self.id));
-                return;
-            }
-        };
-        liveness.start(node.clone());
-        let (mut notices, following) = min_broker_id::follow(&node, Arc::default());
-        tokio::spawn(following);
-        let record = Arc::clone(&self.record);
-        let id = self.id;
-        tokio::spawn(async move {
-            while let Some(notice) = notices.recv().await {
-                record.lock().notice_issued(clock.now(), id, notice);
-            }
-        });
-        let record = Arc::clone(&self.record);
-        let id = self.id;
-        let followed = node.clone();
-        let network = Arc::clone(&self.network);
-        tokio::spawn(async move { record.follow(id, followed, clock, &network).await });
-        self.serve(slot, node, liveness, expired).await;
-    }
-
-    fn options(&self) -> Options {
-        let members = NODES.map(|id| Member { id, address: peer_address(id) });
-        let entries = self.setup.snapshot_entries;
-        Options {
-            node_id: self.id,
-            members: members.to_vec(),
-            listen_address: None,
-            timing: Timing::default(),
-            credentials: raft::PeerCredentials::unencrypted(b"secret"),
-            initial_commands: vec![initial_settings(self.setup.seed)],
-            snapshots: SnapshotPolicy { entries, log_bytes_max: 32 << 10, ..SnapshotPolicy::default() },
-            batch_commands_max: Options::BATCH_COMMANDS_MAX,
-            state_bytes_max: Options::STATE_BYTES_MAX,
-            known_version: storage::ClusterVersion::KNOWN,
-        }
-    }
-
-    fn parts(&self, disk: OpenDisk, messages: Arc<dyn raft::PeerMessages>) -> Parts {
-        let network = SimPeers { network: Arc::clone(&self.network), host_id: self.id, clock: self.clock };
-        Parts {
-            log: disk.log,
-            snapshots: Arc::new(self.disk.snapshots.clone()) as Arc<dyn Snapshots>,
-            runtime: Arc::clone(&self.runtime),
-            network: Arc::new(network),
-            directory_id: disk.directory_id,
-            directory: disk.directory,
-            messages,
-        }
-    }
-
-    /// Serves brokers and clients.
-    async fn serve(
-        self,
-        slot: RunningSlot,
-        node: raft::Node,
-        liveness: Liveness,
-        mut expired: mpsc::UnboundedReceiver<SessionId>,
-    ) {
-        let settings = NodeSettings::default();
-        let mut options = ServiceOptions::new(self.id);
-        let Readiness { recovery_wait, staleness_max } = self.setup.readiness;
-        options.readiness = ReadinessOptions { recovery_wait, staleness_max };
-        let service = Arc::new(Service::new(node.clone(), liveness.clone(), self.runtime, settings, options));
-        let following = Arc::clone(&service);
-        tokio::spawn(async move { following.follow().await });
-        if has_controller(self.setup.seed) {
-            tokio::spawn(collect_role_notices(self.id, Arc::clone(&service), Arc::clone(&self.record)));
-        }
-        let server = Server::new(Arc::clone(&service), ServerOptions::default());
-        *slot.lock().unwrap() =
-            Some(Running { node: node.clone(), liveness, service, server: server.clone() });
-        let expiry_server = server.clone();
-        tokio::spawn(async move {
-            while let Some(session) = expired.recv().await {
-                expiry_server.expired(session);
-            }
-        });
-        let record = self.record;
-        let id = self.id;
-        tokio::spawn(async move {
-            let why = node.died().await;
+        let node = assembled.running.node.clone();
+        *slot.lock().unwrap() = Some(assembled.running.clone());
+        let Self { id, clock, record, network, .. } = self;
+        let (following, followed) = (Arc::clone(&record), node.clone());
+        tokio::spawn(async move { following.follow(id, followed, clock, &network).await });
+        let failure = stop.run_until_cancelled(node.died()).await;
+        if let Some(why) = &failure {
             record.violation(format!("node {id} died: {why}"));
-        });
-        let address = client_address(self.id);
-        // A connection has no user timeout until a broker sends a request on it.
-        self.network.listen(self.id, &address, None);
-        loop {
-            let (stream, from) = self.network.accept(&address, self.clock).await;
-            server.take(stream, socket_address(from));
         }
+        assembled.end(failure.is_some()).await;
     }
-}
 
-async fn collect_role_notices(node: NodeId, service: Arc<Service>, record: Arc<Record>) {
-    let mut notices = service.take_role_notices().unwrap();
-    while let Some((address, command)) = notices.recv().await {
-        record.lock().role_notices.push(RoleNotice { node, address, command });
+    async fn start(&mut self) -> Result<Assembled, String> {
+        let disk = self.disk.open(self.id, Arc::clone(&self.runtime), &self.record)?;
+        let (log, clock) = (Arc::clone(&disk.log), self.clock);
+        let (dice, stall_one_in) = (Dice::of(self.dice.next(), "disk", 0), self.setup.disk_stall_one_in);
+        tokio::spawn(async move { log.write(clock, dice, stall_one_in).await });
+        self.network.listen(self.id, &peer_address(self.id), Some(PEER_USER_TIMEOUT));
+        let (network, host_id) = (Arc::clone(&self.network), self.id);
+        let parts = Parts {
+            log: disk.log,
+            snapshots: Arc::new(self.disk.snapshots.clone()),
+            directory: disk.directory,
+            directory_id: disk.directory_id,
+            network: Arc::new(SimPeers { network: Arc::clone(&network), host_id, clock }),
+            peer_address: ([0, 0, 0, 0], 9_976).into(),
+            clients: SimPort { network, host_id, clock },
+            runtime: Arc::clone(&self.runtime),
+            outbox: Some(self.outbox()),
+        };
+        assemble(&self.config(), parts)
+            .await
+            .map_err(|error| format!("node {host_id} failed to start: {error}"))
+    }
+
+    fn config(&self) -> NodeConfig {
+        let Setup { seed, guard, snapshot_entries: entries, readiness, sessions_max, .. } = self.setup;
+        let mut config = NodeConfig::new(self.id, PathBuf::new());
+        config.members = NODES.map(|id| Member { id, address: peer_address(id) }).into();
+        config.bootstrap = vec![initial_settings(seed)];
+        config.snapshots = SnapshotPolicy { entries, log_bytes_max: 32 << 10, ..SnapshotPolicy::default() };
+        config.liveness.guard = guard;
+        config.liveness.guard_hold = GUARD_HOLD;
+        config.liveness.sessions_max = sessions_max.unwrap_or(config.liveness.sessions_max);
+        let Readiness { recovery_wait, staleness_max } = readiness;
+        config.service.readiness = ReadinessOptions { recovery_wait, staleness_max };
+        config
+    }
+
+    fn outbox(&self) -> Outbox {
+        let (node, clock, record) = (self.id, self.clock, Arc::clone(&self.record));
+        Box::new(move |mut min_broker_ids, mut roles| {
+            Box::pin(async move {
+                loop {
+                    tokio::select! {
+                        biased;
+                        Some(notice) = min_broker_ids.recv() => record.lock().notice_issued(clock.now(), node, notice),
+                        Some((address, command)) = roles.recv() => {
+                            record.lock().role_notices.push(RoleNotice { node, address, command });
+                        }
+                        else => return,
+                    }
+                }
+            })
+        })
     }
 }
 
@@ -417,9 +347,4 @@ fn initial_settings(seed: u64) -> Command {
         properties.push(("enableControllerInNamesrv".into(), "true".into()));
     }
     Command { origin: Origin::default(), change: Change::UpdateSettings(UpdateSettings { properties }) }
-}
-
-/// Returns the remote address that a node sees for a host.
-fn socket_address(from: HostId) -> SocketAddr {
-    SocketAddr::from(([10, 0, 0, u8::try_from(from).unwrap_or(255)], 4_000))
 }

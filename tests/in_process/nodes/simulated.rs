@@ -5,14 +5,11 @@
 #[path = "../../../raft/tests/in_process/common/cable.rs"]
 mod cable;
 
-use super::{Node, Running, client_port, same_revision};
-use crate::controller::broker::Connection;
+use super::{Node, client_port, same_revision};
 use raft::{BoxedStream, Directory, Member, NetworkFuture, PeerNetwork};
 use raft_namesrv::NodeConfig;
-use raft_namesrv::liveness::{self, Liveness};
-use raft_namesrv::min_broker_id::{self, NoticeCounters};
-use raft_namesrv::server::{Port, Server};
-use raft_namesrv::service::Service;
+use raft_namesrv::server::Port;
+use raft_namesrv::test_kit::{Parts, assemble};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -23,12 +20,8 @@ use storage::checks::memory_log::MemoryLog;
 use storage::checks::seeded_runtime::SeededRuntime;
 use storage::snapshots::MemorySnapshots;
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
-
-/// How long a stopping leader tries to transfer its leadership.
-const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Starts a cluster and waits until all nodes are ready.
 pub(crate) async fn cluster(nodes: u16) -> Vec<Node> {
@@ -90,105 +83,37 @@ pub(super) struct Host {
 }
 
 impl Host {
-    /// Assembles the same components as [`raft_namesrv::run`].
     pub(super) async fn start(mut self, config: NodeConfig, clients: Port) -> Node {
         self.unplugged = CancellationToken::new();
-        let liveness::Parts { liveness, messages, expired } =
-            Liveness::new(config.liveness.clone(), self.runtime.clone());
-        let node = raft::Node::open(raft_options(&config), self.parts(&config, messages)).await.unwrap();
-        liveness.start(node.clone());
-        let service = Arc::new(Service::new(
-            node.clone(),
-            liveness.clone(),
-            self.runtime.clone(),
-            config.settings.clone(),
-            config.service.clone(),
-        ));
-        let running = Running {
-            address: clients.address(),
-            peer_address: self.peer_address,
-            http_address: None,
-            server: Server::new(Arc::clone(&service), config.server.clone()),
-            notices: Arc::new(NoticeCounters::default()),
-            node,
-            service,
-            liveness,
-        };
-        let background = background_tasks(&running, &config);
+        let mut assembled = assemble(&config, self.parts(&config, clients)).await.unwrap();
+        let (running, unplugged) = (assembled.running.clone(), self.unplugged.clone());
         let (stop, stopped) = oneshot::channel();
-        let (parts, unplugged) = (running.clone(), self.unplugged.clone());
         let task = tokio::spawn(async move {
-            tokio::select! {
-                biased;
-                _ = stopped => {}
-                () = parts.server.run(clients, expired) => {}
-            }
-            if parts.node.is_leader_with_lease().is_some() && !unplugged.is_cancelled() {
-                // There may be no successor.
-                let _ = parts.node.transfer(None, Instant::now() + TRANSFER_TIMEOUT).await;
-            }
-            parts.service.stop();
-            parts.server.stop().await;
-            parts.liveness.stop();
-            drop(background);
-            parts.node.shutdown().await;
+            let _ = stopped.await;
+            assembled.end(unplugged.is_cancelled()).await;
             unplugged.cancel();
             Ok(())
         });
         Node { running, stop, task, host: super::Host::Simulated(self), config }
     }
 
-    fn parts(&self, config: &NodeConfig, messages: Arc<dyn raft::PeerMessages>) -> raft::Parts {
+    fn parts(&self, config: &NodeConfig, clients: Port) -> Parts<Port> {
         let (incoming, accepted) = mpsc::unbounded_channel();
         self.ports.lock().unwrap().insert(self.peer_address.to_string(), (incoming, self.unplugged.clone()));
         let ports = Arc::clone(&self.ports);
         let unplugged = self.unplugged.clone();
-        raft::Parts {
+        Parts {
             log: self.log.clone(),
             snapshots: Arc::new(self.snapshots.clone()),
-            runtime: self.runtime.clone(),
-            network: Arc::new(MemoryPeers { ports, accepted: accepted.into(), unplugged }),
-            directory_id: u128::from(config.node_id),
             directory: self.directory.clone(),
-            messages,
+            directory_id: u128::from(config.node_id),
+            network: Arc::new(MemoryPeers { ports, accepted: accepted.into(), unplugged }),
+            peer_address: self.peer_address,
+            clients,
+            runtime: self.runtime.clone(),
+            outbox: None,
         }
     }
-}
-
-fn raft_options(config: &NodeConfig) -> raft::Options {
-    raft::Options {
-        node_id: config.node_id,
-        members: config.members.clone(),
-        listen_address: None,
-        timing: config.timing,
-        credentials: raft::PeerCredentials::unencrypted(b"secret"),
-        initial_commands: config.bootstrap.clone(),
-        snapshots: config.snapshots,
-        batch_commands_max: config.batch_commands_max,
-        state_bytes_max: config.state_bytes_max,
-        known_version: config.known_version,
-    }
-}
-
-/// Spawns the readiness and broker notification tasks.
-fn background_tasks(running: &Running, config: &NodeConfig) -> JoinSet<()> {
-    let service = Arc::clone(&running.service);
-    let counters = Arc::clone(&running.notices);
-    let (notices, following) = min_broker_id::follow(&running.node, Arc::clone(&counters));
-    let serialization = config.server.serialization;
-    let connections_max = config.notice_connections_max;
-    let mut tasks = JoinSet::new();
-    tasks.spawn(async move { service.follow().await });
-    tasks.spawn(following);
-    tasks.spawn(min_broker_id::send_all(notices, serialization, None, connections_max, counters));
-    let mut role_notices = running.service.take_role_notices().unwrap();
-    tasks.spawn(async move {
-        while let Some((target, notice)) = role_notices.recv().await {
-            // The broker may be gone.
-            let _ = async { Connection::open(target.parse().unwrap()).await?.send(&notice).await }.await;
-        }
-    });
-    tasks
 }
 
 /// Maps each peer address to its accept queue and the token that closes its connections.

@@ -8,10 +8,12 @@
 
 mod paths;
 mod peers;
+mod port;
 mod stream;
 mod wire;
 
 pub(crate) use peers::{SimPeers, USER_TIMEOUT as PEER_USER_TIMEOUT, client_address, node_at, peer_address};
+pub(crate) use port::SimPort;
 pub(crate) use stream::SimStream;
 
 use crate::dice::Dice;

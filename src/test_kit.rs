@@ -1,5 +1,6 @@
 //! The real node on simulated storage and networks, for this project's tests. Not API.
 
+pub use crate::node::data_directory::{SharedLevel, directory_with_space};
 pub use crate::run::assembly::{Assembled, Parts};
 pub use crate::run::background::Outbox;
 pub use crate::server::port::{ClientListener, ClientPort};

@@ -21,6 +21,8 @@ pub enum Bug {
     LostDisconnect,
     /// The log acknowledges votes without a sync.
     SkippedVoteSync,
+    /// The log ignores a sync that fails.
+    IgnoredSyncError,
     /// The controller elects replicas from outside the SyncStateSet.
     ElectionOutsideSet,
     /// The controller judges a master only by the heartbeats that the deciding node receives.

@@ -87,3 +87,9 @@ fn registration_undoes_election() {
 fn registration_ends_drain() {
     assert_caught(Bug::RegistrationEndsDrain);
 }
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn ignored_sync_error() {
+    assert_caught(Bug::IgnoredSyncError);
+}

@@ -5,15 +5,18 @@ use crate::dice::Dice;
 use crate::host::{Clock, Moment};
 use crate::record::Record;
 use raft::NodeId;
+use raft_namesrv::test_kit::{SharedLevel, directory_with_space};
 use std::io;
 use std::ops::Range;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use storage::directory::Directory;
-use storage::files::MemoryFiles;
+use storage::disk::SpaceLevel;
+use storage::files::{Fault, MemoryFiles};
 use storage::log::{Done, Entry, FileLog, Log, LogOptions, LogState, Payload, WriterMode};
-use storage::marker::{MARKER_FILE, Marker, MarkerFile};
+use storage::marker::{MARKER_FILE, Marker};
 use storage::runtime::Runtime;
 use storage::snapshots::MemorySnapshots;
 use storage::{ClusterVersion, LogId, Vote, entry};
@@ -26,31 +29,62 @@ const SEGMENT_BYTES: u64 = 256 << 10;
 pub(crate) const SLOW_WRITE_MAX: Duration = Duration::from_millis(1_200);
 
 /// The state that survives a restart.
-#[derive(Default)]
 pub(crate) struct Disk {
     pub(crate) files: MemoryFiles,
     pub(crate) snapshots: MemorySnapshots,
     /// Every write stalls until this time.
     slow_until: Arc<Mutex<Moment>>,
+    level: SharedLevel,
+    is_full: AtomicBool,
+    /// Whether a write of the current process may have failed. Only then may it exit by itself.
+    may_fail: AtomicBool,
 }
 
 /// A disk as opened by one process.
 pub(crate) struct OpenDisk {
     pub(crate) log: Arc<SimLog>,
-    pub(crate) directory: Arc<MarkerFile>,
+    pub(crate) directory: Arc<dyn raft::Directory>,
     pub(crate) directory_id: u128,
 }
 
 impl Disk {
+    pub(crate) fn new(files: MemoryFiles, snapshots: MemorySnapshots) -> Self {
+        let (level, is_full, may_fail) = (SharedLevel::new(SpaceLevel::Ok), false.into(), false.into());
+        Self { files, snapshots, slow_until: Arc::default(), level, is_full, may_fail }
+    }
+
+    /// Sets the level that the node samples. While the disk `is_full`, no file can grow.
+    pub(crate) fn set_space(&self, level: SpaceLevel, is_full: bool) {
+        self.level.set(level);
+        self.files.set_capacity(is_full.then_some(0));
+        self.is_full.store(is_full, Relaxed);
+        self.may_fail.fetch_or(is_full, Relaxed);
+    }
+
+    /// Makes one of the next operations fail, unless the process ends first.
+    pub(crate) fn fail_after(&self, operations: u64) {
+        self.files.fail_at(self.files.operations() + 1 + operations, Fault::Error(io::ErrorKind::Other));
+        self.may_fail.store(true, Relaxed);
+    }
+
+    pub(crate) fn may_fail(&self) -> bool {
+        self.may_fail.load(Relaxed)
+    }
+
+    pub(crate) fn process_ended(&self) {
+        self.may_fail.store(self.is_full.load(Relaxed), Relaxed);
+    }
+
     pub(crate) fn slow_down_until(&self, until: Moment) {
         *self.slow_until.lock().unwrap() = until;
     }
 
     /// Copies the disk, as an operator would while the node is down.
     pub(crate) fn copy(&self) -> Self {
-        let files = self.files.copy();
-        let snapshots = self.snapshots.copy();
-        Self { files, snapshots, slow_until: Arc::clone(&self.slow_until) }
+        Self {
+            slow_until: Arc::clone(&self.slow_until),
+            ..Self::new(self.files.copy(), self.snapshots.copy())
+        }
     }
 
     pub(crate) fn marker(&self) -> Option<Marker> {
@@ -80,7 +114,7 @@ impl Disk {
         Ok(OpenDisk {
             directory_id: opened.directory.id(),
             log: Arc::new(log),
-            directory: Arc::clone(opened.directory.marker()),
+            directory: directory_with_space(Arc::clone(opened.directory.marker()), self.level.clone()),
         })
     }
 }

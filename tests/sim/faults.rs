@@ -1,13 +1,17 @@
 //! Injects random faults and schedules their recovery.
 
+pub(crate) mod kinds;
+
 use crate::brokers::Broker;
 use crate::dice::Dice;
 use crate::host::Moment;
 use crate::network::HostId;
 use crate::node::NODES;
 use crate::world::World;
+use kinds::{BrokerFault, NodeFault, pick};
 use raft::NodeId;
 use std::time::Duration;
+use storage::disk::SpaceLevel;
 
 /// Interval between chances to inject a fault.
 const TICK: Duration = Duration::from_millis(100);
@@ -34,6 +38,8 @@ enum Action {
     Reconnect(usize, NodeId, bool),
     PacketLoss(u64),
     SlowDisks(Duration),
+    /// Also says whether the disk is completely full.
+    Space(NodeId, SpaceLevel, bool),
     Pause(NodeId, Duration),
     Unplug(NodeId),
     PlugIn(NodeId),
@@ -106,8 +112,16 @@ impl Faults {
         }
         world.network.heal();
         world.slow_down_disks(Duration::ZERO);
+        world.full_disks_until = world.now;
         for node in &mut world.nodes {
             node.paused_until = world.now;
+            // An error that is still to come would outlast the faults.
+            if node.is_up() && node.disk.may_fail() {
+                node.kill();
+            }
+            if !node.is_up() {
+                node.start(world.now);
+            }
         }
     }
 
@@ -119,56 +133,60 @@ impl Faults {
         let leader = world.record.lock().reachability.leader().filter(|_| self.dice.chance(40));
         let node = leader.unwrap_or_else(|| self.dice.pick(&NODES).unwrap());
         let other = self.dice.pick(&NODES).unwrap();
-        let kind = self.dice.within(0, 19);
+        let kind = pick(&mut self.dice, NodeFault::WEIGHTS);
         let duration =
             if self.dice.chance(80) { self.dice.ms(100, 3_000) } else { self.dice.ms(3_000, 12_000) };
-        world.log(|| format!("fault {kind} of node {node}, other {other}, for {duration:?}"));
+        world.log(|| format!("{kind:?} of node {node}, other {other}, for {duration:?}"));
         match kind {
-            0..=1 => world.node(node).paused_until = world.now + duration,
-            2..=3 => self.kill(world, node, duration),
-            4 if world.node(node).is_up() => {
-                let seed = self.dice.next();
-                world.node(node).power_cut(seed);
-                self.schedule(world, duration, Action::Start(node));
+            NodeFault::Pause => world.node(node).paused_until = world.now + duration,
+            NodeFault::Kill => self.kill(world, node, duration),
+            NodeFault::PowerCut if world.node(node).is_up() => self.cut_power(world, node, duration),
+            NodeFault::CutAllPower => NODES.iter().for_each(|id| self.cut_power(world, *id, duration)),
+            NodeFault::DiskFillsUp => self.fill_disk(world, node, duration),
+            NodeFault::DiskError if world.node(node).is_up() => {
+                world.node(node).disk.fail_after(self.dice.within(0, 6));
             }
-            5 if node != other => self.cut(world, node, other, duration, false),
-            6 if node != other => self.cut(world, node, other, duration, true),
-            7..=8 => self.cut_off(world, node, duration),
-            9 => {
+            NodeFault::OneWayCut if node != other => self.cut(world, node, other, duration, false),
+            NodeFault::Cut if node != other => self.cut(world, node, other, duration, true),
+            NodeFault::CutOff => self.cut_off(world, node, duration),
+            NodeFault::PacketLoss => {
                 let before = world.network.lock().conditions.lost_permille;
                 world.network.lock().conditions.lost_permille = self.dice.within(20, 200);
                 self.schedule(world, duration, Action::PacketLoss(before.min(10)));
             }
             // Pause all nodes for longer than the broker timeouts. No broker may expire because of it.
-            10 => {
+            NodeFault::PauseAll => {
                 for id in NODES {
                     world.node(id).paused_until = world.now + duration + self.dice.ms(2_000, 8_000);
                 }
             }
-            11 => NODES.iter().for_each(|id| self.kill(world, *id, duration)),
-            12 => NODES.iter().for_each(|id| world.node(*id).transfer_leadership_to(node)),
-            13 if world.node(node).is_up() => {
+            NodeFault::RestartAll => NODES.iter().for_each(|id| self.kill(world, *id, duration)),
+            NodeFault::Transfer => NODES.iter().for_each(|id| world.node(*id).transfer_leadership_to(node)),
+            NodeFault::Stop if world.node(node).is_up() => {
                 world.node(node).stop();
                 self.schedule(world, STOPS_WITHIN, Action::Kill(node));
                 self.schedule(world, STOPS_WITHIN + duration, Action::Start(node));
             }
             // Leave the node without a majority for longer than the broker timeouts.
-            14 => {
+            NodeFault::KillMajority => {
                 for other in others(node) {
                     let longer = duration + self.dice.ms(2_000, 8_000);
                     self.kill(world, other, longer);
                 }
             }
-            15 => {
+            NodeFault::PauseMajority => {
                 for other in others(node) {
                     world.node(other).paused_until = world.now + duration + self.dice.ms(2_000, 8_000);
                 }
             }
             // At most once per run, because it takes a long time.
-            16..=17 if self.extends_until.is_zero() => self.unplug(world, node),
-            18 if self.extends_until.is_zero() => self.pause_while_brokers_close(world, node),
-            _ => {}
+            NodeFault::Unplug if self.extends_until.is_zero() => self.unplug(world, node),
+            NodeFault::PauseWhileBrokersClose if self.extends_until.is_zero() => {
+                self.pause_while_brokers_close(world, node)
+            }
+            _ => return,
         }
+        world.record.occurred(&format!("{kind:?}"));
     }
 
     fn kill(&mut self, world: &mut World, node: NodeId, duration: Duration) {
@@ -181,6 +199,22 @@ impl Faults {
                 self.schedule(world, after, Action::TransferLeadership(node));
             }
         }
+    }
+
+    fn cut_power(&mut self, world: &mut World, node: NodeId, duration: Duration) {
+        if world.node(node).is_up() {
+            world.node(node).power_cut(self.dice.next());
+            self.schedule(world, duration, Action::Start(node));
+        }
+    }
+
+    /// Another program fills the disk, sometimes to the last byte.
+    fn fill_disk(&mut self, world: &mut World, node: NodeId, duration: Duration) {
+        world.node(node).disk.set_space(SpaceLevel::Low, false);
+        let (after, is_full) = (self.dice.ms(0, 1_500), self.dice.chance(50));
+        self.schedule(world, after, Action::Space(node, SpaceLevel::Min, is_full));
+        self.schedule(world, after + duration, Action::Space(node, SpaceLevel::Ok, false));
+        world.full_disks_until = world.full_disks_until.max(world.now + after + duration + TICK);
     }
 
     /// Partitions a node from the other nodes, in one or both directions.
@@ -264,40 +298,40 @@ impl Faults {
     fn inject_broker_fault(&mut self, world: &mut World) {
         let broker = usize::try_from(self.dice.within(0, world.brokers.len() as u64)).unwrap();
         let node = self.dice.pick(&NODES).unwrap();
-        let kind = self.dice.within(0, 22);
+        let kind = pick(&mut self.dice, BrokerFault::WEIGHTS);
         let duration = self.dice.ms(300, 13_000);
-        world.log(|| format!("fault {kind} of broker {broker}, node {node}, for {duration:?}"));
+        world.log(|| format!("{kind:?} of broker {broker}, node {node}, for {duration:?}"));
         let now = world.now;
         let host_id = world.brokers[broker].host_id;
         let is_alive = world.brokers[broker].is_alive();
         match kind {
-            0..=2 if is_alive => {
-                world.brokers[broker].die(now, kind < 2);
+            BrokerFault::Dies if is_alive => {
+                world.brokers[broker].die(now, self.dice.chance(67));
                 self.schedule(world, duration, Action::StartBroker(broker));
             }
-            3 if is_alive => {
+            BrokerFault::Moves if is_alive => {
                 world.brokers[broker].die(now, true);
                 world.brokers[broker].change_address();
                 self.schedule(world, duration.min(Duration::from_secs(1)), Action::StartBroker(broker));
             }
-            4..=5 => world.brokers[broker].change_topic(),
-            6..=7 => world.brokers[broker].reconnect(node, self.dice.chance(50)),
-            8 => {
+            BrokerFault::ChangesTopic => world.brokers[broker].change_topic(),
+            BrokerFault::Reconnects => world.brokers[broker].reconnect(node, self.dice.chance(50)),
+            BrokerFault::ReconnectsToAll => {
                 let overlaps = self.dice.chance(50);
                 for node in NODES {
                     world.brokers[broker].reconnect(node, overlaps);
                 }
             }
-            9 => {
+            BrokerFault::CannotSend => {
                 let both = self.dice.chance(50);
                 self.cut(world, host_id, node, duration, both);
             }
-            10 => {
+            BrokerFault::CannotReceive => {
                 let both = self.dice.chance(50);
                 self.cut(world, node, host_id, duration, both);
             }
             // The broker becomes reachable again around the time it expires, possibly with changed topics.
-            11 | 14 => {
+            BrokerFault::ReturnsAtItsTimeout => {
                 let duration = world.brokers[broker].timeout.saturating_sub(Duration::from_millis(1_300))
                     + self.dice.ms(0, 1_600);
                 for node in NODES {
@@ -313,29 +347,32 @@ impl Faults {
                 }
             }
             // The broker can reach only one node.
-            12 => others(node).for_each(|node| self.cut(world, host_id, node, duration, true)),
-            13 if is_alive => {
+            BrokerFault::ReachesOneNode => {
+                others(node).for_each(|node| self.cut(world, host_id, node, duration, true))
+            }
+            BrokerFault::ShutsDown if is_alive => {
                 world.brokers[broker].shut_down(now);
                 self.schedule(world, duration, Action::StartBroker(broker));
             }
-            17 if is_alive => {
+            BrokerFault::Hangs if is_alive => {
                 world.brokers[broker].hang(now);
                 self.schedule(world, duration, Action::StartBroker(broker));
             }
-            18 => world.brokers[broker].change_role(),
-            19..=21 if is_alive && self.extends_until.is_zero() => {
+            BrokerFault::ChangesRole => world.brokers[broker].change_role(),
+            BrokerFault::IsOvertaken if is_alive && self.extends_until.is_zero() => {
                 self.delay_and_overtake(world, broker, node)
             }
             // The broker replaces all of its connections at different times.
-            15..=16 => {
+            BrokerFault::ReplacesConnections => {
                 let overlaps = self.dice.chance(50);
                 for node in NODES {
                     let after = self.dice.ms(0, 3_000);
                     self.schedule(world, after, Action::Reconnect(broker, node, overlaps));
                 }
             }
-            _ => {}
+            _ => return,
         }
+        world.record.occurred(&format!("{kind:?}"));
     }
 }
 
@@ -376,6 +413,7 @@ impl Action {
             Self::Reconnect(broker, node, overlaps) => world.brokers[broker].reconnect(node, overlaps),
             Self::ChangeBroker(broker, change) => change.apply(&mut world.brokers[broker], now),
             Self::SlowDisks(duration) => world.slow_down_disks(duration),
+            Self::Space(node, level, is_full) => world.node(node).disk.set_space(level, is_full),
             Self::PacketLoss(permille) => world.network.lock().conditions.lost_permille = permille,
             Self::Pause(node, duration) => world.node(node).paused_until = now + duration,
             Self::Unplug(node) => world.network.unplug(node),

@@ -100,6 +100,7 @@ fn invariants_hold_and_cluster_makes_progress() {
     report(&done);
     report_controller(&done);
     report_overrides(&done);
+    report_faults(&done);
 }
 
 /// Prints what happened, and fails if it was too little.
@@ -157,6 +158,18 @@ fn report_overrides(done: &[Outcome]) {
     let mapped: u64 = done.iter().map(|outcome| outcome.mapped_lookups).sum();
     println!("{drained} lookups of drained brokers, {mapped} with a mapped address");
     assert!(done.len() < 20 || drained.min(mapped) >= done.len() as u64, "too few lookups under overrides");
+}
+
+/// Like [`report`], for each kind of fault. It takes the seeds of CI for all of them to occur.
+fn report_faults(done: &[Outcome]) {
+    let count = |kind: &str| done.iter().filter_map(|outcome| outcome.occurrences.get(kind)).sum::<u64>();
+    let counts: Vec<_> = faults::kinds::expected().map(|kind| (count(&kind), kind)).collect();
+    println!(
+        "{}",
+        counts.iter().map(|(count, kind)| format!("{count} {kind}")).collect::<Vec<_>>().join(", ")
+    );
+    let missing: Vec<_> = counts.iter().filter(|(count, _)| *count == 0).map(|(_, kind)| kind).collect();
+    assert!(done.len() < 160 || missing.is_empty(), "these never occurred: {missing:?}");
 }
 
 /// Requires `tokio_unstable`, without which tokio cannot be seeded.

@@ -3,7 +3,7 @@
 use crate::controlled::{RoleNotice, has_controller};
 use crate::dice::{Dice, SeededRuntime};
 use crate::disk::Disk;
-use crate::host::{Clock, Host, Moment};
+use crate::host::{Clock, Host, Moment, STEP};
 use crate::invariants::progress::NAMESPACE;
 use crate::invariants::routes::Readiness;
 use crate::network::{Network, PEER_USER_TIMEOUT, SimPeers, SimPort, peer_address};
@@ -17,10 +17,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use storage::command::{Cause, Removal, RemoveBrokers};
 use storage::command::{Change, Command, Origin, PutKv, UpdateSettings};
+use storage::files::MemoryFiles;
 use storage::marker::Outdated;
 use storage::outcome::Event;
 use storage::route_info::AuditRecord;
 use storage::runtime::Runtime;
+use storage::snapshots::MemorySnapshots;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -29,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) const NODES: [NodeId; 3] = [1, 2, 3];
 /// Time limit for a leadership transfer.
 const TRANSFER_WITHIN: Duration = Duration::from_secs(2);
+const RESTART_DELAY: Duration = Duration::from_millis(500);
 const PUT_WITHIN: Duration = Duration::from_secs(2);
 /// How long the guard keeps brokers past their timeout. Short enough to fit into a run.
 pub(crate) const GUARD_HOLD: Duration = Duration::from_secs(4);
@@ -50,12 +53,14 @@ pub(crate) struct Setup {
 pub(crate) struct SimNode {
     id: NodeId,
     setup: Setup,
-    disk: Arc<Disk>,
+    pub(crate) disk: Arc<Disk>,
     network: Arc<Network>,
     record: Arc<Record>,
     process: Option<Process>,
     processes: u64,
     pub(crate) paused_until: Moment,
+    /// When the supervisor restarts a process that has failed.
+    restart_at: Option<Moment>,
 }
 
 struct Process {
@@ -75,7 +80,8 @@ impl SimNode {
         Self {
             id,
             setup,
-            disk: Arc::default(),
+            disk: Arc::new(Disk::new(MemoryFiles::new(), MemorySnapshots::new())),
+            restart_at: None,
             network: Arc::clone(network),
             record: Arc::clone(record),
             process: None,
@@ -170,6 +176,7 @@ impl SimNode {
 
     pub(crate) fn start(&mut self, now: Moment) {
         self.processes += 1;
+        self.restart_at = None;
         let mut dice = Dice::of(self.setup.seed, "process", self.id << 32 | self.processes);
         self.network.power_on(self.id);
         let host = Host::new(now, dice.next());
@@ -192,12 +199,16 @@ impl SimNode {
     }
 
     pub(crate) fn run_until(&mut self, at: Moment) {
+        if self.restart_at.is_some_and(|due| due < at) {
+            self.start(at - STEP);
+        }
         if self.paused_until >= at {
             return;
         }
         if let Some(process) = &mut self.process {
             process.host.run_until(at);
             if process.main.is_finished() {
+                self.restart_at = (!process.stop.is_cancelled()).then_some(at + RESTART_DELAY);
                 self.kill();
             }
         }
@@ -242,6 +253,7 @@ impl SimNode {
         // ids.
         self.network.process_ended(self.id);
         drop(self.process.take());
+        self.disk.process_ended();
         self.record.process_ended(self.id);
     }
 
@@ -250,6 +262,7 @@ impl SimNode {
         self.network.power_off(self.id);
         self.disk.files.power_cut(seed);
         drop(self.process.take());
+        self.disk.process_ended();
         self.record.process_ended(self.id);
     }
 }
@@ -270,18 +283,27 @@ impl Starting {
     async fn run(mut self, slot: RunningSlot, stop: CancellationToken) {
         let mut assembled = match self.start().await {
             Ok(assembled) => assembled,
-            Err(error) => return self.record.violation(error),
+            Err(error) => return self.failed("failed start", error),
         };
         let node = assembled.running.node.clone();
         *slot.lock().unwrap() = Some(assembled.running.clone());
-        let Self { id, clock, record, network, .. } = self;
-        let (following, followed) = (Arc::clone(&record), node.clone());
+        let (id, clock, network) = (self.id, self.clock, Arc::clone(&self.network));
+        let (following, followed) = (Arc::clone(&self.record), node.clone());
         tokio::spawn(async move { following.follow(id, followed, clock, &network).await });
         let failure = stop.run_until_cancelled(node.died()).await;
         if let Some(why) = &failure {
-            record.violation(format!("node {id} died: {why}"));
+            self.failed("exit after a disk error", format!("node {id} died: {why}"));
         }
         assembled.end(failure.is_some()).await;
+    }
+
+    fn failed(&self, event: &'static str, why: String) {
+        if self.disk.may_fail() {
+            self.record.lock().log(self.clock.now(), || why);
+            self.record.occurred(event);
+        } else {
+            self.record.violation(why);
+        }
     }
 
     async fn start(&mut self) -> Result<Assembled, String> {

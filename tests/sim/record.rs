@@ -76,6 +76,8 @@ pub(crate) struct Observations {
     checked: u64,
     pub(crate) removals: u64,
     pub(crate) applied: u64,
+    /// How often each kind of fault, or effect of one, has occurred.
+    pub(crate) occurrences: BTreeMap<String, u64>,
     /// The operator's lookups of a drained broker name, and those that returned a mapped address.
     pub(crate) drained_lookups: u64,
     pub(crate) mapped_lookups: u64,
@@ -100,6 +102,10 @@ impl Record {
 
     pub(crate) fn violation(&self, text: String) {
         self.lock().record_verdict(Err(text));
+    }
+
+    pub(crate) fn occurred(&self, what: &str) {
+        *self.lock().occurrences.entry(what.to_owned()).or_default() += 1;
     }
 
     pub(crate) fn take_violation(&self) -> Option<String> {

@@ -73,6 +73,8 @@ pub(crate) struct World {
     /// Snapshots are frequent, so a lagging node soon needs one to catch up.
     many_snapshots: bool,
     slow_disks_until: Moment,
+    /// Until then a leader may be refusing commands for lack of space.
+    pub(crate) full_disks_until: Moment,
     last_check: Moment,
     /// The node that runs on an older copy of its data directory.
     older_copy: Option<NodeId>,
@@ -84,8 +86,9 @@ pub(crate) struct World {
 }
 
 /// Statistics of a successful run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Outcome {
+    pub(crate) occurrences: BTreeMap<String, u64>,
     pub(crate) trace: u64,
     pub(crate) simulated: Duration,
     pub(crate) applied: u64,
@@ -174,6 +177,7 @@ impl World {
             extra_time,
             many_snapshots: setup.snapshot_entries == FEW_ENTRIES,
             slow_disks_until: now,
+            full_disks_until: now,
             last_check: now,
             older_copy: None,
             refusals_count_from: now,
@@ -273,7 +277,8 @@ impl World {
             others().partition(|other| self.network.linked(node, *other));
         let half_linked_peers =
             unlinked.into_iter().filter(|other| self.network.half_linked(node, *other)).collect();
-        let healthy = self.network.is_healthy() && self.now >= self.slow_disks_until;
+        let healthy =
+            self.network.is_healthy() && self.now >= self.slow_disks_until.max(self.full_disks_until);
         Connectivity { is_running: self.is_running(node), linked_peers, half_linked_peers, healthy }
     }
 

@@ -11,10 +11,12 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The most recently sampled level, shared between the sampling task and consensus. Clones share the value.
 #[derive(Debug, Clone)]
-pub(super) struct SharedLevel(Arc<AtomicU8>);
+pub struct SharedLevel(Arc<AtomicU8>);
 
 impl SharedLevel {
-    pub(super) fn new(level: SpaceLevel) -> Self {
+    /// Starts at `level`.
+    #[must_use]
+    pub fn new(level: SpaceLevel) -> Self {
         Self(Arc::new(AtomicU8::new(to_byte(level))))
     }
 
@@ -27,7 +29,8 @@ impl SharedLevel {
     }
 
     /// Sets the level and returns whether it changed.
-    fn set(&self, level: SpaceLevel) -> bool {
+    /// Changes the level for all clones.
+    pub fn set(&self, level: SpaceLevel) -> bool {
         let byte = to_byte(level);
         self.0.swap(byte, Ordering::Relaxed) != byte
     }

@@ -14,7 +14,7 @@ pub(crate) use inspection::{Inspection, LockedDirectory};
 pub(crate) use access::give_to_owner_of;
 
 use crate::node::RunError;
-use disk_space::SharedLevel;
+pub use disk_space::SharedLevel;
 use lost_files::{LostFile, NeededFiles};
 use marked_snapshots::MarkedSnapshots;
 use raft::NodeId;
@@ -78,6 +78,15 @@ pub(crate) async fn open(
             None => sleep(LOCK_PAUSE).await,
         }
     }
+}
+
+/// Returns the directory of a node whose free space is `level`, and that loses no files.
+#[cfg(feature = "test-kit")]
+pub fn directory_with_space(
+    marker: Arc<storage::marker::MarkerFile>,
+    level: SharedLevel,
+) -> Arc<dyn raft::Directory> {
+    Arc::new(RaftDirectory::new(marker, level, LostFile::default()))
 }
 
 impl DataDirectory {

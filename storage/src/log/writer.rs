@@ -287,7 +287,10 @@ impl Writer {
 
     fn sync(&mut self) -> io::Result<()> {
         if let Some(segment) = self.segments.current() {
-            segment.file.sync()?;
+            segment
+                .file
+                .sync()
+                .or_else(|error| if Bug::IgnoredSyncError.is_on() { Ok(()) } else { Err(error) })?;
         }
         self.synced = self.next_position();
         Ok(())

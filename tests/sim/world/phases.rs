@@ -92,6 +92,7 @@ impl World {
     fn outcome(&self) -> Outcome {
         let observed = self.record.lock();
         Outcome {
+            occurrences: observed.occurrences.clone(),
             trace: observed.trace,
             simulated: self.now,
             applied: observed.applied,

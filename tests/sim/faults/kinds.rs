@@ -1,0 +1,102 @@
+//! The kinds of random fault, and how often each is drawn.
+
+use crate::dice::Dice;
+
+/// What the faults must lead to in some runs, as counted by `Record::occurred`.
+const EFFECTS: &[&str] = &["exit after a disk error", "failed start"];
+
+/// A fault of nodes, or of the links between them.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum NodeFault {
+    Pause,
+    Kill,
+    PowerCut,
+    OneWayCut,
+    Cut,
+    CutOff,
+    PacketLoss,
+    PauseAll,
+    RestartAll,
+    Transfer,
+    Stop,
+    KillMajority,
+    PauseMajority,
+    Unplug,
+    PauseWhileBrokersClose,
+    CutAllPower,
+    DiskFillsUp,
+    DiskError,
+}
+
+impl NodeFault {
+    pub(crate) const WEIGHTS: &[(Self, usize)] = &[
+        (Self::Pause, 2),
+        (Self::Kill, 2),
+        (Self::PowerCut, 1),
+        (Self::OneWayCut, 1),
+        (Self::Cut, 1),
+        (Self::CutOff, 2),
+        (Self::PacketLoss, 1),
+        (Self::PauseAll, 1),
+        (Self::RestartAll, 1),
+        (Self::Transfer, 1),
+        (Self::Stop, 1),
+        (Self::KillMajority, 1),
+        (Self::PauseMajority, 1),
+        (Self::Unplug, 2),
+        (Self::PauseWhileBrokersClose, 1),
+        (Self::CutAllPower, 1),
+        (Self::DiskFillsUp, 2),
+        (Self::DiskError, 2),
+    ];
+}
+
+/// What a plain broker does or suffers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum BrokerFault {
+    Dies,
+    Moves,
+    ChangesTopic,
+    Reconnects,
+    ReconnectsToAll,
+    CannotSend,
+    CannotReceive,
+    ReturnsAtItsTimeout,
+    ReachesOneNode,
+    ShutsDown,
+    Hangs,
+    ChangesRole,
+    IsOvertaken,
+    ReplacesConnections,
+}
+
+impl BrokerFault {
+    pub(crate) const WEIGHTS: &[(Self, usize)] = &[
+        (Self::Dies, 3),
+        (Self::Moves, 1),
+        (Self::ChangesTopic, 2),
+        (Self::Reconnects, 2),
+        (Self::ReconnectsToAll, 1),
+        (Self::CannotSend, 1),
+        (Self::CannotReceive, 1),
+        (Self::ReturnsAtItsTimeout, 2),
+        (Self::ReachesOneNode, 1),
+        (Self::ShutsDown, 1),
+        (Self::Hangs, 1),
+        (Self::ChangesRole, 1),
+        (Self::IsOvertaken, 3),
+        (Self::ReplacesConnections, 2),
+    ];
+}
+
+pub(super) fn pick<Kind: Copy>(dice: &mut Dice, weights: &[(Kind, usize)]) -> Kind {
+    let lots: Vec<Kind> = weights.iter().flat_map(|(kind, weight)| vec![*kind; *weight]).collect();
+    dice.pick(&lots).unwrap()
+}
+
+/// Returns everything that must occur in the fixed seeds.
+pub(crate) fn expected() -> impl Iterator<Item = String> {
+    let of_nodes = NodeFault::WEIGHTS.iter().map(|(kind, _)| format!("{kind:?}"));
+    let of_brokers = BrokerFault::WEIGHTS.iter().map(|(kind, _)| format!("{kind:?}"));
+    of_nodes.chain(of_brokers).chain(EFFECTS.iter().map(ToString::to_string))
+}

@@ -20,7 +20,7 @@ const FOREIGN_HEADERS: [&str; 6] =
 
 /// The sender of an authenticated request, as `name@address`.
 #[derive(Debug, Clone)]
-pub(super) struct Operator(Name);
+pub(super) struct Operator(pub(super) Name);
 
 impl Operator {
     /// Returns the origin for a command that `node` proposes on this operator's behalf.

@@ -2,7 +2,7 @@
 //! revision: a lagging node's own view is exactly what an operator wants to see.
 
 use super::lists::{self, Lookup};
-use super::member_status;
+use super::member_lookups;
 use crate::namesrv::handlers::NodeSettings;
 use crate::node::RunningNode;
 use axum::extract::{Query, State};
@@ -70,9 +70,9 @@ pub(super) async fn ask_all(running: &RunningNode, lookup: &Lookup, deadline: In
     let ids: BTreeSet<_> = status.members.iter().map(|m| m.member.id).chain([status.node_id]).collect();
     let ask = |id| async move {
         let answer = if id == status.node_id {
-            member_status::look_up_here(running, lookup.clone()).await
+            member_lookups::look_up_here(running, lookup.clone()).await
         } else {
-            member_status::look_up(running, id, lookup, deadline).await
+            member_lookups::look_up(running, id, lookup, deadline).await
         };
         answer.map_or_else(
             |error| json!({"id": id, "code": error.code, "error": error.message}),

@@ -1,10 +1,10 @@
 //! The endpoints for the cluster view and for acknowledging alerts.
 
-use super::api::{AcknowledgeRequest, AlertView, ClusterView, NodeView, StatusView};
+use super::api::{AcknowledgeRequest, AlertView, ClusterView, NodeView};
 use super::authorize::Operator;
+use super::browse;
 use super::error::ApiError;
 use super::lists::Lookup;
-use super::{browse, member_status};
 use crate::limits::ACKNOWLEDGED_DAYS_MAX;
 use crate::node::RunningNode;
 use crate::node::acknowledgments::{self, Acknowledgments, COVERED_GROUPS_MAX};
@@ -42,7 +42,7 @@ pub(super) async fn show(
     State(running): State<RunningNode>,
     Query(query): Query<ClusterQuery>,
 ) -> Json<ClusterView> {
-    let mut nodes = NodeView::all_known_to(StatusView::of(&running, query.hash).await);
+    let mut nodes = NodeView::all_known_to(running.status(query.hash).await);
     let within = query.timeout_ms.map_or(RESPONSE_TIMEOUT, Duration::from_millis);
     let deadline = Instant::now() + within.min(RESPONSE_TIMEOUT_MAX);
     let others = nodes.iter_mut().filter(|node| node.status.is_none());
@@ -55,7 +55,7 @@ async fn fill(running: &RunningNode, node: &mut NodeView, with_hash: bool, deadl
         node.client_address = Some(published.client.to_string());
         node.http_address = published.http.as_deref().map(str::to_owned);
     }
-    match member_status::ask(running, node.id, with_hash, deadline).await {
+    match running.status_of(node.id, with_hash, deadline).await {
         Ok(status) => node.answered(status),
         Err(why) => node.error = Some(why),
     }

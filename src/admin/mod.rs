@@ -15,16 +15,15 @@ pub(crate) mod backup_schedule;
 mod broker_queries;
 mod browse;
 mod cluster;
-pub(crate) mod cluster_events;
 mod controller;
-pub(crate) mod drain;
+mod drain;
 mod error;
 mod fence_probe;
 pub(crate) mod fleet;
 mod freshness;
 pub mod history;
 mod lists;
-pub(crate) mod member_status;
+mod member_lookups;
 mod metrics;
 mod openapi;
 mod page;
@@ -33,6 +32,8 @@ mod server;
 mod slots;
 mod users;
 pub(crate) mod watch;
+
+pub(crate) use member_lookups::answer_lookup;
 
 use crate::node::{NodeConfig, RunningNode};
 use metrics::{DiskUsage, NodeMetrics};

@@ -1,6 +1,6 @@
 //! HTTP routes and their handlers.
 
-use super::api::{MemberChangeRequest, MemberView, Readiness, StatusView};
+use super::api::{MemberChangeRequest, MemberView, Readiness};
 use super::error::ApiError;
 use super::freshness::Freshness;
 use super::history::{HistoryView, MarkedHistory};
@@ -112,7 +112,7 @@ struct StatusQuery {
 }
 
 async fn status(State(running): State<RunningNode>, Query(query): Query<StatusQuery>) -> Response {
-    Json(StatusView::of(&running, query.hash).await).into_response()
+    Json(running.status(query.hash).await).into_response()
 }
 
 /// Returns the settings that have an effect. Java's other keys are omitted, because some hold passwords.

@@ -1,8 +1,8 @@
 //! A reference to a node that holds none of its resources once it has stopped.
 
 use super::Error;
-use crate::admin::api::StatusView;
 use crate::node::RunningNode;
+use crate::node::status::StatusView;
 use futures_util::FutureExt;
 use parking_lot::RwLock;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl Access {
     /// Lets go of the node. Call this before its runtime shuts down.
     pub(super) async fn close(&self) {
         let Some(running) = self.read(RunningNode::clone) else { return };
-        let status = StatusView::of(&running, false).await;
+        let status = running.status(false).await;
         let not_ready_because = Error::Stopped.to_string();
         let last_status = StatusView { ready: false, leading: false, not_ready_because, ..status };
         *self.state.write() = State { running: None, last_status };

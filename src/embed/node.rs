@@ -3,7 +3,7 @@
 use super::access::Access;
 use super::threads::{Resources, Threads};
 use super::{Error, Route, Watch};
-use crate::admin::api::{Readiness, StatusView};
+use crate::node::status::{Readiness, StatusView};
 use crate::remoting::wire::RemotingCommand;
 use crate::remoting::wire::codes::{request, result};
 use crate::run::Launch;
@@ -124,7 +124,7 @@ impl Node {
 
     /// Returns the node's role, leader, members and alerts, as reported by `/api/v1/status`.
     pub async fn status(&self) -> StatusView {
-        let status = self.access.call(async |running| StatusView::of(&running, false).await);
+        let status = self.access.call(async |running| running.status(false).await);
         status.await.unwrap_or_else(|_| self.access.last_status())
     }
 

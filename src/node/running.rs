@@ -110,7 +110,7 @@ impl RunningNode {
 }
 
 /// Returns an alert if the mass eviction guard is retaining brokers.
-pub(crate) fn guard_alert(guard: GuardStatus) -> Option<Alert> {
+pub(super) fn guard_alert(guard: GuardStatus) -> Option<Alert> {
     let active_for = guard.active_for.filter(|_| guard.held > 0)?;
     let text = format!(
         "the mass eviction guard has kept {} brokers that appear dead for {} s. Check the network between them and the \

@@ -3,12 +3,11 @@
 
 use super::background::{BackgroundTasks, Outbox};
 use super::consensus_runtime::ConsensusRuntime;
-use crate::admin::{drain, member_status};
 use crate::limits::BACKUPS_MAX;
 use crate::liveness::{self, Liveness};
 use crate::namesrv::service::Service;
 use crate::node::config::POD_NAME_KEY;
-use crate::node::{NodeConfig, RunError, RunningNode};
+use crate::node::{NodeConfig, RunError, RunningNode, peer_queries};
 use crate::security::credentials::Credentials;
 use crate::server::{ClientPort, Server};
 use raft::{Member, PeerNetwork};
@@ -82,7 +81,7 @@ pub(crate) async fn assemble(
         parts;
     let liveness::Parts { liveness, messages, expired } =
         Liveness::new(config.liveness.clone(), Arc::clone(&runtime));
-    let (messages, questions) = member_status::dispatcher(messages);
+    let (messages, questions) = peer_queries::dispatcher(messages);
     let parts = raft::Parts {
         log,
         snapshots: Arc::clone(&snapshots),
@@ -155,7 +154,7 @@ impl Assembled {
         running.server.set_drained(true);
         if !has_failed {
             // If this fails, Raft tries again with any voter during shutdown.
-            if let Err(why) = drain::resign(running, TRANSFER_TIMEOUT).await {
+            if let Err(why) = running.resign(TRANSFER_TIMEOUT).await {
                 tracing::warn!("leadership could not be transferred before stopping: {why}");
             }
             let _ = timeout(CLIENTS_TIMEOUT, running.server.disconnect_clients()).await;

@@ -1,11 +1,12 @@
 //! The tasks that run as long as the node.
 
 use super::{publication, settings_mismatch};
-use crate::admin::{cluster_events, drain, member_status};
+use crate::admin;
 use crate::controller::Notice;
 use crate::namesrv::min_broker_id::{self, MinBrokerIdNotice};
 use crate::namesrv::{event_log, notices};
-use crate::node::{NodeConfig, RunningNode};
+use crate::node::peer_queries::Questions;
+use crate::node::{NodeConfig, RunningNode, cluster_events};
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::{Stream, StreamExt, stream};
 use std::sync::Arc;
@@ -26,7 +27,7 @@ impl BackgroundTasks {
     pub(super) fn of_node(
         running: &RunningNode,
         config: &NodeConfig,
-        questions: member_status::Questions,
+        questions: Questions,
         outbox: Option<Outbox>,
     ) -> Self {
         let (node, service) = (&running.node, Arc::clone(&running.service));
@@ -36,8 +37,8 @@ impl BackgroundTasks {
         tasks.spawn(following);
         tasks.spawn(publication::keep_published(running.clone()));
         tasks.spawn(cluster_events::keep_recorded(running.clone()));
-        tasks.spawn(questions.answer_all(running.clone()));
-        tasks.spawn(drain::resign_while_drained(running.clone()));
+        tasks.spawn(questions.answer_all(running.clone(), admin::answer_lookup));
+        tasks.spawn(running.clone().resign_while_drained());
         tasks.spawn(event_log::log_events(node.clone(), Arc::clone(&running.conflicts)));
         tasks.spawn(event_log::log_kv_sizes(node.clone()));
         tasks.spawn(settings_mismatch::warn_once(

@@ -1,13 +1,10 @@
-//! Cluster alerts and their keys. `docs/runbooks/alerts.md` lists the keys.
+//! Cluster alerts and their acknowledgments.
 
 use crate::controller::GROUP_ALERTS;
 use crate::node::acknowledgments::cluster_key;
-use raft::{AlertKey, NodeId};
+use crate::node::alert_key::ClusterKey;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
-use std::fmt;
-
-pub(super) const STATE_MISMATCH: &str = "state-mismatch";
 
 /// A cluster-wide alert.
 #[derive(Debug, Clone, Deserialize)]
@@ -33,61 +30,6 @@ impl Serialize for AlertView {
             object.insert("acknowledgedForSeconds".into(), json!(seconds));
         }
         object.serialize(serializer)
-    }
-}
-
-/// The key of a cluster alert, encoded as `code` or `code-node`. Reports of the same cause from different
-/// nodes map to the same key.
-#[derive(Debug, PartialEq)]
-pub(super) struct ClusterKey {
-    pub(super) code: String,
-    node: Option<NodeId>,
-}
-
-impl ClusterKey {
-    pub(super) fn of_node_alert(key: &AlertKey, reporter: NodeId) -> Self {
-        let node = Some(key.node().unwrap_or(reporter));
-        let (code, node) = match key {
-            AlertKey::StateLimit
-            | AlertKey::Joint
-            | AlertKey::Unreached
-            | AlertKey::EvictionGuard
-            | AlertKey::Adoption
-            | AlertKey::NoMaster
-            | AlertKey::SingleCopy
-            | AlertKey::UncleanElection
-            | AlertKey::FailoverSuspended
-            | AlertKey::RefusedBrokers
-            | AlertKey::NoUsers => (key.name().to_owned(), None),
-            AlertKey::StateOf(_) => (STATE_MISMATCH.to_owned(), None),
-            AlertKey::OwnDirectory
-            | AlertKey::Fenced
-            | AlertKey::DirectoryOf(_)
-            | AlertKey::IncarnationOf(_) => ("identity".to_owned(), node),
-            AlertKey::Unknown(key) => {
-                let Self { code, node: named } = Self::decode(&key.replace(' ', "-"));
-                (code, named.or(node))
-            }
-            AlertKey::Credentials(_) => (key.to_string(), node),
-            _ => (key.name().to_owned(), node),
-        };
-        Self { code: code.replace(' ', "-"), node }
-    }
-
-    fn decode(key: &str) -> Self {
-        match key.rsplit_once('-').and_then(|(code, node)| Some((code, node.parse().ok()?))) {
-            Some((code, node)) => Self { code: code.to_owned(), node: Some(node) },
-            None => Self { code: key.to_owned(), node: None },
-        }
-    }
-}
-
-impl fmt::Display for ClusterKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.node {
-            Some(node) => write!(f, "{}-{node}", self.code),
-            None => f.write_str(&self.code),
-        }
     }
 }
 

@@ -1,10 +1,11 @@
 //! The cluster view, assembled from each node's status. Alerts are deduplicated across the nodes that report
 //! them.
 
-use super::alerts::{AlertView, ClusterKey, STATE_MISMATCH};
-use super::members::MemberView;
-use super::status::StatusView;
+use super::alerts::AlertView;
 use crate::node::acknowledgments::cluster_key;
+use crate::node::alert_key::{ClusterKey, STATE_MISMATCH};
+use crate::node::status::MemberView;
+use crate::node::status::StatusView;
 use raft::AlertKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

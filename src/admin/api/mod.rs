@@ -4,17 +4,15 @@ mod alerts;
 mod brokers;
 mod cluster;
 mod controller;
-mod deprecated_fields;
 mod members;
-mod status;
 mod users;
 
+pub use crate::node::status::{CountsView, MemberView, NodeAlert, Readiness, StatusView};
 pub use alerts::{AcknowledgeRequest, AlertView};
 pub use brokers::{BrokerView, brokers};
 pub use cluster::{ClusterView, NodeView};
 pub(crate) use controller::{ControllerView, ElectRequest, GroupResult, ImportRequest};
-pub use members::{MemberChangeRequest, MemberView};
-pub use status::{CountsView, NodeAlert, Readiness, StatusView};
+pub use members::MemberChangeRequest;
 pub use users::{UserChangeRequest, UserView};
 
 use crate::remoting::protocol::{GetRoute, JsonStyle, body};

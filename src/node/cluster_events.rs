@@ -1,7 +1,7 @@
 //! Records elections, membership changes and drained nodes in the history. Raft's own entries carry no time, so
 //! these are commands of their own.
 
-use crate::node::RunningNode;
+use super::running::RunningNode;
 use futures_util::future::join_all;
 use std::time::Duration;
 use storage::command::{ClusterEvent, Name, Origin};

@@ -4,7 +4,7 @@
 //! two cannot differ, and reads either name.
 
 /// `idleMs` of a broker, and its alias `silenceMs`.
-pub(super) mod idle_ms {
+pub(crate) mod idle_ms {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     #[derive(Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub(super) mod idle_ms {
 }
 
 /// `alert` of a node, and its alias `notice`.
-pub(super) mod alert {
+pub(crate) mod alert {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -1,13 +1,12 @@
 //! The status of a node.
 
-use super::alerts::ClusterKey;
-use super::members::MemberView;
+use super::acknowledgments::Acknowledgments;
+use super::alert_key::ClusterKey;
+use super::running::{RunningNode, guard_alert};
 use crate::liveness::GuardStatus;
 use crate::namesrv::service::{NotReady, Ready};
-use crate::node::acknowledgments::Acknowledgments;
-use crate::node::{RunningNode, guard_alert};
 use crate::security::access::AclMode;
-use raft::{Alert, AlertKey, Phase, Status};
+use raft::{Alert, AlertKey, MemberStatus, Phase, Status};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -85,7 +84,7 @@ pub struct StatusView {
     pub diverged_from: Vec<u64>,
     /// The node's alerts as a single string; empty if there are none. Also serialized under the deprecated
     /// name `notice`.
-    #[serde(flatten, with = "super::deprecated_fields::alert")]
+    #[serde(flatten, with = "crate::util::deprecated_fields::alert")]
     pub alert: String,
     /// The individual alerts.
     #[serde(default)]
@@ -112,6 +111,45 @@ pub struct StatusView {
     /// Certificate expiry times by purpose, in seconds since the Unix epoch.
     #[serde(default)]
     pub certificates_not_after: BTreeMap<String, u64>,
+}
+
+/// A member of the Raft group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberView {
+    /// Node id.
+    pub id: u64,
+    /// Peer address.
+    pub address: String,
+    /// The member's data directory id, in hex.
+    #[serde(default)]
+    pub directory_id: String,
+    /// Whether the member is a voter.
+    pub voter: bool,
+    /// Whether this node has a working connection to the member.
+    pub reachable: bool,
+    /// The newest cluster version that the member supports. Set only on the leader, while the member is
+    /// reachable.
+    #[serde(default)]
+    pub known_version: Option<u8>,
+    /// Index of the last entry known to be replicated to the member. Set only on the leader.
+    pub matched_index: Option<u64>,
+}
+
+impl MemberView {
+    /// Builds the view of a member.
+    #[must_use]
+    pub fn new(member: &MemberStatus) -> Self {
+        Self {
+            id: member.member.id,
+            address: member.member.address.clone(),
+            directory_id: format!("{:032x}", member.directory_id),
+            voter: member.voter,
+            reachable: member.reachable,
+            known_version: member.known_version.map(|version| version.0),
+            matched_index: member.matched.map(|id| id.index),
+        }
+    }
 }
 
 /// Whether a node is ready.
@@ -174,36 +212,33 @@ pub struct CountsView {
     pub clusters: usize,
 }
 
-impl StatusView {
-    /// Returns the status of a running node. `with_hash` adds the hash of its tables, which is slow to
+impl RunningNode {
+    /// Returns the status of this node. `with_hash` adds the hash of its tables, which is slow to
     /// compute.
-    pub(crate) async fn of(running: &RunningNode, with_hash: bool) -> Self {
+    pub(crate) async fn status(&self, with_hash: bool) -> StatusView {
         // Use one table for the whole response, so that the hash matches the revision.
-        let table = running.node.table();
-        let guard = running.liveness.totals().guard;
-        let addresses = running.addresses();
-        let now = running.runtime.unix_ms();
-        let acl_mode = running.server.access().mode;
-        let verdict = running.readiness();
-        let alerts = running.alerts();
+        let table = self.node.table();
+        let guard = self.liveness.totals().guard;
+        let addresses = self.addresses();
+        let now = self.runtime.unix_ms();
+        let acl_mode = self.server.access().mode;
+        let verdict = self.readiness();
+        let alerts = self.alerts();
         // After the alerts, so that a group that fails in between is not taken for acknowledged.
-        let acknowledged = Acknowledgments::at(&table, now).in_force(&running.troubled_groups());
-        let mut view = Self {
+        let acknowledged = Acknowledgments::at(&table, now).in_force(&self.troubled_groups());
+        let mut view = StatusView {
             alert: alerts.iter().map(|alert| &*alert.text).collect::<Vec<_>>().join("; "),
             alerts: alerts.into_iter().map(|Alert { key, text }| NodeAlert { key, text }).collect(),
             not_ready_code: verdict.as_ref().err().map(|reason| reason.code().to_owned()),
             acl_mode: Some(acl_mode),
-            certificates_not_after: running.credentials.certificate_ends().collect(),
+            certificates_not_after: self.credentials.certificate_ends().collect(),
             acknowledged,
             client_address: Some(addresses.client.to_string()),
             http_address: addresses.http.as_deref().map(str::to_owned),
-            drained: running.server.is_drained(),
-            disk_free_bytes: *running.disk_free_bytes.borrow(),
-            snapshot_age_seconds: running
-                .snapshots
-                .latest()
-                .map(|meta| now.saturating_sub(meta.unix_ms) / 1000),
-            ..Self::new(&running.node.status(), &Readiness::new(running, &verdict), guard, &table)
+            drained: self.server.is_drained(),
+            disk_free_bytes: *self.disk_free_bytes.borrow(),
+            snapshot_age_seconds: self.snapshots.latest().map(|meta| now.saturating_sub(meta.unix_ms) / 1000),
+            ..StatusView::new(&self.node.status(), &Readiness::new(self, &verdict), guard, &table)
         };
         if with_hash {
             let hash = tokio::task::spawn_blocking(move || table.state_hash().total).await;
@@ -211,7 +246,9 @@ impl StatusView {
         }
         view
     }
+}
 
+impl StatusView {
     /// Builds the part of the status that comes from Raft and the tables.
     #[must_use]
     pub fn new(status: &Status, readiness: &Readiness, guard: GuardStatus, table: &RouteInfo) -> Self {

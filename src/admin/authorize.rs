@@ -10,9 +10,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use storage::command::{Name, Origin};
+use storage::command::Name;
 use storage::directory::TOKENS_FILE;
-use storage::runtime::{Runtime, SystemRuntime};
 
 /// Any of these headers marks a request from a web page or a proxy, regardless of its source address.
 const FOREIGN_HEADERS: [&str; 6] =
@@ -21,13 +20,6 @@ const FOREIGN_HEADERS: [&str; 6] =
 /// The sender of an authenticated request, as `name@address`.
 #[derive(Debug, Clone)]
 pub(super) struct Operator(pub(super) Name);
-
-impl Operator {
-    /// Returns the origin for a command that `node` proposes on this operator's behalf.
-    pub(super) fn origin(self, node: &raft::Node) -> Origin {
-        Origin { node: node.status().node_id, peer: self.0, unix_ms: SystemRuntime.unix_ms() }
-    }
-}
 
 /// Authorizes the requests to one node.
 pub(super) struct Authorizer {

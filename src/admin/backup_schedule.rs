@@ -12,7 +12,7 @@ use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use storage::RouteInfo;
-use storage::command::{Change, Command, PutKv};
+use storage::command::{Change, PutKv};
 use tokio::time::Instant;
 
 const NAMESPACE: &str = "RAFT_NAMESRV_BACKUP";
@@ -40,14 +40,12 @@ pub(super) async fn report(
         let message = "maxAgeSeconds must be at least 1".to_owned();
         return Err(ApiError::refused(StatusCode::BAD_REQUEST, message));
     }
-    let origin = operator.origin(&running.node);
     let deadline = Instant::now() + PROPOSAL_TIMEOUT;
-    let stored_at = report.stored.then_some((STORED_AT_KEY, origin.unix_ms / 1000));
+    let stored_at = report.stored.then_some((STORED_AT_KEY, running.runtime.unix_ms() / 1000));
     for (key, value) in stored_at.into_iter().chain([(MAX_AGE_KEY, report.max_age_seconds)]) {
         let put =
             PutKv { namespace: NAMESPACE.into(), key: key.into(), value: Some(value.to_string().into()) };
-        let command = Command { origin: origin.clone(), change: Change::PutKv(put) };
-        let proposed = running.node.propose(command, deadline).await;
+        let proposed = running.commit(operator.0.clone(), Change::PutKv(put), deadline).await;
         proposed.map_err(|error| ApiError::of_write(&error, &running.node))?;
     }
     Ok(Json(report))

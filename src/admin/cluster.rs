@@ -15,9 +15,9 @@ use futures_util::future::{join_all, try_join_all};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use storage::Change;
 use storage::command::AcknowledgeAlert;
 use storage::limits::NAME_BYTES_MAX;
-use storage::{Change, Command};
 use tokio::time::Instant;
 
 /// Default timeout for the members' responses.
@@ -70,18 +70,14 @@ pub(super) async fn acknowledge(
     check(&request).map_err(|why| ApiError::refused(StatusCode::BAD_REQUEST, why))?;
     let key = request.key.as_str();
     let seconds = request.seconds;
-    let origin = operator.origin(&running.node);
-    let until_unix_ms = (seconds > 0).then_some(origin.unix_ms + seconds * 1000);
-    tracing::info!(peer = %origin.peer, key, seconds, "asked to acknowledge an alert");
+    let until_unix_ms = (seconds > 0).then_some(running.runtime.unix_ms() + seconds * 1000);
+    tracing::info!(peer = %operator.0, key, seconds, "asked to acknowledge an alert");
     let changes = changes(&running, key, until_unix_ms).await;
     let deadline = Instant::now() + PROPOSAL_TIMEOUT;
     // In this order, an acknowledgment that fails halfway does not cover more than was asked.
     for step in changes {
-        let propose = |alert| {
-            let command = Command { origin: origin.clone(), change: Change::AcknowledgeAlert(alert) };
-            running.node.propose(command, deadline)
-        };
-        try_join_all(step.into_iter().map(propose))
+        let commit = |alert| running.commit(operator.0.clone(), Change::AcknowledgeAlert(alert), deadline);
+        try_join_all(step.into_iter().map(commit))
             .await
             .map_err(|e| ApiError::of_write(&e, &running.node))?;
     }

@@ -33,7 +33,7 @@ pub(super) async fn elect(
     Extension(operator): Extension<Operator>,
     Json(ElectRequest { broker, id, force, fence, dry_run }): Json<ElectRequest>,
 ) -> Result<Json<GroupResult>, ApiError> {
-    let caller = caller(&running, operator, &broker)?;
+    let caller = caller(operator, &broker)?;
     let (controller, fence) = (&running.service.controller, fence && !force);
     if !fence && !dry_run {
         let change = controller.elect(&broker, id, force, &caller).await;
@@ -85,17 +85,17 @@ pub(super) async fn import(
     Extension(operator): Extension<Operator>,
     Json(ImportRequest { broker, source, dry_run }): Json<ImportRequest>,
 ) -> Result<Json<GroupResult>, ApiError> {
-    let caller = caller(&running, operator, &broker)?;
+    let caller = caller(operator, &broker)?;
     let change = running.service.controller.import(&broker, &source, dry_run, &caller).await;
     result(&running, broker, change)
 }
 
-fn caller(running: &RunningNode, operator: Operator, broker: &str) -> Result<Caller<'static>, ApiError> {
+fn caller(operator: Operator, broker: &str) -> Result<Caller<'static>, ApiError> {
     if broker.is_empty() || broker.len() > NAME_BYTES_MAX {
         let why = format!("a broker name must have 1 to {NAME_BYTES_MAX} bytes");
         return Err(ApiError::refused(StatusCode::BAD_REQUEST, why));
     }
-    let peer = operator.origin(&running.node).peer;
+    let peer = operator.0;
     // Tokens do not depend on the tables.
     Ok(Caller { peer, is_permitted: &|_| true, deadline: Instant::now() + TIMEOUT })
 }

@@ -145,12 +145,11 @@ struct HistoryQuery {
 
 async fn history(State(running): State<RunningNode>, Query(query): Query<HistoryQuery>) -> Response {
     // A lagging node would report existing names as unknown.
-    let readiness = Readiness::of(&running);
-    if !readiness.ready {
-        return not_ready(&readiness);
-    }
+    let table = match Freshness::default().table(&running).await {
+        Ok(table) => table,
+        Err(error) => return error.into_response(),
+    };
     let limit = query.limit.unwrap_or(HISTORY_LIMIT);
-    let table = running.node.table();
     let kv = query.namespace.zip(query.key);
     let view = match (query.about, query.setting, query.user, query.view, query.section, kv) {
         (Some(about), None, None, None, None, None) => {

@@ -14,7 +14,7 @@ use std::time::Duration;
 use storage::command::SetUser;
 use storage::limits::USER_KEY_BYTES_MAX;
 use storage::user::User;
-use storage::{Change, Command, Outcome, RouteInfo};
+use storage::{Change, Outcome, RouteInfo};
 use tokio::time::Instant;
 
 /// Timeout for proposing a change.
@@ -39,17 +39,16 @@ pub(super) async fn change(
     Json(request): Json<UserChangeRequest>,
 ) -> Result<Json<Vec<UserView>>, ApiError> {
     let set = parse(request).map_err(|why| ApiError::refused(StatusCode::BAD_REQUEST, why))?;
-    propose(&running, operator, set).await?;
+    set_user(&running, operator, set).await?;
     Ok(views(&running.node.table()))
 }
 
-async fn propose(running: &RunningNode, operator: Operator, set: SetUser) -> Result<(), ApiError> {
+async fn set_user(running: &RunningNode, operator: Operator, set: SetUser) -> Result<(), ApiError> {
     let node = &running.node;
     let key = set.access_key.clone();
     let deletes = set.user.is_none();
-    let command = Command { origin: operator.origin(node), change: Change::SetUser(set) };
-    let done = node
-        .propose(command, Instant::now() + CHANGE_TIMEOUT)
+    let done = running
+        .commit(operator.0, Change::SetUser(set), Instant::now() + CHANGE_TIMEOUT)
         .await
         .map_err(|error| ApiError::of_write(&error, node))?;
     let conflict = |message| Err(ApiError::refused(StatusCode::CONFLICT, message));

@@ -4,8 +4,8 @@
 use super::running::RunningNode;
 use futures_util::future::join_all;
 use std::time::Duration;
-use storage::command::{ClusterEvent, Name, Origin};
-use storage::{Change, ClusterVersion, Command};
+use storage::command::{ClusterEvent, Name};
+use storage::{Change, ClusterVersion};
 use tokio::time::{Instant, timeout};
 
 /// How often the leader compares the members with the history. Changes in between are recorded as one.
@@ -52,9 +52,7 @@ fn current_events(running: &RunningNode) -> Vec<ClusterEvent> {
 
 /// Returns whether the history now has the event. Nothing depends on it, so a failure is only logged.
 pub(super) async fn record(running: &RunningNode, event: ClusterEvent, peer: Name) -> bool {
-    let node = &running.node;
     let change = Change::RecordClusterEvent(Box::new(event));
-    let origin = Origin { node: node.status().node_id, peer, unix_ms: running.runtime.unix_ms() };
-    let proposed = node.propose(Command { origin, change }, Instant::now() + PROPOSAL_TIMEOUT).await;
+    let proposed = running.commit(peer, change, Instant::now() + PROPOSAL_TIMEOUT).await;
     proposed.inspect_err(|error| tracing::debug!(%error, "failed to record a cluster event")).is_ok()
 }

@@ -9,14 +9,15 @@ use crate::namesrv::service::{Conditions, NotReady, Service};
 use crate::security::access::AclMode;
 use crate::security::credentials::Credentials;
 use crate::server::{Listening, Server};
-use raft::{Alert, AlertKey};
+use raft::{Alert, AlertKey, ProposeError, Proposed};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use storage::command::MemberAddresses;
+use storage::command::{Change, Command, MemberAddresses, Name, Origin};
 use storage::runtime::Runtime;
 use storage::snapshots::Snapshots;
 use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::time::Instant;
 
 /// A running node. Cheap to clone.
 #[derive(Clone)]
@@ -59,6 +60,18 @@ pub struct RunningNode {
 }
 
 impl RunningNode {
+    /// Proposes a change of an `operator`, or with an empty name, of the node itself.
+    pub(crate) async fn commit(
+        &self,
+        operator: Name,
+        change: Change,
+        deadline: Instant,
+    ) -> Result<Proposed, ProposeError> {
+        let origin =
+            Origin { node: self.node.status().node_id, peer: operator, unix_ms: self.runtime.unix_ms() };
+        self.node.propose(Command { origin, change }, deadline).await
+    }
+
     /// Collects the conditions that readiness depends on, and returns the verdict.
     pub(crate) fn readiness(&self) -> Result<(), NotReady> {
         let listening = self.server.listening().borrow().clone();

@@ -3,8 +3,8 @@
 use crate::node::RunningNode;
 use raft::Phase;
 use std::time::Duration;
-use storage::command::{Origin, PublishAddresses};
-use storage::{Change, ClusterVersion, Command};
+use storage::command::{Name, PublishAddresses};
+use storage::{Change, ClusterVersion};
 use tokio::time::{Instant, sleep};
 
 /// Poll interval while this node cannot publish yet.
@@ -26,9 +26,10 @@ pub(super) async fn keep_published(running: RunningNode) {
             continue;
         }
         if let Some(publish) = due(&running, &status) {
-            let origin = Origin { node: status.node_id, ..Origin::default() };
-            let command = Command { origin, change: Change::PublishAddresses(publish) };
-            if let Err(error) = running.node.propose(command, Instant::now() + PROPOSAL_TIMEOUT).await {
+            let change = Change::PublishAddresses(publish);
+            if let Err(error) =
+                running.commit(Name::default(), change, Instant::now() + PROPOSAL_TIMEOUT).await
+            {
                 tracing::debug!(%error, "the addresses of this node are not published yet");
             }
         }

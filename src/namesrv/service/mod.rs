@@ -1,5 +1,5 @@
-//! Executes requests: reads the tables, waits for read barriers and proposes changes. Requests reach Raft
-//! only through this module.
+//! Executes requests: reads the tables, waits for read barriers and proposes changes. Requests on the
+//! RocketMQ port reach Raft only through this module.
 //!
 //! - [`Service::begin`] starts a request, and completes it immediately if the local tables suffice.
 //! - `reader` executes reads, `proposer` proposes writes, and `registration` handles REGISTER_BROKER.

@@ -51,6 +51,9 @@ fn elections_member_changes_and_node_drains_are_recorded() {
 
     stdout_of(&["drain", "--http", &first.http()]);
     until_recorded(&format!("node {first_id} drained"));
+    // Its tables are as current as the others'.
+    let history = ["why", "--section", "cluster", "--http", &first.http()];
+    assert!(stdout_of(&history).contains(&format!("node {first_id} drained")));
     stdout_of(&["drain", "--undo", "--http", &first.http()]);
     until_recorded(&format!("node {first_id} accepts clients again"));
     all_ready(&nodes);

@@ -5,7 +5,7 @@ pub use crate::run::assembly::{Assembled, Parts};
 pub use crate::run::background::Outbox;
 pub use crate::server::port::{ClientListener, ClientPort};
 
-use crate::node::{NodeConfig, RunError};
+use crate::node::{NodeConfig, RunError, RunningNode};
 use crate::run::assembly::{self, Machine};
 use crate::run::consensus_runtime::ConsensusRuntime;
 use crate::security::credentials::Credentials;
@@ -24,4 +24,17 @@ pub async fn assemble(config: &NodeConfig, parts: Parts<impl ClientPort>) -> Res
         consensus: &ConsensusRuntime::start(None)?,
     };
     assembly::assemble(config, parts, machine).await
+}
+
+/// Drains a node, as `POST /api/v1/drain` does.
+///
+/// # Errors
+/// No other node is ready, or the node still leads.
+pub async fn drain(running: &RunningNode, force: bool) -> Result<(), String> {
+    running.drain(force, "test".into()).await
+}
+
+/// Undoes [`drain`].
+pub async fn undrain(running: &RunningNode) {
+    running.undrain("test".into()).await;
 }

@@ -15,6 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use storage::deliberate_bug::Bug;
 use storage::log::Log;
 use storage::runtime::Runtime;
 use storage::snapshots::Snapshots;
@@ -151,6 +152,9 @@ impl Assembled {
     /// keeps serving meanwhile.
     pub async fn end(&mut self, has_failed: bool) {
         let running = &self.running;
+        if Bug::RaftStopsFirst.is_on() {
+            running.node.shutdown().await;
+        }
         running.server.set_drained(true);
         if !has_failed {
             // If this fails, Raft tries again with any voter during shutdown.

@@ -31,6 +31,8 @@ pub enum Bug {
     RegistrationUndoesElection,
     /// A broker's registration ends the drain of its name.
     RegistrationEndsDrain,
+    /// A stopping node shuts Raft down before it hands over.
+    RaftStopsFirst,
 }
 
 #[cfg(feature = "test-kit")]

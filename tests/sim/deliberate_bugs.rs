@@ -93,3 +93,9 @@ fn registration_ends_drain() {
 fn ignored_sync_error() {
     assert_caught(Bug::IgnoredSyncError);
 }
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn raft_stops_first() {
+    assert_caught(Bug::RaftStopsFirst);
+}

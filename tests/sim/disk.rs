@@ -32,12 +32,19 @@ pub(crate) const SLOW_WRITE_MAX: Duration = Duration::from_millis(1_200);
 pub(crate) struct Disk {
     pub(crate) files: MemoryFiles,
     pub(crate) snapshots: MemorySnapshots,
-    /// Every write stalls until this time.
-    slow_until: Arc<Mutex<Moment>>,
+    stalls: Arc<Mutex<Stalls>>,
     level: SharedLevel,
     is_full: AtomicBool,
     /// Whether a write of the current process may have failed. Only then may it exit by itself.
     may_fail: AtomicBool,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Stalls {
+    /// Every write stalls until this time.
+    all_until: Moment,
+    /// No write stalls by chance.
+    is_steady: bool,
 }
 
 /// A disk as opened by one process.
@@ -50,7 +57,7 @@ pub(crate) struct OpenDisk {
 impl Disk {
     pub(crate) fn new(files: MemoryFiles, snapshots: MemorySnapshots) -> Self {
         let (level, is_full, may_fail) = (SharedLevel::new(SpaceLevel::Ok), false.into(), false.into());
-        Self { files, snapshots, slow_until: Arc::default(), level, is_full, may_fail }
+        Self { files, snapshots, stalls: Arc::default(), level, is_full, may_fail }
     }
 
     /// Sets the level that the node samples. While the disk `is_full`, no file can grow.
@@ -76,15 +83,16 @@ impl Disk {
     }
 
     pub(crate) fn slow_down_until(&self, until: Moment) {
-        *self.slow_until.lock().unwrap() = until;
+        self.stalls.lock().unwrap().all_until = until;
+    }
+
+    pub(crate) fn set_steady(&self, is_steady: bool) {
+        self.stalls.lock().unwrap().is_steady = is_steady;
     }
 
     /// Copies the disk, as an operator would while the node is down.
     pub(crate) fn copy(&self) -> Self {
-        Self {
-            slow_until: Arc::clone(&self.slow_until),
-            ..Self::new(self.files.copy(), self.snapshots.copy())
-        }
+        Self { stalls: Arc::clone(&self.stalls), ..Self::new(self.files.copy(), self.snapshots.copy()) }
     }
 
     pub(crate) fn marker(&self) -> Option<Marker> {
@@ -107,7 +115,7 @@ impl Disk {
             inner: opened.log,
             files: self.files.clone(),
             work_queued: Notify::new(),
-            slow_until: Arc::clone(&self.slow_until),
+            stalls: Arc::clone(&self.stalls),
             node,
             record: Arc::clone(record),
         };
@@ -124,7 +132,7 @@ pub(crate) struct SimLog {
     inner: Arc<FileLog>,
     files: MemoryFiles,
     work_queued: Notify,
-    slow_until: Arc<Mutex<Moment>>,
+    stalls: Arc<Mutex<Stalls>>,
     node: NodeId,
     record: Arc<Record>,
 }
@@ -148,8 +156,8 @@ impl SimLog {
     pub(crate) async fn write(&self, clock: Clock, mut dice: Dice, stall_one_in: u64) {
         loop {
             self.work_queued.notified().await;
-            let slow = clock.now() < *self.slow_until.lock().unwrap();
-            let stalls = dice.within(0, stall_one_in) == 0 || slow;
+            let Stalls { all_until, is_steady } = *self.stalls.lock().unwrap();
+            let stalls = (dice.within(0, stall_one_in) == 0 && !is_steady) || clock.now() < all_until;
             let latency = if stalls {
                 dice.ms(100, SLOW_WRITE_MAX.as_millis() as u64)
             } else {

@@ -43,6 +43,7 @@ enum Action {
     Pause(NodeId, Duration),
     Unplug(NodeId),
     PlugIn(NodeId),
+    Undrain(NodeId),
 }
 
 /// A change that makes a broker's delayed requests stale.
@@ -145,6 +146,10 @@ impl Faults {
             NodeFault::DiskFillsUp => self.fill_disk(world, node, duration),
             NodeFault::DiskError if world.node(node).is_up() => {
                 world.node(node).disk.fail_after(self.dice.within(0, 6));
+            }
+            NodeFault::Drain if world.node(node).is_up() => {
+                world.node(node).drain(self.dice.chance(50));
+                self.schedule(world, duration, Action::Undrain(node));
             }
             NodeFault::OneWayCut if node != other => self.cut(world, node, other, duration, false),
             NodeFault::Cut if node != other => self.cut(world, node, other, duration, true),
@@ -418,6 +423,7 @@ impl Action {
             Self::Pause(node, duration) => world.node(node).paused_until = now + duration,
             Self::Unplug(node) => world.network.unplug(node),
             Self::PlugIn(node) => world.network.plug_in(node),
+            Self::Undrain(node) => world.node(node).undrain(),
             Self::Start(_) | Self::Kill(_) | Self::StartBroker(_) => {}
         }
     }

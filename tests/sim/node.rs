@@ -10,7 +10,7 @@ use crate::network::{Network, PEER_USER_TIMEOUT, SimPeers, SimPort, peer_address
 use crate::record::Record;
 use raft::{Member, NodeId, SnapshotPolicy};
 use raft_namesrv::service::{ReadinessOptions, Ready};
-use raft_namesrv::test_kit::{Assembled, Outbox, Parts, assemble};
+use raft_namesrv::test_kit::{self, Assembled, Outbox, Parts, assemble};
 use raft_namesrv::{NodeConfig, RunningNode};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -70,6 +70,8 @@ struct Process {
     main: JoinHandle<()>,
     /// SIGTERM.
     stop: CancellationToken,
+    /// Ends the drain, if there is one.
+    undrain: Option<CancellationToken>,
 }
 
 /// Filled once the process has opened its Raft node.
@@ -169,6 +171,28 @@ impl SimNode {
         process.host.spawn(async move { drop(node.propose(command, Instant::now() + PUT_WITHIN).await) });
     }
 
+    /// Drains the node until [`Self::undrain`]. The receiver yields the operator's result.
+    pub(crate) fn drain(&mut self, force: bool) -> Option<oneshot::Receiver<Result<(), String>>> {
+        let running = self.running()?;
+        let process = self.process.as_mut().filter(|process| process.undrain.is_none())?;
+        let undo = process.undrain.insert(CancellationToken::new()).clone();
+        let (report, outcome) = oneshot::channel();
+        process.host.spawn(async move {
+            if let Some(result) = undo.run_until_cancelled(test_kit::drain(&running, force)).await {
+                drop(report.send(result));
+            }
+            undo.cancelled().await;
+            test_kit::undrain(&running).await;
+        });
+        Some(outcome)
+    }
+
+    pub(crate) fn undrain(&mut self) {
+        if let Some(undo) = self.process.as_mut().and_then(|process| process.undrain.take()) {
+            undo.cancel();
+        }
+    }
+
     /// Starts a graceful shutdown.
     pub(crate) fn stop(&self) {
         self.process.iter().for_each(|process| process.stop.cancel());
@@ -195,7 +219,7 @@ impl SimNode {
         let main = host.spawn(starting.run(Arc::clone(&slot), stop.clone()));
         self.paused_until = now;
         self.record.process_started(now, self.id);
-        self.process = Some(Process { host, node: slot, main, stop });
+        self.process = Some(Process { host, node: slot, main, stop, undrain: None });
     }
 
     pub(crate) fn run_until(&mut self, at: Moment) {

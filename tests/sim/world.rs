@@ -1,6 +1,7 @@
 //! One simulation run: three nodes with brokers and clients, first under faults and then without.
 
 mod failovers;
+mod maintenance;
 mod phases;
 
 use crate::brokers::Broker;

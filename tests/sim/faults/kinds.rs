@@ -3,7 +3,7 @@
 use crate::dice::Dice;
 
 /// What the faults must lead to in some runs, as counted by `Record::occurred`.
-const EFFECTS: &[&str] = &["exit after a disk error", "failed start"];
+const EFFECTS: &[&str] = &["exit after a disk error", "failed start", "refusal by a drained node"];
 
 /// A fault of nodes, or of the links between them.
 #[derive(Debug, Clone, Copy)]
@@ -26,6 +26,7 @@ pub(crate) enum NodeFault {
     CutAllPower,
     DiskFillsUp,
     DiskError,
+    Drain,
 }
 
 impl NodeFault {
@@ -48,6 +49,7 @@ impl NodeFault {
         (Self::CutAllPower, 1),
         (Self::DiskFillsUp, 2),
         (Self::DiskError, 2),
+        (Self::Drain, 2),
     ];
 }
 

@@ -56,6 +56,10 @@ impl World {
             self.nodes[0].repeat_old_removals();
             self.calm(CALM_FOR / 2)?;
         }
+        if dice.chance(25) {
+            self.stop_leader_beside_a_drained_node(&mut dice)?;
+            self.await_progress("after a graceful stop", limit)?;
+        }
         if self.has_hanging_broker {
             self.kill_leaders_while_broker_hangs(limit)?;
         }

@@ -32,9 +32,10 @@ mod remoting_client;
 mod world;
 
 use controlled::has_controller;
+use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, Once};
 use storage::deliberate_bug::Bug;
 use world::{Outcome, World};
 
@@ -47,14 +48,32 @@ fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
+thread_local! {
+    static HAS_PANICKED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Tokio catches the panic of a task, and a node with a failing disk may exit, so a panic could go unnoticed.
+fn notice_panics() {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let print = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            HAS_PANICKED.set(true);
+            print(panic);
+        }));
+    });
+}
+
 /// Runs a seed on a fresh thread, so that no thread-local state carries over between seeds.
 fn run(seed: u64, verbose: bool, bug: Option<Bug>) -> Result<Outcome, String> {
+    notice_panics();
     let running = std::thread::spawn(move || {
         if let Some(bug) = bug {
             bug.switch_on();
         }
         let run = AssertUnwindSafe(|| World::new(seed, verbose).run(seed));
-        catch_unwind(run).unwrap_or_else(|_| Err("panicked; see the output above".into()))
+        let outcome = catch_unwind(run).ok().filter(|_| !HAS_PANICKED.get());
+        outcome.unwrap_or_else(|| Err("panicked; see the output above".into()))
     });
     running.join().unwrap_or_else(|_| Err("the simulation thread panicked".into()))
 }

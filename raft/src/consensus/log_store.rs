@@ -45,17 +45,8 @@ impl LogStore {
         let state = self.log.state();
         let first = state.purged.map_or(0, |id| id.index + 1);
         let end = state.last.map_or(0, |id| id.index + 1);
-        let from = match range.start_bound() {
-            Bound::Included(index) => *index,
-            Bound::Excluded(index) => index + 1,
-            Bound::Unbounded => 0,
-        };
-        let to = match range.end_bound() {
-            Bound::Included(index) => index + 1,
-            Bound::Excluded(index) => *index,
-            Bound::Unbounded => u64::MAX,
-        };
-        from.max(first)..to.min(end)
+        let wanted = indexes(range);
+        wanted.start.max(first)..wanted.end.min(end)
     }
 
     /// Reads up to `max_bytes` from the start of `range`, from the cache if possible.
@@ -99,8 +90,9 @@ impl RaftLogReader<Types> for LogStore {
     where
         R: RangeBounds<u64> + Clone + Debug + Send,
     {
+        // Not clamped: openraft takes the whole range for applied, even entries that a failed log has refused.
+        let whole = indexes(&range);
         // Read in chunks, so that a node that is catching up does not load its whole log into memory.
-        let whole = self.available(&range);
         let read_next = |(store, mut range): (Self, Range<u64>)| async move {
             if range.is_empty() {
                 return None;
@@ -195,6 +187,20 @@ impl RaftLogStorage<Types> for LogStore {
         self.log.purge(log_id(&upto), done);
         Ok(())
     }
+}
+
+fn indexes(range: &impl RangeBounds<u64>) -> Range<u64> {
+    let from = match range.start_bound() {
+        Bound::Included(index) => *index,
+        Bound::Excluded(index) => index + 1,
+        Bound::Unbounded => 0,
+    };
+    let to = match range.end_bound() {
+        Bound::Included(index) => index + 1,
+        Bound::Excluded(index) => *index,
+        Bound::Unbounded => u64::MAX,
+    };
+    from..to
 }
 
 fn payload_bytes(entry: &Entry) -> usize {

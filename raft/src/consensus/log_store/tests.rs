@@ -179,3 +179,21 @@ async fn replication_reads_no_entries_from_a_purged_range() {
     let (_directory, on_disk, _) = OnDisk.build().await.unwrap();
     check(on_disk.store).await;
 }
+
+#[tokio::test]
+async fn applying_entries_that_the_log_lacks_is_an_error() {
+    async fn check(mut store: LogStore) {
+        let id = |index| raft_log_id(storage::LogId { term: 1, index });
+        let entries = (0..5).map(|index| RaftEntry { log_id: id(index), payload: EntryPayload::Blank });
+        store.append(entries, IOFlushed::noop()).await.unwrap();
+        store.purge(id(1)).await.unwrap();
+        for (range, is_whole) in [(2..5, true), (2..6, false), (5..6, false), (1..5, false)] {
+            let stream = store.entries_stream(range.clone()).await;
+            let read: io::Result<Vec<_>> = futures_util::TryStreamExt::try_collect(stream).await;
+            assert_eq!(read.is_ok(), is_whole, "{range:?}");
+        }
+    }
+    check(InMemory.build().await.unwrap().1.store).await;
+    let (_directory, on_disk, _) = OnDisk.build().await.unwrap();
+    check(on_disk.store).await;
+}

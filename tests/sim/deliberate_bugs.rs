@@ -8,15 +8,16 @@ use storage::deliberate_bug::Bug;
 const SEEDS_MAX: u64 = 160;
 
 fn assert_caught(bug: Bug) {
-    assert_caught_by(bug, 0..SEEDS_MAX);
+    assert_caught_by(bug, 0..SEEDS_MAX, "");
 }
 
 fn assert_caught_with_controller(bug: Bug) {
-    assert_caught_by(bug, (0..SEEDS_MAX).filter(|seed| has_controller(*seed)));
+    assert_caught_by(bug, (0..SEEDS_MAX).filter(|seed| has_controller(*seed)), "");
 }
 
-fn assert_caught_by(bug: Bug, mut seeds: impl Iterator<Item = u64>) {
-    let caught = seeds.find_map(|seed| Some((seed, run(seed, false, Some(bug)).err()?)));
+fn assert_caught_by(bug: Bug, seeds: impl Iterator<Item = u64>, expected: &str) {
+    let mut failures = seeds.filter_map(|seed| Some((seed, run(seed, false, Some(bug)).err()?)));
+    let caught = failures.find(|(_, violation)| violation.contains(expected));
     let (seed, violation) = caught.unwrap_or_else(|| panic!("{SEEDS_MAX} seeds pass with {bug:?}"));
     println!("seed {seed} catches {bug:?}: {violation}");
     assert!(run(seed, false, None).is_ok(), "seed {seed} fails without the bug too");
@@ -91,7 +92,8 @@ fn registration_ends_drain() {
 #[test]
 #[ignore = "runs many seeds; CI runs it"]
 fn ignored_sync_error() {
-    assert_caught(Bug::IgnoredSyncError);
+    // The bug also ignores what a dying process does to a disk without power. Only an injected error counts.
+    assert_caught_by(Bug::IgnoredSyncError, 0..SEEDS_MAX, "before the sync");
 }
 
 #[test]

@@ -20,7 +20,8 @@ fetch() { curl --silent --show-error --fail --noproxy '*' --max-time 20 "$@"; }
 metrics_are_clean() { fetch "http://$(http "$1")/metrics" | promtool check metrics; }
 
 each_alert_has_a_test() {
-  diff <(sed -n 's/^ *- alert: //p' "$monitoring/alerts.yml") <(sed -n 's/^ *- name: //p' "$monitoring/alerts.test.yml")
+  diff <(sed -n 's/^ *- alert: //p' "$monitoring/alerts.yml" | sort) \
+    <(sed -n 's/^ *- name: //p' "$monitoring/alerts.test.yml" | sort)
 }
 
 start_prometheus() {

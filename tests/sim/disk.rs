@@ -145,8 +145,13 @@ impl SimLog {
         let record = Arc::clone(&self.record);
         let node = self.node;
         Box::new(move |result| {
-            if result.is_ok() && !files.is_synced() {
-                record.violation(format!("node {node} acknowledged {what} before the sync"));
+            // A failed write of the marker leaves its temporary file, which nothing reads.
+            let unsynced = files.unsynced().into_iter().find(|path| !path.ends_with("marker.new"));
+            if let (Ok(()), Some(path)) = (&result, unsynced) {
+                record.violation(format!(
+                    "node {node} acknowledged {what} before the sync of {}",
+                    path.display()
+                ));
             }
             done(result);
         })

@@ -74,13 +74,17 @@ impl MemoryFiles {
         lock(&self.0).restart();
     }
 
-    /// Returns whether the contents of every file would survive a power loss.
+    /// Returns the files that have unsynced data. A new length does not count: the log trims a finished segment
+    /// without a sync.
     #[cfg(feature = "test-kit")]
     #[doc(hidden)]
     #[must_use]
-    pub fn is_synced(&self) -> bool {
+    pub fn unsynced(&self) -> Vec<PathBuf> {
         let disk = lock(&self.0);
-        disk.names.values().all(|inode| disk.inodes[*inode].pending.is_empty())
+        let is_data = |change: &DataChange| matches!(change, DataChange::Write(..));
+        let unsynced =
+            disk.names.iter().filter(|(_, inode)| disk.inodes[**inode].pending.iter().any(is_data));
+        unsynced.map(|(path, _)| path.clone()).collect()
     }
 
     /// Returns the contents of a file, as seen by a process.

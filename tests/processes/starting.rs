@@ -7,7 +7,11 @@ use std::path::{Path, PathBuf};
 
 /// Returns the mode of a directory and of everything under it.
 fn modes(path: &Path) -> Vec<(PathBuf, u32)> {
-    let metadata = fs::symlink_metadata(path).unwrap();
+    let metadata = match fs::symlink_metadata(path) {
+        // A running node renames its temporary files.
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Vec::new(),
+        metadata => metadata.unwrap(),
+    };
     let mut all = vec![(path.to_owned(), metadata.permissions().mode() & 0o777)];
     if metadata.is_dir() {
         all.extend(fs::read_dir(path).unwrap().flat_map(|entry| modes(&entry.unwrap().path())));

@@ -46,7 +46,7 @@ pub(super) async fn report(
         let put =
             PutKv { namespace: NAMESPACE.into(), key: key.into(), value: Some(value.to_string().into()) };
         let proposed = running.commit(operator.0.clone(), Change::PutKv(put), deadline).await;
-        proposed.map_err(|error| ApiError::of_write(&error, &running.node))?;
+        proposed.map_err(|error| ApiError::of_write(&error))?;
     }
     Ok(Json(report))
 }

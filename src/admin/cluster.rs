@@ -77,9 +77,7 @@ pub(super) async fn acknowledge(
     // In this order, an acknowledgment that fails halfway does not cover more than was asked.
     for step in changes {
         let commit = |alert| running.commit(operator.0.clone(), Change::AcknowledgeAlert(alert), deadline);
-        try_join_all(step.into_iter().map(commit))
-            .await
-            .map_err(|e| ApiError::of_write(&e, &running.node))?;
+        try_join_all(step.into_iter().map(commit)).await.map_err(|e| ApiError::of_write(&e))?;
     }
     Ok(Json(request))
 }

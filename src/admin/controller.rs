@@ -25,7 +25,7 @@ pub(super) async fn show(State(running): State<RunningNode>) -> Result<Json<Cont
         return Ok(Json(ControllerView { enabled: false, groups: Vec::new() }));
     }
     let groups = running.service.controller.status(Instant::now() + TIMEOUT).await;
-    Ok(Json(ControllerView { enabled: true, groups: groups.map_err(|error| failed(error, &running))? }))
+    Ok(Json(ControllerView { enabled: true, groups: groups.map_err(failed)? }))
 }
 
 pub(super) async fn elect(
@@ -37,12 +37,11 @@ pub(super) async fn elect(
     let (controller, fence) = (&running.service.controller, fence && !force);
     if !fence && !dry_run {
         let change = controller.elect(&broker, id, force, &caller).await;
-        return result(&running, broker, change);
+        return result(broker, change);
     }
     let settings = broker_queries::master_settings(&running, &broker).await;
     if dry_run {
-        let preview =
-            controller.preview(&broker, id, force, &caller).await.map_err(|error| failed(error, &running))?;
+        let preview = controller.preview(&broker, id, force, &caller).await.map_err(failed)?;
         let risk = risk(fence && preview.is_fenceable, settings);
         return Ok(Json(GroupResult { broker, change: None, risk, preview: Some(preview) }));
     }
@@ -51,8 +50,8 @@ pub(super) async fn elect(
     let done = CancellationToken::new();
     let switching = controller.switch_over(&broker, id, reaction, &caller).inspect(|_| done.cancel());
     let (ended, ()) = join(switching, fence_probe::run(&running, &broker, baseline, &caller, &done)).await;
-    let (change, is_fenced) = ended.map_err(|error| failed(error, &running))?;
-    let Some(change) = change else { return result(&running, broker, Ok(None)) };
+    let (change, is_fenced) = ended.map_err(failed)?;
+    let Some(change) = change else { return result(broker, Ok(None)) };
     if is_fenced {
         let min_in_sync =
             broker_queries::master_settings(&running, &broker).await.map_or(1, |winner| winner.min_in_sync);
@@ -87,7 +86,7 @@ pub(super) async fn import(
 ) -> Result<Json<GroupResult>, ApiError> {
     let caller = caller(operator, &broker)?;
     let change = running.service.controller.import(&broker, &source, dry_run, &caller).await;
-    result(&running, broker, change)
+    result(broker, change)
 }
 
 fn caller(operator: Operator, broker: &str) -> Result<Caller<'static>, ApiError> {
@@ -100,12 +99,8 @@ fn caller(operator: Operator, broker: &str) -> Result<Caller<'static>, ApiError>
     Ok(Caller { peer, is_permitted: &|_| true, deadline: Instant::now() + TIMEOUT })
 }
 
-fn result(
-    running: &RunningNode,
-    broker: Name,
-    change: Result<Option<GroupChange>, Error>,
-) -> Result<Json<GroupResult>, ApiError> {
-    let change = change.map_err(|error| failed(error, running))?;
+fn result(broker: Name, change: Result<Option<GroupChange>, Error>) -> Result<Json<GroupResult>, ApiError> {
+    let change = change.map_err(failed)?;
     Ok(Json(GroupResult {
         broker,
         change: change.map(|change| change.to_string()),
@@ -114,10 +109,10 @@ fn result(
     }))
 }
 
-fn failed(error: Error, running: &RunningNode) -> ApiError {
+fn failed(error: Error) -> ApiError {
     match error {
         Error::Read(error) => ApiError::of_read(&error),
-        Error::Propose(error) => ApiError::of_write(&error, &running.node),
+        Error::Propose(error) => ApiError::of_write(&error),
         Error::Refused(why) => ApiError::refused(StatusCode::CONFLICT, why),
     }
 }

@@ -4,7 +4,7 @@ use crate::remoting::error_code::{ErrorCode, HTTP_HEADER};
 use axum::Json;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use raft::{Node, ProposeError, ReadError};
+use raft::{ReadError, RequestError};
 use serde_json::json;
 
 /// An error response: one line of text, with its code in a header.
@@ -21,12 +21,8 @@ impl ApiError {
         Self { status, code: ErrorCode::Refused, message }
     }
 
-    pub(super) fn of_write(error: &ProposeError, node: &Node) -> Self {
-        Self {
-            status: StatusCode::CONFLICT,
-            code: ErrorCode::of_write(error, node),
-            message: error.to_string(),
-        }
+    pub(super) fn of_write(error: &RequestError) -> Self {
+        Self { status: StatusCode::CONFLICT, code: ErrorCode::of_write(error), message: error.to_string() }
     }
 
     pub(super) fn of_read(error: &ReadError) -> Self {
@@ -35,10 +31,6 @@ impl ApiError {
             code: ErrorCode::of_read(error),
             message: error.to_string(),
         }
-    }
-
-    pub(super) fn with_code(self, code: ErrorCode) -> Self {
-        Self { code, ..self }
     }
 
     pub(super) fn with_message(self, message: String) -> Self {

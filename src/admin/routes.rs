@@ -7,14 +7,13 @@ use super::history::{HistoryView, MarkedHistory};
 use super::metrics::{self, NodeMetrics};
 use super::{address_server, cluster, controller, drain, fleet, openapi, users};
 use crate::node::RunningNode;
-use crate::remoting::error_code::ErrorCode;
 use axum::Json;
 use axum::Router;
 use axum::extract::{ConnectInfo, FromRef, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, options, post};
-use raft::{NodeId, ProposeError, Refusal, RequestError};
+use raft::{NodeId, RequestError};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -201,16 +200,8 @@ async fn members(
     match running.node.try_change_members(change, Instant::now() + MEMBERS_TIMEOUT).await {
         Ok(()) => Json(running.node.status().members.iter().map(MemberView::new).collect::<Vec<_>>())
             .into_response(),
-        Err(error) => {
-            let is_behind = matches!(error, RequestError::Refused(Refusal::NotCaughtUp(_)));
-            let error = conflict(
-                &running,
-                &error.into(),
-                "the members were not changed",
-                "the members may have been changed",
-            );
-            if is_behind { error.with_code(ErrorCode::NotCaughtUp) } else { error }.into_response()
-        }
+        Err(error) => conflict(&error, "the members were not changed", "the members may have been changed")
+            .into_response(),
     }
 }
 
@@ -230,22 +221,19 @@ async fn transfer(
     Json(request): Json<TransferRequest>,
 ) -> Response {
     tracing::info!(%peer, to = request.to, "asked to transfer leadership");
-    match running.node.transfer(request.to, Instant::now() + TRANSFER_TIMEOUT).await {
+    match running.node.try_transfer(request.to, Instant::now() + TRANSFER_TIMEOUT).await {
         Ok(leader) => Json(TransferResponse { leader }).into_response(),
-        Err(error) => conflict(
-            &running,
-            &error,
-            "leadership was not transferred",
-            "leadership may have been transferred",
-        )
-        .into_response(),
+        Err(error) => {
+            conflict(&error, "leadership was not transferred", "leadership may have been transferred")
+                .into_response()
+        }
     }
 }
 
-fn conflict(running: &RunningNode, error: &ProposeError, if_refused: &str, if_unknown: &str) -> ApiError {
+fn conflict(error: &RequestError, if_refused: &str, if_unknown: &str) -> ApiError {
     let text = match error {
-        ProposeError::Refused(why) => format!("{if_refused}: {why}"),
-        ProposeError::Unknown(why) => format!("{if_unknown}: {why}"),
+        RequestError::Refused(why) => format!("{if_refused}: {why}"),
+        RequestError::Unknown(why) => format!("{if_unknown}: {why}"),
     };
-    ApiError::of_write(error, &running.node).with_message(text)
+    ApiError::of_write(error).with_message(text)
 }

@@ -50,7 +50,7 @@ async fn set_user(running: &RunningNode, operator: Operator, set: SetUser) -> Re
     let done = running
         .commit(operator.0, Change::SetUser(set), Instant::now() + CHANGE_TIMEOUT)
         .await
-        .map_err(|error| ApiError::of_write(&error, node))?;
+        .map_err(|error| ApiError::of_write(&error))?;
     let conflict = |message| Err(ApiError::refused(StatusCode::CONFLICT, message));
     if !deletes || done.outcome == (Outcome::Done { changed: true }) {
         Ok(())

@@ -53,7 +53,7 @@ use alerts::Troubles;
 use election::Update;
 use observed::{NEXT_HEARTBEAT_WITHIN, Observed};
 use parking_lot::Mutex;
-use raft::{Node, NodeId, ProposeError, ReadError};
+use raft::{Node, NodeId, ReadError, RequestError};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -111,7 +111,7 @@ pub(crate) enum Error {
     #[error(transparent)]
     Read(#[from] ReadError),
     #[error(transparent)]
-    Propose(#[from] ProposeError),
+    Propose(#[from] RequestError),
     /// Nothing was changed.
     #[error("{0}")]
     Refused(String),
@@ -328,7 +328,7 @@ impl Controller {
         origin: Origin,
         term: Option<u64>,
         deadline: Instant,
-    ) -> Result<bool, ProposeError> {
+    ) -> Result<bool, RequestError> {
         let table = self.node.table();
         let mut counter = None;
         if let GroupChange::MasterElected(election) = &change {
@@ -342,8 +342,8 @@ impl Controller {
         let update = UpdateGroup { broker, group, change, decided_in_term: term };
         let command = Command { origin, change: table.group_update(update) };
         let proposed = match term {
-            Some(term) => self.node.propose_in_term(term, command, deadline).await?,
-            None => self.node.propose(command, deadline).await?,
+            Some(term) => self.node.try_propose_in_term(term, command, deadline).await?,
+            None => self.node.try_propose(command, deadline).await?,
         };
         let is_applied = matches!(proposed.outcome, Outcome::Done { .. });
         if let Some(counter) = counter.filter(|_| is_applied) {

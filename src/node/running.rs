@@ -9,7 +9,7 @@ use crate::namesrv::service::{Conditions, NotReady, Service};
 use crate::security::access::AclMode;
 use crate::security::credentials::Credentials;
 use crate::server::{Listening, Server};
-use raft::{Alert, AlertKey, ProposeError, Proposed};
+use raft::{Alert, AlertKey, Proposed, RequestError};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -66,10 +66,10 @@ impl RunningNode {
         operator: Name,
         change: Change,
         deadline: Instant,
-    ) -> Result<Proposed, ProposeError> {
+    ) -> Result<Proposed, RequestError> {
         let origin =
             Origin { node: self.node.status().node_id, peer: operator, unix_ms: self.runtime.unix_ms() };
-        self.node.propose(Command { origin, change }, deadline).await
+        self.node.try_propose(Command { origin, change }, deadline).await
     }
 
     /// Collects the conditions that readiness depends on, and returns the verdict.

@@ -1,6 +1,6 @@
 //! Stable codes for failed writes and reads, so that programs do not have to parse error messages.
 
-use raft::{Node, ProposeError, ReadError};
+use raft::{ReadError, Refusal, RequestError};
 
 /// The HTTP response header that carries the code.
 pub(crate) const HTTP_HEADER: &str = "x-error-code";
@@ -10,7 +10,7 @@ pub(crate) const REPLY_FIELD: &str = "__ERROR_CODE";
 /// Why a request failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ErrorCode {
-    /// Nothing was changed, and this node has no leader.
+    /// Nothing was changed, because this node reached no leader.
     NoLeader,
     /// Nothing was changed, because the learner to promote is still behind.
     NotCaughtUp,
@@ -23,11 +23,12 @@ pub(crate) enum ErrorCode {
 }
 
 impl ErrorCode {
-    pub(crate) fn of_write(error: &ProposeError, node: &Node) -> Self {
+    pub(crate) fn of_write(error: &RequestError) -> Self {
         match error {
-            ProposeError::Unknown(_) => Self::OutcomeUnknown,
-            ProposeError::Refused(_) if node.state().borrow().leader.is_none() => Self::NoLeader,
-            ProposeError::Refused(_) => Self::Refused,
+            RequestError::Unknown(_) => Self::OutcomeUnknown,
+            RequestError::Refused(Refusal::NoLeader(_)) => Self::NoLeader,
+            RequestError::Refused(Refusal::NotCaughtUp(_)) => Self::NotCaughtUp,
+            RequestError::Refused(Refusal::Stopping | Refusal::Expired | Refusal::Other(_)) => Self::Refused,
         }
     }
 

@@ -1,6 +1,6 @@
 //! Consensus metrics.
 
-use super::proposal::{ProposeError, Proposed};
+use super::{Proposed, RequestError};
 use crate::util::Histogram;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tokio::time::Instant;
@@ -67,11 +67,11 @@ pub(crate) struct PendingProposal<'a> {
 
 impl PendingProposal<'_> {
     /// Records the result and returns it.
-    pub(crate) fn end(mut self, result: Result<Proposed, ProposeError>) -> Result<Proposed, ProposeError> {
+    pub(crate) fn end(mut self, result: Result<Proposed, RequestError>) -> Result<Proposed, RequestError> {
         match result {
             Ok(_) => self.outcome = &self.metrics.proposals_done,
-            Err(ProposeError::Refused(_)) => self.outcome = &self.metrics.proposals_refused,
-            Err(ProposeError::Unknown(_)) => {}
+            Err(RequestError::Refused(_)) => self.outcome = &self.metrics.proposals_refused,
+            Err(RequestError::Unknown(_)) => {}
         }
         result
     }
@@ -93,7 +93,7 @@ mod tests {
         let metrics = Metrics::default();
         let (refused, given_up) = (metrics.begin_proposal(), metrics.begin_proposal());
         assert_eq!(metrics.proposals_pending(), 2);
-        assert!(refused.end(Err(ProposeError::Refused(String::new()))).is_err());
+        assert!(refused.end(Err(RequestError::refused(""))).is_err());
         drop(given_up);
         let ended = [&metrics.proposals_done, &metrics.proposals_refused, &metrics.proposals_unknown];
         assert_eq!((metrics.proposals_pending(), ended.map(Histogram::count)), (0, [0, 1, 1]));

@@ -5,7 +5,7 @@ mod removal;
 
 use super::addresses::AddressProof;
 use super::run_to_completion;
-use crate::api::{MemberChange, NodeId, RequestError, check_peer_address};
+use crate::api::{MemberChange, NodeId, Refusal, RequestError, check_peer_address};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::consensus::raft::{Raft, newest_membership};
 use crate::consensus::types::Types;
@@ -115,7 +115,7 @@ impl MemberChanges {
                 (outcome, _) => outcome,
             }
         };
-        run_to_completion(&self.local, changed).await.into_typed_result()
+        run_to_completion(&self.local, changed).await.into_result()
     }
 
     /// Retries on the next leader if the current one is lost. The new leader finishes what the old one
@@ -129,10 +129,10 @@ impl MemberChanges {
         loop {
             let outcome = self.ask(change, deadline).await;
             let outcome = match outcome {
-                // A slow election does not mean that the change started by the previous leader was refused.
-                ProposalOutcome::Refused(why) if asked == Asked::Again && self.monitor.leader().is_none() => {
-                    ProposalOutcome::Unknown(why.to_string())
-                }
+                // Only a leader can tell what became of the change that the previous one started.
+                ProposalOutcome::Refused(
+                    why @ (Refusal::NoLeader(_) | Refusal::Expired | Refusal::Stopping),
+                ) if asked == Asked::Again => ProposalOutcome::Unknown(why.to_string()),
                 outcome => outcome,
             };
             let is_over = Instant::now() >= deadline || self.local.lifecycle.is_stopping();

@@ -1,7 +1,7 @@
 //! Leadership transfer.
 
 use super::run_to_completion;
-use crate::api::{NodeId, ProposeError};
+use crate::api::{NodeId, RequestError};
 use crate::consensus::raft::{Raft, matched};
 use crate::local::LocalNode;
 use crate::monitor::Monitor;
@@ -43,7 +43,7 @@ impl LeadershipTransfer {
         self: &Arc<Self>,
         to: Option<NodeId>,
         deadline: Instant,
-    ) -> Result<NodeId, ProposeError> {
+    ) -> Result<NodeId, RequestError> {
         let here = || self.transfer_own(to, deadline);
         let request = |time_left_ms| Request::TransferLeadership { to, time_left_ms };
         let done = |reply| match reply {

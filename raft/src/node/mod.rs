@@ -106,6 +106,12 @@ impl Node {
     /// # Errors
     /// The command was refused, or its outcome is still unknown at the deadline.
     pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Proposed, ProposeError> {
+        Ok(self.try_propose(command, deadline).await?)
+    }
+
+    /// Like [`Node::propose`], but returns the cause of a refusal.
+    #[doc(hidden)]
+    pub async fn try_propose(&self, command: Command, deadline: Instant) -> Result<Proposed, RequestError> {
         let pending = self.metrics().begin_proposal();
         pending.end(self.inner.proposer.propose(command, deadline).await)
     }
@@ -121,6 +127,17 @@ impl Node {
         command: Command,
         deadline: Instant,
     ) -> Result<Proposed, ProposeError> {
+        Ok(self.try_propose_in_term(term, command, deadline).await?)
+    }
+
+    /// Like [`Node::propose_in_term`], but returns the cause of a refusal.
+    #[doc(hidden)]
+    pub async fn try_propose_in_term(
+        &self,
+        term: u64,
+        command: Command,
+        deadline: Instant,
+    ) -> Result<Proposed, RequestError> {
         let pending = self.metrics().begin_proposal();
         pending.end(self.inner.proposer.propose_in_term(term, command, deadline).await)
     }
@@ -251,6 +268,12 @@ impl Node {
     /// # Errors
     /// There is no leader, or the target is not a voter or was not elected in time.
     pub async fn transfer(&self, to: Option<NodeId>, deadline: Instant) -> Result<NodeId, ProposeError> {
+        Ok(self.try_transfer(to, deadline).await?)
+    }
+
+    /// Like [`Node::transfer`], but returns the cause of a refusal.
+    #[doc(hidden)]
+    pub async fn try_transfer(&self, to: Option<NodeId>, deadline: Instant) -> Result<NodeId, RequestError> {
         self.inner.transfer.transfer(to, deadline).await
     }
 

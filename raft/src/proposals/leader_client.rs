@@ -50,7 +50,7 @@ impl LeaderClient {
         done: impl Fn(Reply) -> Result<T, Reply>,
     ) -> ProposalOutcome<T> {
         if Instant::now() >= deadline {
-            return ProposalOutcome::refused("deadline exceeded before forwarding");
+            return ProposalOutcome::Refused(Refusal::Expired);
         }
         let mut why = "no leader is known".to_owned();
         loop {
@@ -58,7 +58,7 @@ impl LeaderClient {
                 return ProposalOutcome::Refused(Refusal::Stopping);
             }
             if Instant::now() >= deadline {
-                return ProposalOutcome::refused(why);
+                return ProposalOutcome::Refused(Refusal::NoLeader(why));
             }
             if let Some(leader) = self.monitor.leader() {
                 let asked = pin!(async {
@@ -89,7 +89,7 @@ impl LeaderClient {
             tokio::select! {
                 biased;
                 () = self.pause(deadline) => {}
-                () = self.monitor.leaderless() => return ProposalOutcome::refused(why),
+                () = self.monitor.leaderless() => return ProposalOutcome::Refused(Refusal::NoLeader(why)),
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The result of a request that only the leader can execute.
 
-use crate::api::{ProposeError, Refusal, RequestError};
+use crate::api::{Refusal, RequestError};
 
 /// The result of a command, membership change, leadership transfer or read barrier. Failures carry a reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,17 +32,12 @@ impl<T> ProposalOutcome<T> {
     }
 
     /// Converts to a result. A missing leader is reported as a refusal.
-    pub(crate) fn into_typed_result(self) -> Result<T, RequestError> {
+    pub(crate) fn into_result(self) -> Result<T, RequestError> {
         match self {
             Self::Done(value) => Ok(value),
             Self::Refused(refusal) => Err(RequestError::Refused(refusal)),
-            Self::NotLeader(reason) => Err(RequestError::Refused(Refusal::Other(reason))),
+            Self::NotLeader(reason) => Err(RequestError::Refused(Refusal::NoLeader(reason))),
             Self::Unknown(reason) => Err(RequestError::Unknown(reason)),
         }
-    }
-
-    /// Converts to the public result type.
-    pub(crate) fn into_result(self) -> Result<T, ProposeError> {
-        Ok(self.into_typed_result()?)
     }
 }

@@ -6,7 +6,7 @@ use super::leader_client::LeaderClient;
 use super::outcome::ProposalOutcome;
 use super::queue::{Drafted, QueuedCommand};
 use super::read_barrier::{ReadBarrier, not_confirmed};
-use crate::api::{ProposeError, Proposed, Refusal};
+use crate::api::{Proposed, Refusal, RequestError};
 use crate::consensus::applied_state::AppliedStatePublisher;
 use crate::limits::QUEUED_COMMANDS_MAX;
 use crate::local::LocalNode;
@@ -67,14 +67,14 @@ impl Proposer {
         &self,
         command: Command,
         deadline: Instant,
-    ) -> Result<Proposed, ProposeError> {
+    ) -> Result<Proposed, RequestError> {
         // The leader may run a version that cannot decode the command.
-        self.applied.table().check_version(&command.change).map_err(ProposeError::Refused)?;
+        self.applied.table().check_version(&command.change).map_err(RequestError::refused)?;
         let encode = ("encode", Instant::now());
         // Check the size before forwarding: an oversized command would not fit in a peer message.
-        let encoded = EncodedCommand::encode(command).await.map_err(ProposeError::Refused)?;
+        let encoded = EncodedCommand::encode(command).await.map_err(RequestError::refused)?;
         let admission = ("admission", Instant::now());
-        let _permit = self.admission.admit(encoded.bytes(), deadline).await.map_err(ProposeError::Refused)?;
+        let _permit = self.admission.admit(encoded.bytes(), deadline).await.map_err(RequestError::refused)?;
         let here = || self.enqueue(encoded.clone(), None, deadline);
         let request = |time_left_ms| self.forwarded(&encoded, time_left_ms);
         let done = |reply| match reply {
@@ -96,7 +96,7 @@ impl Proposer {
         term: u64,
         command: Command,
         deadline: Instant,
-    ) -> Result<Proposed, ProposeError> {
+    ) -> Result<Proposed, RequestError> {
         if self.local.lifecycle.is_stopping() {
             return ProposalOutcome::Refused(Refusal::Stopping).into_result();
         }

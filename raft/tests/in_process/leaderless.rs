@@ -1,7 +1,7 @@
 //! Requests waiting for a leader fail early if there is none or if leadership moves.
 
 use crate::common::{Cluster, eventually, in_secs, put};
-use raft::{Node, ProposeError};
+use raft::{Node, ProposeError, Refusal, RequestError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -108,5 +108,28 @@ async fn write_sent_to_a_lost_leader_returns_after_failover() {
     assert!(late < Duration::from_secs(1), "{late:?} after another node led");
     propose(asker, "next").await.0.unwrap();
     cluster.partitions.undeafen(old);
+    cluster.stop().await;
+}
+
+/// Whether the node knows a leader afterwards says nothing about the cause.
+#[tokio::test(start_paused = true)]
+async fn a_refusal_names_its_own_cause() {
+    let mut cluster = Cluster::started(3, |_| ()).await;
+    let leader = cluster.leader().await;
+    let survivor = cluster.follower_of(leader);
+    propose(cluster.node(survivor), "first").await.0.unwrap();
+    (1..=3).filter(|id| *id != survivor).for_each(|id| cluster.kill(id));
+    let node = cluster.node(survivor);
+    eventually("no leader is known", || node.status().leadership.leader.is_none()).await;
+    let cause = async |value: &str, deadline| match node.try_propose(put("k", value), deadline).await {
+        Err(RequestError::Refused(cause)) => cause,
+        other => panic!("{other:?}"),
+    };
+    assert!(matches!(cause("v", in_secs(5)).await, Refusal::NoLeader(_)));
+    assert!(matches!(
+        cause(&"v".repeat(storage::limits::COMMAND_BYTES_MAX), in_secs(5)).await,
+        Refusal::Other(_)
+    ));
+    assert_eq!(cause("v", in_secs(0)).await, Refusal::Expired);
     cluster.stop().await;
 }

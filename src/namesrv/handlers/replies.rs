@@ -3,7 +3,7 @@
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
 use crate::remoting::protocol::{Reply, Request, remarks};
 use crate::remoting::wire::codes::result;
-use raft::{Node, ProposeError, ReadError};
+use raft::{ProposeError, ReadError, RequestError};
 use storage::Outcome;
 
 /// The shape of the reply to an applied command.
@@ -51,8 +51,8 @@ pub fn of_propose_error(error: &ProposeError) -> Reply {
 }
 
 /// Like [`of_propose_error`], but includes the error code.
-pub(crate) fn of_failed_write(error: &ProposeError, node: &Node) -> Reply {
-    of_propose_error(error).with(REPLY_FIELD, ErrorCode::of_write(error, node).as_str())
+pub(crate) fn of_failed_write(error: &RequestError) -> Reply {
+    Reply::error(error.to_string()).with(REPLY_FIELD, ErrorCode::of_write(error).as_str())
 }
 
 /// Builds the reply to a read that cannot be served in the requested mode.

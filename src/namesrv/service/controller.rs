@@ -96,12 +96,12 @@ impl Service {
 
     /// Controller requests are guarded by epochs, so they need not wait behind a connection's registrations.
     fn concurrently(&self, work: impl Future<Output = Result<Reply, Error>> + Send + 'static) -> Progress {
-        let (node, budgets) = (self.node.clone(), Arc::clone(&self.budgets));
+        let budgets = Arc::clone(&self.budgets);
         Progress::Concurrent(Box::pin(async move {
             Progress::Done(match work.await {
                 Ok(reply) => charged(reply, &budgets),
                 Err(Error::Read(error)) => replies::of_read_error(&error),
-                Err(Error::Propose(error)) => replies::of_failed_write(&error, &node),
+                Err(Error::Propose(error)) => replies::of_failed_write(&error),
                 Err(Error::Refused(why)) => Reply::error(why),
             })
         }))

@@ -380,14 +380,13 @@ impl Service {
     fn write(&self, sender: Sender, change: Change, shape: ReplyShape, options: ReadOptions) -> Progress {
         let deadline = Instant::now() + self.options.request_deadline;
         let proposer = Arc::clone(&self.proposer);
-        let node = self.node.clone();
         let write = async move {
             let reply = match proposer.propose(&sender, change, deadline).await {
                 Ok(done) => {
                     let reply = replies::of_outcome(&done.outcome, shape);
                     with_revision(reply, options, Some(done.position.index))
                 }
-                Err(error) => replies::of_failed_write(&error, &node),
+                Err(error) => replies::of_failed_write(&error),
             };
             proposer.record_answer(&sender);
             Progress::Done(reply)

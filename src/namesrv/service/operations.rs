@@ -44,7 +44,7 @@ impl Service {
             if let Some(change) = change.filter(|_| !report.dry_run) {
                 // Planning scans all topics, and must not use up the time for the proposal.
                 let done = proposer.propose(&sender, change, Instant::now() + timeout).await;
-                let done = done.map_err(|error| replies::of_failed_write(&error, &node))?;
+                let done = done.map_err(|error| replies::of_failed_write(&error))?;
                 report.complete(done.position.index, &done.outcome);
             }
             serde_json::to_vec(&report).map_err(|error| Reply::error(error.to_string()))

@@ -2,7 +2,7 @@
 
 use super::sender::Sender;
 use super::{late, revision_of};
-use raft::{Node, NodeId, ProposeError, Proposed, WarnLimit};
+use raft::{Node, NodeId, Proposed, RequestError, WarnLimit};
 use std::sync::Arc;
 use storage::command::{Change, Origin, RemoveBrokers};
 use storage::runtime::Runtime;
@@ -29,7 +29,7 @@ impl Proposer {
         sender: &Sender,
         change: Change,
         deadline: Instant,
-    ) -> Result<Proposed, ProposeError> {
+    ) -> Result<Proposed, RequestError> {
         if !matches!(change, Change::RegisterTopic(_)) {
             return self.propose_once(sender, change, deadline).await;
         }
@@ -47,16 +47,15 @@ impl Proposer {
         sender: &Sender,
         mut change: Change,
         deadline: Instant,
-    ) -> Result<Proposed, ProposeError> {
+    ) -> Result<Proposed, RequestError> {
         if sender.is_enforced() || may_be_late(&change) {
-            let fresh = self.node.read_barrier(deadline).await;
-            fresh.map_err(|error| ProposeError::Refused(error.to_string()))?;
+            self.node.read_barrier(deadline).await?;
             if let Some(done) = check(sender, &mut change, &self.node.table())? {
                 return Ok(done);
             }
         }
         let origin = Origin { node: self.node_id, peer: sender.origin(), unix_ms: self.runtime.unix_ms() };
-        self.node.propose(Command { origin, change }, deadline).await
+        self.node.try_propose(Command { origin, change }, deadline).await
     }
 
     /// Records that the sender's write is being answered.
@@ -81,10 +80,10 @@ fn is_unregister(removals: &RemoveBrokers) -> bool {
 
 /// Checks a change against a table that includes all acknowledged writes. Returns the outcome if nothing is
 /// left to propose.
-fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Option<Proposed>, ProposeError> {
+fn check(sender: &Sender, change: &mut Change, table: &RouteInfo) -> Result<Option<Proposed>, RequestError> {
     if !sender.is_permitted(table) {
-        return Err(ProposeError::Refused(
-            "the users changed after the request was authorized; send it again".into(),
+        return Err(RequestError::refused(
+            "the users changed after the request was authorized; send it again",
         ));
     }
     match change {
@@ -111,7 +110,7 @@ fn bind_incarnations(
     sender: &Sender,
     removals: &mut RemoveBrokers,
     table: &RouteInfo,
-) -> Result<(), ProposeError> {
+) -> Result<(), RequestError> {
     for removal in &mut removals.brokers {
         let Some(key) = table.broker_key(&removal.broker, &removal.address) else { continue };
         let Some(live) = table.live(&key) else { continue };
@@ -126,10 +125,10 @@ fn bind_incarnations(
 }
 
 /// Logs a late request, and returns the error for it.
-pub(super) fn refuse_late(sender: &Sender) -> ProposeError {
+pub(super) fn refuse_late(sender: &Sender) -> RequestError {
     static LATE: WarnLimit = WarnLimit::new();
     if let Some(held_back) = LATE.allow() {
         tracing::info!(peer = %sender.session.peer, held_back, "refused a broker's request that arrived late");
     }
-    ProposeError::Refused("a newer request may have overtaken this one; send it again".into())
+    RequestError::refused("a newer request may have overtaken this one; send it again")
 }

@@ -256,7 +256,7 @@ impl PendingRegistration {
             return Ok(());
         }
         self.registrar.counters.refused.add_one();
-        Err(replies::of_propose_error(&refuse_late(&self.sender)))
+        Err(replies::of_failed_write(&refuse_late(&self.sender)))
     }
 
     async fn propose_difference(&self, difference: Box<Registration>) -> Result<(Outcome, Position), Reply> {
@@ -287,7 +287,7 @@ impl PendingRegistration {
         let proposed = self.registrar.proposer.propose(&self.sender, change, self.deadline).await;
         proposed.map(|done| (done.outcome, done.position)).map_err(|error| {
             self.registrar.counters.no_leader.add_one();
-            replies::of_failed_write(&error, &self.registrar.node)
+            replies::of_failed_write(&error)
         })
     }
 

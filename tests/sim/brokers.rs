@@ -8,7 +8,6 @@ use crate::host::{Clock, Host, Moment};
 use crate::identity::{Identity, Version};
 use crate::invariants::dead_leave::{Death, DeathKind};
 use crate::network::{HostId, Network};
-use crate::node::NODES;
 use crate::record::Record;
 use raft::NodeId;
 use std::collections::BTreeMap;
@@ -112,7 +111,7 @@ impl Broker {
             number,
             host_id: FIRST_HOST_ID + number,
             brokers: if pair { vec![first, second] } else { vec![first] },
-            nodes: NODES.to_vec(),
+            nodes: Vec::new(),
             only_node: None,
             moves: 0,
             timeout,
@@ -133,7 +132,7 @@ impl Broker {
         for task in self.leaving.drain(..) {
             task.abort();
         }
-        self.choose_host_and_nodes();
+        self.choose_host_and_nodes(record.nodes());
         network.power_on(self.host_id);
         let mut observed = record.lock();
         for broker in &self.brokers {
@@ -168,9 +167,10 @@ impl Broker {
     }
 
     /// Chooses the host for the next process and the nodes that it connects to.
-    fn choose_host_and_nodes(&mut self) {
+    fn choose_host_and_nodes(&mut self, all: Vec<NodeId>) {
         let mut dice = Dice::of(self.seed, "place", self.number << 32 | self.processes);
-        self.nodes = NODES.to_vec();
+        let only_node = self.only_node.take().filter(|node| all.contains(node));
+        self.nodes = all;
         if self.processes > 1 && dice.chance(OTHER_HOST_PERCENT) {
             self.host_id =
                 FIRST_HOST_ID + self.number + BROKERS_MAX * (1 + self.processes % (HOSTS_PER_BROKER - 1));
@@ -179,7 +179,7 @@ impl Broker {
                 self.nodes.remove(usize::try_from(dice.within(0, self.nodes.len() as u64)).unwrap());
             }
         }
-        if let Some(only_node) = self.only_node.take() {
+        if let Some(only_node) = only_node {
             self.nodes = vec![only_node];
         }
     }

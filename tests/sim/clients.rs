@@ -5,7 +5,6 @@ use crate::host::{Clock, Host};
 use crate::invariants::progress::NAMESPACE;
 use crate::invariants::routes::Lookup;
 use crate::network::{HostId, Network, client_address};
-use crate::node::NODES;
 use crate::record::Record;
 use crate::remoting_client::RemotingClient;
 use raft::NodeId;
@@ -48,7 +47,7 @@ pub(crate) fn start(number: u64, host: &Host, seed: u64, network: &Arc<Network>,
 impl Client {
     async fn run(mut self) {
         loop {
-            let node = self.dice.pick(&NODES).unwrap();
+            let node = self.dice.pick(&self.record.nodes()).unwrap();
             let address = client_address(node);
             let connecting = self.network.connect(self.host_id, self.clock, &address, Some(REQUEST_TIMEOUT));
             if let Ok(Ok(stream)) = timeout(REQUEST_TIMEOUT, connecting).await {

@@ -15,7 +15,6 @@ pub(crate) use state::{Message, State, View};
 use crate::dice::Dice;
 use crate::host::{Clock, Host, Moment};
 use crate::network::{HostId, Network};
-use crate::node::NODES;
 use crate::record::Record;
 use raft::NodeId;
 use raft_namesrv::wire::RemotingCommand;
@@ -219,7 +218,7 @@ impl Replica {
         shared.network.power_on(shared.host_id);
         let dice =
             |task: u64| Dice::of(self.seed, "replica", shared.host_id << 32 | self.processes << 8 | task);
-        for node in NODES {
+        for node in shared.record.nodes() {
             let link = Arc::clone(shared).keep_connected(node, dice(node));
             self.tasks.push(host.spawn(Arc::clone(shared).unless_hung(link)));
         }

@@ -6,7 +6,6 @@ use crate::brokers::Broker;
 use crate::dice::Dice;
 use crate::host::Moment;
 use crate::network::HostId;
-use crate::node::NODES;
 use crate::world::World;
 use kinds::{BrokerFault, NodeFault, pick};
 use raft::NodeId;
@@ -131,9 +130,9 @@ impl Faults {
     }
 
     fn inject_node_fault(&mut self, world: &mut World) {
-        let leader = world.record.lock().reachability.leader().filter(|_| self.dice.chance(40));
-        let node = leader.unwrap_or_else(|| self.dice.pick(&NODES).unwrap());
-        let other = self.dice.pick(&NODES).unwrap();
+        let leader = Some(world.leader()).filter(|_| self.dice.chance(40));
+        let node = leader.unwrap_or_else(|| self.dice.pick(&world.record.nodes()).unwrap());
+        let other = self.dice.pick(&world.record.nodes()).unwrap();
         let kind = pick(&mut self.dice, NodeFault::WEIGHTS);
         let duration =
             if self.dice.chance(80) { self.dice.ms(100, 3_000) } else { self.dice.ms(3_000, 12_000) };
@@ -142,7 +141,9 @@ impl Faults {
             NodeFault::Pause => world.node(node).paused_until = world.now + duration,
             NodeFault::Kill => self.kill(world, node, duration),
             NodeFault::PowerCut if world.node(node).is_up() => self.cut_power(world, node, duration),
-            NodeFault::CutAllPower => NODES.iter().for_each(|id| self.cut_power(world, *id, duration)),
+            NodeFault::CutAllPower => {
+                world.record.nodes().iter().for_each(|id| self.cut_power(world, *id, duration))
+            }
             NodeFault::DiskFillsUp => self.fill_disk(world, node, duration),
             NodeFault::DiskError if world.node(node).is_up() => {
                 world.node(node).disk.fail_after(self.dice.within(0, 6));
@@ -154,6 +155,7 @@ impl Faults {
             NodeFault::OneWayCut if node != other => self.cut(world, node, other, duration, false),
             NodeFault::Cut if node != other => self.cut(world, node, other, duration, true),
             NodeFault::CutOff => self.cut_off(world, node, duration),
+            NodeFault::Split if node != other => self.split(world, [node, other], duration),
             NodeFault::PacketLoss => {
                 let before = world.network.lock().conditions.lost_permille;
                 world.network.lock().conditions.lost_permille = self.dice.within(20, 200);
@@ -161,12 +163,16 @@ impl Faults {
             }
             // Pause all nodes for longer than the broker timeouts. No broker may expire because of it.
             NodeFault::PauseAll => {
-                for id in NODES {
+                for id in world.record.nodes() {
                     world.node(id).paused_until = world.now + duration + self.dice.ms(2_000, 8_000);
                 }
             }
-            NodeFault::RestartAll => NODES.iter().for_each(|id| self.kill(world, *id, duration)),
-            NodeFault::Transfer => NODES.iter().for_each(|id| world.node(*id).transfer_leadership_to(node)),
+            NodeFault::RestartAll => {
+                world.record.nodes().iter().for_each(|id| self.kill(world, *id, duration))
+            }
+            NodeFault::Transfer => {
+                world.record.nodes().iter().for_each(|id| world.node(*id).transfer_leadership_to(node))
+            }
             NodeFault::Stop if world.node(node).is_up() => {
                 world.node(node).stop();
                 self.schedule(world, STOPS_WITHIN, Action::Kill(node));
@@ -174,13 +180,13 @@ impl Faults {
             }
             // Leave the node without a majority for longer than the broker timeouts.
             NodeFault::KillMajority => {
-                for other in others(node) {
+                for other in world.majority_without(node) {
                     let longer = duration + self.dice.ms(2_000, 8_000);
                     self.kill(world, other, longer);
                 }
             }
             NodeFault::PauseMajority => {
-                for other in others(node) {
+                for other in world.majority_without(node) {
                     world.node(other).paused_until = world.now + duration + self.dice.ms(2_000, 8_000);
                 }
             }
@@ -226,9 +232,16 @@ impl Faults {
     fn cut_off(&mut self, world: &World, node: NodeId, duration: Duration) {
         let both = self.dice.chance(50);
         let can_send = self.dice.chance(50);
-        for other in others(node) {
+        for other in world.others(node) {
             let (from, to) = if can_send { (other, node) } else { (node, other) };
             self.cut(world, from, to, duration, both);
+        }
+    }
+
+    /// Partitions two nodes from the others. Among five, they are a minority that is not alone.
+    fn split(&mut self, world: &World, pair: [NodeId; 2], duration: Duration) {
+        for other in world.others(pair[0]).filter(|other| *other != pair[1]) {
+            pair.iter().for_each(|node| self.cut(world, *node, other, duration, true));
         }
     }
 
@@ -237,7 +250,7 @@ impl Faults {
         let duration =
             if self.dice.chance(70) { self.dice.ms(11_000, 15_000) } else { self.dice.ms(5_000, 9_000) };
         let after = self.pin_brokers_to(world, node);
-        let nodes = if self.dice.chance(50) { NODES.to_vec() } else { vec![node] };
+        let nodes = if self.dice.chance(50) { world.record.nodes() } else { vec![node] };
         for node in nodes {
             self.schedule(world, after, Action::Unplug(node));
             self.schedule(world, after + duration, Action::PlugIn(node));
@@ -302,7 +315,7 @@ impl Faults {
 
     fn inject_broker_fault(&mut self, world: &mut World) {
         let broker = usize::try_from(self.dice.within(0, world.brokers.len() as u64)).unwrap();
-        let node = self.dice.pick(&NODES).unwrap();
+        let node = self.dice.pick(&world.record.nodes()).unwrap();
         let kind = pick(&mut self.dice, BrokerFault::WEIGHTS);
         let duration = self.dice.ms(300, 13_000);
         world.log(|| format!("{kind:?} of broker {broker}, node {node}, for {duration:?}"));
@@ -323,7 +336,7 @@ impl Faults {
             BrokerFault::Reconnects => world.brokers[broker].reconnect(node, self.dice.chance(50)),
             BrokerFault::ReconnectsToAll => {
                 let overlaps = self.dice.chance(50);
-                for node in NODES {
+                for node in world.record.nodes() {
                     world.brokers[broker].reconnect(node, overlaps);
                 }
             }
@@ -339,7 +352,7 @@ impl Faults {
             BrokerFault::ReturnsAtItsTimeout => {
                 let duration = world.brokers[broker].timeout.saturating_sub(Duration::from_millis(1_300))
                     + self.dice.ms(0, 1_600);
-                for node in NODES {
+                for node in world.record.nodes() {
                     self.cut(world, host_id, node, duration, true);
                 }
                 if self.dice.chance(50) {
@@ -353,7 +366,7 @@ impl Faults {
             }
             // The broker can reach only one node.
             BrokerFault::ReachesOneNode => {
-                others(node).for_each(|node| self.cut(world, host_id, node, duration, true))
+                world.others(node).for_each(|node| self.cut(world, host_id, node, duration, true))
             }
             BrokerFault::ShutsDown if is_alive => {
                 world.brokers[broker].shut_down(now);
@@ -370,7 +383,7 @@ impl Faults {
             // The broker replaces all of its connections at different times.
             BrokerFault::ReplacesConnections => {
                 let overlaps = self.dice.chance(50);
-                for node in NODES {
+                for node in world.record.nodes() {
                     let after = self.dice.ms(0, 3_000);
                     self.schedule(world, after, Action::Reconnect(broker, node, overlaps));
                 }
@@ -379,10 +392,6 @@ impl Faults {
         }
         world.record.occurred(&format!("{kind:?}"));
     }
-}
-
-fn others(node: NodeId) -> impl Iterator<Item = NodeId> {
-    NODES.into_iter().filter(move |other| *other != node)
 }
 
 impl Change {

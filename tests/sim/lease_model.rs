@@ -6,7 +6,6 @@
 //! broker that no running node knows.
 
 use crate::host::Moment;
-use crate::node::NODES;
 use crate::reachability::Reachability;
 use raft::NodeId;
 use std::collections::BTreeMap;
@@ -91,13 +90,10 @@ impl LeaseModel {
                 }
             }
         }
-        if !connectivity.is_running
-            || !connectivity.healthy
-            || (connectivity.linked_peers.len() + 1) * 2 <= NODES.len()
-        {
+        if !connectivity.is_running || !connectivity.healthy || !connectivity.has_majority {
             return;
         }
-        for other in NODES.into_iter().filter(|other| *other != leader) {
+        for other in reachability.roster.nodes.iter().copied().filter(|other| *other != leader) {
             let process = reachability.connectivity(other).map_or(0, |(process, _)| process);
             let current = (process, connectivity.linked_peers.contains(&other));
             let before = self.peers.insert(other, current);

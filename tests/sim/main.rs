@@ -1,4 +1,4 @@
-//! Deterministic simulation of a three-node cluster with brokers and clients. The nodes run the real
+//! Deterministic simulation of a cluster with brokers and clients. The nodes run the real
 //! liveness, service, server, tables, log and openraft on a simulated network, disk and clock. A seed
 //! determines the whole run.
 //!
@@ -29,6 +29,7 @@ mod operator;
 mod reachability;
 mod record;
 mod remoting_client;
+mod roster;
 mod world;
 
 use controlled::has_controller;

@@ -28,7 +28,6 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) const NODES: [NodeId; 3] = [1, 2, 3];
 /// Time limit for a leadership transfer.
 const TRANSFER_WITHIN: Duration = Duration::from_secs(2);
 const RESTART_DELAY: Duration = Duration::from_millis(500);
@@ -51,7 +50,7 @@ pub(crate) struct Setup {
 }
 
 pub(crate) struct SimNode {
-    id: NodeId,
+    pub(crate) id: NodeId,
     setup: Setup,
     pub(crate) disk: Arc<Disk>,
     network: Arc<Network>,
@@ -356,7 +355,7 @@ impl Starting {
     fn config(&self) -> NodeConfig {
         let Setup { seed, guard, snapshot_entries: entries, readiness, sessions_max, .. } = self.setup;
         let mut config = NodeConfig::new(self.id, PathBuf::new());
-        config.members = NODES.map(|id| Member { id, address: peer_address(id) }).into();
+        config.members = self.record.nodes().into_iter().map(member).collect();
         config.bootstrap = vec![initial_settings(seed)];
         config.snapshots = SnapshotPolicy { entries, log_bytes_max: 32 << 10, ..SnapshotPolicy::default() };
         config.liveness.guard = guard;
@@ -384,6 +383,10 @@ impl Starting {
             })
         })
     }
+}
+
+pub(crate) fn member(id: NodeId) -> Member {
+    Member { id, address: peer_address(id) }
 }
 
 /// The cluster's initial command.

@@ -5,7 +5,6 @@ use crate::host::{Clock, Host};
 use crate::identity::topic;
 use crate::invariants::overrides::{Expected, MAPPED_ADDRESS};
 use crate::network::{HostId, Network, client_address};
-use crate::node::NODES;
 use crate::record::Record;
 use crate::remoting_client::RemotingClient;
 use raft_namesrv::wire::RemotingCommand;
@@ -69,7 +68,7 @@ impl Operator {
     }
 
     async fn visit_node(&mut self, expected: &mut Expected) -> io::Result<()> {
-        let address = client_address(self.dice.pick(&NODES).unwrap());
+        let address = client_address(self.dice.pick(&self.record.nodes()).unwrap());
         let connecting = self.network.connect(self.host_id, self.clock, &address, Some(REQUEST_TIMEOUT));
         let mut client = RemotingClient::new(timeout(REQUEST_TIMEOUT, connecting).await??);
         for _ in 0..self.dice.within(2, 8) {

@@ -1,11 +1,12 @@
 //! Tracks when each node was running and which peers it could reach, and so what it could know and decide.
 
 use crate::host::Moment;
+use crate::roster::Roster;
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A running node that hears from no peer for this long has lost its majority, even allowing for late
+/// A running node that is isolated for this long has lost its majority, even allowing for late
 /// packets.
 const MAJORITY_LOST_AFTER: Duration = Duration::from_secs(2);
 
@@ -32,7 +33,7 @@ struct Process {
     ended: Option<Moment>,
     /// Intervals in which it was not running.
     paused: Vec<(Moment, Moment)>,
-    /// Intervals in which it had no link to any other node.
+    /// Intervals in which it had no path to a majority.
     isolated: Vec<(Moment, Moment)>,
     /// Intervals in which it may have been without a majority.
     cut_off: Vec<(Moment, Moment)>,
@@ -103,12 +104,17 @@ pub(crate) struct Connectivity {
     pub(crate) linked_peers: Vec<NodeId>,
     /// Running peers that are linked in one direction only.
     pub(crate) half_linked_peers: Vec<NodeId>,
+    /// Together with `linked_peers`, the node certainly has a majority.
+    pub(crate) has_majority: bool,
+    /// No chain of links, in any direction, leads to a majority.
+    pub(crate) is_isolated: bool,
     /// Packet loss is low and disks are not stalled.
     pub(crate) healthy: bool,
 }
 
 #[derive(Default)]
 pub(crate) struct Reachability {
+    pub(crate) roster: Roster,
     processes: BTreeMap<NodeId, Vec<Process>>,
     connectivities: BTreeMap<NodeId, (Moment, Connectivity)>,
     /// Term, node and time of the latest election.
@@ -145,10 +151,10 @@ impl Reachability {
         if let Some(process) = self.processes.get_mut(&node).and_then(|processes| processes.last_mut()) {
             if !connectivity.is_running {
                 extend(&mut process.paused, now, interval);
-            } else if connectivity.linked_peers.is_empty() && connectivity.half_linked_peers.is_empty() {
+            } else if connectivity.is_isolated {
                 extend(&mut process.isolated, now, interval);
             }
-            if connectivity.is_running && (connectivity.linked_peers.is_empty() || !connectivity.healthy) {
+            if connectivity.is_running && (!connectivity.has_majority || !connectivity.healthy) {
                 extend(&mut process.cut_off, now, interval);
             }
         }
@@ -221,20 +227,24 @@ impl Reachability {
     /// Returns the leader that can decide removals, the nodes that follow it, and the time since which it has
     /// had all available reports. Returns `None` if no node can decide or the leader was elected too
     /// recently.
-    pub(crate) fn decider(&self, now: Moment, warmup: Duration, nodes: usize) -> Option<Decider> {
+    pub(crate) fn decider(&self, now: Moment, warmup: Duration) -> Option<Decider> {
         let (_, leader, elected) = self.leader?;
         let (since, connectivity) = self.connectivities.get(&leader)?;
-        let majority = (connectivity.linked_peers.len() + 1) * 2 > nodes;
-        if !connectivity.is_running || !connectivity.healthy || !majority || now < elected + warmup {
+        if !connectivity.is_running
+            || !connectivity.healthy
+            || !connectivity.has_majority
+            || now < elected + warmup
+        {
             return None;
         }
         // Reports to the previous leader are lost, except from nodes that also report to this one.
-        let all = connectivity.linked_peers.len() + 1 == nodes;
+        let all = connectivity.linked_peers.len() + 1 == self.roster.nodes.len();
         let knows_since = if all { *since } else { elected.max(*since) };
         let followers = connectivity.linked_peers.iter().copied().filter(|node| {
-            self.connectivities.get(node).is_some_and(|(_, connectivity)| {
-                connectivity.is_running && connectivity.linked_peers.contains(&leader)
-            })
+            !self.roster.in_transit.contains(node)
+                && self.connectivities.get(node).is_some_and(|(_, connectivity)| {
+                    connectivity.is_running && connectivity.linked_peers.contains(&leader)
+                })
         });
         Some(Decider { knows_since, nodes: std::iter::once(leader).chain(followers).collect() })
     }

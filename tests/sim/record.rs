@@ -100,6 +100,10 @@ impl Record {
         self.0.lock().unwrap()
     }
 
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
+        self.lock().reachability.roster.nodes.clone()
+    }
+
     pub(crate) fn violation(&self, text: String) {
         self.lock().record_verdict(Err(text));
     }

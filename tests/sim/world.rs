@@ -1,4 +1,4 @@
-//! One simulation run: three nodes with brokers and clients, first under faults and then without.
+//! One simulation run: a cluster with brokers and clients, first under faults and then without.
 
 mod failovers;
 mod maintenance;
@@ -13,9 +13,10 @@ use crate::host::{Host, Moment, STEP};
 use crate::invariants::one_process;
 use crate::invariants::routes::Readiness;
 use crate::network::{Conditions, Network};
-use crate::node::{GUARD_HOLD, NODES, Setup, SimNode};
+use crate::node::{GUARD_HOLD, Setup, SimNode};
 use crate::reachability::Connectivity;
 use crate::record::Record;
+use crate::roster::Roster;
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -138,7 +139,10 @@ impl World {
             },
             sessions_max: sessions_max.map(|max| usize::try_from(max).unwrap()),
         };
-        let nodes = NODES.map(|id| SimNode::new(id, setup, &network, &record)).into();
+        let roster = Roster::founding(seed);
+        let nodes = roster.nodes.iter().map(|id| SimNode::new(*id, setup, &network, &record)).collect();
+        record.occurred(&format!("cluster of {}", roster.nodes.len()));
+        record.lock().reachability.roster = roster;
         let has_hanging_broker = dice.chance(8);
         let long_timeouts = dice.chance(15);
         let mut broker = |number| {
@@ -199,7 +203,7 @@ impl World {
         self.network.step(self.now);
         if self.next_transfer.is_some_and(|at| at <= self.now) {
             self.next_transfer = Some(self.now + self.dice.ms(TRANSFER_EVERY_MS.0, TRANSFER_EVERY_MS.1));
-            let to = self.dice.pick(&NODES).unwrap();
+            let to = self.dice.pick(&self.record.nodes()).unwrap();
             for node in &self.nodes {
                 node.transfer_leadership_to(to);
             }
@@ -236,10 +240,12 @@ impl World {
     }
 
     fn check(&mut self) {
-        let connectivities = NODES.map(|node| (node, self.connectivity(node)));
-        for node in NODES {
+        let roster = self.roster();
+        let connectivities: Vec<_> =
+            roster.nodes.iter().map(|node| (*node, self.connectivity(&roster, *node))).collect();
+        for node in roster.nodes.iter().copied() {
             // Peers reject a node with a stale data directory, so no leader receives its reports.
-            if self.can_report(node) && self.older_copy != Some(node) {
+            if self.can_report(&roster, node) && self.older_copy != Some(node) {
                 self.reporting_since.entry(node).or_insert(self.now);
             } else {
                 self.reporting_since.remove(&node);
@@ -255,32 +261,45 @@ impl World {
             self.network.linked(node, host_id) && is_reporting(node)
         });
         // Nodes that are shutting down do not count toward a majority.
-        let staying = NODES
-            .into_iter()
-            .filter(|node| self.is_running(*node) && !self.nodes[node_index(*node)].is_stopping());
-        let majority_stays = staying.count() * 2 > NODES.len();
+        let majority_stays = roster.is_majority(|node| self.is_running(node) && !self.is_stopping(node));
         let leader = observed.reachability.established_leader(self.now, LEADER_WARMUP);
         let leader = leader.filter(|(leader, _)| majority_stays && self.is_running(*leader));
         observed.advance_leases(self.now, CHECK_INTERVAL, &self.network, leader);
         let verdict = observed.notices.check(self.now, self.extra_time);
         observed.record_verdict(verdict);
         observed.check_suspect_lookups();
-        let decider = observed.reachability.decider(self.now, LEADER_WARMUP, NODES.len());
+        let decider = observed.reachability.decider(self.now, LEADER_WARMUP);
         if let Some(mut decider) = decider.filter(|_| majority_stays) {
-            decider.nodes.retain(|node| !self.nodes[node_index(*node)].is_stopping());
+            decider.nodes.retain(|node| !self.is_stopping(*node));
             observed.check_dead_brokers(self.now, &decider);
         }
     }
 
-    fn connectivity(&self, node: NodeId) -> Connectivity {
-        let others = || NODES.into_iter().filter(|other| *other != node && self.is_running(*other));
+    fn connectivity(&self, roster: &Roster, node: NodeId) -> Connectivity {
+        let others =
+            || roster.nodes.iter().copied().filter(|other| *other != node && self.is_running(*other));
         let (linked_peers, unlinked): (Vec<_>, Vec<_>) =
             others().partition(|other| self.network.linked(node, *other));
         let half_linked_peers =
             unlinked.into_iter().filter(|other| self.network.half_linked(node, *other)).collect();
         let healthy =
             self.network.is_healthy() && self.now >= self.slow_disks_until.max(self.full_disks_until);
-        Connectivity { is_running: self.is_running(node), linked_peers, half_linked_peers, healthy }
+        let has_majority = roster.is_majority(|voter| voter == node || linked_peers.contains(&voter));
+        let mut reached = vec![node];
+        while let Some(next) = others().find(|to| {
+            !reached.contains(to) && reached.iter().any(|from| self.network.half_linked(*from, *to))
+        }) {
+            reached.push(next);
+        }
+        let is_isolated = !roster.may_be_majority(|voter| reached.contains(&voter));
+        Connectivity {
+            is_running: self.is_running(node),
+            linked_peers,
+            half_linked_peers,
+            has_majority,
+            is_isolated,
+            healthy,
+        }
     }
 
     /// Stalls every disk write that starts within `duration`.
@@ -297,24 +316,43 @@ impl World {
     }
 
     pub(crate) fn node(&mut self, id: NodeId) -> &mut SimNode {
-        &mut self.nodes[node_index(id)]
+        self.nodes.iter_mut().find(|node| node.id == id).unwrap()
     }
 
-    pub(crate) fn is_running(&self, node: NodeId) -> bool {
-        self.nodes[node_index(node)].is_running(self.now)
+    pub(crate) fn roster(&self) -> Roster {
+        self.record.lock().reachability.roster.clone()
     }
 
-    /// Whether the node is running, at least one other node is too, and it is linked to every node that is
-    /// up.
-    fn can_report(&self, node: NodeId) -> bool {
-        let mut others = self.nodes.iter().zip(NODES).filter(|(sim, id)| *id != node && sim.is_up());
+    /// Returns the node that was elected last, or any other if that is gone.
+    pub(crate) fn leader(&self) -> NodeId {
+        let leader = self.record.lock().reachability.leader();
+        self.nodes.iter().find(|node| Some(node.id) == leader).unwrap_or(&self.nodes[0]).id
+    }
+
+    pub(crate) fn others(&self, node: NodeId) -> impl Iterator<Item = NodeId> + Clone + use<> {
+        self.record.nodes().into_iter().filter(move |other| *other != node)
+    }
+
+    /// Returns just enough other voters that the rest is no majority.
+    pub(crate) fn majority_without(&self, node: NodeId) -> Vec<NodeId> {
+        let voters = self.roster().newest_voters().clone();
+        voters.iter().copied().filter(|voter| *voter != node).take(voters.len().div_ceil(2)).collect()
+    }
+
+    pub(crate) fn is_running(&self, id: NodeId) -> bool {
+        self.nodes.iter().any(|node| node.id == id && node.is_running(self.now))
+    }
+
+    fn is_stopping(&self, id: NodeId) -> bool {
+        self.nodes.iter().any(|node| node.id == id && node.is_stopping())
+    }
+
+    /// Whether the node is a running member, a majority is running too, and it is linked to every node that is up.
+    fn can_report(&self, roster: &Roster, node: NodeId) -> bool {
+        let mut others = self.nodes.iter().filter(|other| other.id != node && other.is_up());
         self.is_running(node)
-            && NODES.iter().any(|other| *other != node && self.is_running(*other))
-            && others.all(|(_, other)| self.network.linked(node, other))
+            && !roster.in_transit.contains(&node)
+            && roster.is_majority(|voter| self.is_running(voter))
+            && others.all(|other| self.network.linked(node, other.id))
     }
-}
-
-/// Returns the index of a node in [`NODES`].
-fn node_index(node: NodeId) -> usize {
-    NODES.iter().position(|other| *other == node).unwrap()
 }

@@ -2,7 +2,6 @@
 
 use crate::dice::Dice;
 use crate::host::Moment;
-use crate::node::NODES;
 use crate::world::World;
 use raft::NodeId;
 use std::sync::Arc;
@@ -62,8 +61,8 @@ impl ReplicaFaults {
         let any = self.dice.pick(&all).unwrap();
         let master = world.master_of(&world.groups.replicas[any].shared.group);
         let index = master.filter(|_| self.dice.chance(60)).unwrap_or(any);
-        let leader = world.record.lock().reachability.leader().filter(|_| self.dice.chance(60));
-        let node = leader.unwrap_or_else(|| self.dice.pick(&NODES).unwrap());
+        let leader = Some(world.leader()).filter(|_| self.dice.chance(60));
+        let node = leader.unwrap_or_else(|| self.dice.pick(&world.record.nodes()).unwrap());
         let duration =
             if self.dice.chance(40) { self.dice.ms(100, 1_500) } else { self.dice.ms(1_500, 12_000) };
         let until = world.now + duration;
@@ -85,7 +84,7 @@ impl ReplicaFaults {
                 self.scheduled.push((until, Action::Wake(index)));
             }
             6..=9 => {
-                for node in NODES.into_iter().filter(|other| *other == node || kind == 9) {
+                for node in world.record.nodes().into_iter().filter(|other| *other == node || kind == 9) {
                     replicas[index].cut_from(node, self.dice.chance(70), until);
                     self.scheduled.push((until, Action::Heal(index, node)));
                 }

@@ -6,7 +6,6 @@ use super::{Shared, View};
 use crate::dice::Dice;
 use crate::host::Moment;
 use crate::network::{HostId, client_address, node_at};
-use crate::node::NODES;
 use crate::remoting_client::RemotingClient;
 use raft::NodeId;
 use raft_namesrv::wire::RemotingCommand;
@@ -124,7 +123,8 @@ impl Session {
     /// Asks one node after another until one names a node. If none does, the old contact stays.
     async fn find_contact(&mut self) {
         let first = usize::try_from(self.replica.host_id).unwrap();
-        for node in NODES.into_iter().cycle().skip(first).take(NODES.len()) {
+        let nodes = self.replica.record.nodes();
+        for node in nodes.iter().copied().cycle().skip(first).take(nodes.len()) {
             let reply = self.call(node, RemotingCommand::request(GET_METADATA_INFO, 0)).await;
             if let Some(address) = reply.as_ref().and_then(|reply| reply.field("controllerLeaderAddress")) {
                 self.contact = Some(node_at(address));

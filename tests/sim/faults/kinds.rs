@@ -3,7 +3,14 @@
 use crate::dice::Dice;
 
 /// What the faults must lead to in some runs, as counted by `Record::occurred`.
-const EFFECTS: &[&str] = &["exit after a disk error", "failed start", "refusal by a drained node"];
+const EFFECTS: &[&str] = &[
+    "cluster of 1",
+    "cluster of 3",
+    "cluster of 5",
+    "exit after a disk error",
+    "failed start",
+    "refusal by a drained node",
+];
 
 /// A fault of nodes, or of the links between them.
 #[derive(Debug, Clone, Copy)]
@@ -14,6 +21,7 @@ pub(crate) enum NodeFault {
     OneWayCut,
     Cut,
     CutOff,
+    Split,
     PacketLoss,
     PauseAll,
     RestartAll,
@@ -37,6 +45,7 @@ impl NodeFault {
         (Self::OneWayCut, 1),
         (Self::Cut, 1),
         (Self::CutOff, 2),
+        (Self::Split, 2),
         (Self::PacketLoss, 1),
         (Self::PauseAll, 1),
         (Self::RestartAll, 1),

@@ -9,7 +9,7 @@
 
 use crate::controlled::Replica;
 use crate::host::Moment;
-use crate::node::NODES;
+use crate::roster::Roster;
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,14 +50,15 @@ impl HealthyMaster {
         &mut self,
         now: Moment,
         replica: &Replica,
+        roster: &Roster,
         reaches: impl Fn(NodeId) -> bool,
         is_undisturbed: bool,
     ) {
         let (state, address) = (replica.state(), &replica.shared.address);
         let is_cut = |node| replica.cut_until.get(&node).is_some_and(|end| now < *end + RECONNECTED_WITHIN);
-        let is_heard = |node: &NodeId| !is_cut(*node) && reaches(*node) && state.is_connected_to(*node);
-        let has_majority = NODES.into_iter().filter(is_heard).count() * 2 > NODES.len();
-        if !state.is_running() || NODES.into_iter().any(is_cut) && !has_majority {
+        let is_heard = |node| !is_cut(node) && reaches(node) && state.is_connected_to(node);
+        let has_majority = roster.is_majority(is_heard);
+        if !state.is_running() || roster.nodes.iter().copied().any(is_cut) && !has_majority {
             return self.failed(address);
         }
         let standing = self.replicas.entry(address.clone()).or_insert(Standing::RecoveringSince(now));

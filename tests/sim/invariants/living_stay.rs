@@ -1,7 +1,7 @@
 //! A live broker is not removed unless it could not be heard.
 //!
 //! A registered broker is *covered* while it has a working connection to a running node that has responded on
-//! it, and that node has for some time been linked to all other running nodes (at least one). A broker that
+//! it, and that node has for some time been linked to all other running nodes (a majority). A broker that
 //! was covered throughout must not be removed. Otherwise there are two valid causes.
 //!
 //! The broker may expire after being uncovered for its whole timeout. Time only counts while the deciding

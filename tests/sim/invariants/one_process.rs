@@ -1,7 +1,7 @@
 //! Kills and power cuts never cause a node to be refused or fenced. Only restoring an older copy of a data
 //! directory does.
 
-use crate::node::{NODES, SimNode};
+use crate::node::SimNode;
 use raft::{Alert, AlertKey, NodeId};
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ fn is_refusal(alert: &Alert) -> bool {
 /// `older_copy` is the node that runs on an older copy, if any. Its peers are expected to raise alerts about
 /// it.
 pub(crate) fn check(nodes: &[SimNode], older_copy: Option<NodeId>, alerts_count: bool) -> Result<(), String> {
-    for (node, id) in nodes.iter().zip(NODES).filter(|(_, id)| Some(*id) != older_copy) {
+    for (node, id) in nodes.iter().map(|node| (node, node.id)).filter(|(_, id)| Some(*id) != older_copy) {
         if let Some(why) = node.fenced_reason() {
             return Err(format!("the data directory of node {id} was fenced: {why:?}"));
         }

@@ -1,17 +1,17 @@
 //! Once the faults are over, there is a leader, writes succeed, and all nodes serve lookups from identical
 //! tables that contain every live broker and no dead one.
 
-use crate::node::{NODES, SimNode};
+use crate::node::SimNode;
 use crate::record::Observations;
 use raft::Phase;
 
 /// The error describes the first condition that does not hold yet.
 pub(crate) fn check(nodes: &[SimNode], observed: &Observations) -> Result<(), String> {
     let all: Vec<raft::Node> = nodes.iter().filter_map(SimNode::node).collect();
-    if all.len() < NODES.len() {
+    if all.len() < nodes.len() {
         return Err("a node is not running".into());
     }
-    if let Some(node) = NODES.iter().zip(nodes).find_map(|(id, node)| (!node.is_ready()).then_some(id)) {
+    if let Some(node) = nodes.iter().find(|node| !node.is_ready()).map(|node| node.id) {
         return Err(format!("node {node} is not ready"));
     }
     let leaders: Vec<_> = all.iter().map(|node| node.leadership().borrow().leader).collect();
@@ -27,7 +27,7 @@ pub(crate) fn check(nodes: &[SimNode], observed: &Observations) -> Result<(), St
     if let Some(status) = statuses.find(|status| status.phase != Phase::Recovered) {
         return Err(format!("node {} is {:?}", status.node_id, status.phase));
     }
-    for (table, node) in tables.iter().zip(NODES) {
+    for (table, node) in tables.iter().zip(nodes.iter().map(|node| node.id)) {
         if let Some((key, _)) = observed.living.brokers.iter().find(|(key, _)| table.live(key).is_none()) {
             return Err(format!("{} is alive but missing from the tables of node {node}", key.address));
         }

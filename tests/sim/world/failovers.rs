@@ -3,7 +3,6 @@
 use super::{LEADER_WARMUP, World};
 use crate::dice::Dice;
 use crate::invariants::failover;
-use crate::node::NODES;
 use std::time::Duration;
 use storage::command::Name;
 
@@ -35,15 +34,16 @@ impl World {
             return;
         }
         self.groups.step(self.now, &self.record);
+        let roster = self.roster();
         let mut observed = self.record.lock();
-        let decider = observed.reachability.decider(self.now, LEADER_WARMUP, NODES.len());
-        let is_undisturbed = decider.is_some_and(|decider| decider.nodes.len() == NODES.len())
+        let decider = observed.reachability.decider(self.now, LEADER_WARMUP);
+        let is_undisturbed = decider.is_some_and(|decider| decider.nodes.len() == self.nodes.len())
             && self.older_copy.is_none()
             && !self.nodes.iter().any(|node| node.is_stopping())
             && self.nodes.iter().all(|node| node.is_ready());
         for replica in &self.groups.replicas {
             let reaches = |node| self.is_running(node) && self.network.linked(node, replica.shared.host_id);
-            observed.healthy.sample(self.now, replica, reaches, is_undisturbed);
+            observed.healthy.sample(self.now, replica, &roster, reaches, is_undisturbed);
             let (state, group) = (replica.state(), &replica.shared.group);
             if let Some(id) = state.id.filter(|id| observed.epochs.newest(group).set.contains(id)) {
                 let verdict = observed.in_sync.check_member(group, id, &state.log);
@@ -116,7 +116,7 @@ impl World {
     /// The other nodes still hear the master, so it must stay.
     fn cut_master_off_from_leader(&mut self, group: &Name) -> Result<(), String> {
         let Some(master) = self.master_of(group) else { return Ok(()) };
-        let leader = self.record.lock().reachability.leader().unwrap_or(NODES[0]);
+        let leader = self.leader();
         let duration = self.groups.timeout + OBSERVE_FOR;
         self.groups.replicas[master].cut_from(leader, true, self.now + duration);
         self.calm(duration)?;

@@ -4,7 +4,6 @@ use super::World;
 use crate::dice::Dice;
 use crate::disk::SLOW_WRITE_MAX;
 use crate::network::{HostId, client_address};
-use crate::node::NODES;
 use raft::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +16,7 @@ const SETTLES_WITHIN: Duration = SLOW_WRITE_MAX.saturating_mul(3);
 const STOPS_WITHIN: Duration = Duration::from_secs(5);
 
 impl World {
-    /// A drained follower must refuse connections, and a stopping leader must hand over to the third node.
+    /// A drained follower must refuse connections, and a stopping leader must hand over to another node.
     pub(super) fn stop_leader_beside_a_drained_node(&mut self, dice: &mut Dice) -> Result<(), String> {
         // A leader that hears too late who is ready may hand over to any voter.
         let lost_permille = std::mem::take(&mut self.network.lock().conditions.lost_permille);
@@ -25,7 +24,7 @@ impl World {
         self.calm(SETTLES_WITHIN)?;
 
         let leader = self.leaders().next().ok_or("a healthy cluster has no leader")?;
-        let mut followers: Vec<NodeId> = NODES.into_iter().filter(|node| *node != leader).collect();
+        let mut followers: Vec<NodeId> = self.others(leader).collect();
         let drained = followers.remove(usize::from(dice.chance(50)));
         let outcome = self.node(drained).drain(false).ok_or("a healthy node cannot be drained")?;
         self.await_reply(outcome)??;

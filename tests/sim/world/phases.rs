@@ -1,6 +1,6 @@
 //! The phases of a run, in order.
 
-use super::{GUARD_WINDOW, HANGING_BROKER, Outcome, VANISHING_BROKER, World, node_index};
+use super::{GUARD_WINDOW, HANGING_BROKER, Outcome, VANISHING_BROKER, World};
 use crate::brokers::Broker;
 use crate::controlled::{ReplicaFaults, has_controller};
 use crate::dice::Dice;
@@ -8,7 +8,6 @@ use crate::faults::Faults;
 use crate::invariants::dead_leave::SETTLE_TIME;
 use crate::invariants::one_process::ALERT_DURATION;
 use crate::invariants::{guard_keeps, progress};
-use crate::node::NODES;
 use crate::{clients, operator};
 use raft::NodeId;
 use std::time::Duration;
@@ -44,19 +43,20 @@ impl World {
         let limit = PROGRESS_WITHIN + longest + self.record.lock().dead.extra_time;
         self.await_progress("after the faults", limit)?;
         self.fail_masters(seed)?;
+        let can_spare_one = self.roster().newest_voters().len() >= 3;
         // A separate random stream, so that these phases do not shift the draws of the later ones.
         let mut dice = Dice::of(seed, "older copy", 0);
-        if dice.chance(25) {
+        if dice.chance(25) && can_spare_one {
             self.restore_older_copy(&mut dice, limit)?;
         }
-        if dice.chance(30) {
+        if dice.chance(30) && can_spare_one {
             self.depose_leader_within_its_lease(limit)?;
         }
         if dice.chance(30) {
             self.nodes[0].repeat_old_removals();
             self.calm(CALM_FOR / 2)?;
         }
-        if dice.chance(25) {
+        if dice.chance(25) && can_spare_one {
             self.stop_leader_beside_a_drained_node(&mut dice)?;
             self.await_progress("after a graceful stop", limit)?;
         }
@@ -66,7 +66,7 @@ impl World {
         if self.many_snapshots && self.dice.chance(50) {
             self.lead_after_installing_snapshot(limit)?;
         }
-        if self.dice.chance(25) {
+        if self.dice.chance(25) && can_spare_one {
             self.kill_broker_and_leader(limit)?;
         }
         if self.changing_leaders {
@@ -173,7 +173,7 @@ impl World {
 
     /// A node learns about a broker only from a snapshot and becomes leader. Then the broker dies.
     fn lead_after_installing_snapshot(&mut self, limit: Duration) -> Result<(), String> {
-        let node = self.dice.pick(&NODES).unwrap();
+        let node = self.dice.pick(&self.record.nodes()).unwrap();
         self.node(node).kill();
         self.brokers[3].die(self.now, true);
         self.brokers[3].change_address();
@@ -196,7 +196,7 @@ impl World {
     /// Starts a node on an older copy of its data directory. The others must refuse it and carry on. Once its
     /// newest directory is restored, it must be a normal member again.
     fn restore_older_copy(&mut self, dice: &mut Dice, limit: Duration) -> Result<(), String> {
-        let node = dice.pick(&NODES).unwrap();
+        let node = dice.pick(&self.record.nodes()).unwrap();
         self.node(node).kill();
         let older = self.node(node).copy_disk();
         self.restart(node, dice)?;
@@ -223,7 +223,7 @@ impl World {
         let written = self.record.lock().acknowledged.writes;
         self.restart(node, dice)?;
         let end = self.now + limit;
-        while self.nodes[node_index(node)].fenced_reason().is_none() {
+        while self.node(node).fenced_reason().is_none() {
             if self.now > end {
                 return Err(format!("node {node} runs on an older copy but was not fenced"));
             }
@@ -248,11 +248,11 @@ impl World {
     /// expires. The old leader must not acknowledge a write then, even one that is a no-op on its own table.
     fn depose_leader_within_its_lease(&mut self, limit: Duration) -> Result<(), String> {
         const KEY: &str = "lease";
-        let old = self.record.lock().reachability.leader().unwrap_or(NODES[0]);
+        let old = self.leader();
         self.put(old, KEY, "old")?;
         self.cut_off(old);
         let now = self.now;
-        let others = NODES.into_iter().filter(|node| *node != old);
+        let others = self.others(old);
         for node in others.clone() {
             self.node(node).kill();
             self.node(node).start(now);
@@ -287,7 +287,7 @@ impl World {
 
     /// Partitions a node from the other nodes, but not from brokers and clients.
     fn cut_off(&self, node: NodeId) {
-        for other in NODES.into_iter().filter(|other| *other != node) {
+        for other in self.others(node) {
             self.network.cut(node, other);
             self.network.cut(other, node);
         }
@@ -297,7 +297,7 @@ impl World {
     /// close, and their next leader must remove it.
     fn kill_broker_and_leader(&mut self, limit: Duration) -> Result<(), String> {
         self.await_trusted_disconnects()?;
-        let leader = self.record.lock().reachability.leader().unwrap_or(NODES[0]);
+        let leader = self.leader();
         let broker_first = self.dice.chance(50);
         let between = self.dice.ms(0, 1_000);
         if !broker_first {
@@ -319,8 +319,7 @@ impl World {
             self.node(leader).kill();
         }
         let latest = died + DIED_TOGETHER_WITHIN + self.record.lock().dead.extra_time;
-        let survivors = || NODES.into_iter().filter(|node| *node != leader);
-        while survivors().any(|node| closed.iter().any(|key| self.record.lock().has(node, key))) {
+        while self.others(leader).any(|node| closed.iter().any(|key| self.record.lock().has(node, key))) {
             if self.now > latest {
                 return Err(format!("{closed:?} died with the leader at {died:?} but is still registered"));
             }
@@ -340,7 +339,7 @@ impl World {
             let interval = self.dice.ms(KILL_INTERVAL_MS.0, KILL_INTERVAL_MS.1);
             let down = self.dice.ms(RESTART_DELAY_MS.0, RESTART_DELAY_MS.1);
             self.calm(interval)?;
-            let leader = self.record.lock().reachability.leader().unwrap_or(NODES[0]);
+            let leader = self.leader();
             self.node(leader).kill();
             self.calm(down)?;
             let now = self.now;

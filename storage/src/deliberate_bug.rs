@@ -33,6 +33,8 @@ pub enum Bug {
     RegistrationEndsDrain,
     /// A stopping node shuts Raft down before it hands over.
     RaftStopsFirst,
+    /// The leader raises the cluster version without the members that are down.
+    RaiseWithoutAbsent,
 }
 
 #[cfg(feature = "test-kit")]

@@ -158,12 +158,18 @@ impl Broker {
             network: Arc::clone(network),
             record: Arc::clone(record),
         });
-        let spawn_connection = |node: &NodeId| {
-            let dice = Dice::of(self.seed, "broker", self.number << 32 | self.processes << 8 | node);
-            host.spawn(Arc::clone(&state).connect_loop(*node, dice))
-        };
-        let tasks = self.nodes.iter().map(spawn_connection).collect();
-        self.process = Some(Process { state, tasks });
+        self.process = Some(Process { state, tasks: Vec::new() });
+        for node in std::mem::take(&mut self.nodes) {
+            self.connect_to(node, host);
+        }
+    }
+
+    /// Adds a node to the running process's address list.
+    pub(crate) fn connect_to(&mut self, node: NodeId, host: &Host) {
+        let Some(process) = self.process.as_mut().filter(|_| !self.nodes.contains(&node)) else { return };
+        self.nodes.push(node);
+        let dice = Dice::of(self.seed, "broker", self.number << 32 | self.processes << 8 | node);
+        process.tasks.push(host.spawn(Arc::clone(&process.state).connect_loop(node, dice)));
     }
 
     /// Chooses the host for the next process and the nodes that it connects to.

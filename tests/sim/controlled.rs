@@ -18,7 +18,7 @@ use crate::network::{HostId, Network};
 use crate::record::Record;
 use raft::NodeId;
 use raft_namesrv::wire::RemotingCommand;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -61,6 +61,7 @@ pub(crate) struct Replica {
     pub(crate) shared: Arc<Shared>,
     seed: u64,
     processes: u64,
+    nodes: BTreeSet<NodeId>,
     tasks: Vec<JoinHandle<()>>,
     /// Notices on their way to the current process, with their arrival times.
     inbox: Vec<(Moment, View)>,
@@ -102,6 +103,7 @@ impl Groups {
             }),
             seed,
             processes: 0,
+            nodes: BTreeSet::new(),
             tasks: Vec::new(),
             inbox: Vec::new(),
             stalled_until: Moment::ZERO,
@@ -216,14 +218,24 @@ impl Replica {
         let shared = &self.shared;
         shared.log(|| "starts".into());
         shared.network.power_on(shared.host_id);
-        let dice =
-            |task: u64| Dice::of(self.seed, "replica", shared.host_id << 32 | self.processes << 8 | task);
-        for node in shared.record.nodes() {
-            let link = Arc::clone(shared).keep_connected(node, dice(node));
-            self.tasks.push(host.spawn(Arc::clone(shared).unless_hung(link)));
-        }
-        let requests = protocol::run(Arc::clone(shared), dice(0));
+        let requests = protocol::run(Arc::clone(shared), self.dice(0));
         self.tasks.push(host.spawn(Arc::clone(shared).unless_hung(requests)));
+        self.nodes.clear();
+        for node in shared.record.nodes() {
+            self.connect_to(node, host);
+        }
+    }
+
+    /// Adds a node to the running process's address list.
+    pub(crate) fn connect_to(&mut self, node: NodeId, host: &Host) {
+        if !self.tasks.is_empty() && self.nodes.insert(node) {
+            let link = Arc::clone(&self.shared).keep_connected(node, self.dice(node));
+            self.tasks.push(host.spawn(Arc::clone(&self.shared).unless_hung(link)));
+        }
+    }
+
+    fn dice(&self, task: u64) -> Dice {
+        Dice::of(self.seed, "replica", self.shared.host_id << 32 | self.processes << 8 | task)
     }
 
     /// Kills the process. Unless `closes_connections` is set, its host vanishes with it.

@@ -3,6 +3,7 @@
 
 use crate::controlled::has_controller;
 use crate::run;
+use crate::runbooks::Task;
 use storage::deliberate_bug::Bug;
 
 const SEEDS_MAX: u64 = 160;
@@ -100,4 +101,11 @@ fn ignored_sync_error() {
 #[ignore = "runs many seeds; CI runs it"]
 fn raft_stops_first() {
     assert_caught(Bug::RaftStopsFirst);
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn raise_without_absent() {
+    let upgrades = (0..SEEDS_MAX).filter(|seed| Task::of(*seed) == Some(Task::RollingUpgrade));
+    assert_caught_by(Bug::RaiseWithoutAbsent, upgrades, "was raised before");
 }

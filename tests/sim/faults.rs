@@ -414,6 +414,12 @@ impl Action {
         world.log(|| format!("{self:?}"));
         let now = world.now;
         match self {
+            Self::Start(node)
+            | Self::Kill(node)
+            | Self::Space(node, ..)
+            | Self::Pause(node, _)
+            | Self::Undrain(node)
+                if !world.has_node(node) => {}
             Self::Heal(a, b) => world.network.heal_between(a, b),
             Self::Start(node) if !world.node(node).is_up() => world.node(node).start(now),
             Self::Kill(node) if world.node(node).is_up() => world.node(node).kill(),

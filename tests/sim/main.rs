@@ -30,6 +30,7 @@ mod reachability;
 mod record;
 mod remoting_client;
 mod roster;
+mod runbooks;
 mod world;
 
 use controlled::has_controller;

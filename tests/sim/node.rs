@@ -15,6 +15,7 @@ use raft_namesrv::{NodeConfig, RunningNode};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use storage::ClusterVersion;
 use storage::command::{Cause, Removal, RemoveBrokers};
 use storage::command::{Change, Command, Origin, PutKv, UpdateSettings};
 use storage::files::MemoryFiles;
@@ -35,10 +36,12 @@ const PUT_WITHIN: Duration = Duration::from_secs(2);
 /// How long the guard keeps brokers past their timeout. Short enough to fit into a run.
 pub(crate) const GUARD_HOLD: Duration = Duration::from_secs(4);
 
-/// The configuration that all nodes of a run share.
+/// A node's configuration. Only an upgrade makes it differ between the nodes of a run.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Setup {
     pub(crate) seed: u64,
+    /// The highest cluster version of the installed build.
+    pub(crate) known_version: ClusterVersion,
     pub(crate) guard: bool,
     /// Number of entries between snapshots.
     pub(crate) snapshot_entries: u64,
@@ -51,7 +54,7 @@ pub(crate) struct Setup {
 
 pub(crate) struct SimNode {
     pub(crate) id: NodeId,
-    setup: Setup,
+    pub(crate) setup: Setup,
     pub(crate) disk: Arc<Disk>,
     network: Arc<Network>,
     record: Arc<Record>,
@@ -128,6 +131,17 @@ impl SimNode {
 
     fn running(&self) -> Option<RunningNode> {
         self.process.as_ref()?.node.lock().unwrap().clone()
+    }
+
+    /// Runs an operator's request in the node's process, if there is one.
+    pub(crate) fn ask<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+        &self,
+        request: impl FnOnce(RunningNode) -> F,
+    ) -> Option<oneshot::Receiver<T>> {
+        let request = request(self.running()?);
+        let (report, reply) = oneshot::channel();
+        self.process.as_ref()?.host.spawn(async move { drop(report.send(request.await)) });
+        Some(reply)
     }
 
     pub(crate) fn transfer_leadership_to(&self, to: NodeId) {
@@ -356,6 +370,7 @@ impl Starting {
         let Setup { seed, guard, snapshot_entries: entries, readiness, sessions_max, .. } = self.setup;
         let mut config = NodeConfig::new(self.id, PathBuf::new());
         config.members = self.record.nodes().into_iter().map(member).collect();
+        config.known_version = self.setup.known_version;
         config.bootstrap = vec![initial_settings(seed)];
         config.snapshots = SnapshotPolicy { entries, log_bytes_max: 32 << 10, ..SnapshotPolicy::default() };
         config.liveness.guard = guard;

@@ -1,7 +1,7 @@
 //! Which nodes the cluster has, and which of them vote.
 
 use crate::dice::Dice;
-use raft::NodeId;
+use raft::{MemberChange, NodeId};
 use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Default)]
@@ -27,6 +27,29 @@ impl Roster {
 
     pub(crate) fn newest_voters(&self) -> &BTreeSet<NodeId> {
         self.voters.last().unwrap()
+    }
+
+    /// Idempotent, since the operator repeats commands.
+    pub(crate) fn begin_change(&mut self, change: &MemberChange) {
+        let (joins, leaves) = match change {
+            MemberChange::Promote(id) => (Some(*id), None),
+            MemberChange::Remove(id) => (None, Some(*id)),
+            MemberChange::Replace { old, new } => (Some(new.id), Some(*old)),
+            MemberChange::AddLearner(_) | MemberChange::UpdateAddress(_) => return,
+        };
+        let mut voters = self.newest_voters().clone();
+        if joins.is_some_and(|id| voters.insert(id)) {
+            self.voters.push(voters.clone());
+        }
+        if leaves.is_some_and(|id| voters.remove(&id)) {
+            self.voters.push(voters);
+        }
+        self.in_transit.extend(leaves);
+    }
+
+    pub(crate) fn end_change(&mut self) {
+        self.voters = vec![self.newest_voters().clone()];
+        self.in_transit.clear();
     }
 
     pub(crate) fn is_majority(&self, includes: impl Fn(NodeId) -> bool) -> bool {

@@ -2,6 +2,7 @@
 
 mod failovers;
 mod maintenance;
+mod membership;
 mod phases;
 
 use crate::brokers::Broker;
@@ -10,17 +11,19 @@ use crate::dice::Dice;
 use crate::disk::SLOW_WRITE_MAX;
 use crate::elections::ElectionCounts;
 use crate::host::{Host, Moment, STEP};
-use crate::invariants::one_process;
 use crate::invariants::routes::Readiness;
+use crate::invariants::{members, one_process};
 use crate::network::{Conditions, Network};
 use crate::node::{GUARD_HOLD, Setup, SimNode};
 use crate::reachability::Connectivity;
 use crate::record::Record;
 use crate::roster::Roster;
+use crate::runbooks::Task;
 use raft::NodeId;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::ClusterVersion;
 
 /// Interval between invariant checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -130,6 +133,9 @@ impl World {
             .map(|more| count + u64::from(pair.is_some()) + more);
         let setup = Setup {
             seed,
+            known_version: ClusterVersion(
+                ClusterVersion::KNOWN.0 - u8::from(Task::of(seed) == Some(Task::RollingUpgrade)),
+            ),
             guard: dice.chance(50),
             snapshot_entries: dice.pick(&[FEW_ENTRIES, 100, 50_000]).unwrap(),
             disk_stall_one_in: if slow_disks { 40 } else { 2_000 },
@@ -267,6 +273,7 @@ impl World {
         observed.advance_leases(self.now, CHECK_INTERVAL, &self.network, leader);
         let verdict = observed.notices.check(self.now, self.extra_time);
         observed.record_verdict(verdict);
+        observed.record_verdict(members::check_version(&self.nodes));
         observed.check_suspect_lookups();
         let decider = observed.reachability.decider(self.now, LEADER_WARMUP);
         if let Some(mut decider) = decider.filter(|_| majority_stays) {

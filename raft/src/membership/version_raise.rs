@@ -13,6 +13,7 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::command::Origin;
+use storage::deliberate_bug::Bug;
 use storage::{Change, ClusterVersion, Command};
 use tokio::time::sleep;
 
@@ -58,7 +59,8 @@ impl VersionRaise {
             return None;
         }
         let me = self.local.id();
-        let known = self.local.members.load().ids().into_iter().map(|id| match id == me {
+        let is_ignored = |id| Bug::RaiseWithoutAbsent.is_on() && self.peers.known_version(id).is_none();
+        let known = self.local.members.load().ids().into_iter().map(|id| match id == me || is_ignored(id) {
             true => Some(self.local.options.known_version),
             // An unreachable member may come back running an older version.
             false => self.peers.known_version(id),

@@ -112,7 +112,9 @@ impl Action {
                 world.network.heal_between(replicas[index].shared.host_id, node);
                 replicas[index].cut_until.insert(node, now);
             }
-            Self::StartNode(node) if !world.node(node).is_up() => world.node(node).start(now),
+            Self::StartNode(node) if world.has_node(node) && !world.node(node).is_up() => {
+                world.node(node).start(now)
+            }
             Self::StartNode(_) => {}
         }
     }

@@ -1,6 +1,7 @@
 //! The kinds of random fault, and how often each is drawn.
 
 use crate::dice::Dice;
+use crate::runbooks::Task;
 
 /// What the faults must lead to in some runs, as counted by `Record::occurred`.
 const EFFECTS: &[&str] = &[
@@ -9,6 +10,7 @@ const EFFECTS: &[&str] = &[
     "cluster of 5",
     "exit after a disk error",
     "failed start",
+    "repeated change of members",
     "refusal by a drained node",
 ];
 
@@ -109,5 +111,6 @@ pub(super) fn pick<Kind: Copy>(dice: &mut Dice, weights: &[(Kind, usize)]) -> Ki
 pub(crate) fn expected() -> impl Iterator<Item = String> {
     let of_nodes = NodeFault::WEIGHTS.iter().map(|(kind, _)| format!("{kind:?}"));
     let of_brokers = BrokerFault::WEIGHTS.iter().map(|(kind, _)| format!("{kind:?}"));
-    of_nodes.chain(of_brokers).chain(EFFECTS.iter().map(ToString::to_string))
+    let tasks = Task::ALL.map(|task| format!("{task:?}"));
+    of_nodes.chain(of_brokers).chain(tasks).chain(EFFECTS.iter().map(ToString::to_string))
 }

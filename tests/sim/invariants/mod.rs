@@ -10,6 +10,7 @@ pub(crate) mod healthy_master;
 pub(crate) mod in_sync;
 pub(crate) mod living_stay;
 pub(crate) mod master_route;
+pub(crate) mod members;
 pub(crate) mod newest_wins;
 pub(crate) mod notices;
 pub(crate) mod one_history;

@@ -1,6 +1,7 @@
 //! Once the faults are over, there is a leader, writes succeed, and all nodes serve lookups from identical
 //! tables that contain every live broker and no dead one.
 
+use super::members;
 use crate::node::SimNode;
 use crate::record::Observations;
 use raft::Phase;
@@ -26,6 +27,10 @@ pub(crate) fn check(nodes: &[SimNode], observed: &Observations) -> Result<(), St
     let mut statuses = nodes.iter().filter_map(SimNode::status);
     if let Some(status) = statuses.find(|status| status.phase != Phase::Recovered) {
         return Err(format!("node {} is {:?}", status.node_id, status.phase));
+    }
+    members::check_agreed(nodes, &observed.reachability.roster)?;
+    if nodes.iter().all(|node| node.setup.known_version > tables[0].cluster_version()) {
+        return Err("the cluster version was not raised".into());
     }
     for (table, node) in tables.iter().zip(nodes.iter().map(|node| node.id)) {
         if let Some((key, _)) = observed.living.brokers.iter().find(|(key, _)| table.live(key).is_none()) {

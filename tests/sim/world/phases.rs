@@ -8,6 +8,7 @@ use crate::faults::Faults;
 use crate::invariants::dead_leave::SETTLE_TIME;
 use crate::invariants::one_process::ALERT_DURATION;
 use crate::invariants::{guard_keeps, progress};
+use crate::runbooks::{Runbook, Task};
 use crate::{clients, operator};
 use raft::NodeId;
 use std::time::Duration;
@@ -135,6 +136,7 @@ impl World {
     fn faults(&mut self, seed: u64) -> Result<(), String> {
         let mut faults = Faults::new(seed);
         let mut replica_faults = ReplicaFaults::new(seed);
+        let mut runbook = Task::of(seed).map(|task| Runbook::new(task, Dice::of(seed, "runbook", 0), self));
         let longer = if has_controller(seed) { CONTROLLER_FAULTS_FOR } else { Duration::ZERO };
         let end = self.now + self.dice.ms(4_000, 16_000) + longer;
         while self.now < end.max(faults.extends_until()) {
@@ -144,11 +146,12 @@ impl World {
                 faults.run_due_actions(self);
             }
             replica_faults.step(self);
+            runbook.iter_mut().for_each(|runbook| runbook.step(self));
             self.step()?;
         }
         faults.end(self);
         replica_faults.end(self);
-        Ok(())
+        runbook.map_or(Ok(()), |runbook| self.finish(runbook))
     }
 
     /// Runs until no node has recently been partitioned or paused. Gives up after a minute, since that may

@@ -13,6 +13,7 @@ SIM_ARGS ?=
 # How long `make chaos` injects faults, and `make fuzz` tries each target, seconds.
 DURATION_S ?= 60
 # How long messages flow in `make soak`.
+SIM_MINUTES ?= 30
 SOAK_MINUTES ?= 10
 # How many masters fail in `make failover-rounds`.
 ROUNDS ?= 20
@@ -64,6 +65,10 @@ fix: ## let the tools rewrite what they can
 sim: ## simulated clusters under faults, COUNT=n seeds; SEED=n runs one again and tells what happens
 	RUSTFLAGS="--cfg tokio_unstable" SIM_COUNT=$(COUNT) SIM_FIRST=$(FIRST) SIM_SEED=$(SEED) \
 	  $(CARGO) test --workspace --locked --profile sim --test sim -- --nocapture $(SIM_ARGS)
+
+.PHONY: sim-fresh
+sim-fresh: ## the simulation with seeds that have never run, for SIM_MINUTES minutes
+	SIM_SECONDS=$$(($(SIM_MINUTES) * 60)) $(MAKE) sim FIRST=$$(date +%s)000 SIM_ARGS=invariants_hold
 
 .PHONY: soak soak-raft soak-brokers
 soak: soak-raft soak-brokers ## both soak tests

@@ -36,8 +36,8 @@ mod world;
 use controlled::has_controller;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Once};
+use std::time::{Duration, Instant};
 use storage::deliberate_bug::Bug;
 use world::{Outcome, World};
 
@@ -80,27 +80,17 @@ fn run(seed: u64, verbose: bool, bug: Option<Bug>) -> Result<Outcome, String> {
     running.join().unwrap_or_else(|_| Err("the simulation thread panicked".into()))
 }
 
-#[test]
-fn invariants_hold_and_cluster_makes_progress() {
-    let single_seed = env_number("SIM_SEED");
-    let first = single_seed.or(env_number("SIM_FIRST")).unwrap_or(0);
-    let only_controller = env_number("SIM_CONTROLLER") == Some(1);
-    let count = if single_seed.is_some() { 1 } else { env_number("SIM_COUNT").unwrap_or(SEEDS) };
-    let next = AtomicU64::new(first);
+/// Runs seeds in parallel, and fails after the last if any did.
+fn run_all(seeds: impl Iterator<Item = u64> + Send, verbose: bool) -> Vec<Outcome> {
+    let seeds = Mutex::new(seeds);
+    let next = || seeds.lock().unwrap().next();
     let failed = Mutex::new(Vec::new());
     let done = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
             scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= first + count {
-                        return;
-                    }
-                    if only_controller && !has_controller(seed) {
-                        continue;
-                    }
-                    match run(seed, single_seed.is_some(), None) {
+                while let Some(seed) = next() {
+                    match run(seed, verbose, None) {
                         Ok(outcome) => done.lock().unwrap().push(outcome),
                         Err(error) => {
                             println!("seed {seed} failed: {error}\nreplay it with `make sim SEED={seed}`");
@@ -111,17 +101,37 @@ fn invariants_hold_and_cluster_makes_progress() {
             });
         }
     });
-    let failed = failed.into_inner().unwrap();
-    let done = done.into_inner().unwrap();
+    let (failed, done) = (failed.into_inner().unwrap(), done.into_inner().unwrap());
     assert!(
         failed.is_empty(),
-        "seeds {failed:?} failed; replay the first with `make sim SEED={}`",
-        failed[0]
+        "{} seeds passed and {failed:?} failed; add those to tests/sim/seeds.txt with their fix",
+        done.len()
     );
+    done
+}
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "the time limit is real time")]
+fn invariants_hold_and_cluster_makes_progress() {
+    let single_seed = env_number("SIM_SEED");
+    let first = single_seed.or(env_number("SIM_FIRST")).unwrap_or(0);
+    let only_controller = env_number("SIM_CONTROLLER") == Some(1);
+    let count = if single_seed.is_some() { 1 } else { env_number("SIM_COUNT").unwrap_or(SEEDS) };
+    let end = env_number("SIM_SECONDS").map(|seconds| Instant::now() + Duration::from_secs(seconds));
+    let seeds = (first..).take_while(|seed| end.map_or(*seed < first + count, |end| Instant::now() < end));
+    let done = run_all(seeds.filter(|seed| !only_controller || has_controller(*seed)), single_seed.is_some());
     report(&done);
     report_controller(&done);
     report_overrides(&done);
     report_faults(&done);
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn seeds_that_once_failed_pass() {
+    let lines = include_str!("seeds.txt").lines().filter(|line| !line.starts_with('#'));
+    let seeds = lines.flat_map(str::split_whitespace).map(|seed| seed.parse().unwrap());
+    assert!(!run_all(seeds, false).is_empty());
 }
 
 /// Prints what happened, and fails if it was too little.

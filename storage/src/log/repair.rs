@@ -55,12 +55,15 @@ fn save_copy(files: &dyn Files, dir: &Path, (segment, end): (u64, u64), torn: &[
     let prefix = format!("{COPY_PREFIX}{segment:020}-{end:012}-");
     let number = copies.iter().filter_map(|name| name.strip_prefix(&prefix)?.parse::<u32>().ok()).max();
     let name = format!("{prefix}{:06}", number.map_or(0, |number| number.saturating_add(1)));
+    let file = files.create(&dir.join(&name))?;
+    if let Err(error) = file.write_at(torn, 0).and_then(|()| file.sync()) {
+        // Otherwise a node that keeps restarting on a full disk would replace all copies with incomplete ones.
+        let _ = files.remove(&dir.join(&name));
+        return Err(error);
+    }
     for oldest in copies.iter().take((copies.len() + 1).saturating_sub(COPIES_MAX)) {
         files.remove(&dir.join(oldest))?;
     }
-    let file = files.create(&dir.join(&name))?;
-    file.write_at(torn, 0)?;
-    file.sync()?;
     files.sync_dir(dir)?;
     Ok(name)
 }
@@ -89,4 +92,22 @@ pub(crate) fn sync_read(files: &dyn Files, dir: &Path, scan: &Scan) -> Result<()
         rewritten.map_err(OpenError::io("sync", &segment.path))?;
     }
     files.sync_dir(dir).map_err(OpenError::io("sync", dir))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::files::MemoryFiles;
+
+    #[test]
+    fn failed_copies_leave_the_earlier_ones_alone() {
+        let (files, dir) = (MemoryFiles::new(), Path::new("/log"));
+        files.create_dir(dir).unwrap();
+        let earlier = save_copy(&files, dir, (1, 100), b"torn").unwrap();
+        files.set_capacity(Some(0));
+        for _ in 0..COPIES_MAX {
+            save_copy(&files, dir, (1, 200), b"torn again").unwrap_err();
+        }
+        assert_eq!(files.list(dir).unwrap(), [earlier]);
+    }
 }

@@ -16,7 +16,7 @@ use crate::peer::peers::Peers;
 use crate::proposals::leader_client::LeaderClient;
 use crate::proposals::outcome::ProposalOutcome;
 use crate::proposals::proposer::Proposer;
-use crate::proposals::read_barrier::{ReadBarrier, not_confirmed};
+use crate::proposals::read_barrier::ReadBarrier;
 use openraft::ChangeMembers;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
@@ -112,6 +112,8 @@ impl MemberChanges {
                 {
                     ProposalOutcome::Done(())
                 }
+                // Only the last attempt was refused.
+                (ProposalOutcome::Refused(why), Asked::Again) => ProposalOutcome::Unknown(why.to_string()),
                 (outcome, _) => outcome,
             }
         };
@@ -126,19 +128,20 @@ impl MemberChanges {
         deadline: Instant,
     ) -> (ProposalOutcome<()>, Asked) {
         let mut asked = Asked::Once;
+        let mut last_term = None;
         loop {
             let outcome = self.ask(change, deadline).await;
-            let outcome = match outcome {
-                // Only a leader can tell what became of the change that the previous one started.
-                ProposalOutcome::Refused(
-                    why @ (Refusal::NoLeader(_) | Refusal::Expired | Refusal::Stopping),
-                ) if asked == Asked::Again => ProposalOutcome::Unknown(why.to_string()),
-                outcome => outcome,
+            let term = self.monitor.leader().map(|_| self.monitor.leadership().term);
+            let is_open = match outcome {
+                // A reply can be lost, but a leader that fails twice has met an obstacle.
+                ProposalOutcome::Unknown(_) => term.is_none() || term != last_term,
+                ProposalOutcome::Refused(Refusal::NoLeader(_)) => asked == Asked::Again,
+                _ => false,
             };
-            let is_over = Instant::now() >= deadline || self.local.lifecycle.is_stopping();
-            if !matches!(outcome, ProposalOutcome::Unknown(_)) || is_over {
+            if !is_open || Instant::now() >= deadline || self.local.lifecycle.is_stopping() {
                 return (outcome, asked);
             }
+            last_term = term;
             asked = Asked::Again;
             self.leader.pause(deadline).await;
         }
@@ -236,7 +239,7 @@ impl MemberChanges {
         if outcome == ProposalOutcome::Done(())
             && self.read_barrier.confirm_leadership(deadline).await.is_none()
         {
-            return not_confirmed();
+            return ProposalOutcome::Unknown("no majority confirmed the leader afterwards".into());
         }
         match &outcome {
             ProposalOutcome::Done(()) => tracing::info!("members changed, asked at node {asked_at}: {what}"),
@@ -314,12 +317,10 @@ fn verification_timed_out(id: NodeId, address: &str) -> ProposalOutcome<()> {
 fn outcome(result: Result<ChangeResult, tokio::time::error::Elapsed>) -> ProposalOutcome<()> {
     match result {
         Ok(Ok(_)) => ProposalOutcome::Done(()),
-        Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
-            ProposalOutcome::NotLeader("this node is not the leader".into())
-        }
-        Ok(Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)))) => {
-            ProposalOutcome::Unknown("leadership changed while the request was in flight".into())
-        }
+        // A change of voters has two entries, and the first may be committed.
+        Ok(Err(RaftError::APIError(
+            ClientWriteError::ForwardToLeader(_) | ClientWriteError::LogEntryDiscarded(_),
+        ))) => ProposalOutcome::Unknown("leadership changed while the request was in flight".into()),
         Ok(Err(RaftError::APIError(e))) => ProposalOutcome::refused(e.to_string()),
         Ok(Err(RaftError::Fatal(e))) => ProposalOutcome::Unknown(e.to_string()),
         Err(_) => ProposalOutcome::Unknown("not committed in time".into()),

@@ -285,3 +285,23 @@ async fn replacement_finishes_after_the_original_leader_dies() {
     .await;
     cluster.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn half_done_replacement_is_not_reported_as_refused() {
+    let mut cluster = current_cluster(3).await;
+    let leader = cluster.leader().await;
+    let id = cluster.add_non_member();
+    let new = Member { id, address: cluster.start(id).await };
+    let replace = MemberChange::Replace { old: cluster.follower_of(leader), new };
+    // The learner is added, but the command that retires the old id is refused.
+    cluster.disks.iter().for_each(|disk| disk.directory.set_space(SpaceLevel::Low));
+    let outcome = cluster.node(leader).change_members(replace.clone(), in_secs(20)).await;
+    assert_eq!(cluster.node(leader).status().members.len(), 4);
+    assert!(
+        matches!(&outcome, Err(ProposeError::Unknown(why)) if why.contains("nearly full")),
+        "{outcome:?}"
+    );
+    cluster.disks.iter().for_each(|disk| disk.directory.set_space(SpaceLevel::Ok));
+    cluster.node(leader).change_members(replace, in_secs(20)).await.unwrap();
+    cluster.stop().await;
+}

@@ -67,6 +67,18 @@ impl MemberChanges {
             ProposalOutcome::Done(()) => {}
             failed => return failed,
         }
+        let why = match self.take_over(old, id, deadline).await {
+            ProposalOutcome::Refused(why) => why.to_string(),
+            ProposalOutcome::NotLeader(why) => why,
+            outcome => return outcome,
+        };
+        ProposalOutcome::Unknown(format!(
+            "node {id} has joined, but has not replaced node {old} yet ({why}): repeat the command, or remove node {id}"
+        ))
+    }
+
+    /// Makes the member `id` a voter in place of `old`.
+    async fn take_over(&self, old: NodeId, id: NodeId, deadline: Instant) -> ProposalOutcome<()> {
         // Retire only after adding. Otherwise, if adding failed, a node that later used the new ID would
         // displace the old one.
         match self.retire(old, Some(id), deadline).await {

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, mpsc};
 use storage::command::{Change, ClusterEvent, Command, Origin};
+use storage::deliberate_bug::Bug;
 use storage::log::{Done, Entry, Log, Payload};
 use storage::snapshots::{SnapshotMeta, SnapshotReader, Snapshots};
 use storage::{ClusterVersion, LogId, RouteInfo, Vote};
@@ -81,7 +82,9 @@ impl NewCluster {
     ) -> io::Result<()> {
         let Self { mut table, revision, member: Member { id, address } } = self;
         table.forget_members();
-        table.mark_controller_restored(revision.index);
+        if !Bug::RestoreTrustsBackup.is_on() {
+            table.mark_controller_restored(revision.index);
+        }
         let restored = ClusterEvent::Restored { revision: table.revision().map_or(0, |id| id.index) };
         let change = Change::RecordClusterEvent(Box::new(restored));
         let origin = Origin { node: id, unix_ms, ..Origin::default() };

@@ -35,6 +35,8 @@ pub enum Bug {
     RaftStopsFirst,
     /// The leader raises the cluster version without the members that are down.
     RaiseWithoutAbsent,
+    /// A restored cluster takes the controller's state in the backup for current.
+    RestoreTrustsBackup,
 }
 
 #[cfg(feature = "test-kit")]

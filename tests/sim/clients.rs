@@ -13,6 +13,7 @@ use raft_namesrv::wire::codes::{request as code, result::QUERY_NOT_FOUND};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,7 +32,13 @@ pub(crate) struct Client {
     record: Arc<Record>,
 }
 
-pub(crate) fn start(number: u64, host: &Host, seed: u64, network: &Arc<Network>, record: &Arc<Record>) {
+pub(crate) fn start(
+    number: u64,
+    host: &Host,
+    seed: u64,
+    network: &Arc<Network>,
+    record: &Arc<Record>,
+) -> JoinHandle<()> {
     let client = Client {
         host_id: FIRST_HOST_ID + number,
         key: format!("k{number}"),
@@ -41,7 +48,7 @@ pub(crate) fn start(number: u64, host: &Host, seed: u64, network: &Arc<Network>,
         network: Arc::clone(network),
         record: Arc::clone(record),
     };
-    host.spawn(client.run());
+    host.spawn(client.run())
 }
 
 impl Client {

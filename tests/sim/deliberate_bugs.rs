@@ -4,6 +4,7 @@
 use crate::controlled::has_controller;
 use crate::run;
 use crate::runbooks::Task;
+use crate::world::restore::is_restored;
 use storage::deliberate_bug::Bug;
 
 const SEEDS_MAX: u64 = 160;
@@ -108,4 +109,11 @@ fn raft_stops_first() {
 fn raise_without_absent() {
     let upgrades = (0..SEEDS_MAX).filter(|seed| Task::of(*seed) == Some(Task::RollingUpgrade));
     assert_caught_by(Bug::RaiseWithoutAbsent, upgrades, "was raised before");
+}
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn restore_trusts_backup() {
+    let restores = (0..SEEDS_MAX).filter(|seed| has_controller(*seed) && is_restored(*seed));
+    assert_caught_by(Bug::RestoreTrustsBackup, restores, "");
 }

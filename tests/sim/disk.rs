@@ -4,7 +4,7 @@
 use crate::dice::Dice;
 use crate::host::{Clock, Moment};
 use crate::record::Record;
-use raft::NodeId;
+use raft::{NewCluster, NodeId};
 use raft_namesrv::test_kit::{SharedLevel, directory_with_space};
 use std::io;
 use std::ops::Range;
@@ -18,7 +18,7 @@ use storage::files::{Fault, MemoryFiles};
 use storage::log::{Done, Entry, FileLog, Log, LogOptions, LogState, Payload, WriterMode};
 use storage::marker::{MARKER_FILE, Marker};
 use storage::runtime::Runtime;
-use storage::snapshots::MemorySnapshots;
+use storage::snapshots::{MemorySnapshots, Snapshots};
 use storage::{ClusterVersion, LogId, Vote, entry};
 use tokio::sync::Notify;
 
@@ -98,6 +98,18 @@ impl Disk {
     pub(crate) fn marker(&self) -> Option<Marker> {
         let bytes = self.files.bytes(&Path::new(DIRECTORY).join(MARKER_FILE))?;
         Marker::decode(&bytes).ok()
+    }
+
+    /// Writes a new cluster to an empty disk, as `restore` does.
+    pub(crate) fn begin_cluster(&self, cluster: NewCluster, runtime: Arc<dyn Runtime>) {
+        let options = LogOptions { segment_bytes: SEGMENT_BYTES, ..LogOptions::default() };
+        let (files, cluster_id) = (Arc::new(self.files.clone()), runtime.random_id());
+        let opened =
+            Directory::open(Path::new(DIRECTORY), cluster.member.id, files, runtime, options).unwrap();
+        let snapshots: Arc<dyn Snapshots> = Arc::new(self.snapshots.clone());
+        cluster.write(opened.directory.id(), &*opened.log, &snapshots, 0).unwrap();
+        opened.directory.marker().set_cluster_id(cluster_id).unwrap();
+        opened.log.close();
     }
 
     pub(crate) fn open(

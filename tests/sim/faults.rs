@@ -62,6 +62,8 @@ pub(crate) struct Faults {
     permille: u64,
     /// Whether faults also affect nodes and the links between them.
     nodes: bool,
+    /// How many more faults may be aimed at a change of members.
+    interruptions: u8,
     scheduled: Vec<(Moment, Action)>,
     /// The fault phase is extended to this time, so that a long fault can run to completion.
     extends_until: Moment,
@@ -72,7 +74,15 @@ impl Faults {
         let mut dice = Dice::of(seed, "faults", 0);
         let permille = dice.pick(&[20, 60, 120]).unwrap();
         let nodes = dice.chance(80);
-        Self { dice, next: Moment::ZERO, permille, nodes, scheduled: Vec::new(), extends_until: Moment::ZERO }
+        Self {
+            dice,
+            next: Moment::ZERO,
+            permille,
+            nodes,
+            interruptions: 2,
+            scheduled: Vec::new(),
+            extends_until: Moment::ZERO,
+        }
     }
 
     pub(crate) fn extends_until(&self) -> Moment {
@@ -88,12 +98,17 @@ impl Faults {
         }
     }
 
-    pub(crate) fn step(&mut self, world: &mut World) {
+    pub(crate) fn step(&mut self, world: &mut World, members_change: bool) {
         if world.now < self.next {
             return;
         }
         self.next = world.now + TICK;
         self.run_due_actions(world);
+        // A change takes a fraction of a second, so the usual faults would rarely interrupt one.
+        if members_change && self.interruptions > 0 && self.dice.chance(35) {
+            self.interruptions -= 1;
+            self.inject_node_fault(world);
+        }
         if self.dice.within(0, 1_000) < self.permille {
             if self.nodes && self.dice.chance(50) {
                 self.inject_node_fault(world);
@@ -376,6 +391,7 @@ impl Faults {
                 world.brokers[broker].hang(now);
                 self.schedule(world, duration, Action::StartBroker(broker));
             }
+            BrokerFault::IsEvicted => world.evict(broker, node),
             BrokerFault::ChangesRole => world.brokers[broker].change_role(),
             BrokerFault::IsOvertaken if is_alive && self.extends_until.is_zero() => {
                 self.delay_and_overtake(world, broker, node)

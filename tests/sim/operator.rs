@@ -14,9 +14,10 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-const OPERATE: i32 = 30_001;
+pub(crate) const OPERATE: i32 = 30_001;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const FIRST_HOST_ID: HostId = 200;
 
@@ -34,7 +35,7 @@ struct Operator {
     record: Arc<Record>,
 }
 
-pub(crate) fn start(host: &Host, seed: u64, network: &Arc<Network>, record: &Arc<Record>) {
+pub(crate) fn start(host: &Host, seed: u64, network: &Arc<Network>, record: &Arc<Record>) -> JoinHandle<()> {
     let operator = Operator {
         host_id: FIRST_HOST_ID,
         used_names: BTreeSet::new(),
@@ -45,7 +46,7 @@ pub(crate) fn start(host: &Host, seed: u64, network: &Arc<Network>, record: &Arc
         network: Arc::clone(network),
         record: Arc::clone(record),
     };
-    host.spawn(operator.run());
+    host.spawn(operator.run())
 }
 
 impl Operator {

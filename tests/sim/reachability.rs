@@ -168,6 +168,10 @@ impl Reachability {
         }
     }
 
+    pub(crate) fn forget_leader(&mut self) {
+        self.leader = None;
+    }
+
     /// Returns the most recently elected node.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         self.leader.map(|(_, node, _)| node)

@@ -75,6 +75,7 @@ pub(crate) struct Observations {
     /// The highest log index whose removals have been checked.
     checked: u64,
     pub(crate) removals: u64,
+    pub(crate) last_removal: BTreeMap<BrokerKey, Moment>,
     pub(crate) applied: u64,
     /// How often each kind of fault, or effect of one, has occurred.
     pub(crate) occurrences: BTreeMap<String, u64>,
@@ -184,6 +185,18 @@ impl Observations {
         }
     }
 
+    /// Forgets what a cluster that is restored from a backup need not know. Brokers remember their epochs and
+    /// messages, so those stay.
+    pub(crate) fn restored(&mut self) {
+        self.former = FormerLeader::default();
+        self.newest.forget_brokers();
+        self.acknowledged.forget_keys();
+        self.epochs.forget_revisions();
+        self.reachability.forget_leader();
+        self.living.brokers.values_mut().for_each(|broker| broker.registered = false);
+        self.dead.restart(self.now);
+    }
+
     /// Mixes an event into the trace hash.
     pub(crate) fn trace_event(&mut self, what: &str, number: u64) {
         self.trace = Dice::of(self.trace, what, number).next();
@@ -209,6 +222,7 @@ impl Observations {
         self.notices.applied(now, entry);
         self.check_group_changes(now, entry);
         for removed in removed {
+            self.last_removal.insert(removed.key.clone(), now);
             self.removals += u64::from(removed.is_decided());
             if removed.cause != RemovedBy::Moved {
                 self.newest.removed(&removed.key);

@@ -1,10 +1,32 @@
 //! A minimal remoting client, used by the simulated brokers and clients.
 
-use crate::network::SimStream;
+use crate::host::Clock;
+use crate::network::{HostId, Network, SimStream, client_address};
 use bytes::BytesMut;
+use raft::NodeId;
 use raft_namesrv::wire::{Decoder, RemotingCommand, encode};
 use std::io;
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+const TOOL_HOST_ID: HostId = 130;
+const TOOL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Sends one request on a connection of its own, as a command-line tool does.
+pub(crate) async fn call_once(
+    network: &Arc<Network>,
+    clock: Clock,
+    node: NodeId,
+    request: &RemotingCommand,
+) -> Option<RemotingCommand> {
+    let call = async {
+        let stream = network.connect(TOOL_HOST_ID, clock, &client_address(node), None).await?;
+        RemotingClient::new(stream).call(request).await
+    };
+    timeout(TOOL_TIMEOUT, call).await.ok()?.ok()
+}
 
 pub(crate) struct RemotingClient {
     stream: SimStream,

@@ -107,6 +107,11 @@ impl Runbook {
         self.steps.front().map(|step| format!("{step:?}"))
     }
 
+    /// Whether a change of members is on its way.
+    pub(crate) fn is_changing(&self) -> bool {
+        self.reply.as_ref().is_some_and(Receiver::is_empty)
+    }
+
     pub(crate) fn step(&mut self, world: &mut World) {
         let Some(step) = self.steps.front().filter(|_| world.now >= self.next).cloned() else { return };
         self.next = world.now + self.dice.ms(100, 600);

@@ -1,9 +1,11 @@
 //! One simulation run: a cluster with brokers and clients, first under faults and then without.
 
+mod evictions;
 mod failovers;
 mod maintenance;
 mod membership;
 mod phases;
+pub(crate) mod restore;
 
 use crate::brokers::Broker;
 use crate::controlled::{Groups, has_controller};
@@ -24,6 +26,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::ClusterVersion;
+use tokio::task::JoinHandle;
 
 /// Interval between invariant checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -66,6 +69,8 @@ pub(crate) struct World {
     pub(crate) record: Arc<Record>,
     /// The host that runs all brokers and clients.
     pub(crate) outside: Host,
+    /// The tasks of the clients and the operator.
+    users: Vec<JoinHandle<()>>,
     /// Whether leadership is transferred continuously after the fault phase.
     changing_leaders: bool,
     /// Time of the next leadership transfer, if any.
@@ -181,6 +186,7 @@ impl World {
             network,
             record,
             outside,
+            users: Vec::new(),
             changing_leaders,
             next_transfer: None,
             guarded,

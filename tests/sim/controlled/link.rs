@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 const REGISTRATION_INTERVAL: Duration = Duration::from_secs(3);
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(16);
 
 /// Something to send right away.

@@ -1,12 +1,12 @@
 //! The requests that replicas and operators send to the controller. The periods are shorter than Java's, so
 //! that failovers fit into a run.
 
-use super::link::{Order, REQUEST_TIMEOUT};
+use super::link::Order;
 use super::{Shared, View};
 use crate::dice::Dice;
 use crate::host::Moment;
-use crate::network::{HostId, client_address, node_at};
-use crate::remoting_client::RemotingClient;
+use crate::network::node_at;
+use crate::remoting_client::call_once;
 use raft::NodeId;
 use raft_namesrv::wire::RemotingCommand;
 use serde_json::json;
@@ -14,7 +14,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 const ALTER_SYNC_STATE_SET: i32 = 1001;
 const ELECT_MASTER: i32 = 1002;
@@ -28,7 +28,6 @@ const MASTER_STILL_EXIST: i32 = 2011;
 const METADATA_INTERVAL: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const SET_CHECK_INTERVAL: Duration = Duration::from_millis(400);
-const OPERATOR_HOST_ID: HostId = 130;
 
 struct Session {
     replica: Arc<Shared>,
@@ -169,11 +168,6 @@ impl Shared {
         self.log(|| format!("is designated at node {node}"));
         let request = self.request(ELECT_MASTER).with("designateElect", "true");
         let request = request.with("brokerId", &id.to_string());
-        let call = async {
-            let address = client_address(node);
-            let stream = self.network.connect(OPERATOR_HOST_ID, self.clock, &address, None).await.ok()?;
-            RemotingClient::new(stream).call(&request).await.ok()
-        };
-        drop(timeout(REQUEST_TIMEOUT, self.checked(&request, call)).await);
+        self.checked(&request, call_once(&self.network, self.clock, node, &request)).await;
     }
 }

@@ -10,6 +10,9 @@ const EFFECTS: &[&str] = &[
     "cluster of 5",
     "exit after a disk error",
     "failed start",
+    "removal by evict",
+    "removal by release",
+    "restore",
     "repeated change of members",
     "refusal by a drained node",
 ];
@@ -80,6 +83,7 @@ pub(crate) enum BrokerFault {
     Hangs,
     ChangesRole,
     IsOvertaken,
+    IsEvicted,
     ReplacesConnections,
 }
 
@@ -98,6 +102,7 @@ impl BrokerFault {
         (Self::Hangs, 1),
         (Self::ChangesRole, 1),
         (Self::IsOvertaken, 3),
+        (Self::IsEvicted, 2),
         (Self::ReplacesConnections, 2),
     ];
 }

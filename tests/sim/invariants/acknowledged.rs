@@ -34,6 +34,10 @@ impl Numbers {
 }
 
 impl Acknowledged {
+    pub(crate) fn forget_keys(&mut self) {
+        self.keys.clear();
+    }
+
     pub(crate) fn next_write(&mut self, key: &str) -> u64 {
         let numbers = self.keys.entry(key.into()).or_default();
         numbers.tried += 1;

@@ -59,6 +59,15 @@ pub(crate) struct DeadLeave {
 }
 
 impl DeadLeave {
+    /// A backup brings dead brokers back, and no node of the new cluster has seen them die.
+    pub(crate) fn restart(&mut self, now: Moment) {
+        for death in self.deaths.values_mut() {
+            *death = Death { at: now, kind: DeathKind::Silent, ..*death };
+        }
+        self.leases = LeaseModel::default();
+        self.overdue.clear();
+    }
+
     /// Whether the broker's connections closed and at least one of them was a strong session.
     pub(crate) fn closed_its_connections(&self, key: &BrokerKey) -> bool {
         self.deaths.get(key).is_some_and(|death| death.kind == DeathKind::Closed)

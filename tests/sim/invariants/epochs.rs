@@ -26,6 +26,10 @@ fn is_older(view: &View, than: &View) -> bool {
 }
 
 impl Epochs {
+    pub(crate) fn forget_revisions(&mut self) {
+        self.groups.values_mut().for_each(|history| history.revisions.clear());
+    }
+
     /// Returns a group's state in the newest table on any node.
     pub(crate) fn newest(&self, group: &Name) -> View {
         let newest = self.groups.get(group).and_then(|history| history.revisions.values().next_back());

@@ -15,7 +15,7 @@
 //! connected to the new process is lost. A disconnect caused by the node's own fault does not count: the
 //! broker must have sent on that connection since the node last lost its majority or had a long pause.
 //!
-//! No request removes a live broker, because only a terminated process unregisters or has a successor. A
+//! Only an eviction removes a live broker on request: only a terminated process unregisters or has a successor. A
 //! broker is removed from its id at most once per role change.
 
 use crate::host::Moment;
@@ -63,6 +63,8 @@ pub(crate) struct LiveBroker {
 #[derive(Default)]
 pub(crate) struct LivingStay {
     pub(crate) brokers: BTreeMap<BrokerKey, LiveBroker>,
+    /// The evictions that an operator has asked for. Each excuses one removal.
+    pub(crate) evictions: Vec<BrokerKey>,
     /// The hosts that each broker has run on.
     host_ids: BTreeMap<BrokerKey, BTreeSet<HostId>>,
 }
@@ -143,6 +145,11 @@ impl LivingStay {
         reachability: &Reachability,
         disconnects: impl Fn(HostId) -> Vec<Disconnect>,
     ) -> Result<(), String> {
+        if removed.cause == RemovedBy::Removal(Cause::Evicted) {
+            let asked = self.evictions.iter().position(|key| *key == removed.key);
+            self.evictions.swap_remove(asked.ok_or_else(|| format!("nobody asked for {removed:?}"))?);
+            return Ok(());
+        }
         let Some(broker) = self.brokers.get_mut(&removed.key).filter(|broker| broker.registered) else {
             return Ok(());
         };

@@ -1,7 +1,8 @@
 //! In every table, id 0 of a controlled group belongs to the elected master or to nobody. While a group has no
-//! master, a member of its SyncStateSet may keep the route.
+//! master, a member of its SyncStateSet may keep the route. A restored group learns its master from the routes.
 
 use storage::RouteInfo;
+use storage::controller::GroupPhase;
 
 pub(crate) fn check(table: &RouteInfo) -> Result<(), String> {
     for (name, group) in table.controlled_groups() {
@@ -10,7 +11,7 @@ pub(crate) fn check(table: &RouteInfo) -> Result<(), String> {
             Some(master) => master == routed,
             None => group.sync_state_set.iter().any(|id| group.address(*id) == Some(routed)),
         };
-        if !is_entitled {
+        if !is_entitled && !matches!(group.phase, GroupPhase::Restored { .. }) {
             let at = table.revision();
             return Err(format!("{routed} has id 0 of {name} at {at:?}, but the controller has {group:?}"));
         }

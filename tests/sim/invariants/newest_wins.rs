@@ -28,6 +28,10 @@ struct Registered {
 }
 
 impl NewestWins {
+    pub(crate) fn forget_brokers(&mut self) {
+        self.brokers.clear();
+    }
+
     /// Called when the first node applies a broker's removal.
     pub(crate) fn removed(&mut self, key: &BrokerKey) {
         self.brokers.entry(key.clone()).and_modify(|known| known.has_left = true);

@@ -1,5 +1,6 @@
 //! The phases of a run, in order.
 
+use super::restore::is_restored;
 use super::{GUARD_WINDOW, HANGING_BROKER, Outcome, VANISHING_BROKER, World};
 use crate::brokers::Broker;
 use crate::controlled::{ReplicaFaults, has_controller};
@@ -43,6 +44,7 @@ impl World {
         let longest = self.brokers.iter().map(|broker| broker.timeout).max().unwrap_or_default();
         let limit = PROGRESS_WITHIN + longest + self.record.lock().dead.extra_time;
         self.await_progress("after the faults", limit)?;
+        let backup = self.table();
         self.fail_masters(seed)?;
         let can_spare_one = self.roster().newest_voters().len() >= 3;
         // A separate random stream, so that these phases do not shift the draws of the later ones.
@@ -87,6 +89,9 @@ impl World {
         self.next_transfer = None;
         self.await_progress("at the end", limit)?;
         self.await_groups("at the end")?;
+        if is_restored(seed) {
+            self.restore(seed, &backup, limit)?;
+        }
         // The controlled groups would count toward the guard's share.
         if self.guarded && !has_controller(seed) {
             self.kill_all_brokers()?;
@@ -120,9 +125,9 @@ impl World {
             node.start(self.now);
         }
         for client in 0..3 {
-            clients::start(client, &self.outside, seed, &self.network, &self.record);
+            self.users.push(clients::start(client, &self.outside, seed, &self.network, &self.record));
         }
-        operator::start(&self.outside, seed, &self.network, &self.record);
+        self.users.push(operator::start(&self.outside, seed, &self.network, &self.record));
         for broker in &mut self.brokers {
             broker.start(self.now, &self.outside, &self.network, &self.record);
         }
@@ -141,7 +146,7 @@ impl World {
         let end = self.now + self.dice.ms(4_000, 16_000) + longer;
         while self.now < end.max(faults.extends_until()) {
             if self.now < end {
-                faults.step(self);
+                faults.step(self, runbook.as_ref().is_some_and(Runbook::is_changing));
             } else {
                 faults.run_due_actions(self);
             }
@@ -365,11 +370,13 @@ impl World {
             broker.die(self.now, true);
         }
         self.calm(Duration::from_secs(2))?;
-        guard_keeps::check(&self.record.lock(), self.brokers.iter().map(Broker::count).sum())
+        guard_keeps::check(&self.record.lock(), self.brokers.iter().map(Broker::count).sum())?;
+        self.release(self.nodes[0].id);
+        self.calm(CALM_FOR / 2)
     }
 
     /// Steps until the progress check passes, or fails after `within`.
-    fn await_progress(&mut self, when: &str, within: Duration) -> Result<(), String> {
+    pub(super) fn await_progress(&mut self, when: &str, within: Duration) -> Result<(), String> {
         let begin = self.now;
         loop {
             self.step()?;

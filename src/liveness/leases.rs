@@ -31,7 +31,7 @@ pub(super) struct Lease {
     started: Duration,
     /// The last heartbeat or applied registration.
     heartbeat: Option<Duration>,
-    /// The last time that the broker was certainly alive: when its registration was applied, or
+    /// The last time that the broker was certainly alive: when it entered the table, or
     /// [`LATE_HEARTBEATS`] before a heartbeat arrived. Zero if unknown.
     pub(super) alive: Duration,
     /// The lease does not expire before this time.
@@ -104,13 +104,16 @@ impl Leases {
         if self.get(key).map(|lease| lease.incarnation) == live.map(|live| live.incarnation) {
             return;
         }
+        let mut alive = now;
         if let Some(former) = self.brokers.remove(key) {
+            // A change can be on its way when the broker is lost, like any other heartbeat.
+            alive = former.alive.max(now.saturating_sub(LATE_HEARTBEATS));
             self.index.remove(&(former.check_at, former.key));
         }
         if let Some(live) = live {
             let lease = self.grant(now, key, live);
             lease.heartbeat = Some(now);
-            lease.alive = now;
+            lease.alive = alive;
         }
     }
 

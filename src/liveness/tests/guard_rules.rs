@@ -123,3 +123,12 @@ fn guard_survives_leader_changes_and_restarts() {
         assert_eq!((remaining(&world), world.table.eviction_guard()), (0, None));
     }
 }
+
+#[test]
+fn guard_holds_a_broker_whose_last_change_arrives_after_the_loss() {
+    let mut world = lose(LivenessOptions::new(0), 50, 49, false);
+    world.register(49, TIMEOUT, &NODES);
+    world.kill_broker(49);
+    world.run(secs(1));
+    assert_eq!(remaining(&world), 20);
+}

@@ -37,6 +37,8 @@ pub enum Bug {
     RaiseWithoutAbsent,
     /// A restored cluster takes the controller's state in the backup for current.
     RestoreTrustsBackup,
+    /// A topic change that no node received is never repaired.
+    LostChangeStaysLost,
 }
 
 #[cfg(feature = "test-kit")]

@@ -67,6 +67,17 @@ struct Process {
     tasks: Vec<JoinHandle<()>>,
 }
 
+/// The settings of a broker that decide how it registers.
+#[derive(Debug, Clone, Copy)]
+struct Settings {
+    /// `forceRegister`. Without it, a broker sends all topics only when it starts, changes its role, or is told to.
+    forces: bool,
+    /// `enableSplitRegistration`.
+    splits: bool,
+    /// `enableSingleTopicRegister`.
+    sends_single_topics: bool,
+}
+
 /// State shared by the tasks of a broker process.
 struct ProcessState {
     /// The brokers in this process. Every connection carries requests for all of them.
@@ -77,6 +88,7 @@ struct ProcessState {
     /// The process sends nothing but keeps its connections open.
     hung: AtomicBool,
     version: Mutex<Version>,
+    settings: Settings,
     /// The nodes to reconnect to, and whether to open the new connection before closing the old one.
     reconnects: Mutex<BTreeMap<NodeId, bool>>,
     connections: AtomicU64,
@@ -134,13 +146,19 @@ impl Broker {
         }
         self.choose_host_and_nodes(record.nodes());
         network.power_on(self.host_id);
+        let mut dice = Dice::of(self.seed, "broker settings", self.number);
+        let settings = Settings {
+            forces: dice.chance(60),
+            splits: dice.chance(12),
+            sends_single_topics: dice.chance(25),
+        };
         let mut observed = record.lock();
         for broker in &self.brokers {
             observed.dead.deaths.remove(&broker.key);
             observed.living.started(now, broker.key.clone(), self.host_id, self.timeout);
             observed.log(now, || {
                 format!(
-                    "broker {} starts on host {} and connects to {:?}",
+                    "broker {} starts on host {} and connects to {:?}: {settings:?}",
                     broker.key.address, self.host_id, self.nodes
                 )
             });
@@ -151,7 +169,13 @@ impl Broker {
             host_id: self.host_id,
             leaving: AtomicBool::new(false),
             hung: AtomicBool::new(false),
-            version: Mutex::new(Version { counter: self.processes * 1_000, state: self.state_version }),
+            version: Mutex::new(Version {
+                counter: self.processes * 1_000,
+                state: self.state_version,
+                serial: 0,
+                own_topic: Some(self.processes),
+            }),
+            settings,
             reconnects: Mutex::default(),
             connections: AtomicU64::new(0),
             clock: host.clock,
@@ -272,6 +296,27 @@ impl Broker {
         if let Some(process) = &self.process {
             process.state.version.lock().unwrap().counter += 1;
         }
+    }
+
+    /// Returns the running masters of this process, with their version.
+    pub(crate) fn masters(&self) -> impl Iterator<Item = (&Identity, Version)> {
+        let version = self.process.as_ref().map(|process| *process.state.version.lock().unwrap());
+        self.brokers
+            .iter()
+            .filter(|broker| broker.is_master())
+            .filter_map(move |broker| Some((broker, version?)))
+    }
+
+    /// Deletes the process's own topic as `mqadmin deleteTopic` does: at the broker, and then at the nodes.
+    pub(crate) fn delete_topic(&self, host: &Host) {
+        let Some(Process { state, .. }) = &self.process else { return };
+        for (master, version) in self.masters() {
+            let Some(topic) = master.own_topic(version) else { continue };
+            state.record.lock().deletions.deleted(&topic, master, version);
+            host.spawn(Arc::clone(state).keep_deleted(topic));
+        }
+        let mut version = state.version.lock().unwrap();
+        *version = Version { serial: version.serial + 1, own_topic: None, ..*version };
     }
 
     /// Changes a slave's broker id and increments its state version. Does nothing for a master.

@@ -117,3 +117,9 @@ fn restore_trusts_backup() {
     let restores = (0..SEEDS_MAX).filter(|seed| has_controller(*seed) && is_restored(*seed));
     assert_caught_by(Bug::RestoreTrustsBackup, restores, "");
 }
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn lost_change_stays_lost() {
+    assert_caught_by(Bug::LostChangeStaysLost, 0..SEEDS_MAX, "has the queues");
+}

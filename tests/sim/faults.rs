@@ -4,7 +4,7 @@ pub(crate) mod kinds;
 
 use crate::brokers::Broker;
 use crate::dice::Dice;
-use crate::host::Moment;
+use crate::host::{Host, Moment};
 use crate::network::HostId;
 use crate::world::World;
 use kinds::{BrokerFault, NodeFault, pick};
@@ -49,6 +49,7 @@ enum Action {
 #[derive(Debug, Clone, Copy)]
 enum Change {
     Topic,
+    Deletion,
     Role,
     Leaves,
     Dies,
@@ -310,8 +311,15 @@ impl Faults {
             self.cut(world, world.brokers[broker].host_id, node, duration, true);
         }
         world.brokers[broker].change_topic();
-        let changes =
-            [Change::Topic, Change::Topic, Change::Role, Change::Leaves, Change::Dies, Change::DiesAndMoves];
+        let changes = [
+            Change::Topic,
+            Change::Topic,
+            Change::Deletion,
+            Change::Role,
+            Change::Leaves,
+            Change::Dies,
+            Change::DiesAndMoves,
+        ];
         let change = self.dice.pick(&changes).unwrap();
         let after = self.dice.ms(300, 1_500);
         self.schedule(world, after, Action::ChangeBroker(broker, change));
@@ -348,6 +356,8 @@ impl Faults {
                 self.schedule(world, duration.min(Duration::from_secs(1)), Action::StartBroker(broker));
             }
             BrokerFault::ChangesTopic => world.brokers[broker].change_topic(),
+            BrokerFault::ChangesTwoTopics => (0..2).for_each(|_| world.brokers[broker].change_topic()),
+            BrokerFault::DeletesTopic => world.brokers[broker].delete_topic(&world.outside),
             BrokerFault::Reconnects => world.brokers[broker].reconnect(node, self.dice.chance(50)),
             BrokerFault::ReconnectsToAll => {
                 let overlaps = self.dice.chance(50);
@@ -411,9 +421,10 @@ impl Faults {
 }
 
 impl Change {
-    fn apply(self, broker: &mut Broker, now: Moment) {
+    fn apply(self, broker: &mut Broker, host: &Host, now: Moment) {
         match self {
             Self::Topic => broker.change_topic(),
+            Self::Deletion => broker.delete_topic(host),
             Self::Role => broker.change_role(),
             Self::Leaves => broker.shut_down(now),
             Self::Dies => broker.die(now, true),
@@ -447,7 +458,9 @@ impl Action {
                 world.nodes.iter().for_each(|other| other.transfer_leadership_to(node))
             }
             Self::Reconnect(broker, node, overlaps) => world.brokers[broker].reconnect(node, overlaps),
-            Self::ChangeBroker(broker, change) => change.apply(&mut world.brokers[broker], now),
+            Self::ChangeBroker(broker, change) => {
+                change.apply(&mut world.brokers[broker], &world.outside, now)
+            }
             Self::SlowDisks(duration) => world.slow_down_disks(duration),
             Self::Space(node, level, is_full) => world.node(node).disk.set_space(level, is_full),
             Self::PacketLoss(permille) => world.network.lock().conditions.lost_permille = permille,

@@ -5,6 +5,7 @@ use raft_namesrv::broker_requests::{BrokerHeader, TopicTable};
 use raft_namesrv::wire::RemotingCommand;
 use raft_namesrv::wire::codes::request as code;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use storage::command::DataVersion;
 use storage::route_info::BrokerKey;
 
@@ -23,7 +24,7 @@ pub(crate) fn topic(name: &str, number: u64) -> String {
     format!("{name}_t{number}")
 }
 
-/// Topics per broker group.
+/// The topics that a broker group always has, besides the one with its name.
 pub(crate) const TOPICS: u64 = 3;
 
 /// A broker's data version.
@@ -33,6 +34,10 @@ pub(crate) struct Version {
     pub(crate) counter: u64,
     /// Each increment changes a slave's broker id, as in controller mode.
     pub(crate) state: u64,
+    /// Counts what else advances the data version: deletions, and the parts of split registrations.
+    pub(crate) serial: u64,
+    /// The number of a topic that only this process has, until it is deleted.
+    pub(crate) own_topic: Option<u64>,
 }
 
 impl Version {
@@ -46,8 +51,8 @@ impl Version {
         self.counter - (self.counter + TOPICS - topic) % TOPICS
     }
 
-    fn data(self) -> DataVersion {
-        let counter = self.counter.cast_signed();
+    pub(crate) fn data(self) -> DataVersion {
+        let counter = (self.counter * 100_000 + self.serial).cast_signed();
         DataVersion {
             counter,
             state_version: self.state.cast_signed(),
@@ -56,7 +61,7 @@ impl Version {
     }
 
     fn json(self) -> Value {
-        json!({"counter": self.counter, "stateVersion": self.state, "timestamp": self.data().timestamp})
+        json!({"counter": self.data().counter, "stateVersion": self.state, "timestamp": self.data().timestamp})
     }
 }
 
@@ -66,6 +71,9 @@ pub(crate) enum Extent {
     Full,
     /// Only the topic that changed last.
     Increment,
+    /// `enableSplitRegistration`: the first two topics, and then the rest.
+    FirstPart,
+    LastPart,
 }
 
 impl Identity {
@@ -114,13 +122,38 @@ impl Identity {
             .with("heartbeatTimeoutMillis", &self.timeout_ms.to_string())
     }
 
+    /// `enableSingleTopicRegister`: the topic that changed last, without a version.
+    pub(crate) fn register_topic(&self, client: &mut RemotingClient, version: Version) -> RemotingCommand {
+        let count = version.counter;
+        let queues = json!({"brokerName": self.name, "perm": 6, "readQueueNums": count, "topicSysFlag": 0, "writeQueueNums": count});
+        client
+            .request(
+                code::REGISTER_TOPIC_IN_NAMESRV,
+                &[("topic", &topic(&self.name, version.changed_topic()))],
+            )
+            .with_body(json!({"queueDatas": [queues]}).to_string().into_bytes())
+    }
+
+    /// Returns the queue count of each topic. A slave's are older than any of its master's.
+    pub(crate) fn queues(&self, version: Version) -> BTreeMap<String, u64> {
+        let count =
+            |number| if self.is_master() { version.queues(number) } else { 1 + version.queues(number) % 100 };
+        let lasting = (0..TOPICS).map(|number| (topic(&self.name, number), count(number)));
+        lasting.chain(self.own_topic(version).map(|own| (own, 1))).chain([(self.name.clone(), 1)]).collect()
+    }
+
+    pub(crate) fn own_topic(&self, version: Version) -> Option<String> {
+        version.own_topic.filter(|_| self.is_master()).map(|number| format!("{}_x{number}", self.name))
+    }
+
     fn topics(&self, version: Version, extent: Extent) -> TopicTable {
-        let listed =
-            (0..TOPICS).filter(|number| extent == Extent::Full || *number == version.changed_topic());
-        let table = TopicTable::new(
-            version.data(),
-            listed.map(|number| (topic(&self.name, number), version.queues(number))),
-        );
+        let listed = self.queues(version).into_iter().enumerate().filter(|(index, (name, _))| match extent {
+            Extent::Full => true,
+            Extent::Increment => *name == topic(&self.name, version.changed_topic()),
+            Extent::FirstPart => *index < 2,
+            Extent::LastPart => *index >= 2,
+        });
+        let table = TopicTable::new(version.data(), listed.map(|(_, queues)| queues));
         // Pad some bodies so that followers leave the parsing to the leader.
         let padding = if version.counter % 4 == 2 { 32 << 10 } else { 0 };
         TopicTable::encoded([table.body(), &b" ".repeat(padding)].concat())

@@ -20,6 +20,7 @@ use crate::invariants::notices::Notices;
 use crate::invariants::one_history::OneHistory;
 use crate::invariants::registered_is_known::RegisteredIsKnown;
 use crate::invariants::routes::{Lookup, Routes};
+use crate::invariants::topics::Deletions;
 use crate::network::Network;
 use crate::reachability::Reachability;
 use raft::{AppliedEntry, NodeId};
@@ -61,6 +62,7 @@ pub(crate) struct Observations {
     pub(crate) dead: DeadLeave,
     pub(crate) known: RegisteredIsKnown,
     pub(crate) newest: NewestWins,
+    pub(crate) deletions: Deletions,
     pub(crate) acknowledged: Acknowledged,
     pub(crate) notices: Notices,
     pub(crate) routes: Routes,
@@ -110,7 +112,7 @@ impl Record {
     }
 
     pub(crate) fn occurred(&self, what: &str) {
-        *self.lock().occurrences.entry(what.to_owned()).or_default() += 1;
+        self.lock().occurred(what);
     }
 
     pub(crate) fn take_violation(&self) -> Option<String> {
@@ -173,6 +175,10 @@ impl Record {
 }
 
 impl Observations {
+    pub(crate) fn occurred(&mut self, what: &str) {
+        *self.occurrences.entry(what.to_owned()).or_default() += 1;
+    }
+
     pub(crate) fn record_verdict(&mut self, verdict: Result<(), String>) {
         if let Err(text) = verdict {
             self.violation.get_or_insert(text);
@@ -190,6 +196,7 @@ impl Observations {
     pub(crate) fn restored(&mut self) {
         self.former = FormerLeader::default();
         self.newest.forget_brokers();
+        self.deletions.restored();
         self.acknowledged.forget_keys();
         self.epochs.forget_revisions();
         self.reachability.forget_leader();
@@ -226,6 +233,7 @@ impl Observations {
             self.removals += u64::from(removed.is_decided());
             if removed.cause != RemovedBy::Moved {
                 self.newest.removed(&removed.key);
+                self.deletions.removed(&removed.key);
             }
             if let RemovedBy::Removal(Cause::Expired { idle_ms }) = removed.cause {
                 self.known.expired(now, Duration::from_millis(idle_ms), &removed.key);
@@ -246,7 +254,7 @@ impl Observations {
         let verdict = self.history.table(node, table);
         self.record_verdict(verdict);
         if table.revision().is_some_and(|id| id.index <= self.checked) {
-            let verdict = self.newest.table(table);
+            let verdict = self.newest.table(table).and(self.deletions.table(table));
             self.record_verdict(verdict);
         }
         if table.revision().is_some_and(|id| id.index == self.checked) {

@@ -8,9 +8,10 @@ use crate::host::Moment;
 use crate::identity::{Extent, Version};
 use crate::network::client_address;
 use crate::record::Observations;
-use crate::remoting_client::RemotingClient;
+use crate::remoting_client::{RemotingClient, call_once};
 use raft::NodeId;
 use raft_namesrv::wire::RemotingCommand;
+use raft_namesrv::wire::codes::request::DELETE_TOPIC_IN_NAMESRV;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -45,6 +46,8 @@ struct Session<'a> {
     in_flight: BTreeMap<i32, InFlight>,
     /// The version that each broker in the process last registered.
     registered_versions: Vec<Option<Version>>,
+    /// When each broker sent the first part of its split registration, if that was acknowledged.
+    first_parts: Vec<Option<Moment>>,
 }
 
 /// A request that awaits its response.
@@ -54,16 +57,17 @@ struct InFlight {
     kind: RequestKind,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RequestKind {
     Registration(Version, Extent),
+    SingleTopic(Version),
     Query,
     Heartbeat,
 }
 
 impl InFlight {
     fn is_registration(&self) -> bool {
-        matches!(self.kind, RequestKind::Registration(..))
+        matches!(self.kind, RequestKind::Registration(..) | RequestKind::SingleTopic(_))
     }
 
     fn has_timed_out(&self, now: Moment) -> bool {
@@ -97,6 +101,26 @@ impl ProcessState {
         }
     }
 
+    /// Each part of a split registration has a version of its own.
+    fn part(&self, extent: Extent) -> RequestKind {
+        let mut version = self.version.lock().unwrap();
+        version.serial += 1;
+        RequestKind::Registration(*version, extent)
+    }
+
+    /// Deletes a topic at one node after another, for as long as it is routed.
+    pub(super) async fn keep_deleted(self: Arc<Self>, topic: String) {
+        let request = RemotingCommand::request(DELETE_TOPIC_IN_NAMESRV, 1).with("topic", &topic);
+        loop {
+            for node in self.record.nodes() {
+                if self.record.lock().deletions.is_routed(&topic) {
+                    call_once(&self.network, self.clock, node, &request).await;
+                }
+            }
+            sleep(HEARTBEAT_INTERVAL / 4).await;
+        }
+    }
+
     fn close(&self, connection: Connection) {
         let mut observed = self.record.lock();
         for broker in &self.brokers {
@@ -112,6 +136,9 @@ impl<'a> Session<'a> {
         old: Option<Connection>,
         dice: &mut Dice,
     ) -> Self {
+        // A new connection is no reason to register, so changes made without one are lost.
+        let registered =
+            (!state.settings.forces && connection.number > 0).then(|| *state.version.lock().unwrap());
         Self {
             state,
             connection,
@@ -122,7 +149,8 @@ impl<'a> Session<'a> {
             increments: dice.chance(70),
             beats: 0,
             in_flight: BTreeMap::new(),
-            registered_versions: vec![None; state.brokers.len()],
+            registered_versions: vec![registered; state.brokers.len()],
+            first_parts: vec![None; state.brokers.len()],
         }
     }
 
@@ -165,9 +193,8 @@ impl<'a> Session<'a> {
                     return Ok(overlaps);
                 }
                 for broker in 0..self.state.brokers.len() {
-                    let (kind, request) = self.next_request(broker);
-                    self.in_flight.insert(request.opaque, InFlight { at: now, broker, kind });
-                    self.connection.client.send(&request).await?;
+                    let kind = self.next_request(broker);
+                    self.send(broker, kind).await?;
                 }
                 self.beats += 1;
                 if self.beats >= self.close_old_after {
@@ -177,7 +204,15 @@ impl<'a> Session<'a> {
             let Ok(response) = timeout_at(clock.instant(next), self.connection.client.next()).await else {
                 continue;
             };
-            self.handle_response(&response?);
+            let response = response?;
+            let Some(sent) = self.in_flight.remove(&response.opaque) else { continue };
+            self.handle_response(&sent, &response);
+            if matches!(sent.kind, RequestKind::Registration(_, Extent::FirstPart))
+                && !self.state.hung.load(Ordering::Relaxed)
+            {
+                self.first_parts[sent.broker] = (response.code == 0).then_some(sent.at);
+                self.send(sent.broker, self.state.part(Extent::LastPart)).await?;
+            }
         }
     }
 
@@ -191,35 +226,65 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    fn next_request(&mut self, broker: usize) -> (RequestKind, RemotingCommand) {
-        let version = *self.state.version.lock().unwrap();
-        let identity = &self.state.brokers[broker];
-        let client = &mut self.connection.client;
-        let registering = self.in_flight.values().any(|sent| sent.broker == broker && sent.is_registration());
-        let due = |beats: u64| {
-            beats.is_multiple_of(BEATS_PER_REGISTRATION) || Some(version) != self.registered_versions[broker]
+    async fn send(&mut self, broker: usize, kind: RequestKind) -> io::Result<()> {
+        let (identity, client) = (&self.state.brokers[broker], &mut self.connection.client);
+        let request = match kind {
+            RequestKind::Registration(version, extent) => identity.register(client, version, extent),
+            RequestKind::SingleTopic(version) => identity.register_topic(client, version),
+            RequestKind::Query => identity.query(client, *self.state.version.lock().unwrap()),
+            RequestKind::Heartbeat => identity.heartbeat(client),
         };
-        if !registering && self.beats.checked_sub(self.weak_for).is_some_and(due) {
-            let before = self.registered_versions[broker].replace(version);
-            let is_change = before.is_some_and(|before| before != version && before.state == version.state);
-            let extent = if self.increments && is_change { Extent::Increment } else { Extent::Full };
-            return (RequestKind::Registration(version, extent), identity.register(client, version, extent));
-        }
-        if self.queries {
-            return (RequestKind::Query, identity.query(client, version));
-        }
-        (RequestKind::Heartbeat, identity.heartbeat(client))
+        self.in_flight.insert(request.opaque, InFlight { at: self.state.clock.now(), broker, kind });
+        client.send(&request).await
     }
 
-    fn handle_response(&mut self, response: &RemotingCommand) {
-        let Some(sent) = self.in_flight.remove(&response.opaque).filter(|_| response.code == 0) else {
-            return;
+    fn next_request(&mut self, broker: usize) -> RequestKind {
+        let (version, settings) = (*self.state.version.lock().unwrap(), self.state.settings);
+        let heartbeat = if self.queries { RequestKind::Query } else { RequestKind::Heartbeat };
+        let registering = self.in_flight.values().any(|sent| sent.broker == broker && sent.is_registration());
+        let Some(beats) = self.beats.checked_sub(self.weak_for).filter(|_| !registering) else {
+            return heartbeat;
         };
+        let is_due = beats.is_multiple_of(BEATS_PER_REGISTRATION);
+        match self.registered_versions[broker].replace(version).filter(|before| before.state == version.state)
+        {
+            Some(before) if before.counter == version.counter && !is_due => heartbeat,
+            Some(before) if before.counter == version.counter && !settings.forces => RequestKind::Query,
+            Some(before) if before.counter != version.counter && self.increments => {
+                if settings.sends_single_topics && self.state.brokers[broker].is_master() {
+                    RequestKind::SingleTopic(version)
+                } else if settings.splits {
+                    self.state.part(Extent::Increment)
+                } else {
+                    RequestKind::Registration(version, Extent::Increment)
+                }
+            }
+            _ if settings.splits => self.state.part(Extent::FirstPart),
+            _ => RequestKind::Registration(version, Extent::Full),
+        }
+    }
+
+    fn handle_response(&mut self, sent: &InFlight, response: &RemotingCommand) {
         let node = self.connection.node;
         let now = self.state.clock.now();
         let broker = &self.state.brokers[sent.broker];
         let key = &broker.key;
         let mut observed = self.state.record.lock();
+        if sent.is_registration() {
+            observed.log(now, || {
+                format!(
+                    "node {node} answers {} to {} for {:?} of {:?}",
+                    response.code, key.address, sent.kind, sent.at
+                )
+            });
+        }
+        if response.code != 0 {
+            return;
+        }
+        if matches!(sent.kind, RequestKind::SingleTopic(_)) {
+            // It names no broker, so it is no heartbeat.
+            return observed.occurred("single-topic registration");
+        }
         observed.living.answered(key, (node, self.connection.number));
         let Observations { dead, reachability, .. } = &mut *observed;
         dead.leases.answered(key, node, reachability);
@@ -230,14 +295,26 @@ impl<'a> Session<'a> {
                     observed.record_verdict(verdict);
                 }
                 observed.answered(sent.at, now, node, key);
-                observed.registered(now, node, broker);
-                observed.living.registered(sent.at, key, (node, self.connection.number));
+                let has_all_topics = match extent {
+                    Extent::Full => true,
+                    Extent::Increment => !self.state.settings.splits,
+                    Extent::FirstPart => false,
+                    Extent::LastPart => {
+                        observed.occurred("split registration");
+                        self.first_parts[sent.broker].as_ref() > observed.last_removal.get(key)
+                    }
+                };
+                if has_all_topics {
+                    observed.registered(now, node, broker);
+                }
+                observed.living.registered(sent.at, version, key, (node, self.connection.number));
             }
             // The next request will be a registration.
             RequestKind::Query if response.field("changed") == Some("true") => {
                 self.registered_versions[sent.broker] = None
             }
-            RequestKind::Query | RequestKind::Heartbeat => {}
+            RequestKind::Query if !self.state.settings.forces => observed.occurred("spared registration"),
+            RequestKind::SingleTopic(_) | RequestKind::Query | RequestKind::Heartbeat => {}
         }
     }
 }

@@ -19,6 +19,7 @@
 //! broker is removed from its id at most once per role change.
 
 use crate::host::Moment;
+use crate::identity::Version;
 use crate::network::{Disconnect, HostId};
 use crate::reachability::Reachability;
 use crate::record::Removed;
@@ -52,9 +53,9 @@ pub(crate) struct LiveBroker {
     role_changes: u64,
     /// When the latest acknowledged registration was sent.
     last_registration: Moment,
-    /// Connections that the broker considers open and has had a response on, and whether it has registered on
-    /// each.
-    sessions: BTreeMap<Connection, bool>,
+    /// Connections that the broker considers open and has had a response on, and the version that it has last
+    /// registered on each.
+    sessions: BTreeMap<Connection, Option<Version>>,
     covered_since: Option<Moment>,
     uncovered_since: Option<Moment>,
     last_uncovered: Option<(Moment, Moment)>,
@@ -94,11 +95,17 @@ impl LivingStay {
     }
 
     /// Records that a registration sent at `sent` was acknowledged.
-    pub(crate) fn registered(&mut self, sent: Moment, key: &BrokerKey, connection: Connection) {
+    pub(crate) fn registered(
+        &mut self,
+        sent: Moment,
+        version: Version,
+        key: &BrokerKey,
+        connection: Connection,
+    ) {
         if let Some(broker) = self.brokers.get_mut(key) {
             broker.registered = true;
             broker.last_registration = broker.last_registration.max(sent);
-            broker.sessions.insert(connection, true);
+            broker.sessions.insert(connection, Some(version));
         }
     }
 
@@ -192,12 +199,12 @@ impl LivingStay {
 impl LiveBroker {
     /// Whether the broker has registered on a connection that is still open.
     pub(crate) fn has_strong_session(&self) -> bool {
-        self.sessions.values().any(|strong| *strong)
+        self.sessions.values().any(Option::is_some)
     }
 
-    /// Whether the broker has registered on an open connection to a node other than `node`.
-    pub(crate) fn has_strong_session_except_at(&self, node: NodeId) -> bool {
-        self.sessions.iter().any(|((at, _), strong)| *at != node && *strong)
+    /// Whether the broker has registered `version` on an open connection to a node other than `node`.
+    pub(crate) fn has_registered_except_at(&self, version: Version, node: NodeId) -> bool {
+        self.sessions.iter().any(|((at, _), last)| *at != node && *last == Some(version))
     }
 
     fn uncovered(&mut self, now: Moment) {

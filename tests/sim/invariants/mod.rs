@@ -19,3 +19,4 @@ pub(crate) mod overrides;
 pub(crate) mod progress;
 pub(crate) mod registered_is_known;
 pub(crate) mod routes;
+pub(crate) mod topics;

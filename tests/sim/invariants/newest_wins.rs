@@ -47,9 +47,10 @@ impl NewestWins {
         self.index = index;
         let mut before = std::mem::take(&mut self.brokers);
         for (key, live) in table.live_brokers() {
-            let queues =
-                (0..TOPICS).filter_map(|number| table.queue(&topic(&live.broker, number), &live.broker));
-            let queues = queues.filter(|_| live.id == 0).map(|queues| i64::from(queues.read)).collect();
+            let count = |number| {
+                table.queue(&topic(&live.broker, number), &live.broker).map_or(0, |queues| queues.read)
+            };
+            let queues = (0..TOPICS).filter(|_| live.id == 0).map(|number| count(number).into()).collect();
             let current = Registered { counter: live.data_version.counter, queues, has_left: false };
             if let Some(previous) = before.remove(key).filter(|previous| !previous.has_left)
                 && (current.counter < previous.counter

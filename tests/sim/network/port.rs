@@ -39,7 +39,8 @@ impl ClientListener for SimListener {
     async fn accept(&self) -> io::Result<(SimStream, SocketAddr)> {
         let SimPort { network, host_id, clock } = &self.0;
         let (stream, from) = network.accept(&client_address(*host_id), *clock).await;
-        Ok((stream, SocketAddr::from(([10, 0, 0, u8::try_from(from).unwrap_or(255)], 4_000))))
+        let port = 1_024 + u16::try_from(stream.wire % 60_000).unwrap();
+        Ok((stream, SocketAddr::from(([10, 0, 0, u8::try_from(from).unwrap_or(255)], port))))
     }
 }
 

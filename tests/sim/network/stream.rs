@@ -17,7 +17,7 @@ use tokio::time::Sleep;
 
 pub(crate) struct SimStream {
     network: Arc<Network>,
-    wire: u64,
+    pub(super) wire: u64,
     end: EndIndex,
     clock: Clock,
     /// Fires when the next data arrives.

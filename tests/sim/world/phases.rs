@@ -8,7 +8,7 @@ use crate::dice::Dice;
 use crate::faults::Faults;
 use crate::invariants::dead_leave::SETTLE_TIME;
 use crate::invariants::one_process::ALERT_DURATION;
-use crate::invariants::{guard_keeps, progress};
+use crate::invariants::{guard_keeps, progress, topics};
 use crate::runbooks::{Runbook, Task};
 use crate::{clients, operator};
 use raft::NodeId;
@@ -44,6 +44,7 @@ impl World {
         let longest = self.brokers.iter().map(|broker| broker.timeout).max().unwrap_or_default();
         let limit = PROGRESS_WITHIN + longest + self.record.lock().dead.extra_time;
         self.await_progress("after the faults", limit)?;
+        self.await_topics("after the faults", limit)?;
         let backup = self.table();
         self.fail_masters(seed)?;
         let can_spare_one = self.roster().newest_voters().len() >= 3;
@@ -82,12 +83,14 @@ impl World {
         self.record.lock().notices.calm(Some(self.now));
         self.brokers[0].die(self.now, true);
         self.brokers[usize::try_from(VANISHING_BROKER).unwrap()].die(self.now, false);
-        self.brokers[2].change_topic();
+        // The first change is lost, unless a full registration brings it.
+        (0..2).for_each(|_| self.brokers[2].change_topic());
         self.calm(if self.next_transfer.is_some() { VANISH_DETECTED_WITHIN } else { CALM_FOR })?;
         // Stop the churn: a silent broker can only expire, and leader changes within the grace period keep
         // extending its lease.
         self.next_transfer = None;
         self.await_progress("at the end", limit)?;
+        self.await_topics("at the end", limit)?;
         self.await_groups("at the end")?;
         if is_restored(seed) {
             self.restore(seed, &backup, limit)?;
@@ -313,14 +316,19 @@ impl World {
             self.calm(between)?;
         }
         let broker = &mut self.brokers[0];
-        let mut keys: Vec<_> = if broker.is_alive() { broker.keys().collect() } else { Vec::new() };
-        // If only the leader had a session with the broker, the survivors see no disconnect and must wait for
-        // its timeout.
+        let mut keys: Vec<_> =
+            broker.masters().map(|(master, version)| (master.key.clone(), version)).collect();
+        // If only the leader got the broker's last registration, the survivors must wait for its timeout.
         let live_broker = |key: &BrokerKey| self.record.lock().living.brokers.get(key).cloned();
-        keys.retain(|key| live_broker(key).is_some_and(|live| live.has_strong_session_except_at(leader)));
+        keys.retain(|(key, version)| {
+            live_broker(key).is_some_and(|live| live.has_registered_except_at(*version, leader))
+        });
         broker.die(self.now, true);
         let died = self.now;
-        let closed = keys.into_iter().filter(|key| self.record.lock().dead.closed_its_connections(key));
+        let closed = keys
+            .into_iter()
+            .map(|(key, _)| key)
+            .filter(|key| self.record.lock().dead.closed_its_connections(key));
         let closed: Vec<_> = closed.collect();
         if broker_first {
             self.calm(between)?;
@@ -377,11 +385,23 @@ impl World {
 
     /// Steps until the progress check passes, or fails after `within`.
     pub(super) fn await_progress(&mut self, when: &str, within: Duration) -> Result<(), String> {
+        self.await_check(when, within, |world| progress::check(&world.nodes, &world.record.lock()))
+    }
+
+    pub(super) fn await_topics(&mut self, when: &str, within: Duration) -> Result<(), String> {
+        self.await_check(when, within, |world| topics::check_converged(&world.brokers, &world.table()))
+    }
+
+    fn await_check(
+        &mut self,
+        when: &str,
+        within: Duration,
+        check: impl Fn(&Self) -> Result<(), String>,
+    ) -> Result<(), String> {
         let begin = self.now;
         loop {
             self.step()?;
-            let verdict = progress::check(&self.nodes, &self.record.lock());
-            match verdict {
+            match check(self) {
                 Ok(()) => return Ok(()),
                 Err(missing) if self.now > begin + within => {
                     return Err(format!("no progress {when} within {within:?}: {missing}"));

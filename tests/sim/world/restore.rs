@@ -50,6 +50,7 @@ impl World {
             self.finish(Runbook::new(Task::AddVoter, Dice::of(seed, "restore", number), self))?;
         }
         self.await_progress("after a restore", limit)?;
+        self.await_topics("after a restore", limit)?;
         let restored = self.table();
         let mut keys = saved.kv_namespaces().flat_map(|(_, keys)| keys.iter().map(|(key, _)| key));
         if let Some(key) = keys.find(|key| saved.kv(NAMESPACE, key) != restored.kv(NAMESPACE, key)) {

@@ -10,6 +10,7 @@ use std::cell::LazyCell;
 use storage::command::{
     Basis, DataVersion, MASTER_ID, Name, PERM_READ, PERM_WRITE, QueueConfig, Registration,
 };
+use storage::deliberate_bug::Bug;
 use storage::outcome::{Event, PermissionCause};
 use storage::route_info::BrokerKey;
 use storage::{Position, RouteInfo};
@@ -63,7 +64,7 @@ impl Mismatch {
         key: &BrokerKey,
         sent: &Registration,
     ) -> Remedy {
-        if sender.session.coverage(table, key) == Coverage::Complete {
+        if sender.session.coverage(table, key) == Coverage::Complete || Bug::LostChangeStaysLost.is_on() {
             Remedy::Ignore
         } else if self.set_by > sender.sent_after(key) || is_late_registration(sender, table, sent) {
             Remedy::Wait

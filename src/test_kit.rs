@@ -5,12 +5,16 @@ pub use crate::run::assembly::{Assembled, Parts};
 pub use crate::run::background::Outbox;
 pub use crate::server::port::{ClientListener, ClientPort};
 
+use crate::controller::Caller;
 use crate::node::{NodeConfig, RunError, RunningNode};
 use crate::run::assembly::{self, Machine};
 use crate::run::consensus_runtime::ConsensusRuntime;
 use crate::security::credentials::Credentials;
 use std::sync::Arc;
+use std::time::Duration;
+use storage::command::Name;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// Starts a node without an HTTP port or TLS, on the caller's single-threaded runtime.
 ///
@@ -37,4 +41,36 @@ pub async fn drain(running: &RunningNode, force: bool) -> Result<(), String> {
 /// Undoes [`drain`].
 pub async fn undrain(running: &RunningNode) {
     running.undrain("test".into()).await;
+}
+
+/// Runs `controller elect`, as with brokers that do not answer the node's questions.
+///
+/// # Errors
+/// The election was refused, or its outcome is unknown.
+pub async fn elect(running: &RunningNode, broker: &Name, id: Option<i64>, force: bool) -> Result<(), String> {
+    let controller = &running.service.controller;
+    let result = if force {
+        controller.elect(broker, id, force, &operator()).await.map(drop)
+    } else {
+        controller.switch_over(broker, id, Duration::ZERO, &operator()).await.map(drop)
+    };
+    result.map_err(|error| error.to_string())
+}
+
+/// Imports a group. `source` is the field of that name in `POST /api/v1/controller/import`.
+///
+/// # Errors
+/// The import was refused, or its outcome is unknown.
+pub async fn import(running: &RunningNode, broker: &Name, source: serde_json::Value) -> Result<(), String> {
+    let source = serde_json::from_value(source).map_err(|error| error.to_string())?;
+    let result = running.service.controller.import(broker, &source, false, &operator()).await;
+    result.map(drop).map_err(|error| error.to_string())
+}
+
+fn operator() -> Caller<'static> {
+    Caller {
+        peer: "test".into(),
+        is_permitted: &|_| true,
+        deadline: Instant::now() + Duration::from_millis(2_500),
+    }
 }

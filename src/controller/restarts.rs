@@ -4,6 +4,7 @@
 use super::observed::Observed;
 use crate::liveness::{Heartbeat, Link, STARTING_GAPS};
 use storage::controller::{Candidate, GroupPhase};
+use storage::deliberate_bug::Bug;
 
 /// How many heartbeat timeouts a restarted member waits for the other replicas.
 pub(super) const WAIT_TIMEOUTS: u32 = 6;
@@ -26,6 +27,7 @@ pub(super) fn is_news(seen: &Observed<'_>, id: i64) -> bool {
     is_watched && has_copy_to_lose && seen.table.keeps_group_notes() && !seen.is_outdated() && !seen.has_restarted(id)
         // No broker starts that fast, so the request was delayed.
         && !seen.is_beating(id)
+        && !Bug::RestartIsTrusted.is_on()
 }
 
 /// Returns the first candidate that is a member and has run without a break.

@@ -39,6 +39,8 @@ pub enum Bug {
     RestoreTrustsBackup,
     /// A topic change that no node received is never repaired.
     LostChangeStaysLost,
+    /// The controller takes a member that has restarted for in sync.
+    RestartIsTrusted,
 }
 
 #[cfg(feature = "test-kit")]

@@ -149,7 +149,8 @@ impl Broker {
         let mut dice = Dice::of(self.seed, "broker settings", self.number);
         let settings = Settings {
             forces: dice.chance(60),
-            splits: dice.chance(12),
+            // On a shared connection, a node cannot tell which request is late (`docs/guarantees.md`).
+            splits: dice.chance(12) && self.brokers.len() == 1,
             sends_single_topics: dice.chance(25),
         };
         let mut observed = record.lock();
@@ -233,7 +234,7 @@ impl Broker {
         let mut record = state.record.lock();
         let noticed = noticed && record.reachability.disconnects_are_trusted(now);
         for broker in &self.brokers {
-            // A disconnect only counts for a session on which the broker has registered.
+            // A disconnect only counts for a session that has the broker's newest registration.
             let strong = record.living.died(&broker.key).is_some_and(|broker| broker.has_strong_session());
             let kind = match (noticed && strong, closes_connections) {
                 (true, true) if now >= previously_vanished_until => DeathKind::Closed,

@@ -1,16 +1,23 @@
 //! Simulated brokers in controller mode, called replicas as in the controller.
 //!
-//! - `state`: what a replica knows and stores, and how a master replicates and acknowledges messages.
+//! - `state`, `store`, `sets`: what a replica knows and stores.
+//! - `sends`, `replication`: how messages are accepted, copied and acknowledged.
+//! - `migration`: groups that come from another controller.
 //! - `link`, `protocol`: its connections to the nodes, and its requests to the controller.
 //! - `faults`: what happens to replicas during the fault phase.
 
 mod faults;
 mod link;
+mod migration;
 mod protocol;
+mod replication;
+mod sends;
+mod sets;
 mod state;
+mod store;
 
-pub(crate) use faults::ReplicaFaults;
-pub(crate) use state::{Message, State, View};
+pub(crate) use faults::{ReplicaFault, ReplicaFaults};
+pub(crate) use state::{State, View};
 
 use crate::dice::Dice;
 use crate::host::{Clock, Host, Moment};
@@ -37,6 +44,27 @@ const REPLICATION_INTERVAL: Duration = Duration::from_millis(100);
 /// Whether a seed runs with the controller.
 pub(crate) fn has_controller(seed: u64) -> bool {
     seed % 3 == 2
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Release {
+    V533,
+    #[default]
+    V550,
+}
+
+/// What all replicas of a run have in common.
+#[derive(Debug, Clone, Copy, Default)]
+struct Settings {
+    release: Release,
+    /// `allAckInSyncStateSet`.
+    awaits_whole_set: bool,
+    /// `minInSyncReplicas`.
+    min_in_sync: usize,
+    /// `inSyncReplicas`.
+    in_sync_replicas: usize,
+    /// Registrations have `stateVersion` 0, as with a RocksDB store.
+    hides_epoch: bool,
 }
 
 /// A notice (code 1008) as a node issued it.
@@ -90,13 +118,21 @@ impl Groups {
         let sizes = if has_controller(seed) { sizes } else { &[] };
         let names: Vec<Name> = (0..sizes.len()).map(|number| format!("g{number}").into()).collect();
         let timeout = dice.ms(TIMEOUT_MS.0, TIMEOUT_MS.1);
+        let settings = Settings {
+            release: dice.pick(&[Release::V533, Release::V550]).unwrap(),
+            awaits_whole_set: dice.chance(85),
+            min_in_sync: dice.pick(&[1, 1, 2]).unwrap(),
+            in_sync_replicas: dice.pick(&[1, 2]).unwrap(),
+            hides_epoch: dice.chance(20),
+        };
+        record.lock().log(Moment::ZERO, || format!("the groups {names:?} have {settings:?}"));
         let replica = |(group, host_id): (&Name, HostId)| Replica {
             shared: Arc::new(Shared {
                 group: group.clone(),
                 address: format!("10.2.0.{host_id}:10911").into(),
                 host_id,
                 timeout,
-                state: Mutex::default(),
+                state: Mutex::new(State { settings, ..State::default() }),
                 clock,
                 network: Arc::clone(network),
                 record: Arc::clone(record),
@@ -111,7 +147,7 @@ impl Groups {
         };
         let members = names.iter().zip(sizes).flat_map(|(name, size)| std::iter::repeat_n(name, *size));
         let replicas = members.zip(FIRST_HOST_ID..).map(replica).collect();
-        let lost_notices_percent = dice.pick(&[0, 30, 90]).unwrap();
+        let lost_notices_percent = dice.pick(&[0, 0, 30, 90, 100]).unwrap();
         Self { dice, names, replicas, timeout, lost_notices_percent, next_replication: Moment::ZERO }
     }
 
@@ -135,9 +171,7 @@ impl Groups {
         }
         if now >= self.next_replication {
             self.next_replication = now + REPLICATION_INTERVAL;
-            for master in 0..self.replicas.len() {
-                self.replicate(now, master, record);
-            }
+            self.replicate(now, record);
         }
     }
 
@@ -150,33 +184,13 @@ impl Groups {
         let verdict = observed.epochs.announced(&target.shared.group, &view);
         observed.record_verdict(verdict);
         let arrives = !self.dice.chance(self.lost_notices_percent)
+            && target.state().process.is_listening
             && target.shared.network.linked(notice.node, target.shared.host_id);
         observed.log(now, || format!("notice to {} (arrives: {arrives}): {view:?}", notice.address));
         if arrives {
             let delay = if self.dice.chance(90) { self.dice.ms(0, 50) } else { self.dice.ms(200, 3_000) };
             target.inbox.push((now + delay, view));
         }
-    }
-
-    /// Lets a master accept a message, serve its slaves, and acknowledge what its whole set has.
-    fn replicate(&mut self, now: Moment, index: usize, record: &Record) {
-        let replica = &self.replicas[index];
-        let mut master = replica.state();
-        if !master.is_running() || !master.is_master() {
-            return;
-        }
-        if self.dice.chance(50) {
-            master.append(self.dice.next());
-        }
-        for (_, other) in self.replicas.iter().enumerate().filter(|(other, _)| *other != index) {
-            if other.shared.group == replica.shared.group && now >= other.stalled_until {
-                let batch = usize::try_from(self.dice.within(0, 4).pow(3)).unwrap();
-                master.serve(now, &mut other.state(), batch);
-            }
-        }
-        let mut observed = record.lock();
-        let verdict = observed.in_sync.acknowledged(&replica.shared.group, master.acknowledge());
-        observed.record_verdict(verdict);
     }
 }
 
@@ -190,8 +204,12 @@ impl Shared {
         observed.log(observed.now, || format!("replica {} of {} {}", self.address, self.group, text()));
     }
 
+    fn ha_address(&self) -> String {
+        self.address.replace(":10911", ":10912")
+    }
+
     fn learn(&self, now: Moment, view: &View) {
-        if self.state().learn(now, view) {
+        if self.state().change_role(now, view) {
             self.log(|| format!("takes its role from {view:?}"));
         }
     }
@@ -217,6 +235,7 @@ impl Replica {
         self.processes += 1;
         let shared = &self.shared;
         shared.log(|| "starts".into());
+        shared.state().has_vanished = false;
         shared.network.power_on(shared.host_id);
         let requests = protocol::run(Arc::clone(shared), self.dice(0));
         self.tasks.push(host.spawn(Arc::clone(shared).unless_hung(requests)));
@@ -246,7 +265,15 @@ impl Replica {
         }
         self.tasks.drain(..).for_each(|task| task.abort());
         self.inbox.clear();
-        self.state().end_process();
+        self.state().process = state::Process::default();
+        self.state().has_vanished |= !closes_connections;
+        self.shared.record.lock().healthy.failed(&self.shared.address);
+    }
+
+    /// Unregisters for good and refuses messages. The caller ends the process a few seconds later.
+    fn begin_shutdown(&self) {
+        self.state().process.is_stopping = true;
+        self.state().order_all(|| link::Order::Unregister);
         self.shared.record.lock().healthy.failed(&self.shared.address);
     }
 
@@ -277,7 +304,7 @@ impl Replica {
     }
 
     fn receive_notices(&mut self, now: Moment) {
-        if self.inbox.is_empty() || !self.state().is_running() {
+        if self.inbox.is_empty() || !self.state().is_responsive() {
             return;
         }
         for (_, view) in self.inbox.extract_if(.., |(at, _)| *at <= now) {

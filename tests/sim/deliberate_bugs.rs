@@ -123,3 +123,13 @@ fn restore_trusts_backup() {
 fn lost_change_stays_lost() {
     assert_caught_by(Bug::LostChangeStaysLost, 0..SEEDS_MAX, "has the queues");
 }
+
+#[test]
+#[ignore = "runs many seeds; CI runs it"]
+fn restart_is_trusted() {
+    assert_caught_by(
+        Bug::RestartIsTrusted,
+        (0..SEEDS_MAX).filter(|seed| has_controller(*seed)),
+        "lacks the acknowledged",
+    );
+}

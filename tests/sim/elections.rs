@@ -1,13 +1,12 @@
 //! Follows the controller's decisions in log order, so that each can be checked against the state before it.
 
 use crate::host::Moment;
-use crate::invariants::in_sync;
 use crate::record::Observations;
 use raft::AppliedEntry;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
 use storage::command::Name;
-use storage::controller::{ControlledGroup, ElectionReason, GroupChange, Replica};
+use storage::controller::{ControlledGroup, ElectionReason, GroupChange, GroupPhase, Replica};
 use storage::outcome::Event;
 
 #[derive(Default)]
@@ -31,6 +30,11 @@ impl Elections {
     pub(crate) fn catch_up(&mut self, table: &RouteInfo) {
         self.groups =
             table.controlled_groups().map(|(name, group)| (name.clone(), (**group).clone())).collect();
+    }
+
+    /// Whether the group's state is that of a backup, on which the controller does not act.
+    pub(crate) fn is_restored(&self, group: &Name) -> bool {
+        self.groups.get(group).is_some_and(|group| matches!(group.phase, GroupPhase::Restored { .. }))
     }
 
     fn apply(&mut self, name: &Name, change: &GroupChange) {
@@ -66,9 +70,17 @@ impl Observations {
             let Event::GroupChanged { broker, change } = event else { continue };
             self.log(now, || format!("{broker} at {}: {change}", entry.id));
             let before = self.elections.groups.entry(broker.clone()).or_default();
-            let verdict = in_sync::check_winner(broker, before, change);
+            let verdict = self.in_sync.check_winner(broker, before, change);
             let verdict = verdict.and(self.healthy.check(broker, before, change));
             self.record_verdict(verdict);
+            match &**change {
+                GroupChange::FenceConfirmed { .. } => self.occurred("confirmed fence"),
+                GroupChange::Imported { .. } => self.occurred("import"),
+                GroupChange::MasterElected(election) if election.is_unclean => {
+                    self.occurred("unclean election")
+                }
+                _ => {}
+            }
             self.elections.apply(broker, change);
         }
     }

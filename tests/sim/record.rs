@@ -14,7 +14,7 @@ use crate::invariants::former_leader::FormerLeader;
 use crate::invariants::healthy_master::HealthyMaster;
 use crate::invariants::in_sync::InSync;
 use crate::invariants::living_stay::LivingStay;
-use crate::invariants::master_route;
+use crate::invariants::master_route::MasterRoute;
 use crate::invariants::newest_wins::NewestWins;
 use crate::invariants::notices::Notices;
 use crate::invariants::one_history::OneHistory;
@@ -68,6 +68,7 @@ pub(crate) struct Observations {
     pub(crate) routes: Routes,
     pub(crate) elections: Elections,
     pub(crate) epochs: Epochs,
+    master_route: MasterRoute,
     pub(crate) in_sync: InSync,
     pub(crate) healthy: HealthyMaster,
     /// The controller's notices that have not been sent yet.
@@ -260,7 +261,7 @@ impl Observations {
         if table.revision().is_some_and(|id| id.index == self.checked) {
             self.elections.catch_up(table);
         }
-        let verdict = self.epochs.table(table).and(master_route::check(table));
+        let verdict = self.epochs.table(table).and(self.master_route.check(table));
         self.record_verdict(verdict);
         let brokers: BTreeSet<_> = table.live_brokers().map(|(key, _)| key.clone()).collect();
         let left = self.known.table(now, table.revision().map_or(0, |id| id.index), &brokers);

@@ -1,5 +1,6 @@
 //! One simulation run: a cluster with brokers and clients, first under faults and then without.
 
+mod controller_commands;
 mod evictions;
 mod failovers;
 mod maintenance;

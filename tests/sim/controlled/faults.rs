@@ -1,20 +1,66 @@
 //! Injects faults of replicas, on top of the other faults, and schedules their recovery.
 
 use crate::dice::Dice;
+use crate::faults::kinds::pick;
 use crate::host::Moment;
 use crate::world::World;
 use raft::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::ClusterVersion;
 
 /// Interval between chances to inject a fault.
 const TICK: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReplicaFault {
+    Killed,
+    Vanishes,
+    DiesWithNode,
+    LosesPower,
+    LosesLog,
+    Stops,
+    Freezes,
+    CutFromNode,
+    CutFromAll,
+    Stalls,
+    LinkBreaks,
+    SlowPromotion,
+    Designated,
+    SwitchOver,
+    ForcedElection,
+    ControllerOff,
+}
+
+impl ReplicaFault {
+    pub(crate) const WEIGHTS: &[(Self, usize)] = &[
+        (Self::Killed, 2),
+        (Self::Vanishes, 1),
+        (Self::DiesWithNode, 1),
+        (Self::LosesPower, 2),
+        (Self::LosesLog, 1),
+        (Self::Stops, 2),
+        (Self::Freezes, 2),
+        (Self::CutFromNode, 3),
+        (Self::CutFromAll, 1),
+        (Self::Stalls, 2),
+        (Self::LinkBreaks, 2),
+        (Self::SlowPromotion, 1),
+        (Self::Designated, 2),
+        (Self::SwitchOver, 2),
+        (Self::ForcedElection, 1),
+        (Self::ControllerOff, 1),
+    ];
+}
 
 /// A scheduled step that ends a fault. Replicas are given by their index.
 #[derive(Debug, Clone, Copy)]
 enum Action {
     Start(usize),
+    Exit(usize),
     Wake(usize),
+    Index(usize),
+    ControllerOn,
     Resume(usize),
     Heal(usize, NodeId),
     StartNode(NodeId),
@@ -66,36 +112,74 @@ impl ReplicaFaults {
         let duration =
             if self.dice.chance(40) { self.dice.ms(100, 1_500) } else { self.dice.ms(1_500, 12_000) };
         let until = world.now + duration;
-        let kind = self.dice.within(0, 14);
+        let kind = pick(&mut self.dice, ReplicaFault::WEIGHTS);
+        world.log(|| format!("{kind:?} of replica {index} or {any}, node {node}, for {duration:?}"));
+        // Older clusters trust a replica that has restarted.
+        let is_upgraded = world
+            .nodes
+            .iter()
+            .filter_map(|node| node.node())
+            .any(|node| node.table().cluster_version() >= ClusterVersion::SEVENTH);
         let replicas = &mut world.groups.replicas;
         match kind {
-            0..=3 => {
-                replicas[index].die(kind != 0);
+            ReplicaFault::Killed | ReplicaFault::Vanishes | ReplicaFault::DiesWithNode => {
+                replicas[index].die(kind != ReplicaFault::Vanishes);
                 self.scheduled.push((until, Action::Start(index)));
-                // The replica shared its host with a node.
-                if kind == 3 && world.node(node).is_up() {
-                    world.log(|| format!("node {node} dies with the replica"));
+                if kind == ReplicaFault::DiesWithNode && world.node(node).is_up() {
                     world.node(node).kill();
                     self.scheduled.push((until, Action::StartNode(node)));
                 }
             }
-            4..=5 if replicas[index].state().is_running() => {
+            ReplicaFault::LosesPower if is_upgraded => {
+                replicas[index].die(false);
+                replicas[index].state().store.lose_tail(self.dice.pick(&[1, 3, 20]).unwrap());
+                self.scheduled.push((until, Action::Start(index)));
+            }
+            ReplicaFault::LosesLog if is_upgraded => {
+                replicas[index].die(true);
+                replicas[index].state().store.lose_log();
+                self.scheduled.push((until, Action::Start(index)));
+            }
+            ReplicaFault::Stops if replicas[index].state().is_running() => {
+                replicas[index].begin_shutdown();
+                let exit = world.now + self.dice.ms(1_500, 3_000);
+                self.scheduled.extend([(exit, Action::Exit(index)), (exit + duration, Action::Start(index))]);
+            }
+            ReplicaFault::Freezes if replicas[index].state().is_running() => {
                 replicas[index].hang();
                 self.scheduled.push((until, Action::Wake(index)));
             }
-            6..=9 => {
-                for node in world.record.nodes().into_iter().filter(|other| *other == node || kind == 9) {
+            ReplicaFault::CutFromNode | ReplicaFault::CutFromAll => {
+                let nodes = if kind == ReplicaFault::CutFromAll { world.record.nodes() } else { vec![node] };
+                for node in nodes {
                     replicas[index].cut_from(node, self.dice.chance(70), until);
                     self.scheduled.push((until, Action::Heal(index, node)));
                 }
             }
-            10..=11 => {
+            ReplicaFault::Stalls => {
                 replicas[any].stall_until(until);
                 self.scheduled.push((until, Action::Resume(any)));
             }
-            12..=13 => drop(world.outside.spawn(Arc::clone(&replicas[any].shared).designate(node))),
-            _ => {}
+            ReplicaFault::LinkBreaks => replicas[any].state().process.upstream = None,
+            ReplicaFault::SlowPromotion => {
+                replicas[any].state().indexing_until = until;
+                self.scheduled.push((until, Action::Index(any)));
+            }
+            ReplicaFault::Designated => {
+                drop(world.outside.spawn(Arc::clone(&replicas[any].shared).designate(node)))
+            }
+            ReplicaFault::SwitchOver | ReplicaFault::ForcedElection => {
+                let id = replicas[any].state().id.filter(|_| Some(any) != master);
+                let group = replicas[any].shared.group.clone();
+                world.elect(node, group, id, kind == ReplicaFault::ForcedElection);
+            }
+            ReplicaFault::ControllerOff => {
+                world.switch_controller(false);
+                self.scheduled.push((until, Action::ControllerOn));
+            }
+            _ => return,
         }
+        world.record.occurred(&format!("{kind:?}"));
     }
 }
 
@@ -106,6 +190,9 @@ impl Action {
         let replicas = &mut world.groups.replicas;
         match self {
             Self::Start(index) => replicas[index].start(&world.outside),
+            Self::Exit(index) => replicas[index].die(true),
+            Self::Index(index) => replicas[index].state().indexing_until = now,
+            Self::ControllerOn => world.switch_controller(true),
             Self::Wake(index) => replicas[index].wake(),
             Self::Resume(index) => replicas[index].stalled_until = now,
             Self::Heal(index, node) => {

@@ -1,7 +1,7 @@
 //! A replica's connection to one node. Heartbeats, registrations and controller requests share it, so the
 //! timeout of any request closes it for all of them, as in Java.
 
-use super::{CLUSTER, Shared};
+use super::{CLUSTER, Shared, State};
 use crate::dice::Dice;
 use crate::host::Moment;
 use crate::network::client_address;
@@ -27,14 +27,22 @@ const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(16);
 pub(super) enum Order {
     Heartbeat,
     Register,
+    Unregister,
     Call(RemotingCommand, oneshot::Sender<RemotingCommand>),
+}
+
+enum Purpose {
+    Call(oneshot::Sender<RemotingCommand>),
+    /// With the number of role changes before it.
+    Registration(u64),
+    Unregistration,
 }
 
 struct Link<'a> {
     replica: &'a Shared,
     client: RemotingClient,
-    /// The deadline and the caller of each unanswered request, by opaque.
-    in_flight: BTreeMap<i32, (Moment, Option<oneshot::Sender<RemotingCommand>>)>,
+    /// The deadline and the purpose of each unanswered request, by opaque.
+    in_flight: BTreeMap<i32, (Moment, Purpose)>,
     next_heartbeat: Moment,
     next_registration: Moment,
 }
@@ -74,18 +82,24 @@ impl Shared {
         self.request(code::BROKER_HEARTBEAT)
             .with("brokerAddr", &self.address)
             .with("brokerId", &state.id.unwrap().to_string())
-            .with("epoch", &state.stored_epoch().to_string())
-            .with("maxOffset", &state.log.len().to_string())
+            .with("epoch", &state.store.last_epoch().number.to_string())
+            .with("maxOffset", &state.store.log.len().to_string())
+            .with("confirmOffset", &state.store.confirmed.to_string())
             .with("heartbeatTimeoutMills", &self.timeout.as_millis().to_string())
             .oneway()
     }
 
     fn registration(&self) -> RemotingCommand {
         let state = self.state();
-        let (counter, state_version) = (state.role_changes.cast_signed(), state.view.master_epoch.into());
+        let counter = state.role_changes.cast_signed();
+        let state_version = if state.settings.hides_epoch { 0 } else { state.master_epoch().into() };
         let version = DataVersion { counter, state_version, timestamp: 1_700_000_000_000 + counter };
         let topics =
             TopicTable::new(version, ["a", "b"].map(|suffix| (format!("{}_{suffix}", self.group), 4)));
+        self.header(&state).register(&self.ha_address(), &topics).with("enableActingMaster", "false")
+    }
+
+    fn header(&self, state: &State) -> BrokerHeader {
         let id = if state.is_master() { 0 } else { state.id.unwrap().try_into().unwrap() };
         BrokerHeader {
             cluster: CLUSTER.into(),
@@ -93,8 +107,6 @@ impl Shared {
             address: self.address.to_string(),
             id,
         }
-        .register(&self.address.replace(":10911", ":10912"), &topics)
-        .with("enableActingMaster", "false")
     }
 }
 
@@ -134,22 +146,40 @@ impl Link<'_> {
 
     async fn send(&mut self, order: Order) -> io::Result<()> {
         let now = self.replica.clock.now();
-        let (mut request, limit, caller) = match order {
+        let (mut request, limit, purpose) = match order {
+            Order::Heartbeat if !self.replica.uses_controller() => return Ok(()),
+            Order::Register if self.replica.state().process.is_stopping => return Ok(()),
             Order::Heartbeat => return self.client.send(&self.replica.heartbeat()).await,
             Order::Register => {
                 self.next_registration = now + REGISTRATION_INTERVAL;
-                (self.replica.registration(), REGISTRATION_TIMEOUT, None)
+                (
+                    self.replica.registration(),
+                    REGISTRATION_TIMEOUT,
+                    Purpose::Registration(self.replica.state().role_changes),
+                )
             }
-            Order::Call(request, caller) => (request, REQUEST_TIMEOUT, Some(caller)),
+            Order::Call(request, caller) => (request, REQUEST_TIMEOUT, Purpose::Call(caller)),
+            Order::Unregister => (
+                self.replica.header(&self.replica.state()).unregister(),
+                REQUEST_TIMEOUT,
+                Purpose::Unregistration,
+            ),
         };
         request.opaque = self.client.next_opaque();
-        self.in_flight.insert(request.opaque, (now + limit, caller));
+        self.in_flight.insert(request.opaque, (now + limit, purpose));
         self.client.send(&request).await
     }
 
     fn handle_response(&mut self, response: RemotingCommand) {
-        if let Some((_, Some(caller))) = self.in_flight.remove(&response.opaque) {
-            drop(caller.send(response));
+        let mut state = self.replica.state();
+        match self.in_flight.remove(&response.opaque) {
+            Some((_, Purpose::Call(caller))) => drop(caller.send(response)),
+            Some((_, Purpose::Registration(role))) if role == state.role_changes && state.is_slave() => {
+                if let Some(address) = response.field("haServerAddr") {
+                    state.process.source = Some(address.to_owned());
+                }
+            }
+            _ => {}
         }
     }
 }

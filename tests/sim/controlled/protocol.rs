@@ -2,7 +2,7 @@
 //! that failovers fit into a run.
 
 use super::link::Order;
-use super::{Shared, View};
+use super::{Release, Shared, View};
 use crate::dice::Dice;
 use crate::host::Moment;
 use crate::network::node_at;
@@ -31,39 +31,50 @@ const SET_CHECK_INTERVAL: Duration = Duration::from_millis(400);
 
 struct Session {
     replica: Arc<Shared>,
-    dice: Dice,
     /// The node that the last reply to code 1005 named.
     contact: Option<NodeId>,
     next_metadata: Moment,
 }
 
 /// Starts a replica, then follows the controller until the process ends.
-pub(super) async fn run(replica: Arc<Shared>, dice: Dice) {
-    let mut session = Session { replica, dice, contact: None, next_metadata: Moment::ZERO };
-    while session.join().await.is_none() {
-        session.back_off().await;
+pub(super) async fn run(replica: Arc<Shared>, mut dice: Dice) {
+    let session = || Session { replica: Arc::clone(&replica), contact: None, next_metadata: Moment::ZERO };
+    let (mut polling, mut proposing) = (session(), session());
+    if !replica.state().has_role() {
+        polling.start(&mut dice).await;
     }
-    while !session.replica.state().has_role() {
-        session.replica.state().order_all(|| Order::Heartbeat);
-        if session.elect().await.is_none() {
-            session.back_off().await;
+    let polls = async {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            polling.poll().await;
         }
-    }
-    let mut next_poll = Moment::ZERO;
-    loop {
-        sleep(SET_CHECK_INTERVAL).await;
-        let now = session.replica.clock.now();
-        if now >= next_poll {
-            next_poll = now + POLL_INTERVAL;
-            session.poll().await;
+    };
+    let proposals = async {
+        loop {
+            sleep(SET_CHECK_INTERVAL).await;
+            replica.state().shrink_set(replica.clock.now());
+            while proposing.alter_set().await {}
         }
-        session.alter_set().await;
-    }
+    };
+    tokio::join!(polls, proposals);
 }
 
 impl Session {
-    async fn back_off(&mut self) {
-        sleep(self.dice.ms(100, 1_000)).await;
+    async fn start(&mut self, dice: &mut Dice) {
+        sleep(dice.ms(1_500, 2_500)).await;
+        self.replica.state().process.is_listening = true;
+        sleep(dice.ms(50, 400)).await;
+        while self.join().await.is_none() {
+            sleep(dice.ms(100, 1_000)).await;
+        }
+        self.replica.state().process.has_joined = true;
+        loop {
+            self.replica.state().order_all(|| Order::Heartbeat);
+            if self.replica.state().has_role() || self.elect().await.is_some() {
+                return;
+            }
+            sleep(self.replica.timeout / 2).await;
+        }
     }
 
     /// Gets an id if it has none, and registers it. The reply may name a master.
@@ -88,19 +99,26 @@ impl Session {
     async fn poll(&mut self) -> Option<RemotingCommand> {
         let request = self.replica.request(GET_REPLICA_INFO);
         let view = View::parse(&self.ask(request.clone()).await?, &request)?;
-        if view.master.is_some() || view.master_epoch <= self.replica.state().view.master_epoch {
+        if view.master.is_some() || view.master_epoch <= self.replica.state().master_epoch() {
             return None;
         }
         self.elect().await
     }
 
-    async fn alter_set(&mut self) -> Option<RemotingCommand> {
-        let set = self.replica.state().propose_set(self.replica.clock.now())?;
-        let view = self.replica.state().view.clone();
-        let body = json!({"syncStateSet": set, "syncStateSetEpoch": view.set_epoch});
-        let request = self.replica.request(ALTER_SYNC_STATE_SET).with_body(body.to_string().into_bytes());
-        let request = request.with("masterBrokerId", &view.master?.to_string());
-        self.ask(request.with("masterEpoch", &view.master_epoch.to_string())).await
+    /// Sends the next queued proposal, even if the replica is no longer the master. Returns whether there was one.
+    async fn alter_set(&mut self) -> bool {
+        let request = {
+            let mut state = self.replica.state();
+            let Some(set) = state.process.sets.send_next() else { return false };
+            let body = json!({"syncStateSet": set, "syncStateSetEpoch": state.process.sets.epoch});
+            self.replica
+                .request(ALTER_SYNC_STATE_SET)
+                .with_body(body.to_string().into_bytes())
+                .with("masterBrokerId", &state.id.unwrap().to_string())
+                .with("masterEpoch", &state.master_epoch().to_string())
+        };
+        self.ask(request).await;
+        true
     }
 
     fn with_id(&self, code: i32) -> RemotingCommand {
@@ -109,12 +127,19 @@ impl Session {
 
     /// Sends a request to the controller and adopts the view in its reply. Returns `None` if it failed.
     async fn ask(&mut self, request: RemotingCommand) -> Option<RemotingCommand> {
+        if !self.replica.uses_controller() {
+            return None;
+        }
         if self.contact.is_none() || self.replica.clock.now() >= self.next_metadata {
             self.find_contact().await;
         }
         let (reply, view) = self.replica.checked(&request, self.call(self.contact?, request.clone())).await?;
         if let Some(view) = view {
             self.replica.learn(self.replica.clock.now(), &view);
+            let mut state = self.replica.state();
+            if state.is_master() && state.master_epoch() == view.master_epoch {
+                state.process.sets.take(&view.set, view.set_epoch);
+            }
         }
         Some(reply)
     }
@@ -141,6 +166,13 @@ impl Session {
 }
 
 impl Shared {
+    /// During a shutdown, only 5.3.3 goes on with its heartbeats and polls.
+    pub(super) fn uses_controller(&self) -> bool {
+        let state = self.state();
+        self.clock.now() >= state.process.foreign_until
+            && (!state.process.is_stopping || state.settings.release == Release::V533)
+    }
+
     /// Executes `call` and checks the epochs in its reply. Returns `None` unless the request succeeded.
     async fn checked(
         &self,

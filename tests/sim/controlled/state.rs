@@ -1,28 +1,19 @@
-//! What a replica knows and stores. A master acknowledges a message once its whole SyncStateSet has it, as
-//! with `allAckInSyncStateSet=true`.
-//!
-//! Unlike a real broker, a replica remembers its view and its unanswered proposals across restarts. Otherwise
-//! a request of its previous process could lose messages, which no controller can prevent.
+//! What a replica knows, and how it changes its role.
 
+use super::Settings;
 use super::link::Order;
+use super::replication::{Downstream, Upstream};
+use super::sends::Send;
+use super::sets::Sets;
+use super::store::Store;
 use crate::host::Moment;
 use raft::NodeId;
 use raft_namesrv::wire::RemotingCommand;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Waker;
-use std::time::Duration;
 use storage::controller::ControlledGroup;
 use tokio::sync::mpsc::UnboundedSender;
-
-/// A master drops a slave from the set after this long without contact.
-const LAG_MAX: Duration = Duration::from_millis(1_500);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Message {
-    epoch: i32,
-    content: u64,
-}
 
 /// A group's state, as the controller tells it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -59,33 +50,52 @@ impl View {
 
 #[derive(Default)]
 pub(crate) struct State {
+    pub(super) settings: Settings,
     pub(crate) id: Option<i64>,
-    pub(crate) log: Vec<Message>,
-    /// The newest view that had a master.
-    pub(crate) view: View,
-    /// The replicas that it has proposed in this set epoch. Any such proposal may still be committed.
-    proposed: BTreeSet<i64>,
+    pub(crate) store: Store,
     /// The counter of its data version.
     pub(super) role_changes: u64,
-    process: Process,
+    /// No promotion completes before this time.
+    pub(super) indexing_until: Moment,
+    /// Its host is off, so its peers do not see their connections close.
+    pub(super) has_vanished: bool,
+    pub(super) process: Process,
 }
 
 /// The state that ends with a process.
 #[derive(Default)]
-struct Process {
-    role: Option<Role>,
-    /// The open connections.
+pub(super) struct Process {
+    /// It serves replication and takes notices, which it does before it contacts the controller.
+    pub(super) is_listening: bool,
+    /// The controller has answered its code 1003.
+    pub(super) has_joined: bool,
+    pub(super) is_stopping: bool,
+    /// Until this time, its `controllerAddr` names another controller.
+    pub(super) foreign_until: Moment,
+    pub(super) role: Option<Role>,
+    /// The role that it is changing to, which blocks later ones.
+    next_role: Option<Role>,
+    pub(super) sets: Sets,
+    /// The open connections to the nodes.
     links: BTreeMap<NodeId, UnboundedSender<Order>>,
     /// While the process hangs, the tasks that wait for it to wake up.
     parked: Option<Vec<Waker>>,
+    /// `haServerAddr` in the last answer to a registration.
+    pub(super) source: Option<String>,
+    pub(super) upstream: Option<Upstream>,
+    pub(super) next_dial: Moment,
+    /// Its last handshake showed that its store does not fit its source's.
+    pub(super) is_stuck: bool,
+    pub(super) slaves: BTreeMap<i64, Downstream>,
+    /// When each slave had last been sent the whole log.
+    pub(super) caught_up: BTreeMap<i64, Moment>,
+    pub(super) sends: Vec<Send>,
 }
 
-struct Role {
-    since: Moment,
-    /// The log length that a slave needs to join the set. All messages before it may have been acknowledged.
-    required: usize,
-    /// For each slave, its log length and the time of the last contact.
-    slaves: BTreeMap<i64, (usize, Moment)>,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Role {
+    master: i64,
+    epoch: i32,
 }
 
 impl State {
@@ -94,26 +104,37 @@ impl State {
         self.process.role.is_some()
     }
 
-    /// Whether the process has a role and does not hang.
+    pub(super) fn is_responsive(&self) -> bool {
+        self.process.is_listening && self.process.parked.is_none()
+    }
+
+    /// Whether the process has a role, and neither hangs nor stops.
     pub(crate) fn is_running(&self) -> bool {
-        self.has_role() && self.process.parked.is_none()
+        self.has_role() && self.is_responsive() && !self.process.is_stopping
     }
 
     pub(crate) fn is_master(&self) -> bool {
-        self.has_role() && self.view.master == self.id
+        self.process.role.is_some_and(|role| Some(role.master) == self.id)
+    }
+
+    pub(super) fn is_slave(&self) -> bool {
+        self.has_role() && !self.is_master() && self.process.next_role.is_none()
+    }
+
+    pub(crate) fn master_epoch(&self) -> i32 {
+        self.process.role.map_or(0, |role| role.epoch)
+    }
+
+    pub(crate) fn has_joined(&self) -> bool {
+        self.process.has_joined
+    }
+
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.process.is_stuck
     }
 
     pub(crate) fn is_connected_to(&self, node: NodeId) -> bool {
         self.process.links.contains_key(&node)
-    }
-
-    /// Returns the epoch of the last message, or -1.
-    pub(super) fn stored_epoch(&self) -> i32 {
-        self.log.last().map_or(-1, |message| message.epoch)
-    }
-
-    pub(super) fn end_process(&mut self) {
-        self.process = Process::default();
     }
 
     pub(super) fn hang(&mut self) {
@@ -139,57 +160,28 @@ impl State {
         }
     }
 
-    /// Adopts what is newer in a view. Returns whether the replica took a role, which it registers at once.
-    pub(super) fn learn(&mut self, now: Moment, view: &View) -> bool {
-        if view.master.is_none() || view.master_epoch < self.view.master_epoch {
-            return false;
+    /// Acts on a notice or a reply. Only a higher master epoch that has a master changes anything.
+    pub(super) fn change_role(&mut self, now: Moment, view: &View) -> bool {
+        let is_news = view.master_epoch > self.master_epoch() && self.process.next_role.is_none();
+        let Some(master) = view.master.filter(|_| is_news) else { return false };
+        if self.process.role.is_none_or(|role| role.master != master) {
+            self.close_links();
         }
-        let takes_role = !self.has_role() || view.master_epoch > self.view.master_epoch;
-        if view.set_epoch > self.view.set_epoch {
-            self.view = view.clone();
-            self.proposed.clear();
+        if view.master == self.id {
+            self.process.sets.take(&view.set, view.set_epoch);
+            self.store.begin_epoch(view.master_epoch);
         }
-        if takes_role {
-            self.process.role = Some(Role { since: now, required: self.log.len(), slaves: BTreeMap::new() });
+        self.process.next_role = Some(Role { master, epoch: view.master_epoch });
+        self.finish_role_change(now);
+        true
+    }
+
+    pub(super) fn finish_role_change(&mut self, now: Moment) {
+        let is_ready = now >= self.indexing_until || self.is_master();
+        if let Some(role) = self.process.next_role.take_if(|role| is_ready || Some(role.master) != self.id) {
+            self.process.role = Some(role);
             self.role_changes += 1;
             self.order_all(|| Order::Register);
         }
-        takes_role
-    }
-
-    pub(super) fn append(&mut self, content: u64) {
-        self.log.push(Message { epoch: self.view.master_epoch, content });
-    }
-
-    /// If `slave` follows this master, truncates its log to their common prefix and copies up to `batch`
-    /// messages.
-    pub(super) fn serve(&mut self, now: Moment, slave: &mut Self, batch: usize) {
-        let follows = slave.is_running() && slave.view.master_epoch == self.view.master_epoch;
-        let (Some(id), Some(role)) = (slave.id.filter(|_| follows), &mut self.process.role) else { return };
-        let common = self.log.iter().zip(&slave.log).take_while(|(ours, theirs)| ours == theirs).count();
-        slave.log.truncate(common);
-        slave.log.extend(self.log[common..].iter().take(batch));
-        role.slaves.insert(id, (slave.log.len(), now));
-    }
-
-    /// Returns the messages that every actual and proposed member of the set has.
-    pub(super) fn acknowledge(&mut self) -> &[Message] {
-        let Some(role) = &mut self.process.role else { return &[] };
-        let slaves = self.view.set.union(&self.proposed).filter(|id| Some(**id) != self.id);
-        let copied = slaves.map(|id| role.slaves.get(id).map_or(0, |(length, _)| *length));
-        let length = copied.min().unwrap_or(self.log.len());
-        role.required = role.required.max(length);
-        &self.log[..length]
-    }
-
-    /// Returns the set that this master should propose, if it differs from the current one.
-    pub(super) fn propose_set(&mut self, now: Moment) -> Option<BTreeSet<i64>> {
-        let role = self.process.role.as_ref().filter(|_| self.is_master())?;
-        let is_recent = |id: &i64| now < role.slaves.get(id).map_or(role.since, |(_, at)| *at) + LAG_MAX;
-        let caught_up = role.slaves.iter().filter(|(_, (length, _))| *length >= role.required);
-        let slaves = self.view.set.iter().chain(caught_up.map(|(id, _)| id)).copied().filter(is_recent);
-        let set: BTreeSet<i64> = slaves.chain(self.id).collect();
-        self.proposed.extend(&set);
-        (set != self.view.set).then_some(set)
     }
 }

@@ -1,5 +1,6 @@
 //! The kinds of random fault, and how often each is drawn.
 
+use crate::controlled::ReplicaFault;
 use crate::dice::Dice;
 use crate::runbooks::Task;
 
@@ -13,6 +14,10 @@ const EFFECTS: &[&str] = &[
     "removal by evict",
     "removal by release",
     "restore",
+    "import",
+    "confirmed fence",
+    "unclean election",
+    "wiped store",
     "spared registration",
     "split registration",
     "single-topic registration",
@@ -114,7 +119,7 @@ impl BrokerFault {
     ];
 }
 
-pub(super) fn pick<Kind: Copy>(dice: &mut Dice, weights: &[(Kind, usize)]) -> Kind {
+pub(crate) fn pick<Kind: Copy>(dice: &mut Dice, weights: &[(Kind, usize)]) -> Kind {
     let lots: Vec<Kind> = weights.iter().flat_map(|(kind, weight)| vec![*kind; *weight]).collect();
     dice.pick(&lots).unwrap()
 }
@@ -123,6 +128,7 @@ pub(super) fn pick<Kind: Copy>(dice: &mut Dice, weights: &[(Kind, usize)]) -> Ki
 pub(crate) fn expected() -> impl Iterator<Item = String> {
     let of_nodes = NodeFault::WEIGHTS.iter().map(|(kind, _)| format!("{kind:?}"));
     let of_brokers = BrokerFault::WEIGHTS.iter().map(|(kind, _)| format!("{kind:?}"));
+    let of_replicas = ReplicaFault::WEIGHTS.iter().map(|(kind, _)| format!("{kind:?}"));
     let tasks = Task::ALL.map(|task| format!("{task:?}"));
-    of_nodes.chain(of_brokers).chain(tasks).chain(EFFECTS.iter().map(ToString::to_string))
+    of_nodes.chain(of_brokers).chain(of_replicas).chain(tasks).chain(EFFECTS.iter().map(ToString::to_string))
 }

@@ -59,8 +59,10 @@ impl Epochs {
     pub(crate) fn announced(&mut self, group: &Name, view: &View) -> Result<(), String> {
         let history = self.groups.entry(group.clone()).or_default();
         let master = history.masters.entry(view.master_epoch).or_insert(view.master);
-        let set = history.sets.entry(view.set_epoch).or_insert_with(|| view.set.clone());
-        if *master != view.master || *set != view.set {
+        // Only brokers are told of the member that fences a master.
+        let members = &view.set - &BTreeSet::from([-2]);
+        let set = history.sets.entry(view.set_epoch).or_insert_with(|| members.clone());
+        if *master != view.master || *set != members {
             return Err(format!("{group} has {view:?}, but also {master:?} and {set:?} in these epochs"));
         }
         Ok(())

@@ -19,7 +19,7 @@ pub(crate) fn check_settled(groups: &Groups, nodes: &[SimNode]) -> Result<(), St
             }
             for replica in groups.members(name) {
                 let (state, address) = (replica.state(), &replica.shared.address);
-                if !state.is_running() || state.view.master_epoch != group.master_epoch {
+                if !state.is_running() || state.master_epoch() != group.master_epoch {
                     return Err(format!("{address} has no role in the current epoch of {group:?}"));
                 }
                 if !state.id.is_some_and(|id| group.sync_state_set.contains(&id)) {

@@ -80,7 +80,8 @@ impl HealthyMaster {
     ) -> Result<(), String> {
         let deposes = match change {
             GroupChange::MasterElected(election) => {
-                election.reason != ElectionReason::Designated && Some(election.id) != before.master
+                !matches!(election.reason, ElectionReason::Designated | ElectionReason::Forced)
+                    && Some(election.id) != before.master
             }
             GroupChange::MasterLost { .. } => true,
             _ => false,

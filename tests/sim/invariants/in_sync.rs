@@ -1,55 +1,121 @@
-//! The winner of an election comes from the SyncStateSet, and no acknowledged message is lost: all masters
-//! acknowledge prefixes of one log, and every member of the current set has all of them.
+//! The winner of an election comes from the SyncStateSet, and an acknowledged message is on the master and on every
+//! other member of the set.
+//!
+//! The exceptions are the [`Loss`]es that no controller can prevent. Each excuses only the messages that it has
+//! touched, so a run in which one occurs still checks all others.
 
-use crate::controlled::Message;
+use super::losses::Loss;
+use crate::controlled::{State, View};
 use std::collections::BTreeMap;
+use std::sync::MutexGuard;
 use storage::command::Name;
-use storage::controller::{ControlledGroup, GroupChange};
+use storage::controller::{ControlledGroup, ElectionReason, GroupChange};
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Message {
+    pub(crate) offset: usize,
+    pub(crate) content: u64,
+    /// The epoch of the master that accepted it.
+    pub(crate) epoch: i32,
+    /// Why it may be lost. That ends once all replicas have it.
+    pub(crate) risk: Option<Loss>,
+}
+
+impl Message {
+    fn is_on(&self, replica: &State) -> bool {
+        replica.store.log.get(self.offset) == Some(&self.content)
+    }
+}
 
 #[derive(Default)]
 pub(crate) struct InSync {
+    /// Without those that were lost.
     acknowledged: BTreeMap<Name, Vec<Message>>,
-}
-
-/// Checks a change against the group's state before it. Anyone may win the first election.
-pub(crate) fn check_winner(
-    group: &Name,
-    before: &ControlledGroup,
-    change: &GroupChange,
-) -> Result<(), String> {
-    match change {
-        GroupChange::MasterElected(election)
-            if before.master_epoch > 0 && !before.sync_state_set.contains(&election.id) =>
-        {
-            Err(format!("the SyncStateSet of {group} was {:?}, but {election}", before.sync_state_set))
-        }
-        _ => Ok(()),
-    }
+    /// The epoch of each group's last election that an operator forced, and was told is unclean.
+    forced: BTreeMap<Name, i32>,
+    pub(crate) count: u64,
 }
 
 impl InSync {
-    /// Records that a master has acknowledged this prefix of its log.
-    pub(crate) fn acknowledged(&mut self, group: &Name, prefix: &[Message]) -> Result<(), String> {
-        let known = self.acknowledged.entry(group.clone()).or_default();
-        if let Some(offset) = known.iter().zip(prefix).position(|(known, new)| known != new) {
-            return Err(format!("two messages were acknowledged at offset {offset} of {group}"));
+    /// Checks a change against the group's state before it. Anyone may win the first election.
+    pub(crate) fn check_winner(
+        &mut self,
+        group: &Name,
+        before: &ControlledGroup,
+        change: &GroupChange,
+    ) -> Result<(), String> {
+        let GroupChange::MasterElected(election) = change else { return Ok(()) };
+        if election.reason == ElectionReason::Forced && election.is_unclean {
+            self.forced.insert(group.clone(), election.master_epoch);
+        } else if before.master_epoch > 0 && !before.sync_state_set.contains(&election.id) {
+            return Err(format!(
+                "the SyncStateSet of {group} was {:?}, but {election}",
+                before.sync_state_set
+            ));
         }
-        known.extend(prefix.iter().skip(known.len()));
         Ok(())
     }
 
-    /// Checks the log of a member of the current set.
-    pub(crate) fn check_member(&self, group: &Name, id: i64, log: &[Message]) -> Result<(), String> {
-        match self.acknowledged.get(group) {
-            Some(known) if !log.starts_with(known) => Err(format!(
-                "replica {id} of {group} is in the SyncStateSet but lacks some of {} acknowledged messages",
-                known.len()
-            )),
-            _ => Ok(()),
-        }
+    pub(crate) fn acknowledged(&mut self, group: &Name, messages: Vec<Message>) {
+        self.count += messages.len() as u64;
+        self.acknowledged.entry(group.clone()).or_default().extend(messages);
     }
 
-    pub(crate) fn count(&self) -> u64 {
-        self.acknowledged.values().map(|messages| messages.len() as u64).sum()
+    /// Checks all replicas of a group against the controller's newest `view`. Returns the cause of each new loss.
+    pub(crate) fn check(
+        &mut self,
+        group: &Name,
+        view: &View,
+        replicas: &mut [MutexGuard<'_, State>],
+    ) -> Result<Vec<Loss>, String> {
+        let messages = self.acknowledged.entry(group.clone()).or_default();
+        let members: Vec<&State> = replicas
+            .iter()
+            .map(|state| &**state)
+            .filter(|state| state.id.is_some_and(|id| view.set.contains(&id)))
+            .collect();
+        let master =
+            members.iter().find(|state| state.is_master() && state.master_epoch() == view.master_epoch);
+        for message in &mut *messages {
+            if replicas.iter().all(|state| message.is_on(state)) {
+                message.risk = None;
+                continue;
+            }
+            let is_forced = self.forced.get(group) > Some(&message.epoch);
+            message.risk = message.risk.or_else(|| unpreventable(message, &members, is_forced));
+            let must_have = |state: &State| {
+                state.store.flaw.is_none() || master.is_some_and(|master| master.id == state.id)
+            };
+            if message.risk.is_none()
+                && let Some(state) = members.iter().find(|state| must_have(state) && !message.is_on(state))
+            {
+                return Err(format!(
+                    "replica {:?} of {group} lacks the acknowledged {message:?} in {view:?}",
+                    state.id
+                ));
+            }
+        }
+        let Some(master) = master else { return Ok(Vec::new()) };
+        let losses =
+            messages.extract_if(.., |message| !message.is_on(master)).filter_map(|lost| lost.risk).collect();
+        let log = master.store.log.clone();
+        for state in replicas
+            .iter_mut()
+            .filter(|state| state.is_running() && !state.is_stuck() && state.store.log == log)
+        {
+            state.store.flaw = None;
+        }
+        Ok(losses)
     }
+}
+
+/// Returns why no member of the set has a message, unless the controller could have known.
+fn unpreventable(message: &Message, members: &[&State], is_forced: bool) -> Option<Loss> {
+    if members.iter().any(|state| message.is_on(state)) {
+        return None;
+    }
+    // The controller learns of a restart with code 1003. From then on it must not trust that replica's disk.
+    let hidden =
+        |state: &&State| state.store.flaw.filter(|flaw| *flaw != Loss::AllCopies || !state.has_joined());
+    members.iter().find_map(hidden).or(is_forced.then_some(Loss::Forced))
 }

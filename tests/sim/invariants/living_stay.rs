@@ -53,6 +53,8 @@ pub(crate) struct LiveBroker {
     role_changes: u64,
     /// When the latest acknowledged registration was sent.
     last_registration: Moment,
+    /// The highest counter of an acknowledged data version.
+    newest: i64,
     /// Connections that the broker considers open and has had a response on, and the version that it has last
     /// registered on each.
     sessions: BTreeMap<Connection, Option<Version>>,
@@ -78,6 +80,7 @@ impl LivingStay {
             registered: false,
             role_changes: 0,
             last_registration: now,
+            newest: 0,
             sessions: BTreeMap::new(),
             covered_since: None,
             uncovered_since: Some(now),
@@ -104,6 +107,7 @@ impl LivingStay {
     ) {
         if let Some(broker) = self.brokers.get_mut(key) {
             broker.registered = true;
+            broker.newest = broker.newest.max(version.data().counter);
             broker.last_registration = broker.last_registration.max(sent);
             broker.sessions.insert(connection, Some(version));
         }
@@ -197,9 +201,9 @@ impl LivingStay {
 }
 
 impl LiveBroker {
-    /// Whether the broker has registered on a connection that is still open.
+    /// Whether the broker has registered its newest version on a connection that is still open.
     pub(crate) fn has_strong_session(&self) -> bool {
-        self.sessions.values().any(Option::is_some)
+        self.sessions.values().flatten().any(|version| version.data().counter == self.newest)
     }
 
     /// Whether the broker has registered `version` on an open connection to a node other than `node`.

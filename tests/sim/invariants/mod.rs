@@ -9,6 +9,7 @@ pub(crate) mod guard_keeps;
 pub(crate) mod healthy_master;
 pub(crate) mod in_sync;
 pub(crate) mod living_stay;
+pub(crate) mod losses;
 pub(crate) mod master_route;
 pub(crate) mod members;
 pub(crate) mod newest_wins;

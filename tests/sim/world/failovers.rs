@@ -8,6 +8,9 @@ use storage::command::Name;
 
 /// Time limit for the groups to settle in an undisturbed cluster.
 const SETTLED_WITHIN: Duration = Duration::from_secs(25);
+/// The operator leaves a group alone for this long.
+const REPAIR_AFTER: Duration = Duration::from_secs(10);
+const REPAIRS_MAX: usize = 4;
 /// How long a fault lasts beyond the time at which the controller could react to it.
 const OBSERVE_FOR: Duration = Duration::from_secs(1);
 /// A master has dropped its stalled slaves from the set after this time.
@@ -44,10 +47,16 @@ impl World {
         for replica in &self.groups.replicas {
             let reaches = |node| self.is_running(node) && self.network.linked(node, replica.shared.host_id);
             observed.healthy.sample(self.now, replica, &roster, reaches, is_undisturbed);
-            let (state, group) = (replica.state(), &replica.shared.group);
-            if let Some(id) = state.id.filter(|id| observed.epochs.newest(group).set.contains(id)) {
-                let verdict = observed.in_sync.check_member(group, id, &state.log);
-                observed.record_verdict(verdict);
+        }
+        for group in &self.groups.names {
+            if observed.elections.is_restored(group) {
+                continue;
+            }
+            let mut states: Vec<_> = self.groups.members(group).map(|replica| replica.state()).collect();
+            let view = observed.epochs.newest(group);
+            match observed.in_sync.check(group, &view, &mut states) {
+                Ok(losses) => losses.iter().for_each(|loss| observed.occurred(&format!("{loss:?}"))),
+                Err(violation) => observed.record_verdict(Err(violation)),
             }
         }
     }
@@ -55,8 +64,18 @@ impl World {
     /// Steps until all groups have settled, and the deposal of any replica would be a violation.
     pub(super) fn await_groups(&mut self, when: &str) -> Result<(), String> {
         let within = SETTLED_WITHIN + 4 * self.extra_time;
-        let latest = self.now + within;
+        let mut latest = self.now + within;
+        let (mut next_repair, mut repairs) = (self.now + REPAIR_AFTER, 0);
         loop {
+            if self.now >= next_repair && repairs < REPAIRS_MAX && self.repair_stores() {
+                (next_repair, latest) = (self.now + REPAIR_AFTER, self.now + within);
+                repairs += 1;
+            }
+            if !self.groups.names.is_empty() && !self.table().is_controller() && self.now <= latest {
+                self.switch_controller(true);
+                self.calm(OBSERVE_FOR)?;
+                continue;
+            }
             let is_protected = |address| self.record.lock().healthy.is_protected(address);
             let all_protected =
                 self.groups.replicas.iter().all(|replica| is_protected(&replica.shared.address));
@@ -79,6 +98,7 @@ impl World {
         match dice.within(0, 4) {
             0 => self.cut_master_off_from_leader(&group)?,
             1 => self.kill_only_copy(&group)?,
+            2 => self.cut_power_of_group(&group, &mut dice)?,
             _ => {}
         }
         let failures = [Failure::Killed, Failure::Killed, Failure::Vanished, Failure::Hung];
@@ -124,6 +144,20 @@ impl World {
         // Until the leader has noticed the end of the old connection, it would hide a disconnect.
         self.calm(2 * OBSERVE_FOR)?;
         self.await_groups("after a master was cut off from the leader")
+    }
+
+    /// All replicas lose power, and the master returns first, without the end of its log.
+    fn cut_power_of_group(&mut self, group: &Name, dice: &mut Dice) -> Result<(), String> {
+        let Some(master) = self.master_of(group) else { return Ok(()) };
+        for replica in self.groups.replicas.iter_mut().filter(|replica| replica.shared.group == *group) {
+            replica.die(false);
+        }
+        self.groups.replicas[master].state().store.lose_tail(5);
+        self.calm(dice.ms(1_000, 5_000))?;
+        self.groups.replicas[master].start(&self.outside);
+        self.calm(dice.ms(1_000, 5_000))?;
+        self.groups.replicas.iter_mut().for_each(|replica| replica.start(&self.outside));
+        self.await_groups("after a power cut")
     }
 
     /// Kills a master whose slaves are alive but have left the set. The group must wait for it.

@@ -71,7 +71,7 @@ impl World {
         Ok(())
     }
 
-    fn await_reply<T>(&mut self, mut reply: oneshot::Receiver<T>) -> Result<T, String> {
+    pub(super) fn await_reply<T>(&mut self, mut reply: oneshot::Receiver<T>) -> Result<T, String> {
         loop {
             match reply.try_recv() {
                 Err(TryRecvError::Empty) => self.step()?,

@@ -119,7 +119,7 @@ impl World {
             mapped_lookups: observed.mapped_lookups,
             has_controller: !self.groups.names.is_empty(),
             elections: observed.elections.counts,
-            messages: observed.in_sync.count(),
+            messages: observed.in_sync.count,
         }
     }
 
@@ -137,7 +137,11 @@ impl World {
         for replica in &mut self.groups.replicas {
             replica.start(&self.outside);
         }
+        let sources = self.groups.inherit();
         self.await_progress("after bootstrap", BOOTSTRAP_MAX)?;
+        if !sources.is_empty() {
+            return self.import(sources);
+        }
         self.await_groups("after bootstrap")
     }
 

@@ -1,0 +1,37 @@
+//! The rows of the manual's table "What no controller can prevent" that the simulated brokers can cause.
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loss {
+    Asynchronous,
+    DroppedSlave,
+    SteppedDown,
+    ShorterLog,
+    UnrecordedEpoch,
+    DeposedSource,
+    AllCopies,
+    EarlierProposal,
+    Forced,
+}
+
+/// Each loss, with words from its row.
+pub(crate) const ROWS: [(Loss, &str); 9] = [
+    (Loss::Asynchronous, "`allAckInSyncStateSet=false`"),
+    (Loss::DroppedSlave, "drops a slave as soon as their connection ends"),
+    (Loss::SteppedDown, "steps down without a fence"),
+    (Loss::ShorterLog, "returns with a shorter log"),
+    (Loss::UnrecordedEpoch, "do not record"),
+    (Loss::DeposedSource, "reconnects to the deposed master"),
+    (Loss::AllCopies, "lose their unflushed tail"),
+    (Loss::EarlierProposal, "only for the last set that it proposed"),
+    (Loss::Forced, "force an election"),
+];
+
+#[test]
+fn every_excused_loss_is_in_the_manual() {
+    let (_, rest) =
+        include_str!("../../../docs/controller.md").split_once("### What no controller can prevent").unwrap();
+    let (table, _) = rest.split_once("\n#").unwrap();
+    for (loss, words) in ROWS {
+        assert!(table.contains(words), "{loss:?} has no row");
+    }
+}

@@ -1,0 +1,75 @@
+//! An operator's commands to the controller.
+
+use super::World;
+use raft::NodeId;
+use raft_namesrv::test_kit;
+use serde_json::Value;
+use std::time::Duration;
+use storage::command::{Change, Command, Name, Origin, UpdateSettings};
+use tokio::time::Instant;
+
+const IMPORT_ATTEMPTS: usize = 10;
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl World {
+    /// Imports the groups of another controller. Their brokers move over during the faults.
+    pub(super) fn import(&mut self, sources: Vec<(Name, Value)>) -> Result<(), String> {
+        for (group, source) in sources {
+            for attempt in 1.. {
+                let (group, source) = (group.clone(), source.clone());
+                let reply = self.nodes[0]
+                    .ask(|running| async move { test_kit::import(&running, &group, source).await });
+                match self.await_reply(reply.unwrap())? {
+                    Err(_) if attempt < IMPORT_ATTEMPTS => self.calm(COMMAND_TIMEOUT)?,
+                    Err(why) => return Err(format!("an import failed: {why}")),
+                    Ok(()) => break,
+                }
+            }
+        }
+        self.groups.move_controller(self.now);
+        Ok(())
+    }
+
+    pub(crate) fn elect(&mut self, node: NodeId, group: Name, id: Option<i64>, force: bool) {
+        self.log(|| format!("the operator elects {id:?} of {group} at node {node} (force: {force})"));
+        self.node(node).ask(|running| async move { test_kit::elect(&running, &group, id, force).await });
+    }
+
+    pub(crate) fn switch_controller(&mut self, is_on: bool) {
+        let properties = vec![("enableControllerInNamesrv".into(), is_on.to_string().into())];
+        let command = Command {
+            origin: Origin::default(),
+            change: Change::UpdateSettings(UpdateSettings { properties }),
+        };
+        self.node(self.leader()).ask(|running| async move {
+            running.node.propose(command, Instant::now() + COMMAND_TIMEOUT).await
+        });
+    }
+
+    /// Does what the manual says about stores that do not repair themselves. Returns whether there was one.
+    pub(super) fn repair_stores(&mut self) -> bool {
+        let mut has_acted = false;
+        for group in self.groups.names.clone() {
+            let view = self.record.lock().epochs.newest(&group);
+            let is_member = |id: Option<i64>| id.is_some_and(|id| view.set.contains(&id));
+            let mut states = self.groups.members(&group).map(|replica| replica.state());
+            let has_intact_member = states.any(|state| is_member(state.id) && state.store.flaw.is_none());
+            drop(states);
+            if view.master.is_none() && !has_intact_member {
+                self.elect(self.leader(), group, None, true);
+                has_acted = true;
+                continue;
+            }
+            for replica in self.groups.replicas.iter_mut().filter(|replica| replica.shared.group == group) {
+                if view.master.is_some() && replica.state().is_stuck() && replica.state().id != view.master {
+                    self.record.occurred("wiped store");
+                    replica.die(true);
+                    replica.state().store.wipe();
+                    replica.start(&self.outside);
+                    has_acted = true;
+                }
+            }
+        }
+        has_acted
+    }
+}

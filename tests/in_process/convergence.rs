@@ -143,3 +143,17 @@ async fn census_ends_early_if_all_topics_are_listed_or_the_marker_never_is() {
         connections.push(connection);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn census_of_a_closed_connection_passes_to_another() {
+    let nodes = simulated::cluster(1).await;
+    let _old = registered(&nodes, 0, &listing("b gone kept", 1)).await;
+    let restarted = listing("b kept", 2);
+    let mut connection = registered(&nodes, 0, &restarted).await;
+    // A delayed request on a connection that the broker has given up.
+    drop(registered(&nodes, 0, &restarted).await);
+    let counters = nodes[0].running.server.counters();
+    nodes::until("it is closed", async || counters.connections_now.get() == 2).await;
+    assert_eq!(register_while_asked(&mut connection, &restarted).await, 3);
+    assert_eq!(routed(&nodes).await, "b kept");
+}

@@ -151,6 +151,7 @@ impl Reader {
         }
         is_unconfirmed
             || master.is_some_and(|live| self.censuses.is_running(viewer.session, &live.broker))
+            || master.is_some_and(|live| self.censuses.is_abandoned(&live.broker))
             || self.liveness.needs_registration(&broker)
     }
 

@@ -46,11 +46,11 @@ pub(super) struct Ticket {
 impl Censuses {
     /// Starts a census, unless this connection has one or the table lacks the marker.
     pub(super) fn start(&self, table: &RouteInfo, session: &Arc<Session>, broker: &Name) {
-        if table.queue(broker, broker).is_some() && !self.is_running(session, broker) {
+        if table.queue(broker, broker).is_none() {
+            self.0.lock().remove(broker);
+        } else if !self.is_running(session, broker) {
             let mut all = self.0.lock();
-            all.retain(|_, census| {
-                census.session.strong_count() > 0 && !census.is_over.load(Ordering::Relaxed)
-            });
+            all.retain(|name, census| table.group(name).is_some() && !census.is_over.load(Ordering::Relaxed));
             all.insert(
                 broker.clone(),
                 Arc::new(Census { session: Arc::downgrade(session), ..Census::default() }),
@@ -60,6 +60,13 @@ impl Censuses {
 
     pub(super) fn is_running(&self, session: &Session, broker: &Name) -> bool {
         self.running(session, broker).is_some()
+    }
+
+    /// Returns whether a census has lost its connection before its end, so that another must start over.
+    pub(super) fn is_abandoned(&self, broker: &Name) -> bool {
+        self.0.lock().get(broker).is_some_and(|census| {
+            census.session.strong_count() == 0 && !census.is_over.load(Ordering::Relaxed)
+        })
     }
 
     /// Returns the ticket for a registration that has just arrived, if its connection has a census.

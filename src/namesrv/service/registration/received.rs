@@ -183,7 +183,9 @@ impl ReceivedRegistration {
         if self.header.id != Some(MASTER_ID) {
             return None;
         }
-        if sender.claim(self.key()).is_none_or(|claim| claim.id != MASTER_ID) {
+        if registrar.censuses.is_abandoned(self.broker()) {
+            registrar.censuses.start(&registrar.table(), &sender.session, self.broker());
+        } else if sender.claim(self.key()).is_none_or(|claim| claim.id != MASTER_ID) {
             let table = registrar.table();
             // The node that has just applied its own copy takes the census, so a starting fleet is parsed only once.
             let is_recent =

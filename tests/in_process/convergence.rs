@@ -157,3 +157,29 @@ async fn census_of_a_closed_connection_passes_to_another() {
     assert_eq!(register_while_asked(&mut connection, &restarted).await, 3);
     assert_eq!(routed(&nodes).await, "b kept");
 }
+
+#[tokio::test(start_paused = true)]
+async fn census_does_not_depend_on_the_node_that_applied_the_first_copy() {
+    let nodes = simulated::cluster(3).await;
+    let _old = registered(&nodes, 0, &listing("b gone kept", 1)).await;
+    let restarted = listing("b kept", 2);
+    let mut connection = Client::connect(nodes[1].address()).await;
+    connection.done(&restarted.heartbeat()).await;
+    let _never_used_again = registered(&nodes, 0, &restarted).await;
+    register_while_asked(&mut connection, &restarted).await;
+    assert_eq!(routed(&nodes).await, "b kept");
+}
+
+#[tokio::test(start_paused = true)]
+async fn census_ends_although_a_slave_changes_the_group_at_the_same_moment() {
+    let nodes = simulated::cluster(3).await;
+    let _old = registered(&nodes, 0, &listing("b gone kept", 1)).await;
+    let mut master = Client::connect(nodes[1].address()).await;
+    let mut slave = Client::connect(nodes[1].address()).await;
+    for counter in 0..3 {
+        let change = Broker { counter, ..at("slave:1", 1) }.register();
+        let unchanged = listing("b kept", 2).register();
+        tokio::join!(slave.done(&change), master.done(&unchanged));
+    }
+    assert_eq!(routed(&nodes).await, "b kept");
+}

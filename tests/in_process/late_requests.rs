@@ -256,6 +256,18 @@ async fn a_late_topic_registration_does_not_undo_a_newer_one() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_newer_version_does_not_undo_a_later_topic_registration() {
+    let (nodes, broker) = (simulated::cluster(3).await, at("a:1", 0));
+    let mut late = registered(&nodes, 0, &broker).await;
+    let mut prompt = registered(&nodes, 1, &broker).await;
+    let (broker, _) = changed(&broker, 1, 16);
+    prompt.done(&with_queues(8)).await;
+    assert_eq!(late.ask(&broker.register()).await.code, 1);
+    late.done(&changed(&broker, 0, 8).0.register()).await;
+    assert_eq!(topics(&nodes).await, [(8, 6), (16, 6)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn close_that_arrives_with_a_request_counts_before_it_is_read() {
     let nodes = simulated::cluster(1).await;
     let _alive = registered(&nodes, 0, &at("alive:1", 0)).await;

@@ -350,7 +350,12 @@ impl World {
     /// Returns just enough other voters that the rest is no majority.
     pub(crate) fn majority_without(&self, node: NodeId) -> Vec<NodeId> {
         let voters = self.roster().newest_voters().clone();
-        voters.iter().copied().filter(|voter| *voter != node).take(voters.len().div_ceil(2)).collect()
+        voters
+            .iter()
+            .copied()
+            .filter(|voter| *voter != node && self.has_node(*voter))
+            .take(voters.len().div_ceil(2))
+            .collect()
     }
 
     pub(crate) fn is_running(&self, id: NodeId) -> bool {

@@ -10,7 +10,7 @@
 
 use super::sender::{Age, Sender};
 use storage::RouteInfo;
-use storage::command::{Cause, DataVersion, Name, RegisterTopic, Registration};
+use storage::command::{Cause, DataVersion, MASTER_ID, Name, RegisterTopic, Registration};
 use storage::deliberate_bug::Bug;
 use storage::outcome::{Event, RemovedBy};
 use storage::route_info::{BrokerKey, BrokerLiveInfo, RegistrationCheck, may_lack_topics};
@@ -31,7 +31,32 @@ pub(super) fn is_late_registration(sender: &Sender, table: &RouteInfo, sent: &Re
         || sent.topics.iter().any(|config| was_deleted(table, &config.topic, &sent.broker, since))
         || own
             .map_or_else(|| was_removed(sender.age, table, &key), |own| is_overtaken(sender, &key, sent, own))
+        || own.is_some_and(|own| {
+            own.id == MASTER_ID
+                && undoes_single_topic(table, sent, sender.sent_after(&key).max(own.incarnation.index))
+        })
         || holder.is_some_and(|holder| is_succeeded(sender, &key, sent, holder))
+}
+
+/// Returns whether a master's registration would overwrite queues that were set after revision `since`, which follows
+/// its last one. A REGISTER_TOPIC_IN_NAMESRV does that without a version, so even a newer version may predate it.
+fn undoes_single_topic(table: &RouteInfo, sent: &Registration, since: u64) -> bool {
+    let overwrites = |topic: &Name| {
+        let listed = sent
+            .topics
+            .binary_search_by(|config| config.topic.cmp(topic))
+            .ok()
+            .and_then(|at| sent.topics.get(at));
+        listed.is_some_and(|config| table.queue(topic, &sent.broker) != Some(config.queues))
+    };
+    sent.id == MASTER_ID
+        && table.group_version(&sent.broker).index > since
+        && table.audit_after(since).any(|record| match &record.event {
+            Event::TopicNew { topic, broker, .. } | Event::TopicChanged { topic, broker, .. } => {
+                *broker == sent.broker && overwrites(topic)
+            }
+            _ => false,
+        })
 }
 
 /// Returns whether the table already contains everything in a late registration except its version.

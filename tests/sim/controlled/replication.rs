@@ -2,7 +2,7 @@
 
 use super::{Groups, Release, State};
 use crate::dice::Dice;
-use crate::host::Moment;
+use crate::host::{Host, Moment};
 use crate::invariants::losses::Loss;
 use crate::record::Record;
 use std::collections::{BTreeSet, VecDeque};
@@ -59,6 +59,28 @@ impl Groups {
             record.lock().in_sync.acknowledged(&replica.shared.group, state.acknowledge(now));
             reporters.into_iter().for_each(|id| state.grow_set(id));
         }
+    }
+
+    /// Does what the manual says about the two cases that keep a running slave out of the set. Returns whether there
+    /// was one.
+    pub(crate) fn unblock(&mut self, host: &Host) -> bool {
+        let mut has_acted = false;
+        for index in 0..self.replicas.len() {
+            let mut state = self.replicas[index].state();
+            if state.is_master() && state.store.last_epoch().start > state.store.log.len() {
+                state.settings.min_in_sync = 1;
+                has_acted = true;
+            }
+            // The nodes must have named the right master by now.
+            let followed = state.process.upstream.map(|link| self.replicas[link.peer].shared.ha_address());
+            if followed.is_some() && followed != state.process.source {
+                drop(state);
+                self.replicas[index].die(true);
+                self.replicas[index].start(host);
+                has_acted = true;
+            }
+        }
+        has_acted
     }
 
     fn can_talk(&self, now: Moment, slave: usize, peer: usize) -> bool {

@@ -48,7 +48,7 @@ impl World {
 
     /// Does what the manual says about stores that do not repair themselves. Returns whether there was one.
     pub(super) fn repair_stores(&mut self) -> bool {
-        let mut has_acted = false;
+        let mut has_acted = self.groups.unblock(&self.outside);
         for group in self.groups.names.clone() {
             let view = self.record.lock().epochs.newest(&group);
             let is_member = |id: Option<i64>| id.is_some_and(|id| view.set.contains(&id));

@@ -26,6 +26,9 @@ use storage::route_info::RegistrationCheck;
 use storage::{ClusterVersion, Outcome, Position, RouteInfo};
 use tokio::time::Instant;
 
+/// How often one registration tries to drop unlisted topics while its group changes.
+const DROP_ATTEMPTS: u32 = 8;
+
 /// A newly received registration.
 pub(in crate::namesrv::service) struct Arrival {
     pub(in crate::namesrv::service) sender: Sender,
@@ -159,28 +162,32 @@ impl PendingRegistration {
     async fn reconcile(&mut self, parsed: &mut Arc<ParsedRegistration>) -> Result<Verdict, Reply> {
         let Some(ticket) = self.census.take() else { return self.compare_and_propose(parsed).await };
         let absent = self.received.count(&self.registrar, ticket.clone(), parsed).await;
-        let verdict = self.compare_and_propose(parsed).await?;
-        let table = self.registrar.table();
-        let version = table.group_version(self.received.broker());
-        let is_current = match verdict {
-            Verdict::Unchanged(at) => at == version && !self.is_superseded,
-            Verdict::Accepted(at) => at == version,
-            Verdict::Refused(_) => false,
-        };
-        if absent.is_empty() || !is_current || self.sender.session.is_closed_by_peer() {
-            return Ok(verdict);
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let verdict = self.compare_and_propose(parsed).await?;
+            let version = match verdict {
+                Verdict::Unchanged(at) | Verdict::Accepted(at) if !self.is_superseded => at,
+                _ => return Ok(verdict),
+            };
+            if absent.is_empty() || self.sender.session.is_closed_by_peer() {
+                return Ok(verdict);
+            }
+            if self.registrar.table().cluster_version() < ClusterVersion::SEVENTH {
+                ticket.end();
+                return Ok(verdict);
+            }
+            let removal = Box::new(without_topics(parsed.registration(), version, absent.clone()));
+            match self.propose_difference(removal).await {
+                Ok((Outcome::Done { .. }, at)) => {
+                    ticket.end();
+                    return Ok(Verdict::Accepted(at));
+                }
+                // A slave with the same period would be in the way of the next registration too.
+                Ok((Outcome::Conflict { .. }, _)) if attempts < DROP_ATTEMPTS => {}
+                _ => return Ok(verdict),
+            }
         }
-        if table.cluster_version() < ClusterVersion::SEVENTH {
-            ticket.end();
-            return Ok(verdict);
-        }
-        drop(table);
-        let removal = Box::new(without_topics(parsed.registration(), version, absent));
-        let Ok((Outcome::Done { .. }, at)) = self.propose_difference(removal).await else {
-            return Ok(verdict);
-        };
-        ticket.end();
-        Ok(Verdict::Accepted(at))
     }
 
     /// Proposes the difference from the table, retrying after each conflict until the deadline.

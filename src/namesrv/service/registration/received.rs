@@ -187,10 +187,15 @@ impl ReceivedRegistration {
             registrar.censuses.start(&registrar.table(), &sender.session, self.broker());
         } else if sender.claim(self.key()).is_none_or(|claim| claim.id != MASTER_ID) {
             let table = registrar.table();
-            // The node that has just applied its own copy takes the census, so a starting fleet is parsed only once.
+            // A body that was just applied, and has as many topics as the table, leaves none unlisted. So a starting
+            // fleet is parsed only once.
             let is_recent =
                 table.live(self.key()).is_some_and(|live| live.incarnation.index > sender.age.sent_after);
-            if !(is_recent && table.unchanged_by(self.key(), self.digest()).is_some()) {
+            let lists_all = || {
+                memchr::memmem::find_iter(&self.body, br#""topicName":"#).count()
+                    >= table.topic_count(self.broker())
+            };
+            if !(is_recent && table.unchanged_by(self.key(), self.digest()).is_some() && lists_all()) {
                 registrar.censuses.start(&table, &sender.session, self.broker());
             }
         }

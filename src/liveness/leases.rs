@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn proof_of_life_allows_for_delayed_heartbeats() {
-        let mut leases = leases(5, &[10_000, 10_000]);
+        let mut leases = leases(5, &[10_000]);
         leases.follow(secs(6), &key(2), Some(&live(10_000, 2)));
         leases.extend_all(secs(7));
         let alive = |leases: &Leases, n| leases.get(&key(n)).unwrap().alive;
@@ -261,5 +261,7 @@ mod tests {
             (secs(5), secs(6)),
             "the heartbeat may have been delayed"
         );
+        leases.follow(secs(10), &key(2), Some(&live(10_000, 3)));
+        assert_eq!(alive(&leases, 2), secs(7), "so may a changed registration");
     }
 }

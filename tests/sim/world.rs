@@ -7,6 +7,7 @@ mod maintenance;
 mod membership;
 mod phases;
 pub(crate) mod restore;
+mod succession;
 
 use crate::brokers::Broker;
 use crate::controlled::{Groups, has_controller};

@@ -6,6 +6,7 @@
 //! - [`changes`]: adds, promotes, removes and replaces members, and updates addresses.
 //! - [`joint`]: completes abandoned joint configurations.
 //! - [`member_list`]: reports entries of `--members` that have no effect.
+//! - [`succession`]: replaces a leader whose process has ended.
 //! - [`transfer`]: transfers leadership to another voter.
 //! - [`version_raise`]: raises the cluster version to the highest that all members support.
 
@@ -15,6 +16,7 @@ pub(crate) mod bootstrap;
 pub(crate) mod changes;
 pub(crate) mod joint;
 pub(crate) mod member_list;
+pub(crate) mod succession;
 pub(crate) mod transfer;
 pub(crate) mod version_raise;
 

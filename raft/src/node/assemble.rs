@@ -24,6 +24,7 @@ use crate::membership::announcement::AddressAnnouncement;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::changes::MemberChanges;
 use crate::membership::joint::JointEnd;
+use crate::membership::succession::Succession;
 use crate::membership::transfer::LeadershipTransfer;
 use crate::membership::version_raise::VersionRaise;
 use crate::monitor::Monitor;
@@ -150,6 +151,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         changes: changes.clone(),
         addresses: addresses.clone(),
     };
+    let succession = Arc::new(Succession::new(local.clone(), raft.clone(), peers.clone(), connector.clone()));
     let joint_end = JointEnd::new(local.clone(), raft.clone(), monitor.clone());
     let version_raise = VersionRaise {
         local: local.clone(),
@@ -219,6 +221,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
             applied: applied.clone(),
             monitor: monitor.clone(),
             installer: installer.clone(),
+            succession: succession.clone(),
         }),
         snapshots: SnapshotRpc { local: local.clone(), snapshots, installer },
         calls: CallRpc {
@@ -248,6 +251,7 @@ pub(super) async fn start(options: Options, parts: Parts) -> Result<Assembled, O
         tasks.spawn(announcement.run());
         tasks.spawn(changes.clone().finish_replacements());
         tasks.spawn(connector.refresh_names());
+        tasks.spawn(succession.run());
         tasks.spawn(joint_end.run());
         tasks.spawn(version_raise.run());
         tasks.spawn(server::run(local.clone(), network, rpc.clone() as Arc<dyn RpcHandler>));

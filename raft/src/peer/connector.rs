@@ -106,6 +106,19 @@ impl Connector {
         self.local.lifecycle.stop.run_until_cancelled(refresh).await;
     }
 
+    /// Returns whether a node's host refuses connections to its peer port, and none of its addresses accepts one.
+    pub(crate) async fn is_port_closed(&self, id: NodeId) -> bool {
+        let mut addresses = Vec::new();
+        for name in self.local.addresses(id) {
+            addresses.extend(self.resolve(&name).await.unwrap_or_default());
+        }
+        let attempts = join_all(addresses.iter().map(|address| self.network.connect(address)));
+        let Ok(results) = timeout(CONNECT_MAX, attempts).await else { return false };
+        let mut errors = results.iter().filter_map(|result| result.as_ref().err());
+        results.iter().all(Result::is_err)
+            && errors.any(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+    }
+
     /// Connects to `address`, which `name` resolved to, and verifies that the peer is `target`.
     pub(super) async fn shake_hands(
         &self,

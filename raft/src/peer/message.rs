@@ -53,6 +53,8 @@ pub(crate) enum Request {
     Term,
     /// Asks whether files were deleted from the data directory. An older build replies [`Reply::Unavailable`].
     HasLostFiles,
+    /// Asks whether this leader's process has ended. An older build replies [`Reply::Unavailable`].
+    IsLeaderGone(Vote),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +100,10 @@ pub(crate) enum Reply {
     NotCaughtUp(u64),
     /// To [`Request::HasLostFiles`].
     HasLostFiles(bool),
+    /// To [`Request::IsLeaderGone`], with the end of the node's log.
+    LeaderGone { last: Option<LogId> },
+    /// To [`Request::IsLeaderGone`]: the node has no evidence of that.
+    LeaderMayLive,
 }
 
 /// Log entries to append.

@@ -8,6 +8,7 @@ pub(crate) mod raft;
 pub(crate) mod snapshot;
 
 use crate::local::IncarnationRefusal;
+use crate::membership::succession::Presence;
 use crate::peer::callers::Caller;
 use crate::peer::handshake::ChannelKind;
 use crate::peer::message::{Reply, Request};
@@ -32,11 +33,20 @@ struct PeerConnection {
     from: Caller,
     channel: ChannelKind,
     snapshot: SnapshotReceiver,
+    _presence: Option<Presence>,
 }
 
 impl RpcHandler for PeerRpc {
     fn connection(self: Arc<Self>, from: Caller, channel: ChannelKind) -> Box<dyn ConnectionHandler> {
-        Box::new(PeerConnection { rpc: self, from, channel, snapshot: SnapshotReceiver::default() })
+        let presence =
+            (channel == ChannelKind::Control).then(|| self.raft.succession.connected(from.info.node_id));
+        Box::new(PeerConnection {
+            rpc: self,
+            from,
+            channel,
+            snapshot: SnapshotReceiver::default(),
+            _presence: presence,
+        })
     }
 }
 

@@ -7,6 +7,7 @@ use crate::consensus::conversions;
 use crate::consensus::raft::Raft;
 use crate::consensus::types::{Types, raft_log_id, raft_vote};
 use crate::local::LocalNode;
+use crate::membership::succession::Succession;
 use crate::monitor::Monitor;
 use crate::peer::message::{Append, Reply, Request, VoteRequest};
 use crate::snapshots::installer::SnapshotInstaller;
@@ -22,6 +23,7 @@ pub(crate) struct RaftRpc {
     pub(crate) raft: Raft,
     pub(crate) applied: Arc<AppliedStatePublisher>,
     pub(crate) monitor: Arc<Monitor>,
+    pub(crate) succession: Arc<Succession>,
     pub(crate) installer: Arc<SnapshotInstaller>,
 }
 
@@ -42,6 +44,7 @@ impl RaftRpc {
                 }
             }
             Request::HasLostFiles => Reply::HasLostFiles(self.local.disk.has_lost_files()),
+            Request::IsLeaderGone(leader) => self.succession.testify(leader).await,
             Request::Term => Reply::Term(self.local.stored_term()),
             _ => wrong_channel(),
         }

@@ -129,9 +129,10 @@ impl PeerNetwork for MemoryPeers {
     fn connect<'a>(&'a self, address: &'a str) -> NetworkFuture<'a, BoxedStream> {
         Box::pin(async move {
             let port = self.ports.lock().unwrap().get(address).cloned();
-            let (incoming, unplugged) = port.ok_or(io::ErrorKind::ConnectionRefused)?;
+            // A refusal would get a killed leader replaced at once, and tests need the time without one.
+            let (incoming, unplugged) = port.ok_or(io::ErrorKind::HostUnreachable)?;
             let (near, far) = cable::connect([self.unplugged.clone(), unplugged]);
-            incoming.send(Box::new(far)).map_err(|_| io::ErrorKind::ConnectionRefused)?;
+            incoming.send(Box::new(far)).map_err(|_| io::ErrorKind::HostUnreachable)?;
             Ok(Box::new(near) as BoxedStream)
         })
     }

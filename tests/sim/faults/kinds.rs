@@ -14,6 +14,7 @@ const EFFECTS: &[&str] = &[
     "removal by evict",
     "removal by release",
     "restore",
+    "early election",
     "import",
     "confirmed fence",
     "unclean election",

@@ -275,6 +275,9 @@ impl Inner {
         let Some(to) = address.split('.').next().and_then(|host_id| host_id.parse().ok()) else {
             return Attempt::Refused;
         };
+        if self.paths.rejecting.contains(&(from, to)) {
+            return Attempt::Refused;
+        }
         if !self.paths.can_deliver(from, to) || !self.paths.can_deliver(to, from) {
             return Attempt::Lost;
         }

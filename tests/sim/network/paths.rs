@@ -1,7 +1,7 @@
 //! Tracks which links between hosts are up.
 
 use super::{HostId, Network};
-use crate::host::Moment;
+use crate::host::{Moment, STEP};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -12,6 +12,8 @@ const RECOVERY_TIME: Duration = Duration::from_secs(2);
 pub(super) struct Paths {
     /// Links that are down, as (from, to).
     cuts: BTreeSet<(HostId, HostId)>,
+    /// Links that are down and say so.
+    pub(super) rejecting: BTreeSet<(HostId, HostId)>,
     powered_off: BTreeSet<HostId>,
     /// Hosts that are running but disconnected from everything.
     unplugged: BTreeSet<HostId>,
@@ -62,9 +64,22 @@ impl Network {
         inner.changed |= inner.paths.cuts.insert((from, to));
     }
 
+    /// Resets the connections between two hosts and refuses new ones until [`Self::heal`], as a firewall or a stopped
+    /// proxy does.
+    pub(crate) fn reject(&self, a: HostId, b: HostId) {
+        let (links, mut inner) = ([(a, b), (b, a)], self.lock());
+        inner.paths.cuts.extend(links);
+        inner.paths.rejecting.extend(links);
+        let at = inner.now + STEP;
+        for wire in inner.wires.values_mut().filter(|wire| links.contains(&wire.direction(0))) {
+            (0..2).for_each(|end| wire.break_end(end, at));
+        }
+    }
+
     pub(crate) fn heal(&self) {
         let mut inner = self.lock();
         inner.paths.cuts.clear();
+        inner.paths.rejecting.clear();
         inner.paths.unplugged.clear();
         inner.changed = true;
     }

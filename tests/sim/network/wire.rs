@@ -195,7 +195,7 @@ impl Wire {
         }
     }
 
-    fn break_end(&mut self, end: EndIndex, at: Moment) {
+    pub(super) fn break_end(&mut self, end: EndIndex, at: Moment) {
         self.ends[end].broken.get_or_insert(at);
         self.wake(end);
     }

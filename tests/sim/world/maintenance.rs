@@ -12,7 +12,7 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 /// A host that takes no other part in the run.
 const PROBING_HOST: HostId = 99;
 /// Time for stalled writes and lost packets to arrive, and for the nodes to catch up.
-const SETTLES_WITHIN: Duration = SLOW_WRITE_MAX.saturating_mul(3);
+pub(super) const SETTLES_WITHIN: Duration = SLOW_WRITE_MAX.saturating_mul(3);
 const STOPS_WITHIN: Duration = Duration::from_secs(5);
 
 impl World {
@@ -53,7 +53,7 @@ impl World {
         Ok(())
     }
 
-    fn leaders(&self) -> impl Iterator<Item = NodeId> {
+    pub(super) fn leaders(&self) -> impl Iterator<Item = NodeId> {
         let statuses = self.nodes.iter().filter_map(|node| node.status());
         statuses.filter(|status| status.leadership.leading).map(|status| status.node_id)
     }

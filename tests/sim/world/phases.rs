@@ -64,6 +64,10 @@ impl World {
             self.stop_leader_beside_a_drained_node(&mut dice)?;
             self.await_progress("after a graceful stop", limit)?;
         }
+        if dice.chance(20) && can_spare_one {
+            self.kill_leader_after_false_alarms(&mut dice)?;
+            self.await_progress("after an early election", limit)?;
+        }
         if self.has_hanging_broker {
             self.kill_leaders_while_broker_hangs(limit)?;
         }
@@ -281,7 +285,7 @@ impl World {
     }
 
     /// Returns whether the write was acknowledged.
-    fn put(&mut self, node: NodeId, key: &str, value: &str) -> Result<bool, String> {
+    pub(super) fn put(&mut self, node: NodeId, key: &str, value: &str) -> Result<bool, String> {
         let mut outcome = self.node(node).put(key, value);
         loop {
             match outcome.try_recv() {

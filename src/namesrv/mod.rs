@@ -17,3 +17,4 @@ pub(crate) mod operations;
 pub mod route_cache;
 pub mod service;
 mod view_clashes;
+mod zones;

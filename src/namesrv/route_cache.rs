@@ -5,9 +5,13 @@
 //! cache holds those, and joins them for each lookup. A few routes that are requested repeatedly are also kept
 //! whole. They are keyed by their queue data, so topics with equal queues share one body.
 //!
+//! Each address view has its own fragments. A zone only selects among them, so the zone names that clients send
+//! cannot fill the cache.
+//!
 //! Nothing is evicted when the tables change. Instead, a fragment is encoded again on its next use, and a
 //! whole route stays valid if none of its fragments has changed.
 
+use super::zones::{Visibility, Zone};
 use crate::remoting::protocol::JsonStyle;
 use crate::remoting::protocol::body::{RouteExtras, RouteFragment, encode_route};
 use crate::util::counter::Counter;
@@ -27,7 +31,7 @@ const SHARDS: usize = 8;
 /// would not help.
 const ROUTE_SLOTS: u64 = 256;
 /// Approximate overhead of a fragment or a route, excluding its bytes.
-const ENTRY_BYTES: usize = 96;
+const ENTRY_BYTES: usize = 128;
 
 /// A size-bounded cache of encoded routes.
 #[derive(Debug)]
@@ -42,13 +46,29 @@ pub struct RouteCache {
     pub misses: Counter,
 }
 
+/// What a fragment's bytes depend on, besides the tables.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) struct Form {
+    pub(super) style: JsonStyle,
+    /// The number of an address view.
+    pub(super) view: Option<u16>,
+}
+
+/// A broker group's share of a route.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Fragment {
+    pub(super) encoded: RouteFragment,
+    pub(super) visibility: Visibility,
+}
+
 /// A request for a route.
 pub(super) struct Lookup<'a, F> {
     pub(super) table: &'a RouteInfo,
     pub(super) ids: &'a [QueueDataId],
-    pub(super) style: JsonStyle,
+    pub(super) form: Form,
+    pub(super) zone: Option<&'a str>,
     pub(super) extras: RouteExtras<'a>,
-    /// Encodes the fragment of an id. The result must depend only on the id's value and on data that
+    /// Encodes the fragment of an id. The result must depend only on the id's value, `form` and data that
     /// [`RouteInfo::brokers_version`] covers.
     pub(super) encode_fragment: F,
 }
@@ -59,7 +79,7 @@ struct Shard {
     source: Option<(QueueDataVersion, Position)>,
     /// Incremented whenever `source` changes.
     generation: u64,
-    fragments: HashMap<(QueueDataId, JsonStyle), CachedFragment>,
+    fragments: HashMap<(QueueDataId, Form), CachedFragment>,
     /// The number of times that a fragment was new or had changed.
     changes: u64,
     slots: HashMap<u64, Slot>,
@@ -68,7 +88,7 @@ struct Shard {
 
 #[derive(Debug)]
 struct CachedFragment {
-    fragment: RouteFragment,
+    fragment: Fragment,
     /// The last generation in which the fragment is known to be valid.
     checked: u64,
     /// The generation in which the fragment got its content.
@@ -86,7 +106,8 @@ struct Slot {
 #[derive(Debug)]
 struct CachedRoute {
     ids: Box<[QueueDataId]>,
-    style: JsonStyle,
+    form: Form,
+    zone: Option<Box<str>>,
     body: Bytes,
     /// The last generation in which the body is known to be valid.
     checked: u64,
@@ -94,7 +115,7 @@ struct CachedRoute {
 
 impl CachedRoute {
     fn cost(&self) -> usize {
-        ENTRY_BYTES + size_of_val(&*self.ids) + self.body.len()
+        ENTRY_BYTES + size_of_val(&*self.ids) + self.zone.as_deref().map_or(0, str::len) + self.body.len()
     }
 }
 
@@ -112,7 +133,7 @@ impl RouteCache {
     }
 
     /// Returns the encoded route, or `None` if the cache is disabled or busy.
-    pub(super) fn get(&self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> RouteFragment>) -> Option<Bytes> {
+    pub(super) fn get(&self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> Fragment>) -> Option<Bytes> {
         let mut shard = self.shards.iter().filter(|_| self.bytes_max > 0).find_map(Mutex::try_lock)?;
         let (bytes_before, changes_before) = (shard.bytes, shard.changes);
         // Whole routes may fill only half of the cache, so that they never displace the fragments.
@@ -144,24 +165,23 @@ impl RouteCache {
 
 impl Shard {
     /// Returns the encoded route. It is kept whole only if it fits in `spare_bytes`.
-    fn get(
-        &mut self,
-        lookup: &Lookup<'_, impl Fn(QueueDataId) -> RouteFragment>,
-        spare_bytes: usize,
-    ) -> Bytes {
+    fn get(&mut self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> Fragment>, spare_bytes: usize) -> Bytes {
         self.follow(lookup.table);
         if !lookup.extras.is_empty() {
             return self.join(lookup);
         }
-        let hash = self.slots.hasher().hash_one((lookup.ids, lookup.style));
+        let hash = self.slots.hasher().hash_one((lookup.ids, lookup.form, lookup.zone));
         if let Some(body) = self.whole_route(hash, lookup) {
             return body;
         }
         let body = self.join(lookup);
         let slot = self.slots.entry(hash % ROUTE_SLOTS).or_default();
-        if std::mem::replace(&mut slot.candidate, hash) == hash && body.len() < spare_bytes {
-            let Lookup { ids, style, .. } = *lookup;
-            let route = CachedRoute { ids: ids.into(), style, body: body.clone(), checked: self.generation };
+        let Lookup { ids, form, zone, .. } = *lookup;
+        let fits = body.len() + zone.map_or(0, str::len) < spare_bytes;
+        if std::mem::replace(&mut slot.candidate, hash) == hash && fits {
+            let zone = zone.map(Box::from);
+            let route =
+                CachedRoute { ids: ids.into(), form, zone, body: body.clone(), checked: self.generation };
             self.bytes += route.cost();
             self.bytes -= slot.route.replace(route).map_or(0, |replaced| replaced.cost());
         }
@@ -182,10 +202,10 @@ impl Shard {
     fn whole_route(
         &mut self,
         hash: u64,
-        lookup: &Lookup<'_, impl Fn(QueueDataId) -> RouteFragment>,
+        lookup: &Lookup<'_, impl Fn(QueueDataId) -> Fragment>,
     ) -> Option<Bytes> {
         let route = self.slots.get(&(hash % ROUTE_SLOTS))?.route.as_ref()?;
-        if route.style != lookup.style || *route.ids != *lookup.ids {
+        if route.form != lookup.form || route.zone.as_deref() != lookup.zone || *route.ids != *lookup.ids {
             return None;
         }
         let (body, checked) = (route.body.clone(), route.checked);
@@ -199,26 +219,30 @@ impl Shard {
     }
 
     /// Builds the route from its fragments.
-    fn join(&mut self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> RouteFragment>) -> Bytes {
+    fn join(&mut self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> Fragment>) -> Bytes {
+        let zone = lookup.zone.map(Zone::new);
         loop {
-            let mut fragments = Vec::with_capacity(lookup.ids.len());
-            fragments.extend(lookup.ids.iter().map_while(|id| {
-                let cached = self.fragments.get(&(*id, lookup.style))?;
-                (cached.checked == self.generation).then_some(&cached.fragment)
-            }));
-            if fragments.len() == lookup.ids.len() {
-                return encode_route(&fragments, lookup.extras, lookup.style);
+            let mut visible = Vec::with_capacity(lookup.ids.len());
+            let is_current = lookup.ids.iter().all(|id| {
+                let Some(cached) = self.fragments.get(&(*id, lookup.form)) else { return false };
+                if zone.as_ref().is_none_or(|zone| cached.fragment.visibility.includes(zone)) {
+                    visible.push(&cached.fragment.encoded);
+                }
+                cached.checked == self.generation
+            });
+            if is_current {
+                return encode_route(&visible, lookup.extras, lookup.form.style);
             }
             self.refresh(lookup);
         }
     }
 
     /// Brings the route's fragments up to date. Returns the last generation in which one of them changed.
-    fn refresh(&mut self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> RouteFragment>) -> u64 {
+    fn refresh(&mut self, lookup: &Lookup<'_, impl Fn(QueueDataId) -> Fragment>) -> u64 {
         let generation = self.generation;
         let mut last_change = 0;
         for &id in lookup.ids {
-            let key = (id, lookup.style);
+            let key = (id, lookup.form);
             let mut cached = self.fragments.get_mut(&key);
             if let Some(cached) = cached.take_if(|cached| cached.checked == generation) {
                 last_change = last_change.max(cached.changed);
@@ -228,10 +252,10 @@ impl Shard {
             let changed = cached.filter(|old| old.fragment == fragment).map_or(generation, |old| old.changed);
             last_change = last_change.max(changed);
             self.changes += u64::from(changed == generation);
-            self.bytes += ENTRY_BYTES + fragment.len();
+            self.bytes += ENTRY_BYTES + fragment.encoded.len();
             let replaced =
                 self.fragments.insert(key, CachedFragment { fragment, checked: generation, changed });
-            self.bytes -= replaced.map_or(0, |old| ENTRY_BYTES + old.fragment.len());
+            self.bytes -= replaced.map_or(0, |old| ENTRY_BYTES + old.fragment.encoded.len());
         }
         last_change
     }

@@ -101,6 +101,14 @@ pub struct ReadContext<'a> {
     pub broker_not_registered: bool,
 }
 
+/// An address view, as it is served.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct View<'a> {
+    /// Identifies the view for as long as [`RouteInfo::brokers_version`] stays the same.
+    pub(crate) number: u16,
+    pub(crate) addresses: &'a AddressView,
+}
+
 /// Decides how to execute a request, without consulting the tables.
 #[must_use]
 pub fn plan<'a>(request: Request<'a>, node: &NodeSettings) -> Plan<'a> {
@@ -138,17 +146,18 @@ pub fn read(request: &Request<'_>, context: ReadContext<'_>) -> Reply {
 }
 
 /// Like [`read`], for a client that has an address view.
-pub(crate) fn read_in(request: &Request<'_>, context: ReadContext<'_>, view: Option<&AddressView>) -> Reply {
+pub(crate) fn read_in(request: &Request<'_>, context: ReadContext<'_>, view: Option<View<'_>>) -> Reply {
+    let addresses = view.map(|view| view.addresses);
     match request {
         Request::GetRoute(ask) => route::get_in(ask, context, view),
         Request::GetKv(ask) => kv::get(ask, context.table),
         Request::ListKv(namespace) => kv::list(*namespace, context.table),
         Request::QueryDataVersion(ask) => broker::query_data_version(ask, context),
         Request::GetMemberGroup(ask) => broker::member_group(ask, context.table),
-        Request::GetClusterInfo => Reply::with_body(body::cluster_info_in(context.table, view)),
+        Request::GetClusterInfo => Reply::with_body(body::cluster_info_in(context.table, addresses)),
         Request::ListTopics(filter) => topic::list(*filter, context.table),
         Request::ListClusterTopics(cluster) => topic::list_of_cluster(*cluster, context.table),
-        Request::ListSystemTopics => topic::list_system_in(context.table, view),
+        Request::ListSystemTopics => topic::list_system_in(context.table, addresses),
         Request::GetConfig => settings::get(context.table, context.node),
         _ => Reply::refused(result::REQUEST_CODE_NOT_SUPPORTED, remarks::not_supported(-1)),
     }

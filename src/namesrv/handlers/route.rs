@@ -1,9 +1,10 @@
 //! Route lookups (105), and the rules for what a route contains: the zone filter, acting masters,
 //! overrides and the order configuration.
 
-use super::ReadContext;
 use super::replies::not_ready;
-use crate::namesrv::route_cache::{Lookup, RouteCache};
+use super::{ReadContext, View};
+use crate::namesrv::route_cache::{Form, Fragment, Lookup, RouteCache};
+use crate::namesrv::zones::{Visibility, Zone};
 use crate::remoting::protocol::body::{ORDER_TOPIC_NAMESPACE, RouteEntry, RouteExtras, encode_route};
 use crate::remoting::protocol::{GetRoute, JsonStyle, Reply, remarks};
 use crate::remoting::wire::codes::result::TOPIC_NOT_EXIST;
@@ -12,7 +13,6 @@ use std::borrow::Cow;
 use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::{Name, PERM_WRITE, QueueConfig};
-use storage::overrides::AddressView;
 use storage::route_info::BrokerData;
 
 /// The prefix of the topics that brokers look up to discover their group. These routes report the registered
@@ -27,7 +27,7 @@ pub fn get(ask: &GetRoute<'_>, context: ReadContext<'_>) -> Reply {
 }
 
 /// Like [`get`], with the addresses of a view.
-pub(super) fn get_in(ask: &GetRoute<'_>, context: ReadContext<'_>, view: Option<&AddressView>) -> Reply {
+pub(super) fn get_in(ask: &GetRoute<'_>, context: ReadContext<'_>, view: Option<View<'_>>) -> Reply {
     let settings = context.table.settings();
     if settings.need_wait_for_service {
         let wait = Duration::from_secs(settings.wait_seconds_for_service.try_into().unwrap_or(0));
@@ -35,12 +35,7 @@ pub(super) fn get_in(ask: &GetRoute<'_>, context: ReadContext<'_>, view: Option<
             return not_ready();
         }
     }
-    let body = match (ask.topic, ask.zone, view) {
-        (Some(topic), None, None) => {
-            context.routes.body(context.table, topic, ask.style, || route(context.table, ask))
-        }
-        _ => route_in(context.table, ask, view),
-    };
+    let body = context.routes.route(context.table, ask, view);
     body.map_or_else(|| Reply::refused(TOPIC_NOT_EXIST, remarks::no_route(ask.topic)), Reply::with_body)
 }
 
@@ -55,15 +50,47 @@ impl RouteCache {
         style: JsonStyle,
         encode: impl FnOnce() -> Option<Bytes>,
     ) -> Option<Bytes> {
+        self.body_in(table, &GetRoute { topic: Some(topic), style, zone: None }, None, encode)
+    }
+
+    /// Returns what [`route_in`] would.
+    pub(in crate::namesrv) fn route(
+        &self,
+        table: &RouteInfo,
+        ask: &GetRoute<'_>,
+        view: Option<View<'_>>,
+    ) -> Option<Bytes> {
+        self.body_in(table, ask, view, || route_in(table, ask, view))
+    }
+
+    fn body_in(
+        &self,
+        table: &RouteInfo,
+        ask: &GetRoute<'_>,
+        view: Option<View<'_>>,
+        encode: impl FnOnce() -> Option<Bytes>,
+    ) -> Option<Bytes> {
+        let topic = ask.topic?;
         let Some(row) = table.topic_row(topic) else {
             self.misses.add_one();
             return None;
         };
+        let form = Form { style: style_of(ask), view: view.map(|view| view.number) };
         let encode_fragment = |id| {
-            let entry = table.queue_data(id).and_then(|queue_data| entry(table, queue_data, true));
-            entry.map(|entry| entry.encode(style)).unwrap_or_default()
+            let entry = table.queue_data(id).and_then(|queue_data| entry(table, queue_data, view, true));
+            entry.map_or_else(Fragment::default, |entry| Fragment {
+                encoded: entry.encode(form.style),
+                visibility: Visibility::of(&entry),
+            })
         };
-        let lookup = Lookup { table, ids: row.ids, style, extras: extras(table, topic), encode_fragment };
+        let lookup = Lookup {
+            table,
+            ids: row.ids,
+            form,
+            zone: ask.zone,
+            extras: extras(table, topic),
+            encode_fragment,
+        };
         may_show_acting_master(topic).then(|| self.get(&lookup)).flatten().or_else(|| {
             self.misses.add_one();
             encode()
@@ -77,18 +104,21 @@ pub fn route(table: &RouteInfo, ask: &GetRoute<'_>) -> Option<Bytes> {
     route_in(table, ask, None)
 }
 
-fn route_in(table: &RouteInfo, ask: &GetRoute<'_>, view: Option<&AddressView>) -> Option<Bytes> {
+fn route_in(table: &RouteInfo, ask: &GetRoute<'_>, view: Option<View<'_>>) -> Option<Bytes> {
     let topic = ask.topic?;
+    let zone = ask.zone.map(Zone::new);
     let entries: Vec<RouteEntry<'_>> = table
         .topic_row(topic)?
         .queues()
-        .filter_map(|queue_data| entry(table, queue_data, may_show_acting_master(topic)))
-        .filter(|entry| ask.zone.is_none_or(|zone| is_visible_in_zone(entry, zone)))
-        .map(|entry| RouteEntry { view, ..entry })
+        .filter_map(|queue_data| entry(table, queue_data, view, may_show_acting_master(topic)))
+        .filter(|entry| zone.as_ref().is_none_or(|zone| Visibility::of(entry).includes(zone)))
         .collect();
+    Some(encode_route(&entries, extras(table, topic), style_of(ask)))
+}
+
+fn style_of(ask: &GetRoute<'_>) -> JsonStyle {
     // Java re-encodes a filtered route with its default writer, so every client gets the old style.
-    let style = if ask.zone.is_some() { JsonStyle::Old } else { ask.style };
-    Some(encode_route(&entries, extras(table, topic), style))
+    if ask.zone.is_some() { JsonStyle::Old } else { ask.style }
 }
 
 /// Returns whether a topic's route depends on no property of the topic other than its queues. Such topics
@@ -113,6 +143,7 @@ fn extras<'a>(table: &'a RouteInfo, topic: &str) -> RouteExtras<'a> {
 fn entry<'a>(
     table: &'a RouteInfo,
     (broker, queues): &'a (Name, QueueConfig),
+    view: Option<View<'a>>,
     may_show_acting_master: bool,
 ) -> Option<RouteEntry<'a>> {
     let group = table.group(broker)?;
@@ -128,7 +159,7 @@ fn entry<'a>(
         queues: table.served_queues(broker, *queues),
         group,
         brokers,
-        view: None,
+        view: view.map(|view| view.addresses),
     })
 }
 
@@ -144,11 +175,4 @@ fn with_acting_master(group: &BrokerData) -> Cow<'_, [(i64, Name)]> {
     }
     brokers.sort_by_key(|(id, _)| *id);
     Cow::Owned(brokers)
-}
-
-/// Returns whether a zone's route includes a group. It does if the group is in that zone or has no master,
-/// since clients must then use the slaves wherever they are.
-fn is_visible_in_zone(entry: &RouteEntry<'_>, zone: &str) -> bool {
-    let same_zone = entry.group.zone.as_deref().is_some_and(|own| own.to_lowercase() == zone.to_lowercase());
-    same_zone || !entry.brokers.iter().any(|(id, _)| *id == MASTER_ID)
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::namesrv::handlers::View;
 use crate::namesrv::handlers::route::route;
 use crate::remoting::protocol::GetRoute;
 use proptest::prelude::*;
@@ -7,6 +8,7 @@ use storage::command::{
     Basis, Cause, Change, Command, DataVersion, DeleteTopic, Origin, PutKv, QueueConfig, Registration,
     Removal, RemoveBrokers, SetWritePermission, TopicConfig, UpdateSettings,
 };
+use storage::overrides::{AddressView, SetAddressView};
 use storage::route_info::Prepared;
 use storage::testing::snapshots::reloaded;
 
@@ -28,7 +30,7 @@ fn register(broker: u8, id: i64, topics: u8, queues: i32, counter: i64) -> Chang
         id,
         address: format!("10.0.{broker}.{id}:10911").into(),
         ha_address: None,
-        zone: None,
+        zone: [None, Some("East"), Some("west"), Some("west")][counter as usize].map(Into::into),
         acting_master: Some(broker == 0),
         heartbeat_timeout_ms: None,
         data_version: DataVersion { state_version: 0, timestamp: 0, counter },
@@ -50,6 +52,29 @@ fn unregister(broker: u8, id: i64) -> Change {
     Change::RemoveBrokers(RemoveBrokers { brokers: vec![removal], decided_in_term: None })
 }
 
+/// Maps the master of one group, or deletes the view.
+fn set_view(name: &str, broker: Option<u8>) -> Change {
+    let view = broker.map(|broker| AddressView {
+        networks: Vec::new(),
+        addresses: [(format!("10.0.{broker}.0").into(), name.into())].into(),
+    });
+    Change::SetAddressView(Box::new(SetAddressView { name: name.into(), view }))
+}
+
+/// Returns a topic's route for every kind of client.
+fn all_routes(cache: &RouteCache, table: &RouteInfo, topic: &str) -> Vec<Option<Bytes>> {
+    let views =
+        table.address_views().zip(0..).map(|((_, addresses), number)| Some(View { number, addresses }));
+    let mut routes = Vec::new();
+    for view in views.chain([None]) {
+        routes.push(cache.route(table, &ask(topic, JsonStyle::Old), view));
+        for zone in [None, Some("east"), Some("WEST")] {
+            routes.push(cache.route(table, &GetRoute { zone, ..ask(topic, JsonStyle::Standard) }, view));
+        }
+    }
+    routes
+}
+
 fn change() -> impl Strategy<Value = Change> {
     let broker = 0u8..3;
     let flag = prop_oneof![Just("orderMessageEnable"), Just("supportActingMaster"), Just("enableTopicList")];
@@ -57,6 +82,7 @@ fn change() -> impl Strategy<Value = Change> {
         6 => (broker.clone(), 0i64..2, any::<u8>(), 1i32..4, 0i64..4)
             .prop_map(|(broker, id, topics, queues, counter)| register(broker, id, topics, queues, counter)),
         2 => (broker.clone(), 0i64..2).prop_map(|(broker, id)| unregister(broker, id)),
+        2 => ("[xy]", prop::option::of(broker.clone())).prop_map(|(name, broker)| set_view(&name, broker)),
         1 => (0usize..4).prop_map(|n| Change::DeleteTopic(DeleteTopic { topic: TOPICS[n].into(), cluster: None })),
         1 => (broker, any::<bool>()).prop_map(|(broker, writable)| Change::SetWritePermission(SetWritePermission {
             broker: format!("b{broker}").into(),
@@ -91,18 +117,16 @@ proptest! {
         bytes_max in prop_oneof![Just(0), Just(3_000), Just(1 << 20)],
     ) {
         let cache = RouteCache::new(bytes_max);
-        let mut table = RouteInfo::default();
+        let mut table = table_with_views();
         let mut versions = Vec::new();
-        for (index, change) in (1..).zip(changes) {
+        for (index, change) in (5..).zip(changes) {
             apply(&mut table, index, change);
             versions.push(table.clone());
             // A slow reader may still use older tables, and a snapshot assigns other ids.
             for table in [&table, &versions[versions.len() / 2], &reloaded(&table), &table] {
                 for topic in TOPICS {
-                    for style in [JsonStyle::Standard, JsonStyle::Old] {
-                        let fresh = route(table, &ask(topic, style));
-                        prop_assert_eq!(cached(&cache, table, topic, style), fresh, "{}, command {}", topic, index);
-                    }
+                    let fresh = all_routes(&RouteCache::new(0), table, topic);
+                    prop_assert_eq!(all_routes(&cache, table, topic), fresh, "{}, command {}", topic, index);
                 }
             }
             prop_assert!(cache.bytes() <= bytes_max);
@@ -190,4 +214,33 @@ fn a_busy_cache_falls_back_to_encoding() {
     let table = table_with_a_route();
     let _held = cache.shards.each_ref().map(Mutex::lock);
     assert_eq!(cached(&cache, &table, "t0", JsonStyle::Old), route(&table, &ask("t0", JsonStyle::Old)));
+}
+
+fn table_with_views() -> RouteInfo {
+    let mut table = table_with_a_route();
+    let raise = Change::RaiseClusterVersion(storage::ClusterVersion::KNOWN);
+    for (index, change) in (2..).zip([raise, set_view("x", Some(0)), set_view("y", Some(0))]) {
+        apply(&mut table, index, change);
+    }
+    assert_eq!(table.address_views().len(), 2);
+    table
+}
+
+#[test]
+fn views_and_zones_are_served_from_the_cache() {
+    let (cache, table) = (RouteCache::new(1 << 20), table_with_views());
+    let routes = all_routes(&cache, &table, "t0");
+    let hits = cache.hits.get();
+    assert_eq!(all_routes(&cache, &table, "t0"), routes);
+    assert_eq!(cache.hits.get() - hits, routes.len() as u64);
+}
+
+#[test]
+fn invented_zones_displace_no_fragment() {
+    let (cache, table) = (RouteCache::new(3_000), table_with_a_route());
+    for length in 2..400 {
+        let zone = "z".repeat(length / 2 * 20);
+        cache.route(&table, &GetRoute { zone: Some(&zone), ..ask("t0", JsonStyle::Old) }, None).unwrap();
+    }
+    assert_eq!(cache.misses.get(), 1);
 }

@@ -1,13 +1,14 @@
 //! Selects the address view for a read.
 
 use super::session::Session;
-use crate::namesrv::{handlers, view_clashes};
+use crate::namesrv::handlers::{self, View};
+use crate::namesrv::view_clashes;
 use crate::remoting::protocol::{AS_CLIENT, Reply, Request};
 use crate::remoting::wire::RemotingCommand;
-use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet};
+use arc_swap::{ArcSwap, Guard};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use storage::command::Name;
 use storage::overrides::AddressView;
 use storage::user::Role;
@@ -22,72 +23,79 @@ pub(super) struct Viewer<'a> {
     pub(super) command: &'a RemotingCommand,
 }
 
-type NamedView<'t> = (&'t Name, &'t AddressView);
-
+/// Keeps the [`Views`] of the tables that were last read.
 #[derive(Default)]
-pub(super) struct ViewSelector {
-    /// The IP addresses of the registered brokers, and the version of the brokers that they are from.
-    broker_hosts: Mutex<(Position, BTreeSet<IpAddr>)>,
-    corrections: Mutex<(Position, Corrections)>,
-}
-
-/// The result of [`view_clashes::without_clashes`], by the name of the view.
-type Corrections = BTreeMap<Name, Option<Arc<AddressView>>>;
+pub(super) struct ViewSelector(ArcSwap<Views>);
 
 impl ViewSelector {
-    /// Returns the view that applies to a read, if any. `table` must be the one that answers it.
+    /// Returns the views of `table`, if it has any.
+    pub(super) fn of(&self, table: &RouteInfo) -> Option<Guard<Arc<Views>>> {
+        let known = table.has_address_views().then(|| self.0.load())?;
+        if known.version == table.brokers_version() {
+            return Some(known);
+        }
+        let views = Arc::new(Views {
+            version: table.brokers_version(),
+            broker_hosts: OnceLock::new(),
+            corrections: table.address_views().map(|(name, _)| (name.clone(), OnceLock::new())).collect(),
+        });
+        self.0.store(Arc::clone(&views));
+        Some(Guard::from_inner(views))
+    }
+}
+
+/// What follows from one version of the brokers and views. Each part is computed on first use.
+#[derive(Default)]
+pub(super) struct Views {
+    version: Position,
+    /// The IP addresses of the registered brokers.
+    broker_hosts: OnceLock<BTreeSet<IpAddr>>,
+    /// Each view's name and result of [`view_clashes::without_clashes`], sorted. The index is the view's number.
+    corrections: Vec<(Name, OnceLock<Option<AddressView>>)>,
+}
+
+impl Views {
+    /// Returns the view that applies to a read, if any, and its name. `table` must be the one that answers it.
     pub(super) fn select<'t>(
-        &self,
+        &'t self,
         Viewer { session, user, command }: Viewer<'_>,
         request: &Request<'_>,
         table: &'t RouteInfo,
-    ) -> Result<Option<NamedView<'t>>, Reply> {
-        if !table.has_address_views() {
-            return Ok(None);
-        }
-        let view = if let Some(client) = command.field(AS_CLIENT) {
+    ) -> Result<Option<(&'t Name, View<'t>)>, Reply> {
+        let number = if let Some(client) = command.field(AS_CLIENT) {
             let client =
                 client.parse().map_err(|_| Reply::error(format!("{AS_CLIENT} is not an IP address")))?;
-            self.view_of(client, table)
-        } else if session.is_mapped(table.brokers_version(), || self.view_of(session.ip, table).is_some()) {
-            let role = user.and_then(|name| table.user(name)).map(|(_, user)| user.role);
-            let is_broker = session.is_exempt_from_views() || role == Some(Role::Broker);
-            table.address_view_for(session.ip).filter(|_| !is_broker)
+            self.number_for(client, table)
         } else {
-            None
+            session.view(self.version, || self.number_for(session.ip, table)).filter(|_| {
+                let role = user.and_then(|name| table.user(name)).map(|(_, user)| user.role);
+                !session.is_exempt_from_views() && role != Some(Role::Broker)
+            })
         };
-        Ok(view.filter(|_| handlers::member_query(request).is_none()))
+        Ok(number
+            .filter(|_| handlers::member_query(request).is_none())
+            .and_then(|number| self.get(number, table)))
     }
 
-    /// Returns the view to serve instead of a selected one that would give two brokers the same address.
-    pub(super) fn corrected(
-        &self,
-        (name, view): NamedView<'_>,
-        table: &RouteInfo,
-    ) -> Option<Arc<AddressView>> {
-        let (version, corrections) = &mut *self.corrections.lock();
-        if *version != table.brokers_version() {
-            *version = table.brokers_version();
-            corrections.clear();
-        }
-        let correct = || view_clashes::without_clashes(table, view).map(Arc::new);
-        corrections.entry(name.clone()).or_insert_with(correct).clone()
+    fn get<'t>(&'t self, number: u16, table: &'t RouteInfo) -> Option<(&'t Name, View<'t>)> {
+        let (name, correction) = self.corrections.get(usize::from(number))?;
+        let stored = table.address_view(name)?;
+        let corrected = correction.get_or_init(|| view_clashes::without_clashes(table, stored));
+        Some((name, View { number, addresses: corrected.as_ref().unwrap_or(stored) }))
     }
 
-    fn view_of<'t>(&self, client: IpAddr, table: &'t RouteInfo) -> Option<NamedView<'t>> {
-        table.address_view_for(client).filter(|_| !self.is_broker_host(client.to_canonical(), table))
+    fn number_for(&self, client: IpAddr, table: &RouteInfo) -> Option<u16> {
+        let (name, _) =
+            table.address_view_for(client).filter(|_| !self.is_broker_host(client.to_canonical(), table))?;
+        self.corrections.binary_search_by_key(&name, |(name, _)| name).ok()?.try_into().ok()
     }
 
     /// A broker's lookup looks like a client's, and can be the first request on a new connection. Only its
     /// address identifies it then. A loopback address identifies nobody.
     fn is_broker_host(&self, client: IpAddr, table: &RouteInfo) -> bool {
         let host_of = |address: &str| address.rsplit_once(':')?.0.trim_matches(['[', ']']).parse().ok();
-        let (version, hosts) = &mut *self.broker_hosts.lock();
-        if *version != table.brokers_version() {
-            *version = table.brokers_version();
-            *hosts = table.live_brokers().filter_map(|(key, _)| host_of(&key.address)).collect();
-        }
-        !client.is_loopback() && hosts.contains(&client)
+        let hosts = || table.live_brokers().filter_map(|(key, _)| host_of(&key.address)).collect();
+        !client.is_loopback() && self.broker_hosts.get_or_init(hosts).contains(&client)
     }
 }
 
@@ -110,8 +118,8 @@ mod tests {
             ["0.0.0.0", "::"].map(|all| Network { address: all.parse().unwrap(), prefix: 0 }).into();
         let view = Some(AddressView { networks, ..AddressView::default() });
         fleet.apply(Change::SetAddressView(Box::new(SetAddressView { name: "all".into(), view })));
-        let is_mapped =
-            |client: &str| ViewSelector::default().view_of(client.parse().unwrap(), &fleet.table).is_some();
+        let views = ViewSelector::default().of(&fleet.table).unwrap();
+        let is_mapped = |client: &str| views.number_for(client.parse().unwrap(), &fleet.table).is_some();
         assert!(["10.0.0.2", "127.0.0.1", "fd00::3"].into_iter().all(is_mapped));
         assert!(!["10.0.0.1", "::ffff:10.0.0.1", "fd00::1", "fd00::2"].into_iter().any(is_mapped));
     }

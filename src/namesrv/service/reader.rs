@@ -114,13 +114,12 @@ impl Reader {
             uptime: if waits_for_service { self.started.elapsed() } else { Duration::MAX },
             broker_not_registered: self.needs_registration(request, viewer, table),
         };
-        let view = match self.views.select(viewer, request, table) {
+        let views = self.views.of(table);
+        let view = match views.as_ref().map_or(Ok(None), |views| views.select(viewer, request, table)) {
             Ok(view) => view,
             Err(refusal) => return refusal,
         };
-        let corrected = view.and_then(|view| self.views.corrected(view, table));
-        let mut reply =
-            handlers::read_in(request, context, corrected.as_deref().or(view.map(|(_, view)| view)));
+        let mut reply = handlers::read_in(request, context, view.map(|(_, view)| view));
         if let Some((name, _)) = view.filter(|_| options.wants_revision) {
             reply = reply.with(VIEW, name);
         }

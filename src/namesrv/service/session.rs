@@ -12,6 +12,8 @@ use storage::route_info::BrokerKey;
 use storage::{Position, RouteInfo};
 use tokio::sync::Semaphore;
 
+const NO_VIEW: u16 = u16::MAX;
+
 /// A client connection.
 #[derive(Debug)]
 pub(crate) struct Session {
@@ -29,8 +31,8 @@ pub(crate) struct Session {
     has_heartbeats: AtomicBool,
     is_exempt: AtomicBool,
     is_asked_to_register: AtomicBool,
-    /// The result of [`Session::is_mapped`] in the lowest bit, and above it the revision that it holds for.
-    mapped: AtomicU64,
+    /// The result of [`Session::view`] in the lowest 16 bits, and above them the revision that it holds for.
+    view: AtomicU64,
     claims: Mutex<BTreeMap<BrokerKey, Claim>>,
 }
 
@@ -72,7 +74,7 @@ impl Session {
             has_heartbeats: AtomicBool::new(false),
             is_exempt: AtomicBool::new(false),
             is_asked_to_register: AtomicBool::new(false),
-            mapped: AtomicU64::new(0),
+            view: AtomicU64::new(0),
             claims: Mutex::default(),
         }
     }
@@ -123,15 +125,15 @@ impl Session {
         self.has_heartbeats() || self.is_exempt.load(Ordering::Relaxed)
     }
 
-    /// Returns whether an address view covers the peer. Calls `find` only once per version of the brokers and
-    /// views, so that the number of views does not affect other clients' lookups.
-    pub(super) fn is_mapped(&self, version: Position, find: impl FnOnce() -> bool) -> bool {
-        let mut mapped = self.mapped.load(Ordering::Relaxed);
-        if mapped >> 1 != version.index {
-            mapped = version.index << 1 | u64::from(find());
-            self.mapped.store(mapped, Ordering::Relaxed);
+    /// Returns the number of the address view that covers the peer. Calls `find` only once per version of the
+    /// brokers and views, so that lookups cost the same however many views there are.
+    pub(super) fn view(&self, version: Position, find: impl FnOnce() -> Option<u16>) -> Option<u16> {
+        let mut view = self.view.load(Ordering::Relaxed);
+        if view >> u16::BITS != version.index {
+            view = version.index << u16::BITS | u64::from(find().unwrap_or(NO_VIEW));
+            self.view.store(view, Ordering::Relaxed);
         }
-        mapped & 1 == 1
+        Some(view as u16).filter(|number| *number != NO_VIEW)
     }
 
     pub(super) fn is_closed_by_peer(&self) -> bool {

@@ -10,7 +10,7 @@ use storage::command::{
     Basis, Cause, DataVersion, Name, Origin, QueueConfig, Registration, Removal, RemoveBrokers, TopicConfig,
 };
 use storage::route_info::{BrokerKey, Loader};
-use storage::{Change, Command, LogId, RouteInfo, format};
+use storage::{Change, ClusterVersion, Command, LogId, RouteInfo, format};
 
 /// Brokers, topics, and the number of brokers that each topic is on.
 #[derive(Clone, Copy)]
@@ -35,6 +35,9 @@ fn run(fleet: Fleet) {
     let registration = |broker: usize, counter| registration(broker, &topics_of[broker], counter);
     let before = resident_mib();
     let mut table = RouteInfo::default();
+    let raise =
+        Command { origin: Origin::default(), change: Change::RaiseClusterVersion(ClusterVersion::KNOWN) };
+    table.apply_entry(LogId { term: 1, index: 1 }, &[raise]);
     let mut slowest = Duration::ZERO;
     let mut total = Duration::ZERO;
     for broker in 0..brokers {
@@ -43,7 +46,7 @@ fn run(fleet: Fleet) {
         let entry: Vec<Command> = format::decode("entry", &bytes).unwrap();
         let shared = table.clone();
         let applying = Instant::now();
-        table.apply_entry(LogId { term: 1, index: broker as u64 + 1 }, &entry);
+        table.apply_entry(LogId { term: 1, index: broker as u64 + 2 }, &entry);
         drop(shared);
         slowest = slowest.max(applying.elapsed());
         total += applying.elapsed();

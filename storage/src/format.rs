@@ -119,6 +119,7 @@ struct LimitedBuffer {
 }
 
 impl Write for LimitedBuffer {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(left) = self.left.checked_sub(bytes.len()) else {
             self.full = true;
@@ -127,6 +128,12 @@ impl Write for LimitedBuffer {
         self.left = left;
         self.bytes.extend_from_slice(bytes);
         Ok(bytes.len())
+    }
+
+    /// bincode calls this for each number, and the default loop is not inlined.
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.write(bytes).map(drop)
     }
 
     fn flush(&mut self) -> io::Result<()> {

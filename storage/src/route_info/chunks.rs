@@ -6,8 +6,7 @@
 //! ```
 //! Records have a fixed order: `Head`, the cluster version, the tables, `End`. A record may span chunks.
 
-use super::queue_data::Encoder;
-use super::topic_table::Row;
+use super::queue_data::QueueData;
 use super::{AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, StateHash, Topic};
 use crate::command::{MemberAddresses, Name, Origin, StaticTopicInfo};
 use crate::controller::{ControlledGroup, GroupNotes};
@@ -39,7 +38,7 @@ pub(super) enum Record {
     Cluster(Name, Vec<Name>),
     /// A live broker.
     BrokerLiveInfo(BrokerKey, BrokerLiveInfo),
-    /// A topic.
+    /// A topic, before version 7.
     Topic(Name, Topic),
     /// A broker's filter servers.
     FilterServers(BrokerKey, Arc<[Name]>),
@@ -85,27 +84,20 @@ pub(super) enum Record {
     History(AuditRecord),
     /// The notes of a controlled group. Since version 7.
     GroupNotes(Name, GroupNotes),
+    /// Queues that topics have on a broker group. These records are sorted, and numbered from 0. Since version 7.
+    QueueData(QueueData),
+    /// A topic, its version and the numbers of its queue data, each as its distance from the one before. Since
+    /// version 7.
+    CompactTopic(Name, Position, Vec<u32>),
 }
 
-/// The variant index of [`Record::Topic`].
-const TOPIC_VARIANT: u8 = 4;
 /// The name of a record in error messages.
 pub(super) const RECORD: &str = "snapshot record";
 
-type Encoded = Result<Vec<u8>, FormatError>;
+pub(super) type Encoded = Result<Vec<u8>, FormatError>;
 
-fn encode_record(record: Record) -> Encoded {
+pub(super) fn encode_record(record: Record) -> Encoded {
     format::encode_as(record.needs_version().0, RECORD, &record)
-}
-
-/// Encodes a topic exactly like a [`Record::Topic`], without expanding it first.
-fn encode_topic(topic: Row<'_>, queue_data: &Encoder<'_>) -> Encoded {
-    let mut record = format::encode(RECORD, &(TOPIC_VARIANT, topic.name, topic.version, topic.ids.len()))?;
-    for id in topic.ids {
-        // Skip the value's own format number.
-        record.extend_from_slice(queue_data.encode(*id).get(1..).unwrap_or_default());
-    }
-    format::check_size(RECORD, record.len() - 1).map(|()| record)
 }
 
 /// The state that lives outside the tables.
@@ -135,7 +127,7 @@ impl Record {
             Self::BrokerData(..) => 2,
             Self::Cluster(..) => 3,
             Self::BrokerLiveInfo(..) => 4,
-            Self::Topic(..) => 5,
+            Self::Topic(..) | Self::QueueData(_) | Self::CompactTopic(..) => 5,
             Self::FilterServers(..) => 6,
             Self::StaticInfo(..) => 7,
             Self::Namespace(_) | Self::Kv(..) => 8,
@@ -244,10 +236,7 @@ impl RouteInfo {
             .chain(self.views.iter().map(|(name, view)| Record::AddressView(name.clone(), view.clone())))
             .chain(self.history.iter().cloned().map(Record::History))
             .chain(self.group_notes().map(|(name, notes)| Record::GroupNotes(name.clone(), notes.clone())));
-        // A name that fits in a command always encodes.
-        let queue_data = self.queue_data.encoder(|value| format::encode(RECORD, value).unwrap_or_default());
-        let topics = self.topics.rows().map(move |topic| encode_topic(topic, &queue_data));
-        before_topics.chain(topics).chain(after_topics.map(encode_record))
+        before_topics.chain(self.topic_records()).chain(after_topics.map(encode_record))
     }
 }
 

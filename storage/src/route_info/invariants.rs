@@ -24,8 +24,10 @@ impl RouteInfo {
     fn check_topics(&self) -> Result<(), String> {
         let mut totals = Totals::default();
         let mut topics_per_id = vec![0; self.queue_data.id_limit()];
+        // Comparing the names themselves would slow down the loading of a snapshot.
+        let ranks = self.queue_data.broker_ranks();
         for topic in self.topic_rows() {
-            if !topic.queues().is_sorted_by(|a, b| a.0 < b.0) {
+            if !topic.ids.iter().map(|id| ranks.get(id.index())).is_sorted_by(|a, b| a < b) {
                 return Err(format!("topic {:?} has unsorted or duplicate broker names", topic.name));
             }
             totals.replace(topic.name, 0, topic.ids.len());

@@ -1,18 +1,16 @@
 //! Rebuilds a state from snapshot chunks. Rejects invalid states and never panics on corrupt input.
 
 use super::chunks::{CHUNK_FORMAT, CHUNK_HEAD_BYTES, CHUNK_PLAIN_BYTES_MAX, Head, RECORD, Record};
-use super::queue_data::{QueueData, QueueDataId};
 use super::ring::CountedRecord;
-use super::{BrokerKey, RouteInfo, StateHash, Topic, kv};
+use super::topic_records::TopicLoader;
+use super::{BrokerKey, RouteInfo, StateHash, kv};
+use crate::ClusterVersion;
 use crate::command::{Name, StaticTopicInfo};
-use crate::{ClusterVersion, Position};
 
 use crate::format::{self, FormatError};
 use crate::limits::SNAPSHOT_RECORD_BYTES_MAX;
-use foldhash::HashMap;
 use imbl::{OrdMap, OrdSet};
 use std::collections::HashSet;
-use std::ops::Range;
 use std::sync::Arc;
 
 /// An error loading a snapshot.
@@ -200,7 +198,17 @@ impl Loader {
                 }
                 self.hash = Some(hash);
             }
-            Record::Topic(name, topic) => return self.load_topic(name, topic),
+            Record::Topic(name, topic) => {
+                self.topics
+                    .expanded(&mut self.state, name, &topic)
+                    .map_err(|why| self.invalid_record(why))?;
+            }
+            Record::QueueData(value) => {
+                self.topics.queue_data(&mut self.state, &value).map_err(|why| self.invalid_record(why))?;
+            }
+            Record::CompactTopic(name, version, distances) => {
+                self.topics.compact(name, version, &distances).map_err(|why| self.invalid_record(why))?;
+            }
             Record::StaticInfo(topic, broker, info) => return self.load_static_info(topic, broker, info),
             Record::Kv(namespace, key, value) => return self.load_kv(&namespace, key, value),
             Record::Audit(record) => self.state.audit.push(CountedRecord::unmodified(record)),
@@ -274,17 +282,6 @@ impl Loader {
         }
     }
 
-    fn load_topic(&mut self, name: Name, topic: Topic) -> Result<(), LoadError> {
-        if self.topics.last.as_ref().is_some_and(|last| *last >= name) {
-            return Err(self.invalid_record("out of order"));
-        }
-        if topic.queues.is_empty() {
-            return Err(LoadError::Impossible(format!("topic {name:?} has no queues")));
-        }
-        self.topics.push(&mut self.state, name, &topic);
-        Ok(())
-    }
-
     fn load_static_info(
         &mut self,
         topic: Name,
@@ -308,52 +305,6 @@ impl Loader {
 
     fn invalid_record(&self, reason: impl Into<String>) -> LoadError {
         LoadError::Order { record: self.records, reason: reason.into() }
-    }
-}
-
-/// Adds topics to the tables in batches, and counts the uses of their queue data.
-#[derive(Default)]
-struct TopicLoader {
-    last: Option<Name>,
-    /// Topics that are not in the tables yet, each with its range in `ids`.
-    batch: Vec<(Name, Position, Range<usize>)>,
-    ids: Vec<QueueDataId>,
-    /// The id of each value, and the number of topics that use it.
-    uses: HashMap<QueueData, (QueueDataId, usize)>,
-}
-
-impl TopicLoader {
-    fn push(&mut self, state: &mut RouteInfo, name: Name, topic: &Topic) {
-        let start = self.ids.len();
-        for value @ (broker, queue) in topic.queues.iter() {
-            if let Some((id, topics)) = self.uses.get_mut(value) {
-                *topics += 1;
-                self.ids.push(*id);
-                continue;
-            }
-            let id = state.queue_data.acquire(&state.shared_name(broker), *queue, 0);
-            self.uses.insert(value.clone(), (id, 1));
-            self.ids.push(id);
-        }
-        self.last = Some(name.clone());
-        self.batch.push((name, topic.version, start..self.ids.len()));
-    }
-
-    fn flush(&mut self, state: &mut RouteInfo) {
-        let names: Vec<&Name> = self.batch.iter().map(|(name, ..)| name).collect();
-        state.topics.update(&names, |index, _, new| {
-            let (_, version, ids) = &self.batch[index];
-            new.extend_from_slice(&self.ids[ids.clone()]);
-            *version
-        });
-        self.batch.clear();
-        self.ids.clear();
-    }
-
-    fn finish(self, state: &mut RouteInfo) {
-        for ((broker, queue), (_, topics)) in self.uses {
-            state.queue_data.acquire(&broker, queue, topics);
-        }
     }
 }
 

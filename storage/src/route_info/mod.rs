@@ -14,13 +14,14 @@
 //! - `remove`: broker removals, one or hundreds at a time;
 //! - `controller`: the controller's decisions, and their effect on routes;
 //! - `topics`, `permissions`, `kv`, `eviction_guard`, `operations`, `users`, `overrides`: the other changes;
-//! - `topic_table`, `sorted_names`, `queue_data`: how topics are stored; `topic_row`, `topic`: how they are read;
+//! - `topic_table`, `topic_leaf`, `sorted_names`, `queue_data`: how topics are stored;
+//! - `topic_row`, `topic`: how they are read;
 //! - `size`, `growth`: the size of the tables and the limits that the leader enforces;
 //! - `effort`: the estimated cost of a change;
 //! - `cluster_version`: which changes the cluster accepts;
 //! - `audit`, `history`, `sections`, `ring`: the change feed and the history;
 //! - `invariants`: consistency checks;
-//! - `hash`, `chunks`, `load`: hashing, writing and loading snapshots.
+//! - `hash`, `chunks`, `load`, `topic_records`: hashing, writing and loading snapshots.
 
 mod audit;
 mod body_digests;
@@ -56,6 +57,8 @@ mod tables;
 mod tests;
 mod topic;
 mod topic_changes;
+mod topic_leaf;
+mod topic_records;
 mod topic_row;
 mod topic_table;
 mod topics;

@@ -7,6 +7,7 @@
 use crate::command::{Name, QueueConfig};
 use imbl::{OrdMap, Vector};
 use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 /// Values per chunk. Assigning an id copies one chunk.
@@ -73,6 +74,21 @@ impl QueueDataPool {
         ids.binary_search_by(|id| self.get(*id).map(|(name, _)| name.as_str()).cmp(&Some(broker)))
     }
 
+    /// Returns [`Self::search`] for one broker, prepared for this many calls. For many, it compares each name only once.
+    pub(super) fn searcher(
+        &self,
+        broker: &str,
+        calls: usize,
+    ) -> impl Fn(&[QueueDataId]) -> Result<usize, usize> {
+        let values = self.chunks.iter().flat_map(|chunk| chunk.iter());
+        let order: Option<Vec<Ordering>> =
+            (calls >= self.id_limit()).then(|| values.map(|(name, _)| name.as_str().cmp(broker)).collect());
+        move |ids| match &order {
+            Some(order) => ids.binary_search_by(|id| order[id.index()]),
+            None => self.search(ids, broker),
+        }
+    }
+
     pub(super) fn version(&self) -> QueueDataVersion {
         QueueDataVersion(Arc::clone(&self.chunks))
     }
@@ -106,6 +122,15 @@ impl QueueDataPool {
     /// Returns the broker groups that have topics.
     pub(super) fn brokers(&self) -> impl Iterator<Item = &Name> {
         self.by_broker.keys()
+    }
+
+    /// Returns, by id, the index of its broker group in [`Self::brokers`].
+    pub(super) fn broker_ranks(&self) -> Vec<usize> {
+        let mut ranks = vec![0; self.id_limit()];
+        for (rank, broker) in self.brokers().enumerate() {
+            self.uses_of(broker).for_each(|used| ranks[used.id.index()] = rank);
+        }
+        ranks
     }
 
     pub(super) fn contains(&self, broker: &str, queue: QueueConfig) -> bool {

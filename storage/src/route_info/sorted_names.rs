@@ -1,6 +1,7 @@
 //! A sorted list of names that is fast to search.
 
 use crate::command::Name;
+use std::hint::black_box;
 use std::ops::Deref;
 
 /// Sorted, distinct names. Neighboring topics share long prefixes, and long names are stored on the heap, so a
@@ -28,6 +29,15 @@ fn key(bytes: &[u8]) -> u64 {
     head << 8 | bytes.len().min(KEY_BYTES + 1) as u64
 }
 
+/// Reads each cache line of `items`.
+pub(super) fn touch<T: Copy>(items: &[T]) {
+    const LINE_BYTES: usize = 64;
+    for line in items.chunks(LINE_BYTES / size_of::<T>()) {
+        black_box(line[0]);
+    }
+    black_box(items.last().copied());
+}
+
 impl SortedNames {
     pub(super) fn new(names: Vec<Name>) -> Self {
         let prefix_len = names
@@ -37,6 +47,12 @@ impl SortedNames {
         let keys = names.iter().map(|name| key(&name.as_bytes()[prefix_len..])).collect();
         let prefix = names.first().map(|first| first.as_bytes()[..prefix_len].into()).unwrap_or_default();
         Self { names: names.into(), prefix, keys }
+    }
+
+    /// Reads into the CPU cache what a search needs.
+    pub(super) fn preload(&self) {
+        touch(&self.prefix);
+        touch(&self.keys);
     }
 
     /// Like [`slice::binary_search`].

@@ -1,7 +1,7 @@
 //! Read access to topics.
 
 use super::queue_data::{QueueDataId, QueueDataPool, QueueDataVersion};
-use super::topic_table::{Leaf, Row};
+use super::topic_leaf::{Leaf, Row};
 use super::{RouteInfo, Topic};
 use crate::Position;
 use crate::command::{Name, PERM_WRITE, QueueConfig};

@@ -1,19 +1,17 @@
 //! The topic table: a persistent B+ tree from topic name to version and queue data ids.
 //!
-//! Readers always hold the previous tables, so a change copies every node that it touches, and one
-//! registration touches most leaves. A leaf therefore stores its rows as plain numbers in flat arrays, which
-//! are copied without updating a reference count per row. Changes are applied in sorted batches, so each node
-//! is copied once.
+//! Readers always hold the previous tables, so a change copies every node that it touches. Changes are applied
+//! in sorted batches, so each node is copied once.
 //!
 //! Nodes are split when they overflow and dropped when they become empty, but never merged.
 
-use super::Topic;
 use super::queue_data::QueueDataId;
 use super::sorted_names::SortedNames;
+use super::topic_leaf::{Edits, Leaf, ROW_BYTES, Row, preload};
 use crate::Position;
 use crate::command::Name;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 // Both limits are low in tests, so that small tables are deep trees.
 /// Maximum rows in a leaf.
@@ -36,15 +34,6 @@ pub(super) struct Totals {
     pub(super) pairs: usize,
 }
 
-/// One topic, borrowed from its leaf.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Row<'a> {
-    pub(super) name: &'a Name,
-    pub(super) version: Position,
-    /// Sorted by broker name, and never empty.
-    pub(super) ids: &'a [QueueDataId],
-}
-
 #[derive(Debug, Clone)]
 enum Node {
     Leaf(Leaf),
@@ -61,26 +50,6 @@ struct Branch {
 /// A node and the lower bound of its names. The first node in a list needs no bound.
 type Child = (Name, Arc<Node>);
 
-#[derive(Debug, Clone, Default)]
-pub(super) struct Leaf {
-    /// Shared with the previous leaf unless a topic was added or removed.
-    names: Arc<SortedNames>,
-    /// One per name.
-    heads: Box<[RowHead]>,
-    /// The ids of all rows, concatenated.
-    ids: Box<[QueueDataId]>,
-    /// The rows in the form of the deprecated accessors, built on first use.
-    pub(super) expanded: OnceLock<Box<[Topic]>>,
-}
-
-/// A row's version and the end offset of its ids. The version is unpacked to avoid padding.
-#[derive(Debug, Clone, Copy)]
-struct RowHead {
-    index: u64,
-    number: u32,
-    end: u32,
-}
-
 impl Default for Node {
     fn default() -> Self {
         Self::Leaf(Leaf::default())
@@ -92,10 +61,10 @@ impl TopicTable {
         self.totals
     }
 
-    /// Estimates the bytes that are copied to update this many scattered rows.
+    /// Estimates the most bytes that are copied to update this many scattered rows.
     pub(super) fn bytes_copied_by(&self, rows: usize) -> usize {
         let Totals { topics, pairs, .. } = self.totals;
-        let row_bytes = size_of::<RowHead>() + size_of::<QueueDataId>() * pairs / topics.max(1);
+        let row_bytes = ROW_BYTES + size_of::<QueueDataId>() * pairs / topics.max(1);
         rows.saturating_mul(ROWS_MAX).min(topics) * row_bytes
     }
 
@@ -121,7 +90,7 @@ impl TopicTable {
     pub(super) fn ascending_lookup<'a>(&'a self) -> impl FnMut(&Name) -> Option<Row<'a>> {
         let mut current: Option<&Leaf> = None;
         move |name| {
-            let same = current.filter(|leaf| leaf.names.last().is_some_and(|last| name <= last));
+            let same = current.filter(|leaf| leaf.names().last().is_some_and(|last| name <= last));
             current.insert(same.unwrap_or_else(|| self.leaf_for(name))).get(name)
         }
     }
@@ -157,7 +126,8 @@ impl TopicTable {
         if names.is_empty() {
             return;
         }
-        let mut batch = Batch { rewrite: &mut rewrite, next: 0, totals: &mut self.totals };
+        let mut batch =
+            Batch { rewrite: &mut rewrite, next: 0, totals: &mut self.totals, edits: Edits::default() };
         let mut siblings = update_node(&mut self.root, names, &mut batch);
         while !siblings.is_empty() {
             let mut children = vec![(Name::default(), Arc::clone(&self.root))];
@@ -175,15 +145,26 @@ struct Batch<'a> {
     /// The index of the next name.
     next: usize,
     totals: &'a mut Totals,
+    edits: Edits,
 }
 
 /// Updates a subtree. If its root overflows, returns the new siblings that follow it. An empty subtree
 /// becomes an empty leaf.
 fn update_node(node: &mut Arc<Node>, names: &[&Name], batch: &mut Batch<'_>) -> Vec<Child> {
     if let Node::Leaf(leaf) = &**node {
-        let leaf = leaf.updated(names, batch);
-        if leaf.names.len() > ROWS_MAX {
-            return replace_with_first(node, leaf.split());
+        let Batch { rewrite, next, totals, edits } = batch;
+        let leaf = leaf.updated(names, edits, |name, old, new| {
+            let start = new.len();
+            let version = rewrite(*next, old, new);
+            *next += 1;
+            totals.replace(name, old.len(), new.len() - start);
+            version
+        });
+        if leaf.names().len() > ROWS_MAX {
+            let part = |rows: Range<usize>| {
+                (leaf.names()[rows.start].clone(), Arc::new(Node::Leaf(leaf.part(rows))))
+            };
+            return replace_with_first(node, even_ranges(leaf.names().len(), ROWS_MAX).map(part).collect());
         }
         *node = Arc::new(Node::Leaf(leaf));
     } else if let Node::Branch(branch) = Arc::make_mut(node)
@@ -218,21 +199,30 @@ fn split_branch(children: &[Child]) -> Vec<Child> {
 
 impl Node {
     fn is_empty(&self) -> bool {
-        matches!(self, Self::Leaf(leaf) if leaf.names.is_empty())
+        matches!(self, Self::Leaf(leaf) if leaf.names().is_empty())
     }
 }
 
 impl Branch {
     /// Updates the children in place. If any was split or emptied, returns the new list of children.
     fn update(&mut self, mut names: &[&Name], batch: &mut Batch<'_>) -> Option<Vec<Child>> {
-        let mut splits = Vec::new();
-        let mut is_reshaped = false;
-        for (index, child) in self.children.iter_mut().enumerate() {
+        let mut touched = Vec::with_capacity(self.children.len().min(names.len()));
+        for index in 0..self.children.len() {
             let count = match self.bounds.get(index) {
                 Some(next) => names.iter().take_while(|name| **name < next).count(),
                 None => names.len(),
             };
-            let Some(own) = names.split_off(..count).filter(|own| !own.is_empty()) else { continue };
+            touched.extend(names.split_off(..count).filter(|own| !own.is_empty()).map(|own| (index, own)));
+        }
+        let leaves = touched.iter().filter_map(|&(index, own)| match &*self.children[index] {
+            Node::Leaf(leaf) => Some((leaf, own)),
+            Node::Branch(_) => None,
+        });
+        preload(leaves);
+        let mut splits = Vec::new();
+        let mut is_reshaped = false;
+        for (index, own) in touched {
+            let child = &mut self.children[index];
             let siblings = update_node(child, own, batch);
             is_reshaped |= child.is_empty() || !siblings.is_empty();
             splits.extend(siblings.into_iter().map(|sibling| (index, sibling)));
@@ -248,73 +238,6 @@ impl Branch {
     }
 }
 
-impl Leaf {
-    pub(super) fn position(&self, name: &str) -> Option<usize> {
-        self.names.search(name).ok()
-    }
-
-    fn get(&self, name: &str) -> Option<Row<'_>> {
-        Some(self.row(self.position(name)?))
-    }
-
-    pub(super) fn rows(&self) -> impl Iterator<Item = Row<'_>> {
-        (0..self.names.len()).map(|index| self.row(index))
-    }
-
-    fn row(&self, index: usize) -> Row<'_> {
-        let head = self.heads[index];
-        Row {
-            name: &self.names[index],
-            version: Position { index: head.index, number: head.number },
-            ids: &self.ids[self.offset(index)..head.end as usize],
-        }
-    }
-
-    /// Returns the offset in `ids` at which the row at `index` starts.
-    fn offset(&self, index: usize) -> usize {
-        index.checked_sub(1).map_or(0, |previous| self.heads[previous].end as usize)
-    }
-
-    /// Returns a copy with the rows of `names` rewritten. It may overflow.
-    fn updated(&self, names: &[&Name], batch: &mut Batch<'_>) -> Self {
-        let mut new = LeafBuilder::new(self, self.heads.len() + names.len(), self.ids.len() + names.len());
-        // The rows of `self` before this index have been copied or rewritten.
-        let mut done = 0;
-        for &name in names {
-            let found = self.names.search_from(done, name);
-            let index = found.unwrap_or_else(|index| index);
-            new.copy_rows(done..index);
-            let old = if found.is_ok() { self.row(index).ids } else { &[] };
-            done = index + usize::from(found.is_ok());
-
-            let start = new.ids.len();
-            let version = (batch.rewrite)(batch.next, old, &mut new.ids);
-            batch.next += 1;
-            let pairs = new.ids.len() - start;
-            batch.totals.replace(name, old.len(), pairs);
-            if found.is_ok() != (pairs > 0) {
-                new.unshare_names(index);
-            }
-            if pairs > 0 {
-                new.end_row(name, version);
-            }
-        }
-        new.copy_rows(done..self.names.len());
-        new.finish()
-    }
-
-    fn split(&self) -> Vec<Child> {
-        let part = |rows: Range<usize>| {
-            let mut part =
-                LeafBuilder::new(self, rows.len(), self.offset(rows.end) - self.offset(rows.start));
-            part.unshare_names(0);
-            part.copy_rows(rows.clone());
-            (self.names[rows.start].clone(), Arc::new(Node::Leaf(part.finish())))
-        };
-        even_ranges(self.names.len(), ROWS_MAX).map(part).collect()
-    }
-}
-
 impl Totals {
     /// Accounts for a row that goes from `before` to `after` broker groups. Zero means that there is no row.
     pub(super) fn replace(&mut self, name: &Name, before: usize, after: usize) {
@@ -323,60 +246,4 @@ impl Totals {
         self.name_bytes = self.name_bytes + exists * name.len() - existed * name.len();
         self.pairs = self.pairs + after - before;
     }
-}
-
-/// Builds a leaf from new rows and rows of `source`.
-struct LeafBuilder<'a> {
-    source: &'a Leaf,
-    /// `None` while the names are those of `source`.
-    names: Option<Vec<Name>>,
-    heads: Vec<RowHead>,
-    ids: Vec<QueueDataId>,
-}
-
-impl<'a> LeafBuilder<'a> {
-    fn new(source: &'a Leaf, rows: usize, ids: usize) -> Self {
-        Self { source, names: None, heads: Vec::with_capacity(rows), ids: Vec::with_capacity(ids) }
-    }
-
-    /// Switches to a separate list of names, given that the first `rows` of the source have been added.
-    fn unshare_names(&mut self, rows: usize) {
-        self.names.get_or_insert_with(|| self.source.names[..rows].to_vec());
-    }
-
-    fn copy_rows(&mut self, rows: Range<usize>) {
-        let source = self.source;
-        let (from, to) = (source.offset(rows.start), source.offset(rows.end));
-        let shift = to_offset(self.ids.len()).wrapping_sub(to_offset(from));
-        let shifted = |head: &RowHead| RowHead { end: head.end.wrapping_add(shift), ..*head };
-        self.heads.extend(source.heads[rows.clone()].iter().map(shifted));
-        self.ids.extend_from_slice(&source.ids[from..to]);
-        if let Some(names) = &mut self.names {
-            names.extend_from_slice(&source.names[rows]);
-        }
-    }
-
-    /// Completes a row whose ids have been appended.
-    fn end_row(&mut self, name: &Name, Position { index, number }: Position) {
-        self.heads.push(RowHead { index, number, end: to_offset(self.ids.len()) });
-        if let Some(names) = &mut self.names {
-            names.push(name.clone());
-        }
-    }
-
-    fn finish(self) -> Leaf {
-        Leaf {
-            names: self
-                .names
-                .map_or_else(|| Arc::clone(&self.source.names), |names| Arc::new(SortedNames::new(names))),
-            heads: self.heads.into(),
-            ids: self.ids.into(),
-            expanded: OnceLock::new(),
-        }
-    }
-}
-
-/// A leaf holds a few rows plus part of one command, which is far fewer than 2³² ids.
-fn to_offset(len: usize) -> u32 {
-    u32::try_from(len).unwrap_or(u32::MAX)
 }

@@ -29,9 +29,10 @@ impl RouteInfo {
         let ids = self.queue_data.acquire_each(broker, put.iter().map(|(_, queue)| *queue));
         let names: Vec<&Name> = put.iter().map(|(name, _)| *name).collect();
         let pool = &self.queue_data;
+        let search = pool.searcher(broker, put.len());
         let mut previous = Vec::with_capacity(put.len());
         self.topics.update(&names, |index, old, new| {
-            let found = pool.search(old, broker);
+            let found = search(old);
             let (before, rest) = old.split_at(found.unwrap_or_else(|index| index));
             let (replaced, after) = rest.split_at(usize::from(found.is_ok()));
             previous.push(replaced.first().and_then(|id| pool.get(*id)).map(|(_, queue)| *queue));
@@ -40,6 +41,7 @@ impl RouteInfo {
             new.extend_from_slice(after);
             at
         });
+        drop(search);
         events.reserve(put.len());
         for (&(topic, new), old) in put.iter().zip(previous) {
             events.push(self.replaced(topic, broker, old, new));

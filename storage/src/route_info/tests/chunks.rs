@@ -171,6 +171,28 @@ fn inconsistent_states_are_rejected() {
 }
 
 #[test]
+fn inconsistent_compact_topics_are_rejected() {
+    let value = |broker: &str, count| Record::QueueData((broker.into(), super::world::queues(count)));
+    let topic = |name: &str, distances: &[u32]| {
+        Record::CompactTopic(name.into(), Position::default(), distances.into())
+    };
+    for (record, reason) in [
+        (value("a", 1), "duplicate queue data"),
+        (topic("t", &[0]), "out of order"),
+        (topic("u", &[]), "no queues"),
+        (topic("u", &[1, u32::MAX]), "unknown queue data"),
+        (topic("u", &[0, 0]), "duplicate broker names"),
+        (topic("u", &[0, 1]), "duplicate broker names"),
+        // No topic uses the second value.
+        (topic("u", &[0]), "counts differ"),
+    ] {
+        let records = vec![head(), value("a", 1), value("a", 2), topic("t", &[0]), record];
+        let error = load(&stream(records)).err().unwrap().to_string();
+        assert!(error.contains(reason), "{reason}: {error}");
+    }
+}
+
+#[test]
 fn huge_declared_length_is_rejected_without_allocating() {
     let mut chunk = vec![1];
     chunk.extend(u32::MAX.to_le_bytes());

@@ -6,7 +6,7 @@
 use super::world::{Reg, World, asked, command, queues};
 use crate::command::*;
 use crate::outcome::*;
-use crate::route_info::{Loader, StateHash};
+use crate::route_info::{Loader, RouteInfo, StateHash};
 use crate::{Change, ClusterVersion, Position, format};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -279,11 +279,22 @@ pub(in crate::route_info) fn plain(chunk: &[u8]) -> Vec<u8> {
 
 #[test]
 fn snapshot_matches_golden() {
-    let table = world().table;
+    assert_snapshot("snapshot.chunk", &world().table);
+}
+
+#[test]
+fn snapshot_of_version_7_matches_golden() {
+    let mut w = world();
+    w.run(Change::RaiseClusterVersion(ClusterVersion::SEVENTH));
+    w.reg(Reg::new("c", "a", 0, "a").topics(&[("t1", 8), ("t3", 4)]));
+    assert_snapshot("snapshot.chunk.7", &w.table);
+}
+
+fn assert_snapshot(name: &str, table: &RouteInfo) {
     let chunk = table.chunks().next().unwrap().unwrap();
-    let stored = unhex(golden("snapshot.chunk"));
-    assert!(!stored.is_empty(), "snapshot.chunk {}", hex(&chunk));
-    assert_eq!(hex(&plain(&chunk)), hex(&plain(&stored)), "snapshot.chunk {}", hex(&chunk));
+    let stored = unhex(golden(name));
+    assert!(!stored.is_empty(), "{name} {}", hex(&chunk));
+    assert_eq!(hex(&plain(&chunk)), hex(&plain(&stored)), "{name} {}", hex(&chunk));
     let mut loader = Loader::new();
     loader.chunk(&stored).unwrap();
     assert_eq!(loader.finish().unwrap().state_hash(), table.state_hash());

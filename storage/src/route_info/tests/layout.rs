@@ -2,11 +2,11 @@
 
 use super::world::{Reg, World};
 use crate::command::{Cause, Change, Name, QueueConfig, Removal, RemoveBrokers};
-use crate::format;
 use crate::outcome::Event;
 use crate::route_info::RouteInfo;
 use crate::route_info::chunks::{CHUNK_HEAD_BYTES, Record};
 use crate::testing::snapshots::reloaded;
+use crate::{ClusterVersion, format};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
@@ -112,8 +112,10 @@ proptest! {
     fn a_loaded_table_evolves_like_the_original(
         before in prop::collection::vec(step(), 1..8),
         after in prop::collection::vec(step(), 1..8),
+        version in 6..=7u8,
     ) {
         let mut original = world_that_deletes_topics();
+        original.run(Change::RaiseClusterVersion(ClusterVersion(version)));
         before.iter().for_each(|step| run(step, &mut original, &mut Model::new()));
         let mut restarted = World { table: reloaded(&original.table), ..original.clone() };
         for step in &after {
@@ -127,8 +129,9 @@ proptest! {
 }
 
 #[test]
-fn topics_are_written_as_plain_records() {
+fn topics_are_written_as_plain_records_while_older_builds_may_read_them() {
     let mut w = World::default();
+    w.run(Change::RaiseClusterVersion(ClusterVersion::SIXTH));
     // More than 250 brokers, so that the length of the list takes several bytes.
     for broker in (0..260).map(|broker| format!("b{broker}")) {
         w.reg(Reg::new("c", &broker, 0, &broker).topics(&[("shared", 4), (&broker, 70_000)]));

@@ -106,7 +106,8 @@ async fn serve(args: Args) -> Result<(), Failure> {
             config.shown().into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         return Ok(output::text(&lines.join("\n"))?);
     }
-    let launch = Launch::prepare(config, identity::get().clone()).await?;
+    let mut launch = Launch::prepare(config, identity::get().clone()).await?;
+    launch.host.is_temporary = super::child::has_temporary_data();
     let _logging = logging::start(log_format, launch.config.node.node_id).map_err(Failure::arguments)?;
     // Make new files private: the log contains everything that brokers and operators have written.
     rustix::process::umask(Mode::RWXG | Mode::RWXO);

@@ -24,6 +24,7 @@ use raft::{PeerNetwork, TcpPeers};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use storage::disk::SpaceLimits;
 use storage::log::LogOptions;
 use storage::runtime::{Runtime, SystemRuntime};
 use tokio::net::TcpListener;
@@ -50,6 +51,8 @@ pub(crate) struct Host {
     pub(crate) consensus: Option<Handle>,
     /// Wraps the network between the nodes, to inject faults.
     pub(crate) wrap_network: Option<WrapNetwork>,
+    /// The data is deleted afterward, so it needs no reserve for a full disk.
+    pub(crate) is_temporary: bool,
 }
 
 type WrapNetwork = Box<dyn FnOnce(Arc<dyn PeerNetwork>) -> Arc<dyn PeerNetwork> + Send + Sync>;
@@ -114,9 +117,19 @@ async fn start(host: Host, mut config: NodeConfig, listeners: Listeners) -> Resu
     let peer_address = local(&listeners.peers)?;
     let http_address = listeners.http.as_ref().map(local).transpose()?;
     let log = LogOptions { cache_bytes: config.recent_log_bytes, ..LogOptions::default() };
-    let directory =
-        data_directory::open(&config.data, config.node_id, config.known_version, Arc::clone(&runtime), log)
-            .await?;
+    let mut space = SpaceLimits::default();
+    if host.is_temporary {
+        space.reserve_bytes = 0;
+    }
+    let directory = data_directory::open(
+        &config.data,
+        config.node_id,
+        config.known_version,
+        Arc::clone(&runtime),
+        log,
+        space,
+    )
+    .await?;
     config.settings.show(DIRECTORY_ID_KEY, &format!("{:032x}", directory.id));
     let consensus = ConsensusRuntime::start(host.consensus)?;
     let peers = consensus.run(async { adopt(listeners.peers).map(TcpPeers::new).map(Arc::new) }).await??;

@@ -1,6 +1,7 @@
 //! `dev --json`, used as a test in another language would.
 
 use crate::dev::processes_with;
+use crate::footprint::assert_small_on_disk;
 use crate::process::{PATIENCE, failure_of, follow, program, run, until};
 use serde_json::{Value, json};
 use std::io::Write;
@@ -48,6 +49,7 @@ fn obeys_commands_and_ends_with_its_stdin() {
     assert_eq!(ready["namesrvAddr"].as_str().unwrap().split(';').nth(1), Some(address));
     assert_eq!(ready["nodes"][1]["id"], 2);
     until("a write succeeds", || run(&["kv", "put", "n", "k", "v", "-n", address]).status.success());
+    assert_small_on_disk([0, 1, 2].map(|at| ready["nodes"][at]["httpAddress"].as_str().unwrap().to_owned()));
 
     for bad in
         [&b"kill 4"[..], b"kill", b"stop 2", b"start 2", b"\xff 2", format!("{:9999}", "kill 2").as_bytes()]

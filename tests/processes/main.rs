@@ -27,6 +27,7 @@ mod dns;
 mod docs;
 mod drop_in;
 mod fixture;
+mod footprint;
 mod full_disk;
 mod graceful_stop;
 mod identity;

@@ -285,7 +285,7 @@ impl Node {
         self.memory_kib("VmHWM:")
     }
 
-    fn memory_kib(&self, field: &str) -> usize {
+    pub(crate) fn memory_kib(&self, field: &str) -> usize {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let kib = status.lines().find_map(|line| line.strip_prefix(field)).unwrap();
         kib.trim().strip_suffix(" kB").unwrap().parse().unwrap()

@@ -79,6 +79,7 @@ impl Member {
         let mut launch = self.builder.prepare().await?;
         let (partition, own) = (partition.clone(), self.peer_address().to_string());
         launch.host.wrap_network = Some(Box::new(|network| partition.wrap(own, network)));
+        launch.host.is_temporary = launch.config.node.data.starts_with(directory.path());
         let reserved = Some(self.take_ports().await?);
         let resources = Resources { workers: 1, reserved, directory: Some(Arc::clone(directory)) };
         self.node = Some(Node::spawn(launch, resources).await?);

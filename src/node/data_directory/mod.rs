@@ -60,6 +60,7 @@ pub(crate) async fn open(
     known_version: ClusterVersion,
     runtime: Arc<dyn Runtime>,
     log: LogOptions,
+    space: SpaceLimits,
 ) -> Result<DataDirectory, RunError> {
     let started = Instant::now();
     loop {
@@ -70,7 +71,7 @@ pub(crate) async fn open(
         let opening = move || {
             let checked = Directory::check_version(&path, &SystemFiles, known_version);
             checked.map_err(|error| refused(&path, error))?;
-            OpenedFiles::open(&path, node_id, runtime, log, wait_for_lock)
+            OpenedFiles::open(&path, node_id, runtime, log, space, wait_for_lock)
         };
         let opening = tokio::task::spawn_blocking(opening).await;
         match opening.map_err(|error| RunError::Failed(error.to_string()))?? {
@@ -113,17 +114,18 @@ impl OpenedFiles {
         node_id: NodeId,
         runtime: Arc<dyn Runtime>,
         log: LogOptions,
+        space: SpaceLimits,
         wait_for_lock: bool,
     ) -> Result<Option<Self>, RunError> {
         // On a full disk, the guard must release the reserve before anything else can be opened. A directory
         // without a reserve is new, and must still be empty when the node creates its files.
-        let early = path.join(DiskGuard::RESERVE_FILE).exists().then(|| guard(path)).transpose()?;
+        let early = path.join(DiskGuard::RESERVE_FILE).exists().then(|| guard(path, space)).transpose()?;
         let opened = match Directory::open(path, node_id, Arc::new(SystemFiles), runtime, log) {
             Err(OpenError::Locked { .. }) if wait_for_lock => return Ok(None),
             opened => opened.map_err(|error| refused(path, error))?,
         };
         access::keep_private(path);
-        let guard = early.map_or_else(|| guard(path), Ok)?;
+        let guard = early.map_or_else(|| guard(path, space), Ok)?;
         let snapshots = SledSnapshots::open(&opened.directory.snapshots());
         let snapshots = snapshots.map_err(|error| snapshots_refused(path, error))?;
         check_snapshot(&opened, &snapshots)?;
@@ -153,9 +155,9 @@ impl OpenedFiles {
     }
 }
 
-fn guard(path: &Path) -> Result<DiskGuard, RunError> {
+fn guard(path: &Path, space: SpaceLimits) -> Result<DiskGuard, RunError> {
     let source = Arc::new(FileSystemSpace::new(PathBuf::from(path)));
-    DiskGuard::open(path, SpaceLimits::default(), source).map_err(|error| {
+    DiskGuard::open(path, space, source).map_err(|error| {
         access::explain(
             path,
             error.kind(),

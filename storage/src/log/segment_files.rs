@@ -12,6 +12,10 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+/// The size of a log's first segment. Each next one is four times as large, up to the nominal size, so that a
+/// short-lived node needs little disk space.
+const FIRST_SEGMENT_BYTES: u64 = 1 << 20;
+
 /// The log's dependencies.
 #[derive(Clone)]
 pub(crate) struct LogEnvironment {
@@ -113,7 +117,9 @@ impl SegmentFiles {
             Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
             _ => {}
         }
-        let segment = match Segment::create(&**files, dir, identity, *segment_bytes) {
+        let growth = 4u64.saturating_pow(u32::try_from(number - 1).unwrap_or(u32::MAX));
+        let size = FIRST_SEGMENT_BYTES.saturating_mul(growth).min(*segment_bytes);
+        let segment = match Segment::create(&**files, dir, identity, size) {
             Err(e) => {
                 // Free the space. If this fails, the next attempt removes the file.
                 let _ = files.remove(&path);

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures one and three nodes next to Java's nameserver and a bare server, and writes a page of tables and a plot.
+# Measures one and three nodes next to Java's nameserver, etcd and a bare server, and writes a page of tables and a plot.
 #   scripts/bench.sh [--seconds N] [--runs N] [--out DIR] [--release VERSION] [--before BINARY] [PART...]
 #   scripts/bench.sh --report [--out DIR]        rewrites the page from DIR/results.json, without measuring
 # Parts (default: all):
@@ -12,6 +12,9 @@
 #   large          8 brokers x 60,000 topics and 300 x 10,000: registration, lookups, memory, mass removal
 #   events         with large tables: a topic list, a restart, snapshots
 #   commits        durable writes at three nodes, and one sync of the same disk (benches/commits.rs)
+#   views          lookups under an address view and in zone mode, next to plain ones
+#   outage         how long writes stop when the leader is killed, next to etcd; a master that dies with the leader
+#   idle           memory, CPU and disk of an empty cluster, next to etcd
 # Options:
 #   --seconds  duration of each measurement (8)
 #   --runs     repetitions of each part (5); the page shows median, minimum and maximum
@@ -21,7 +24,7 @@
 #   --before   another build to measure; the comparison is printed and not saved
 # BIN names the server's binary (default: the release build). BARE_BIN and COMMITS_BIN name builds of
 # benches/bare.rs and benches/commits.rs (default: `cargo bench` builds them).
-# Needs JDK 17, Maven and Python 3. Keep the machine otherwise idle.
+# Needs JDK 17, Maven and Python 3, and for outage and idle an etcd, which ETCD may name. Keep the machine otherwise idle.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
@@ -35,7 +38,7 @@ while [ $# -gt 0 ]; do
     --out) out=${2:?}; shift ;;
     --release) release=${2:?}; shift ;;
     --before) before=${2:?}; shift ;;
-    fleet | tenfold | clients | controller | lookups | registrations | large | events | commits) parts+=("$1") ;;
+    fleet | tenfold | clients | controller | lookups | registrations | large | events | commits | views | outage | idle) parts+=("$1") ;;
     *) die "unknown argument $1; see --help" ;;
   esac
   shift
@@ -49,7 +52,7 @@ fi
 [[ $runs =~ ^[1-9][0-9]*$ ]] || die "--runs $runs is not a positive integer"
 [[ $seconds =~ ^[1-9][0-9]*$ ]] || die "--seconds $seconds is not a positive integer"
 warmup_seconds=$((2 * seconds))
-[ ${#parts[@]} -gt 0 ] || parts=(fleet tenfold clients controller lookups registrations large events commits)
+[ ${#parts[@]} -gt 0 ] || parts=(fleet tenfold clients controller lookups registrations large events commits views outage idle)
 ours=(one three)
 if [ -n "$before" ]; then
   [ -x "$before" ] || die "--before $before is no executable file"
@@ -75,6 +78,7 @@ for part in "${parts[@]}"; do
   case $part in
     fleet | lookups | registrations | large) BARE_BIN=${BARE_BIN:-$(built bare)} ;;
     commits) COMMITS_BIN=${COMMITS_BIN:-$(built commits)} ;;
+    outage | idle) ETCD=$(command -v "${ETCD:-etcd}") || die "$part needs etcd; install etcd-server, or set ETCD" ;;
   esac
 done
 
@@ -100,6 +104,20 @@ start_three() {
       --members "$members" --data "$work/data/$node" -DhttpTrustLoopback=true
   done
 }
+
+start_three_temporary() { spawn dev env "TMPDIR=$work/data" "$BIN" dev --temporary --port "$base_port"; }
+
+start_etcd() {
+  local node client peer url=http://127.0.0.1
+  for node in 0 1 2; do
+    client=$url:$((base_port + node)) peer=$url:$((base_port + 100 + node))
+    spawn "etcd$node" "$ETCD" --name "$node" --data-dir "$work/data/$node" --election-timeout "$1" --heartbeat-interval "$2" \
+      --listen-client-urls "$client" --advertise-client-urls "$client" --listen-peer-urls "$peer" --initial-advertise-peer-urls "$peer" \
+      --initial-cluster "0=$url:$((base_port + 100)),1=$url:$((base_port + 101)),2=$url:$((base_port + 102))"
+  done
+}
+start_three_etcd() { start_etcd 1000 100; }
+start_three_etcd_tuned() { start_etcd 250 50; }
 
 start_one_before() { start_one "$before"; }
 start_three_before() { start_three "$before"; }
@@ -174,7 +192,18 @@ fleet() {
   scenario three fleet fleet_burst
 }
 
-tenfold() { scenario one fleet tenfold; }
+tenfold() { for server in ${before:+one_before} one; do scenario "$server" fleet tenfold; done; }
+
+views() { for server in ${before:+one_before} one; do scenario "$server" views views; done; }
+
+outage() {
+  for server in three_etcd three_etcd_tuned ${before:+three_before} three; do
+    scenario "$server" cluster outage
+    [[ $server == *etcd* ]] || scenario "$server" cluster master_and_leader
+  done
+}
+
+idle() { for server in three_etcd ${before:+three_before} three three_temporary; do scenario "$server" cluster idle; done; }
 
 clients() { scenario three clients clients; }
 

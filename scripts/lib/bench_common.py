@@ -47,6 +47,8 @@ class Connection:
         self.socket = socket.create_connection(host_and_port(address), TIMEOUT_SECONDS)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.reader = self.socket.makefile("rb")
+        # The header fields of the last successful reply.
+        self.fields: dict[str, str] = {}
 
     def send(self, code: int, fields: dict[str, str], body: bytes = b"") -> None:
         self.socket.sendall(frame_head(code, fields, len(body)))
@@ -60,6 +62,7 @@ class Connection:
         header, body = json.loads(self.reader.read(header_bytes)), self.reader.read(length - 4 - header_bytes)
         if header["code"] != 0:
             raise ConnectionError(f"code {header['code']}: {header.get('remark')}")
+        self.fields = header.get("extFields", {})
         return body
 
     def call(self, code: int, **fields: str) -> bytes:
@@ -102,7 +105,7 @@ class TopicTable:
         return TopicTable(body, str(zlib.crc32(body) & 0x7FFFFFFF))
 
 
-def register(addresses: Sequence[str], broker: int, table: TopicTable) -> list[Connection]:
+def register(addresses: Sequence[str], broker: int, table: TopicTable, **more: str) -> list[Connection]:
     """Registers a broker with all nameservers. It stays registered while the returned connections are open."""
     fields = {
         "clusterName": "bench",
@@ -113,6 +116,7 @@ def register(addresses: Sequence[str], broker: int, table: TopicTable) -> list[C
         "heartbeatTimeoutMillis": "3600000",
         "compressed": "false",
         "bodyCrc32": table.crc32,
+        **more,
     }
     connections = [Connection(address) for address in addresses]
     with ThreadPoolExecutor(len(connections)) as senders:

@@ -60,6 +60,11 @@ class Replica:
         self.controller.receive()
 
 
+def switch_on(servers: Servers) -> None:
+    command = [servers.binary, "settings", "set", "enableControllerInNamesrv", "true", "--addr", servers.addresses[0]]
+    subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+
+
 def start_fleet(addresses: list[str]) -> list[Replica]:
     fleet: list[Replica] = []
     refreshed = time.monotonic()
@@ -93,8 +98,7 @@ def healthy_fleet(servers: Servers, figures: Figures) -> None:
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     first = servers.addresses[0]
-    switch_on = [servers.binary, "settings", "set", "enableControllerInNamesrv", "true", "--addr", first]
-    subprocess.run(switch_on, stdout=subprocess.DEVNULL, check=True)
+    switch_on(servers)
     fleet = start_fleet(servers.addresses)
     revision = metric(first, "raft_applied_index")
     for key, with_polls in (("heartbeatCpuPercent", False), ("pollCpuPercent", True)):

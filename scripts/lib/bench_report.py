@@ -18,10 +18,13 @@ from statistics import median
 SERVERS = {
     "java": ("Java, one node", "#c2702d"),
     "three_java": ("Java, three nodes", "#94501a"),
+    "three_etcd": ("etcd, three members", "#4a8f5c"),
+    "three_etcd_tuned": ("etcd with our election timeout", "#7fb88d"),
     "one_before": ("other build, one node", "#b9cfdf"),
     "one": ("raft-namesrv, one node", "#6aa6d8"),
     "three_before": ("other build, three nodes", "#8fa3b8"),
     "three": ("raft-namesrv, three nodes", "#24609c"),
+    "three_temporary": ("`raft-namesrv dev --temporary`", "#24609c"),
     "bare": ("bare server", "#8a8a8a"),
     "three_bare": ("three bare servers", "#5a5a5a"),
 }
@@ -79,6 +82,40 @@ TABLES = [
             "topicPageMs": "topic search, ms",
             "refusalMs": "refusal, ms",
         },
+    ),
+    (
+        "views",
+        "Views and zones",
+        "`scripts/bench.sh views`: lookups of the irregular fleet on 64 connections, with 1 and 16 in flight on each. The view maps every\n"
+        "broker and the zone has all of them, so the routes keep their size. The three kinds take turns of 0.2 s. The client is written\n"
+        "in Python and does not saturate the node.",
+        {
+            "plainUs1": "CPU per plain lookup, µs",
+            "view1": "view ÷ plain",
+            "zone1": "zone ÷ plain",
+            "plainUs16": "pipelined, µs",
+            "view16": "view ÷ plain",
+            "zone16": "zone ÷ plain",
+        },
+    ),
+    (
+        "outage",
+        "A killed leader",
+        "`scripts/bench.sh outage`: the leader gets `kill -9`, and a client writes at a follower until it succeeds. etcd's client retries\n"
+        "every 50 ms. The election timeout is 1,000 ms by default in etcd, and 250 ms in raft-namesrv.",
+        {"outageMs": "first acknowledged write after, ms"},
+    ),
+    (
+        "master_and_leader",
+        "A master that dies with the leader",
+        "A simulated master closes its connections as the leader is killed. Its slave polls another node.",
+        {"replacedMs": "the slave is elected after, ms"},
+    ),
+    (
+        "idle",
+        "An idle cluster",
+        "`scripts/bench.sh idle`: three new nodes take three writes, settle for 4 s and are measured for 10 s.",
+        {"residentMiB": "resident memory per node, MiB", "cpuPercent": "CPU of all, % of a core", "diskMiB": "disk of all, MiB"},
     ),
     (
         "clients",

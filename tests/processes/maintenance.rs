@@ -5,8 +5,8 @@ use crate::controller::assert_fails_over;
 use crate::operator::{address_list, alerted, commands_of, healthy, until_exits, until_listed, until_prints};
 use crate::partitions::until_states_are_equal;
 use crate::process::{
-    Node, Play, all_ready, cluster_with, command_for, failure_of, json_of, leader, metric, stable_cluster,
-    status, until, until_broker_count,
+    Node, Play, all_ready, cluster_with, command_for, failure_of, json_of, leader, metric, program,
+    stable_cluster, status, until, until_broker_count,
 };
 use crate::security::Files;
 use raft_namesrv::wire::codes::request as code;
@@ -112,7 +112,10 @@ fn follow_the_runbook(former: Option<&str>) {
     // The former build might not support encryption or `-D`.
     let files = Files(dir.path());
     let secret = format!("peerSecretFile={}", files.write("secret", "sesame-of-all-peers"));
-    let mut nodes = cluster_with(dir.path(), &["-c", &files.write("settings", &secret)]);
+    let mut nodes = cluster_with(
+        dir.path(),
+        &["-c", &files.write("settings", &format!("{secret}\nsnapshotEntries=200"))],
+    );
     let known = status(&nodes[0])["knownVersion"].as_u64();
     if let Some(former) = former {
         let empty: Vec<_> = nodes.drain(..).map(|node| node.kill().wiped()).collect();
@@ -121,6 +124,8 @@ fn follow_the_runbook(former: Option<&str>) {
     }
     let raises_version = status(&nodes[0])["knownVersion"].as_u64() < known;
     let mut writer = Writer::start(&nodes);
+    let _brokers = Play::start(&address_list(&nodes), &["--brokers", "2", "--topics", "3", "--period", "1"]);
+    until_broker_count(&nodes, 2);
     for at in 0..3 {
         let [check, drain, wait, _] = commands(&nodes, at);
         println!("{}", until_exits(0, &check));
@@ -132,6 +137,15 @@ fn follow_the_runbook(former: Option<&str>) {
         nodes.insert(at, node);
         assert_eq!(until_exits(0, &wait).matches("  yes").count(), 3);
         if former.is_some() && at < 2 {
+            // The survivors may be of either build, and only one may know the early election.
+            let leading = leader(&nodes);
+            let killed = nodes.remove(leading).kill();
+            until_exits(0, &format!("kv put n elected {at} -n {}", nodes[0].at()));
+            nodes.insert(
+                leading,
+                killed.start_with(former.filter(|_| leading > at).map_or_else(program, command_for)),
+            );
+            all_ready(&nodes);
             // Both builds must compute the same hash, which can only be compared between writes.
             writer.assert_nothing_is_lost(&nodes);
             until_states_are_equal(&nodes);
@@ -142,6 +156,14 @@ fn follow_the_runbook(former: Option<&str>) {
     until("the cluster version is raised", || {
         nodes.iter().all(|node| status(node)["clusterVersion"].as_u64() == known)
     });
+    const SNAPSHOTS: &str = "rocketmq_namesrv_raft_snapshot_duration_seconds_count{operation=\"build\"}";
+    if former.is_some() {
+        // The first one may have begun before the raise.
+        let before: u64 = metric(&nodes[0], SNAPSHOTS);
+        until("a snapshot has the new format", || metric::<u64>(&nodes[0], SNAPSHOTS) > before + 1);
+        let restarted = nodes.remove(0).kill().start();
+        nodes.insert(0, restarted);
+    }
     writer.assert_nothing_is_lost(&nodes);
     if former.is_some() {
         until_exits(0, &format!("settings set enableControllerInNamesrv true -n {}", nodes[0].at()));

@@ -2,7 +2,7 @@
 
 use super::{Authority, Files, words};
 use crate::operator::{healthy, until_exits, until_prints};
-use crate::process::{Node, cluster_behind, cluster_with, status, until};
+use crate::process::{Node, cluster_behind, cluster_with, leader, status, until};
 use crate::tcp_proxy::TcpProxy;
 use rcgen::ExtendedKeyUsagePurpose;
 use std::os::unix::fs::PermissionsExt;
@@ -155,6 +155,38 @@ fn shared_comment_line_does_not_admit_a_wrong_secret() {
     let third = restart(nodes.pop().unwrap(), &flag("wrong", OLD));
     until_prints(5, &format!("status --http {}", nodes[0].http()), "rejects this node's peer secret");
     assert_eq!(status(&third)["leader"], serde_json::Value::Null);
+}
+
+#[test]
+fn renewed_certificate_and_stalled_leader_cause_no_early_election() {
+    let dir = tempfile::tempdir().unwrap();
+    let files = Files(dir.path());
+    let ca = Authority::new();
+    let flags = mutual_flags(&files.write("own", &ca.issue("127.0.0.1")), &files.write("ca", &ca.0.pem()));
+    let mut nodes = cluster_with(dir.path(), &words(&flags));
+    files.write("own", &ca.issue("127.0.0.1"));
+    let mut lines: Vec<_> =
+        nodes.iter().flat_map(|node| node.logged_until("credentials for peers reloaded")).collect();
+    replicates(&nodes, "renewed");
+
+    // The worst overload: the leader gets no CPU at all. Only the timeout may replace it.
+    let stalled = nodes.remove(leader(&nodes));
+    stalled.pause(true);
+    replicates(&nodes, "stalled");
+    stalled.pause(false);
+    nodes.push(stalled);
+    replicates(&nodes, "resumed");
+    lines.extend(nodes.iter().flat_map(Node::logged));
+    const EARLY: &str = "campaigns at once";
+    assert!(!lines.concat().contains(EARLY), "{lines:#?}");
+
+    // On a busy machine, the timeout can come first.
+    until("a killed leader is replaced early", || {
+        let killed = nodes.remove(leader(&nodes)).kill();
+        leader(&nodes);
+        nodes.push(killed.start());
+        nodes.iter().any(|node| node.has_logged(EARLY))
+    });
 }
 
 #[test]

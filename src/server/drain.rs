@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// A client looks up all its topics in one burst. A pause this long means that the burst is over.
-const QUIET: Duration = Duration::from_millis(100);
+pub(super) const QUIET: Duration = Duration::from_millis(100);
 /// A client that does not pause within this time is disconnected as soon as it has all its responses.
 const QUIET_WITHIN: Duration = Duration::from_millis(500);
 /// Delay between attempts to disconnect clients.

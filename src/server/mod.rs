@@ -3,6 +3,7 @@
 //! - [`Server`] accepts connections while this node is ready. [`port`] keeps the port reserved while it is
 //!   not.
 //! - [`connection`] runs one task per connection, which decodes requests and answers lookups inline.
+//! - [`drain`] and [`shedding`] move clients to other nodes.
 //! - [`worker`] executes the requests that have to wait.
 //! - [`admission`] enforces the connection and request limits, and [`socket`] configures sockets.
 
@@ -15,6 +16,7 @@ mod limits;
 pub(crate) mod port;
 mod registry;
 mod response_times;
+mod shedding;
 mod socket;
 pub(crate) mod tls_session;
 mod worker;
@@ -208,6 +210,7 @@ impl Server {
             tokio::select! {
                 biased;
                 () = not_ready(&mut wanted) => {}
+                () = self.shed_while_leaderless() => {}
                 () = self.accept_all(&listener) => {}
             }
             drop(listener);

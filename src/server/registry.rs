@@ -1,6 +1,7 @@
 //! The registry of open connections, and the messages that other tasks send to them.
 
 use super::admission::RequestPermit;
+use super::shedding::Shedding;
 use crate::liveness::SessionId;
 use crate::remoting::protocol::Reply;
 use crate::util::budget::Charge;
@@ -59,6 +60,13 @@ impl Registry {
         staying.recv().await.is_none()
     }
 
+    /// Has each connection from `first` on check whether it should close.
+    pub(super) fn shed(&self, first: SessionId, shedding: &Arc<Shedding>) {
+        for (_, connection) in self.connections().range(first..) {
+            let _ = connection.send(ToConnection::Shed(Arc::clone(shedding)));
+        }
+    }
+
     fn connections(&self) -> MutexGuard<'_, Connections> {
         self.0.lock()
     }
@@ -75,6 +83,8 @@ pub(super) enum ToConnection {
     CloseUnlessBroker(CloseReason),
     /// Close the connection, unless it is a broker's or is in use.
     CloseIfQuiet(Arc<QuietClose>),
+    /// Close the connection if its client should try another node.
+    Shed(Arc<Shedding>),
 }
 
 /// One attempt to close client connections between requests.

@@ -22,5 +22,6 @@ mod readiness;
 mod reads;
 mod registration;
 mod requests;
+mod shedding;
 mod snapshots;
 mod versions;

@@ -12,6 +12,7 @@ mod requests;
 use super::ServerContext;
 use super::admission::ConnectionPermit;
 use super::registry::{CloseReason, Response, ToConnection};
+use super::shedding::{Shedding, Usage};
 use super::socket::ClientStream;
 use super::worker::{PeerWait, Task};
 use crate::liveness::{ClosedBy, SessionId};
@@ -54,6 +55,8 @@ struct Connection<S> {
     session: Option<Arc<Session>>,
     /// The revision at which the connection was accepted.
     opened_at: u64,
+    accepted: Instant,
+    usage: Usage,
     /// Whether the peer has sent a request that only brokers send.
     is_broker: bool,
     /// Whether the read buffer may hold a complete frame.
@@ -89,6 +92,8 @@ pub(super) fn serve<S: ClientStream>(
             timer: Box::pin(tokio::time::sleep(FREE_BUFFER_AFTER.min(context.options.limits.idle))),
             session: None,
             opened_at: context.service.revision(),
+            accepted: Instant::now(),
+            usage: Usage::Nothing,
             worker: None,
             is_broker: false,
             undecoded: false,
@@ -194,7 +199,10 @@ impl<S: ClientStream> Connection<S> {
                 ToConnection::CloseIfQuiet(attempt) if self.is_in_use(attempt.quiet) => {
                     let _ = attempt.stays.try_send(());
                 }
-                ToConnection::CloseIfQuiet(_) => return Err(EndReason::Closed(CloseReason::NotReady)),
+                ToConnection::Shed(shedding) if !self.is_shed(&shedding) => {}
+                ToConnection::CloseIfQuiet(_) | ToConnection::Shed(_) => {
+                    return Err(EndReason::Closed(CloseReason::NotReady));
+                }
                 ToConnection::Close(reason) | ToConnection::CloseUnlessBroker(reason) => {
                     self.write_responses();
                     let _ = self.stream.flush();
@@ -204,6 +212,12 @@ impl<S: ClientStream> Connection<S> {
             next = self.messages.try_recv().ok();
         }
         Ok(())
+    }
+
+    fn is_shed(&self, shedding: &Shedding) -> bool {
+        !self.is_broker
+            && !self.is_in_use(Duration::ZERO)
+            && shedding.closes(self.peer.ip(), self.usage, self.accepted, self.stream.last_moved.elapsed())
     }
 
     /// Whether a request or response is in progress, or was within the last `quiet`.

@@ -5,12 +5,13 @@ use crate::controller::Endpoint;
 use crate::namesrv::handlers::is_from_broker;
 use crate::namesrv::service::{Progress, Session, Source};
 use crate::remoting::error_code::{ErrorCode, REPLY_FIELD};
-use crate::remoting::protocol::{Reply, asks_only_for_addresses};
+use crate::remoting::protocol::{ReadOptions, Reply, asks_only_for_addresses};
 use crate::remoting::wire::codes::{request, result};
 use crate::remoting::wire::{RemotingCommand, WireError};
 use crate::security::access::{AclMode, AuditedRequest, Checked, Denial, Verdict, writes};
 use crate::server::registry::{CloseReason, ToConnection};
 use crate::server::response_times::ResponseRun;
+use crate::server::shedding::Usage;
 use crate::server::socket::ClientStream;
 use crate::server::worker::{self, AuditedChange, RequestContext, Task};
 use std::sync::Arc;
@@ -79,6 +80,11 @@ impl<S: ClientStream> Connection<S> {
         }
         let table = table.get_or_insert_with(|| self.context.service.table());
         self.context.counters.requests.add_one(command.code);
+        if self.usage != Usage::PlainLookups {
+            let is_plain_lookup =
+                command.code == request::GET_ROUTEINFO_BY_TOPIC && !ReadOptions::of(&command).wants_revision;
+            self.usage = if is_plain_lookup { Usage::PlainLookups } else { Usage::Other };
+        }
         match self.authorize(&command, table) {
             Ok(user) => self.begin(command, user, bytes, table, run),
             Err(refusal) => self.answer(command.code, opaque_of(&command), &refusal, run),

@@ -38,7 +38,7 @@ upgrade() { helm upgrade raft-namesrv "$chart" --reuse-values "$@" && rolled_out
 
 members() { at 0 members list --json | jq -r 'map("\(.id)\(if .voter then "" else "(learner)" end)") | join(" ")'; }
 
-voters_are() { eventually 120 prints "^$1\$" members; }
+voters_are() { eventually 120 prints "^$1\$" members || { kubectl get pods "$ours" --output wide --no-headers; false; }; }
 
 have_the_key() {
   local ordinal
@@ -174,6 +174,7 @@ check '  and recovers it' at tools recover --data /var/lib/raft-namesrv/data --y
 check 'the other volumes go' kubectl delete pod/raft-namesrv-tools persistentvolumeclaim/data-raft-namesrv-{1,2} --timeout 120s
 check '  all pods start' kubectl scale statefulset/raft-namesrv --replicas 3
 check '  the empty ones join' voters_are '101 [0-9]+0[23] [0-9]+0[23]'
+go_on
 check '  with the key' have_the_key 0 1 2
 check '  healthy' eventually 60 at 0 status
 bundle() { at 0 debug bundle - | tar -tz; }

@@ -60,7 +60,9 @@ start_kubernetes() {
   wait_until 120 kubectl get --raw /readyz || die "no API server: $(tail -n 5 "$work/api-server.out")"
   spawn controllers inside kube-controller-manager --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 \
     --flex-volume-plugin-dir /run/plugins
-  spawn scheduler inside kube-scheduler --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0
+  # The scheduler can miss that a pod's claim was bound. By default it looks again after five minutes; this makes it 30 s.
+  spawn scheduler inside kube-scheduler --kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0 \
+    --pod-max-in-unschedulable-pods-duration 1s
   spawn kubelet inside kubelet --kubeconfig "$KUBECONFIG" --config /run/test/kubelet.yaml --hostname-override machine \
     --node-ip "$machine_ip" --volume-plugin-dir /run/plugins
 }

@@ -26,7 +26,9 @@ check_drain() {
   check_drain_lasts
   check 'the producer still sends to broker-b alone' client backlog-await broker-b
   check "  broker-a still has $backlog of its messages" client_says "^$backlog\$" backlog-count broker-a
+  check 'broker-a may not be retired with those messages' patiently may_not_retire "Both that no group has read ($backlog)"
   check 'a consumer receives the whole backlog, from both brokers' client backlog-consume interop_backlog
+  check '  broker-a may then be restarted' operate brokers drain broker-a --wait 3m
 
   check 'broker-a is undrained' patiently operate brokers undrain broker-a
   check '  the same producer sends to both again' client backlog-await broker-a broker-b
@@ -51,6 +53,11 @@ check_dry_run() {
     '.dryRun and .unwritableTopics.names == ["OnlyA"] and [.warnings[].code] == ["no-writable-queue"]' \
     brokers drain broker-a --dry-run
   check '  and changes nothing' patiently route_is "all(.queueDatas[]; $writable)" Both --linearizable
+}
+
+may_not_retire() {
+  local output
+  ! output=$(operate brokers drain broker-a --wait 0s --retire 2>&1) && echo "$output" && grep -qF "$1" <<<"$output"
 }
 
 fails_for_the_drain() {

@@ -1,5 +1,8 @@
 //! `brokers`: lists the brokers with their state, and drains, evicts or releases them.
 
+mod holdings;
+mod wait;
+
 use super::operate::{self, Mode};
 use super::target::{self, Target};
 use super::{Failure, http, output, output::Format};
@@ -10,6 +13,7 @@ use crate::namesrv::operations::{Operation, Verb};
 use crate::util::near_miss::hint;
 use clap::Subcommand;
 use hyper::{Method, StatusCode};
+use std::time::Duration;
 
 const HEADER: [&str; 8] = ["CLUSTER", "BROKER", "ID", "ADDRESS", "IDLE", "TIMEOUT", "TOPICS", "STATE"];
 
@@ -35,6 +39,12 @@ enum Action {
         /// Accept a name that is not registered, to drain it in advance
         #[arg(long)]
         force: bool,
+        /// Ask the broker for up to this long, such as 10m, until sends have stopped and its backlog is read
+        #[arg(long, value_name = "TIME", value_parser = super::arguments::duration, conflicts_with = "dry_run")]
+        wait: Option<Duration>,
+        /// The broker will not return, so also wait for its delayed, timer, transactional and unsubscribed messages
+        #[arg(long, requires = "wait")]
+        retire: bool,
         #[command(flatten)]
         mode: Mode,
     },
@@ -73,8 +83,12 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         return Err(Failure::arguments("--cluster only filters the list of brokers; remove it".to_owned()));
     }
     let (operation, mode) = match action {
-        Action::Drain { name, force, mode } => {
-            (Operation { force: *force, ..Operation::new(Verb::Drain, Some(name)) }, mode)
+        Action::Drain { name, force, wait, retire, mode } => {
+            let drain = Operation { force: *force, ..Operation::new(Verb::Drain, Some(name)) };
+            if let Some(limit) = wait {
+                return Box::pin(wait::run(drain, name, *limit, *retire, &args.target)).await;
+            }
+            (drain, mode)
         }
         Action::Undrain { name, mode } => (Operation::new(Verb::Undrain, Some(name)), mode),
         Action::Evict { broker, mode } => (Operation::new(Verb::Evict, Some(broker)), mode),

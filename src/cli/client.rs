@@ -168,7 +168,10 @@ impl Client {
         self.fetch_settings(&command).await
     }
 
-    async fn fetch_settings(&mut self, command: &RemotingCommand) -> Result<Vec<(String, String)>, Failure> {
+    pub(super) async fn fetch_settings(
+        &mut self,
+        command: &RemotingCommand,
+    ) -> Result<Vec<(String, String)>, Failure> {
         let response = self.must(command).await?;
         Ok(String::from_utf8_lossy(&response.body).lines().filter_map(setting).collect())
     }

@@ -19,9 +19,16 @@ pub(super) struct Mode {
 /// Fails if every address rejects the operation or does not respond.
 pub(super) async fn run(operation: Operation, mode: Mode, target: &Target) -> Result<(), Failure> {
     let operation = Operation { dry_run: mode.dry_run, ..operation };
-    let report = target.first(async |address| send(&operation, address, target).await).await?;
+    print(&execute(&operation, target).await?, target)
+}
+
+pub(super) async fn execute(operation: &Operation, target: &Target) -> Result<Report, Failure> {
+    target.first(async |address| send(operation, address, target).await).await
+}
+
+pub(super) fn print(report: &Report, target: &Target) -> Result<(), Failure> {
     if target.format() == Format::Json {
-        return Ok(output::json(&report)?);
+        return Ok(output::json(report)?);
     }
     // Warnings come first, so that a closed stdout does not hide them.
     for warning in &report.warnings {

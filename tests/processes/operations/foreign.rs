@@ -13,18 +13,30 @@ type Response = Option<(i32, String)>;
 
 /// Starts a simulated nameserver that runs until the tests end.
 fn serve(respond: impl Fn(i32) -> Response + Clone + Send + 'static) -> SocketAddr {
+    serve_requests(move |request| {
+        respond(request.code)
+            .map(|(code, body)| RemotingCommand::request(code, 0).with_body(body.into_bytes()))
+    })
+}
+
+pub(super) fn serve_requests(
+    respond: impl Fn(&RemotingCommand) -> Option<RemotingCommand> + Clone + Send + 'static,
+) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
         for stream in listener.incoming().map_while(Result::ok) {
             let respond = respond.clone();
-            std::thread::spawn(move || respond_once(stream, respond));
+            std::thread::spawn(move || while respond_once(&stream, &respond).is_ok() {});
         }
     });
     address
 }
 
-fn respond_once(mut stream: TcpStream, respond: impl Fn(i32) -> Response) -> io::Result<()> {
+fn respond_once(
+    mut stream: &TcpStream,
+    respond: impl Fn(&RemotingCommand) -> Option<RemotingCommand>,
+) -> io::Result<()> {
     const RESPONSE_FLAG: i32 = 1;
     let (mut decoder, mut received) = (Decoder::for_client(), BytesMut::new());
     let request = loop {
@@ -35,11 +47,11 @@ fn respond_once(mut stream: TcpStream, respond: impl Fn(i32) -> Response) -> io:
         stream.read_exact(&mut byte)?;
         received.extend_from_slice(&byte);
     };
-    let Some((code, body)) = respond(request.code) else { return Ok(()) };
-    let mut response = RemotingCommand::request(code, request.opaque);
+    let mut response = respond(&request).ok_or(io::ErrorKind::ConnectionAborted)?;
+    response.opaque = request.opaque;
     response.flag = RESPONSE_FLAG;
     let mut frame = BytesMut::new();
-    encode(&response.head(), body.as_bytes(), request.serialization, &mut frame);
+    encode(&response.head(), &response.body, request.serialization, &mut frame);
     stream.write_all(&frame)
 }
 

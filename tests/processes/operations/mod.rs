@@ -1,6 +1,7 @@
 //! Operating brokers: drains, evictions, address views, marks, the history, and finding the members.
 
 mod discovery;
+mod drain_wait;
 mod drains;
 mod foreign;
 mod history;

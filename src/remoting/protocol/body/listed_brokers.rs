@@ -59,7 +59,8 @@ fn read_group(reader: &mut Reader<'_>, broker: &str) -> Result<ListedGroup, &'st
     Ok(ListedGroup { broker: broker.into(), cluster, addresses, zone })
 }
 
-fn each_entry<'a>(
+/// Calls `read` for each entry of an object. It must consume the value.
+pub(crate) fn each_entry<'a>(
     reader: &mut Reader<'a>,
     mut read: impl FnMut(&str, &mut Reader<'a>) -> Result<(), &'static str>,
 ) -> Result<(), &'static str> {

@@ -1,0 +1,160 @@
+//! `brokers drain --wait`: waits until a drained broker may stop.
+
+use super::holdings::{Broker, Holdings};
+use crate::cli::client::Client;
+use crate::cli::target::Target;
+use crate::cli::{Failure, operate, output, output::Format};
+use crate::namesrv::operations::Operation;
+use crate::remoting::protocol::body::read_groups;
+use crate::remoting::wire::codes::request::GET_BROKER_CLUSTER_INFO;
+use crate::util::phrases::first_of;
+use std::time::Duration;
+use storage::command::MASTER_ID;
+use tokio::time::{Instant, sleep};
+
+/// Clients poll their routes every 30 s by default. Until then, even an idle producer may still send.
+const ROUTES_POLLED_WITHIN: Duration = Duration::from_secs(32);
+/// Sends have stopped if none arrives for this long.
+const QUIET_MIN: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+const SHOWN_MAX: usize = 10;
+
+/// Starts the `drain` of the broker `name`, and waits for up to `limit`.
+pub(super) async fn run(
+    drain: Operation,
+    name: &str,
+    limit: Duration,
+    is_retiring: bool,
+    target: &Target,
+) -> Result<(), Failure> {
+    let mut report = operate::execute(&drain, target).await?;
+    if target.format() == Format::Text {
+        operate::print(&report, target)?;
+    }
+    let waited = wait(limit, async || ask(name, is_retiring, target).await).await;
+    waited.map_err(|why| Failure::refused(format!("{name} stays drained, but must keep running: {why}")))?;
+    if operate::execute(&Operation { dry_run: true, ..drain }, target).await?.changed {
+        return Err(Failure::refused(format!(
+            "{name} was undrained meanwhile; see `raft-namesrv why {name}`"
+        )));
+    }
+    report.summary = format!("{name} may be {}", if is_retiring { "retired" } else { "restarted" });
+    match target.format() {
+        Format::Text => Ok(output::line(&report.summary)?),
+        Format::Json => Ok(output::json(&report)?),
+    }
+}
+
+/// What an attempt to ask the master yields.
+enum Answer {
+    Holds(Holdings),
+    /// Why there is none yet.
+    Missing(String),
+    Refused(String),
+}
+
+async fn ask(name: &str, is_retiring: bool, target: &Target) -> Answer {
+    let master = match target.any(async |address| master_of(name, address, target).await).await {
+        Ok((_, master)) => master,
+        Err(failure) => return Answer::Missing(failure.message),
+    };
+    let holdings =
+        async { Broker(Client::connect(&master, target.timeout()).await?).holdings(is_retiring).await };
+    match holdings.await {
+        Ok(holdings) => Answer::Holds(holdings),
+        Err(failure) if failure.is_unanswered() => Answer::Missing(failure.message),
+        Err(failure) => Answer::Refused(failure.message),
+    }
+}
+
+async fn master_of(name: &str, nameserver: &str, target: &Target) -> Result<String, Failure> {
+    let mut client = Client::connect(nameserver, target.timeout()).await?;
+    // A stale node may name a deposed master.
+    let request = client.request(GET_BROKER_CLUSTER_INFO).with("__READ_MODE", "linearizable");
+    let groups = read_groups(&String::from_utf8_lossy(&client.must(&request).await?.body))
+        .map_err(|why| Failure::refused(format!("{nameserver}: invalid cluster info: {why}")))?;
+    let mut addresses =
+        groups.into_iter().filter(|group| group.broker == name).flat_map(|group| group.addresses);
+    let master = addresses.find_map(|(id, address)| (id == MASTER_ID).then(|| address.to_string()));
+    master.ok_or_else(|| Failure::refused("it has no master to ask".to_owned()))
+}
+
+/// Asks until nothing remains. After `limit`, returns what does.
+async fn wait(limit: Duration, mut ask: impl AsyncFnMut() -> Answer) -> Result<(), String> {
+    let begun = Instant::now();
+    let mut next_progress = begun;
+    let mut last_arrival: Option<(i64, Instant)> = None;
+    loop {
+        let is_early = begun.elapsed() < ROUTES_POLLED_WITHIN;
+        let remaining = match ask().await {
+            Answer::Refused(why) => return Err(why),
+            Answer::Missing(why) => {
+                last_arrival = None;
+                vec![why]
+            }
+            Answer::Holds(Holdings { arrivals, mut remaining }) => {
+                last_arrival.take_if(|(before, _)| *before != arrivals);
+                let (_, at) = last_arrival.get_or_insert((arrivals, Instant::now()));
+                if is_early {
+                    remaining.insert(
+                        0,
+                        format!("producers have {} s to poll their routes", ROUTES_POLLED_WITHIN.as_secs()),
+                    );
+                } else if at.elapsed() < QUIET_MIN {
+                    remaining.insert(0, "messages still arrive".to_owned());
+                }
+                remaining
+            }
+        };
+        if remaining.is_empty() {
+            return Ok(());
+        }
+        let remaining = first_of(&remaining[..remaining.len().min(SHOWN_MAX)], remaining.len());
+        if begun.elapsed() >= limit {
+            return Err(format!("{remaining}. Wait longer, or see `raft-namesrv docs brokers`"));
+        }
+        if Instant::now() >= next_progress {
+            output::warning(&format!("waiting: {remaining}"));
+            next_progress = Instant::now() + PROGRESS_INTERVAL;
+        }
+        sleep(POLL_INTERVAL.min(limit.saturating_sub(begun.elapsed()))).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Waits for up to 100 s for a broker whose answer depends on the second. Returns when that ended, and how.
+    async fn outcome(answer: impl Fn(i64) -> Answer) -> (u64, String) {
+        let begun = Instant::now();
+        let result = wait(Duration::from_secs(100), async || answer(begun.elapsed().as_secs() as i64)).await;
+        (begun.elapsed().as_secs(), result.err().unwrap_or_default())
+    }
+
+    fn holds(arrivals: i64, has_backlog: bool) -> Answer {
+        Answer::Holds(Holdings {
+            arrivals,
+            remaining: Vec::from_iter(has_backlog.then(|| "backlog".to_owned())),
+        })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn it_waits_for_a_poll_for_the_last_send_and_for_the_backlog() {
+        assert_eq!(outcome(|_| holds(1, false)).await, (32, String::new()));
+        assert_eq!(outcome(|second| holds(second.min(50), false)).await, (56, String::new()));
+        assert_eq!(outcome(|second| holds(1, second < 70)).await, (70, String::new()));
+        let restarts = |second| {
+            if (10..40).contains(&second) { Answer::Missing("down".into()) } else { holds(1, false) }
+        };
+        assert_eq!(outcome(restarts).await, (46, String::new()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn it_says_what_remains() {
+        let (second, why) = outcome(|second| holds(second / 4, true)).await;
+        assert!(second == 100 && why.starts_with("messages still arrive, backlog."), "{second}: {why}");
+        assert_eq!(outcome(|_| Answer::Refused("no permission".into())).await, (0, "no permission".into()));
+    }
+}

@@ -1212,6 +1212,7 @@ components:
         topics: {type: integer, description: "The number of topics on it"}
         marks: {$ref: "#/components/schemas/Marks", description: "Those of the name and of all its members"}
         drainedBy: {type: [string, "null"], description: "Who drained it"}
+        drainReason: {type: string, description: "Why, if they said so"}
         drainedUnixMs: {type: [integer, "null"], description: "When it was drained"}
         members:
           description: The registered processes

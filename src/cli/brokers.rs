@@ -13,6 +13,7 @@ use crate::namesrv::operations::{Operation, Verb};
 use crate::util::near_miss::hint;
 use clap::Subcommand;
 use hyper::{Method, StatusCode};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const HEADER: [&str; 8] = ["CLUSTER", "BROKER", "ID", "ADDRESS", "IDLE", "TIMEOUT", "TOPICS", "STATE"];
@@ -39,6 +40,9 @@ enum Action {
         /// Accept a name that is not registered, to drain it in advance
         #[arg(long)]
         force: bool,
+        /// Why, to show with the mark
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
         /// Ask the broker for up to this long, such as 10m, until sends have stopped and its backlog is read
         #[arg(long, value_name = "TIME", value_parser = super::arguments::duration, conflicts_with = "dry_run")]
         wait: Option<Duration>,
@@ -83,8 +87,12 @@ pub(crate) async fn run(args: &Args) -> Result<(), Failure> {
         return Err(Failure::arguments("--cluster only filters the list of brokers; remove it".to_owned()));
     }
     let (operation, mode) = match action {
-        Action::Drain { name, force, wait, retire, mode } => {
-            let drain = Operation { force: *force, ..Operation::new(Verb::Drain, Some(name)) };
+        Action::Drain { name, force, reason, wait, retire, mode } => {
+            let drain = Operation {
+                force: *force,
+                reason: reason.as_deref().map(Into::into),
+                ..Operation::new(Verb::Drain, Some(name))
+            };
             if let Some(limit) = wait {
                 return Box::pin(wait::run(drain, name, *limit, *retire, &args.target)).await;
             }
@@ -124,12 +132,21 @@ async fn list(args: &Args) -> Result<(), Failure> {
     };
     let unmarked = if marked.is_some() { "ok" } else { "-" };
     let groups = marked.iter().flatten().filter(|group| is_selected(group.cluster.as_deref()));
-    let rows = brokers.iter().map(|broker| process_row(broker, unmarked)).chain(groups.flat_map(absent_rows));
+    let reasons: BTreeMap<_, _> =
+        groups.clone().filter_map(|group| Some((&*group.broker, group.drain_reason.as_deref()?))).collect();
+    let rows = brokers
+        .iter()
+        .map(|broker| process_row(broker, unmarked, reasons.get(&*broker.process.broker).copied()))
+        .chain(groups.flat_map(absent_rows));
     Ok(output::table(HEADER, rows.collect())?)
 }
 
 /// `unmarked` is the state of a process without marks.
-fn process_row(MarkedBroker { process, marks }: &MarkedBroker, unmarked: &str) -> [String; 8] {
+fn process_row(
+    MarkedBroker { process, marks }: &MarkedBroker,
+    unmarked: &str,
+    drain_reason: Option<&str>,
+) -> [String; 8] {
     [
         process.cluster.clone(),
         process.broker.clone(),
@@ -138,14 +155,15 @@ fn process_row(MarkedBroker { process, marks }: &MarkedBroker, unmarked: &str) -
         process.idle_ms.map_or_else(|| "-".to_owned(), seconds),
         format!("{} s", process.timeout_ms / 1000),
         process.topics.to_string(),
-        if marks.is_empty() { unmarked.to_owned() } else { Mark::list(marks) },
+        if marks.is_empty() { unmarked.to_owned() } else { Mark::list_with_reason(marks, drain_reason) },
     ]
 }
 
 /// Returns a row for each lost process, or one for a broker name that has no process at all.
 fn absent_rows(group: &GroupHealth) -> Vec<[String; 8]> {
     let (cluster, topics) = (group.cluster.as_deref().unwrap_or("-"), group.topics.to_string());
-    let state = Mark::list(if group.members.is_empty() { &group.marks } else { &[Mark::Lost] });
+    let marks = if group.members.is_empty() { &group.marks[..] } else { &[Mark::Lost] };
+    let state = Mark::list_with_reason(marks, group.drain_reason.as_deref());
     let row = |id: &str, address: &str| {
         [cluster, &group.broker, id, address, "-", "-", &topics, &state].map(str::to_owned)
     };

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use storage::RouteInfo;
 use storage::command::Name;
+use storage::directives::Directive;
 use storage::outcome::Event;
 use storage::route_info::{BrokerKey, Section};
 use tokio::time::Instant;
@@ -65,6 +66,8 @@ pub(crate) struct GroupHealth {
     pub(crate) marks: Vec<Mark>,
     pub(crate) drained_by: Option<Name>,
     pub(crate) drained_unix_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) drain_reason: Option<Name>,
     pub(crate) members: Vec<MemberHealth>,
     #[serde(default)]
     pub(crate) lost: Vec<LostProcess>,
@@ -74,7 +77,7 @@ impl GroupHealth {
     /// Formats the marks, and the addresses of the lost processes.
     pub(crate) fn state(&self) -> String {
         let addresses: Vec<&str> = self.lost.iter().map(|lost| &*lost.address).collect();
-        let marks = Mark::list(&self.marks);
+        let marks = Mark::list_with_reason(&self.marks, self.drain_reason.as_deref());
         if addresses.is_empty() { marks } else { format!("{marks} (last at {})", addresses.join(", ")) }
     }
 }
@@ -144,6 +147,10 @@ fn group(
         marks: marks.into_iter().collect(),
         drained_by: drain.map(|origin| origin.peer.clone()),
         drained_unix_ms: drain.map(|origin| origin.unix_ms),
+        drain_reason: table
+            .directive(broker, Directive::Drain)
+            .map(|given| given.reason.clone())
+            .filter(|text| !text.is_empty()),
         members,
         lost,
     }

@@ -4,6 +4,7 @@
 //! encoding. Add new [`Change`] variants at the end, and never reorder fields.
 
 use crate::controller::{GroupNotes, UpdateGroup};
+use crate::directives::SetDirective;
 use crate::overrides::{SetAddressView, SetDrain};
 use crate::user::User;
 use crate::{ClusterVersion, Position};
@@ -84,6 +85,9 @@ pub enum Change {
     /// A decision of the controller, with the group's notes.
     #[doc(hidden)]
     UpdateGroupWithNotes(Box<UpdateGroup>, Box<GroupNotes>),
+    /// An operator gives or withdraws a directive.
+    #[doc(hidden)]
+    SetDirective(Box<SetDirective>),
     /// A test-only variant that version 1 builds do not support. It must stay last.
     #[cfg(any(test, feature = "test-kit"))]
     PutKvOfTheNextVersion(PutKv),
@@ -99,6 +103,11 @@ impl Change {
         match self {
             Self::RemoveBrokers(removals) if removals.brokers.iter().any(|r| r.cause.is_by_operator()) => {
                 ClusterVersion::SIXTH
+            }
+            Self::SetAddressView(set)
+                if set.view.as_ref().is_some_and(|view| view.masters().next().is_some()) =>
+            {
+                ClusterVersion::SEVENTH
             }
             Self::RegisterBroker(_)
             | Self::RemoveBrokers(_)
@@ -118,7 +127,9 @@ impl Change {
             Self::SetDrain(_) | Self::SetAddressView(_) | Self::RecordClusterEvent(_) => {
                 ClusterVersion::SIXTH
             }
-            Self::RegisterTopicAt(..) | Self::UpdateGroupWithNotes(..) => ClusterVersion::SEVENTH,
+            Self::RegisterTopicAt(..) | Self::UpdateGroupWithNotes(..) | Self::SetDirective(_) => {
+                ClusterVersion::SEVENTH
+            }
             // A node that does not support the version must stop at this entry.
             Self::RaiseClusterVersion(to) => *to,
             #[cfg(any(test, feature = "test-kit"))]

@@ -5,6 +5,7 @@
 //! rules again. All types here are stored, from cluster version 5: append variants, and never reorder fields.
 
 use crate::Position;
+use crate::directives::Directive;
 
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
@@ -200,6 +201,8 @@ pub enum GroupChange {
     FenceConfirmed { id: i64 },
     /// The master stays, and the SyncStateSet has these members. Since cluster version 7.
     FenceAborted { why: SmolStr, members: BTreeSet<i64> },
+    /// A directive was given for this reason, or withdrawn. Since cluster version 7.
+    Directed { directive: Directive, reason: Option<SmolStr> },
 }
 
 /// The result of an election.
@@ -332,6 +335,7 @@ impl fmt::Display for GroupChange {
                 "the switchover was aborted, because {why}; the SyncStateSet is {}",
                 id_list(members)
             ),
+            Self::Directed { directive, reason } => f.write_str(&directive.describe(reason.as_deref())),
             Self::Cleaned { ids } => write!(f, "replicas removed: {}", id_list(ids)),
             Self::Imported { master: Some(id), master_epoch } => {
                 write!(f, "imported with replica {id} as master in epoch {master_epoch}")

@@ -32,6 +32,8 @@ pub mod command;
 pub mod controller;
 #[doc(hidden)]
 pub mod deliberate_bug;
+#[doc(hidden)]
+pub mod directives;
 pub mod directory;
 pub mod disk;
 pub mod entry;

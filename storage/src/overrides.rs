@@ -16,6 +16,9 @@ pub const VIEW_ADDRESSES_MAX: usize = 4_096;
 /// Maximum length of a view's name, and of each address in it.
 pub const VIEW_TEXT_BYTES_MAX: usize = 255;
 
+/// In a view, this and a broker name stand for its master. No address contains an `@`. Since cluster version 7.
+pub const MASTER_PREFIX: &str = "master@";
+
 /// Starts or ends the drain of a broker name. Routes show a drained name's queues without write permission.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SetDrain {
@@ -39,7 +42,8 @@ pub struct SetAddressView {
 pub struct AddressView {
     /// The clients' networks.
     pub networks: Vec<Network>,
-    /// Registered → reported address. Both are `host:port`, or both are a host, which keeps the port.
+    /// Registered → reported address. Both are `host:port`, or both are a host, which keeps the port. See also
+    /// [`MASTER_PREFIX`].
     pub addresses: BTreeMap<Name, Name>,
 }
 
@@ -52,6 +56,17 @@ impl AddressView {
             Some([self.addresses.get(host)?, ":", port].into_iter().collect())
         };
         self.addresses.get(address).cloned().or_else(by_host).unwrap_or_else(|| address.clone())
+    }
+
+    /// Returns the address that stands for whichever process is the master of a broker name.
+    #[must_use]
+    pub fn master(&self, broker: &str) -> Option<&Name> {
+        self.addresses.get(&Name::from_iter([MASTER_PREFIX, broker]))
+    }
+
+    /// Returns the broker names whose masters have a fixed address, each with that address.
+    pub fn masters(&self) -> impl Iterator<Item = (&str, &Name)> {
+        self.addresses.iter().filter_map(|(from, to)| Some((from.strip_prefix(MASTER_PREFIX)?, to)))
     }
 
     /// Returns the longest prefix length among the networks that contain `client`.

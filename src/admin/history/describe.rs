@@ -168,6 +168,7 @@ fn group_change_kind(change: &GroupChange) -> &'static str {
         GroupChange::CaughtUp { .. } => "replicaCaughtUp",
         GroupChange::FenceStarted { .. } => "switchoverStarted",
         GroupChange::FenceConfirmed { .. } => "masterFenced",
+        GroupChange::Directed { .. } => "maintenanceChanged",
         GroupChange::FenceAborted { .. } => "switchoverAborted",
         GroupChange::MasterElected(_) => "masterElected",
         GroupChange::MasterLost { .. } => "masterLost",

@@ -40,9 +40,9 @@ const MAPPINGS = {
 };
 
 /** @type {(group: Group) => Content} */
-const drainDetails = ({ drainedBy, drainedUnixMs }) => [
+const drainDetails = ({ drainedBy, drainedUnixMs, drainReason }) => [
   ' Requested', drainedBy && ` by ${drainedBy}`, drainedUnixMs != null && [' at ', time(drainedUnixMs)],
-  '; ', code('raft-namesrv brokers undrain'), ' ends it.',
+  drainReason && ` (${drainReason})`, '; ', code('raft-namesrv brokers undrain'), ' ends it.',
 ];
 
 /** @type {(group: Group) => Content} */

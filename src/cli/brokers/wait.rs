@@ -34,7 +34,7 @@ pub(super) async fn run(
     }
     let waited = wait(limit, async || ask(name, is_retiring, target).await).await;
     waited.map_err(|why| Failure::refused(format!("{name} stays drained, but must keep running: {why}")))?;
-    if operate::execute(&Operation { dry_run: true, ..drain }, target).await?.changed {
+    if operate::execute(&Operation { dry_run: true, reason: None, ..drain }, target).await?.changed {
         return Err(Failure::refused(format!(
             "{name} was undrained meanwhile; see `raft-namesrv why {name}`"
         )));

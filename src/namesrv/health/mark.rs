@@ -105,6 +105,15 @@ impl Mark {
 
     /// Formats marks as a comma-separated list.
     pub(crate) fn list(marks: &[Self]) -> String {
-        marks.iter().map(|mark| mark.text()).collect::<Vec<_>>().join(", ")
+        Self::list_with_reason(marks, None)
+    }
+
+    /// Like [`Mark::list`], with the reason for a drain.
+    pub(crate) fn list_with_reason(marks: &[Self], reason: Option<&str>) -> String {
+        let text = |mark: &Self| match reason.filter(|_| *mark == Self::Drained) {
+            Some(reason) => format!("{} ({reason})", mark.text()),
+            None => mark.text().to_owned(),
+        };
+        marks.iter().map(text).collect::<Vec<_>>().join(", ")
     }
 }

@@ -19,6 +19,7 @@ use crate::util::phrases::{counted, first_of};
 use report::Process;
 use std::collections::{BTreeMap, BTreeSet};
 use storage::command::{Cause, DeleteTopic, MASTER_ID, Name, Removal, RemoveBrokers};
+use storage::directives::{Directive, SetDirective, check_reason};
 use storage::limits::NAME_BYTES_MAX;
 use storage::overrides::{AddressView, SetAddressView, SetDrain};
 use storage::route_info::BrokerKey;
@@ -39,7 +40,7 @@ pub(crate) fn plan(
     let change = match (operation.verb, operation.subject.as_ref()) {
         (Verb::Release, subject) => planner.release(subject),
         (_, None) => Err("the operation needs a subject".to_owned()),
-        (Verb::Drain, Some(broker)) => planner.drain(broker, operation.force),
+        (Verb::Drain, Some(broker)) => planner.drain(broker, operation.force, operation.reason.as_ref()),
         (Verb::Undrain, Some(broker)) => planner.undrain(broker),
         (Verb::Evict, Some(subject)) => planner.evict(subject),
         (Verb::DeleteTopic, Some(topic)) => planner.delete_topic(topic, operation.cluster.as_ref()),
@@ -65,9 +66,24 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    fn drain(&mut self, broker: &Name, force: bool) -> Planned {
+    fn drain(&mut self, broker: &Name, force: bool, reason: Option<&Name>) -> Planned {
+        reason.map_or(Ok(()), |reason| check_reason(reason))?;
+        let known = self.table.directive(broker, Directive::Drain).map(|given| &given.reason);
+        let explained = reason.filter(|_| reason != known).map(|reason| {
+            let set = SetDirective {
+                broker: broker.clone(),
+                directive: Directive::Drain,
+                reason: Some(reason.clone()),
+                group_version: None,
+            };
+            Change::SetDirective(Box::new(set))
+        });
         if self.table.drain(broker).is_some() {
-            return self.unchanged(format!("{broker} is already drained"));
+            if explained.is_none() {
+                return self.unchanged(format!("{broker} is already drained"));
+            }
+            self.summarize("change", "changed", &format!("the reason for the drain of {broker}"));
+            return Ok(explained);
         }
         if !(1..=NAME_BYTES_MAX).contains(&broker.len()) {
             return Err(format!("a broker name must have 1 to {NAME_BYTES_MAX} bytes"));
@@ -101,7 +117,7 @@ impl Planner<'_> {
         }
         let topics = counted(self.table.topic_count(broker), "topic");
         self.summarize("drain", "drained", &format!("{broker} ({topics})"));
-        Ok(Some(Change::SetDrain(SetDrain { broker: broker.clone(), drained: true })))
+        Ok(explained.or_else(|| Some(Change::SetDrain(SetDrain { broker: broker.clone(), drained: true }))))
     }
 
     /// Says which broker name a name that is not registered was probably meant to be.
@@ -311,6 +327,7 @@ impl Planner<'_> {
         let masters = self.report.brokers.iter().filter(|process| process.id == MASTER_ID);
         let closed: BTreeSet<Name> = match change {
             Change::SetDrain(set) if set.drained => [set.broker.clone()].into(),
+            Change::SetDirective(set) => [set.broker.clone()].into(),
             Change::RemoveBrokers(_) => masters.map(|process| process.broker.clone()).collect(),
             _ => return,
         };

@@ -64,6 +64,8 @@ pub(crate) struct Operation {
     pub(crate) dry_run: bool,
     /// For `Drain`: accepts a name that is not registered.
     pub(crate) force: bool,
+    /// For `Drain`.
+    pub(crate) reason: Option<Name>,
     /// For `DeleteTopic`: restricts the deletion to this cluster.
     pub(crate) cluster: Option<Name>,
     /// For `SetView`.
@@ -77,6 +79,7 @@ impl Operation {
             subject: subject.map(Name::from),
             dry_run: false,
             force: false,
+            reason: None,
             cluster: None,
             view: None,
         }
@@ -89,6 +92,7 @@ impl Operation {
             ("subject", self.subject.as_deref()),
             ("mode", self.dry_run.then_some(DRY_RUN)),
             ("force", self.force.then_some("true")),
+            ("reason", self.reason.as_deref()),
             ("clusterName", self.cluster.as_deref()),
         ];
         for (key, value) in fields.into_iter().filter_map(|(key, value)| Some((key, value?))) {
@@ -125,6 +129,7 @@ impl Operation {
             subject: name("subject")?,
             dry_run: is_dry_run(command),
             force: command.field("force") == Some("true"),
+            reason: name("reason")?,
             cluster: name("clusterName")?,
             view: view.transpose().map_err(|error| format!("invalid view: {error}"))?,
         })

@@ -10,6 +10,7 @@ use super::queue_data::QueueData;
 use super::{AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, StateHash, Topic};
 use crate::command::{MemberAddresses, Name, Origin, StaticTopicInfo};
 use crate::controller::{ControlledGroup, GroupNotes};
+use crate::directives::{Directive, Given};
 use crate::format::{self, FormatError};
 use crate::overrides::AddressView;
 use crate::snapshots::CHUNK_BYTES_MAX;
@@ -89,6 +90,8 @@ pub(super) enum Record {
     /// A topic, its version and the numbers of its queue data, each as its distance from the one before. Since
     /// version 7.
     CompactTopic(Name, Position, Vec<u32>),
+    /// A directive for a broker name. Since version 7.
+    Directive((Name, Directive), Given),
 }
 
 /// The name of a record in error messages.
@@ -144,7 +147,8 @@ impl Record {
             Self::AddressView(..) => 19,
             Self::History(_) => 20,
             Self::GroupNotes(..) => 21,
-            Self::End { .. } => 21,
+            Self::Directive(..) => 22,
+            Self::End { .. } => 23,
         }
     }
 }
@@ -235,7 +239,8 @@ impl RouteInfo {
             .chain(self.drains.iter().map(|(broker, origin)| Record::Drain(broker.clone(), origin.clone())))
             .chain(self.views.iter().map(|(name, view)| Record::AddressView(name.clone(), view.clone())))
             .chain(self.history.iter().cloned().map(Record::History))
-            .chain(self.group_notes().map(|(name, notes)| Record::GroupNotes(name.clone(), notes.clone())));
+            .chain(self.group_notes().map(|(name, notes)| Record::GroupNotes(name.clone(), notes.clone())))
+            .chain(self.directives.iter().map(|(key, given)| Record::Directive(key.clone(), given.clone())));
         before_topics.chain(self.topic_records()).chain(after_topics.map(encode_record))
     }
 }

@@ -116,6 +116,9 @@ impl RouteInfo {
         let bytes_before = before.as_ref().map_or(0, |before| controlled_bytes(broker, before));
         self.count_bytes(bytes_before, controlled_bytes(broker, group));
         events.push(Event::GroupChanged { broker: broker.clone(), change: Box::new(change.clone()) });
+        if let Some(before) = &before {
+            self.drop_directives(broker, before, group);
+        }
         if group.is_absent() {
             self.forget_oldest_cleaned_group();
         }

@@ -27,6 +27,7 @@ impl RouteInfo {
             Change::UpdateGroup(update) | Change::UpdateGroupWithNotes(update, _) => {
                 self.static_topics.len() + self.rows_on(&update.broker)
             }
+            Change::SetDirective(_) => 1 + self.controlled.len(),
             Change::SetWritePermission(permission) => self.rows_on(&permission.broker),
             // Evicting the oldest deleted topic scans all of them.
             Change::DeleteTopic(delete) => {

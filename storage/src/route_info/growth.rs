@@ -7,6 +7,7 @@ use super::size::{names_bytes, static_info_bytes};
 use super::{BrokerKey, RouteInfo, kv};
 use crate::command::{Change, Name, PutKv, QueueConfig, Registration};
 use crate::controller::{GroupChange, UpdateGroup};
+use crate::directives::Directive;
 use crate::limits::{BROKERS_MAX, KV_NAMESPACE_BYTES_MAX, KV_NAMESPACES_MAX, REPLICAS_MAX, USERS_MAX};
 use crate::overrides::VIEWS_MAX;
 
@@ -57,12 +58,10 @@ impl RouteInfo {
             Change::UpdateGroup(update) | Change::UpdateGroupWithNotes(update, _) => {
                 self.check_controlled_growth(update)
             }
-            Change::SetDrain(set)
-                if set.drained && self.drains.len() >= BROKERS_MAX && self.drain_changes(set) =>
-            {
-                Err(format!(
-                    "{BROKERS_MAX} broker names are drained, which is the limit; undrain unused ones"
-                ))
+            Change::SetDrain(set) if set.drained => self.check_drain_growth(&set.broker),
+            // The others need a group or a replica, whose numbers are limited.
+            Change::SetDirective(set) if set.directive == Directive::Drain => {
+                self.check_drain_growth(&set.broker)
             }
             Change::SetAddressView(set)
                 if set.view.is_some()
@@ -145,6 +144,15 @@ impl RouteInfo {
             "KV namespace {} would grow to {total} bytes in a reply; the limit is {KV_NAMESPACE_BYTES_MAX}",
             put.namespace
         ))
+    }
+
+    fn check_drain_growth(&self, broker: &str) -> Result<(), String> {
+        if self.drains.len() >= BROKERS_MAX && self.drain(broker).is_none() {
+            return Err(format!(
+                "{BROKERS_MAX} broker names are drained, which is the limit; undrain unused ones"
+            ));
+        }
+        Ok(())
     }
 
     fn check_controlled_growth(&self, update: &UpdateGroup) -> Result<(), String> {

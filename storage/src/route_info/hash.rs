@@ -309,6 +309,9 @@ impl RouteInfo {
             h.text(broker);
             h.origin(origin);
         }
+        for entry in &self.directives {
+            h.bytes(&crate::format::encode("directive", &entry).unwrap_or_default());
+        }
         for entry in &self.views {
             h.bytes(&crate::format::encode("address view", &entry).unwrap_or_default());
         }

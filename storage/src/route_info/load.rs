@@ -268,6 +268,7 @@ impl Loader {
                 .get_mut(&name)
                 .is_some_and(|group| std::mem::replace(&mut Arc::make_mut(group).notes, notes).is_empty()),
             Record::Drain(broker, origin) => append(&mut state.drains, broker, origin),
+            Record::Directive(key, given) => append(&mut state.directives, key, given),
             Record::AddressView(name, view) => append(&mut state.views, name, view),
             Record::History(record) => state.history.push(record),
             Record::User(key, user) => append(&mut state.users, key, user),

@@ -30,6 +30,7 @@ mod cluster_version;
 mod conflicts;
 mod controller;
 mod difference;
+mod directives;
 mod effort;
 mod eviction_guard;
 #[cfg(any(test, fuzzing))]
@@ -145,6 +146,7 @@ impl RouteInfo {
             Change::UpdateGroup(update) => self.update_group(at, update, None, events),
             Change::UpdateGroupWithNotes(update, notes) => self.update_group(at, update, Some(notes), events),
             Change::SetDrain(set) => self.set_drain(position, set, &command.origin, events),
+            Change::SetDirective(set) => self.set_directive(position, set, &command.origin, events),
             Change::SetAddressView(set) => self.set_address_view(position, set, events),
             Change::RecordClusterEvent(event) => self.record_cluster_event(event, events),
             Change::SetUser(set) => self.set_user(set, events),

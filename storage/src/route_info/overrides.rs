@@ -3,6 +3,7 @@
 use super::RouteInfo;
 use crate::Position;
 use crate::command::{Name, Origin, PERM_WRITE, QueueConfig};
+use crate::directives::Directive;
 use crate::outcome::{Event, Outcome};
 use crate::overrides::{AddressView, SetAddressView, SetDrain};
 use core::net::IpAddr;
@@ -70,6 +71,7 @@ impl RouteInfo {
                 self.drains.insert(set.broker.clone(), origin.clone());
             } else {
                 self.drains.remove(&set.broker);
+                self.directives.remove(&(set.broker.clone(), Directive::Drain));
             }
             self.brokers_version = at;
             events.push(Event::DrainChanged { broker: set.broker.clone(), drained: set.drained });

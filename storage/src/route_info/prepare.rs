@@ -49,6 +49,7 @@ impl RouteInfo {
                 self.check_group_update(update).err()
             }
             Change::SetDrain(set) => (!self.drain_changes(set)).then_some(Outcome::Done { changed: false }),
+            Change::SetDirective(set) => self.check_directive(set).err(),
             Change::SetAddressView(set) => {
                 (!self.view_changes(set)).then_some(Outcome::Done { changed: false })
             }

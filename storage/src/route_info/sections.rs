@@ -1,6 +1,7 @@
 //! The sections of the history. Each has its own ring, so that one kind of record cannot evict another.
 
 use super::ring::{AuditRecord, CountedRecord, Ring};
+use crate::controller::GroupChange;
 use crate::limits::{SECTION_BYTES_MAX, SECTION_RECORDS_MAX};
 use crate::outcome::{Event, PermissionCause};
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Section {
-    /// Users, settings, drains, address views and write permission.
+    /// Users, settings, drains, maintenance, address views and write permission.
     Admin,
     /// Elections, members, drained nodes, restores and the mass eviction guard.
     Cluster,
@@ -34,6 +35,9 @@ impl Section {
             | Event::DrainChanged { .. }
             | Event::ViewChanged { .. }
             | Event::PermissionChanged { why: PermissionCause::Asked, .. } => Self::Admin,
+            Event::GroupChanged { change, .. } if matches!(**change, GroupChange::Directed { .. }) => {
+                Self::Admin
+            }
             Event::Cluster(_) | Event::EvictionGuardChanged { .. } => Self::Cluster,
             Event::BrokerRemoved { .. } | Event::NameGone { .. } => Self::Removals,
             Event::BrokerRegistered { .. }

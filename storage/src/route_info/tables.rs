@@ -7,6 +7,7 @@ use super::topic_changes::TopicChanges;
 use super::topic_table::TopicTable;
 use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, StaticTopicInfo};
 use crate::controller::ControlledGroup;
+use crate::directives::{Directive, Given};
 use crate::overrides::AddressView;
 use crate::user::User;
 use crate::{ClusterVersion, LogId, Position, Settings};
@@ -142,6 +143,8 @@ pub struct RouteInfo {
     pub(super) controlled: OrdMap<Name, Arc<ControlledGroup>>,
     /// Drained broker name → who drained it and when.
     pub(super) drains: OrdMap<Name, Origin>,
+    /// By broker name.
+    pub(super) directives: OrdMap<(Name, Directive), Given>,
     /// Address views by name.
     pub(super) views: OrdMap<Name, Arc<AddressView>>,
 }

@@ -71,7 +71,7 @@ fn populate(node: &Node) -> Client {
     brokers.call_ok(&drained.with("__ZONE_NAME", "west"));
     command(node, "settings set orderMessageEnable true");
     command(node, "kv put ORDER_TOPIC_CONFIG orders broker-a:4");
-    command(node, "brokers drain broker-b");
+    command(node, "brokers drain broker-b --reason disk");
     command(node, "brokers drain not-registered --force");
     command(node, "views set office --clients 203.0.113.0/24 --map 127.0.0.1:10911=mq.example:30911");
     brokers

@@ -99,3 +99,26 @@ fn drain_warns_of_unwritable_topics_and_needs_force_for_an_unknown_name() {
     let _later = Broker::master(&node, "later", "10.0.0.3:1", &["shared"]);
     assert_eq!(permission(&node, "shared", "later"), Some(READ));
 }
+
+#[test]
+fn marks_show_the_reason_until_the_drain_ends() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let _broker = Broker::master(&node, "a", "127.0.0.1:1", &["orders"]);
+    let shown = |command| stdout_of(&[command, "--addr", &node.at()]);
+    assert_fails(&node, &format!("brokers drain a --reason {}", "x".repeat(256)), 1, "at most 255 bytes");
+    assert_fails(&node, "brokers drain a --reason a\x1b[2J", 1, "one line");
+    assert_eq!(permission(&node, "orders", "a"), Some(READ_WRITE));
+    for (flag, changed, reason) in
+        [(" --reason 换盘", true, "换盘"), ("", false, "换盘"), (" --reason <b>", true, "<b>")]
+    {
+        assert_eq!(succeed(&node, &format!("brokers drain a --json{flag}")).json()["changed"], changed);
+        assert_eq!(permission(&node, "orders", "a"), Some(READ));
+        for text in ["brokers", "status"].map(shown) {
+            assert!(text.contains(&format!("drained ({reason})")), "{text}");
+        }
+    }
+    succeed(&node, "brokers undrain a");
+    succeed(&node, "brokers drain a");
+    assert!(!shown("brokers").contains("<b>"));
+}

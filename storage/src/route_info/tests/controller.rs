@@ -4,6 +4,7 @@ use super::golden::compare;
 use super::world::{Reg, TWO, World, command};
 use crate::command::*;
 use crate::controller::*;
+use crate::directives::{ALL_GROUPS, Directive, SetDirective};
 use crate::outcome::{Event, Outcome};
 use crate::testing::snapshots::reloaded;
 use crate::{Change, ClusterVersion, Position};
@@ -256,4 +257,63 @@ fn notes_and_their_events_match_golden() {
         GroupChange::FenceAborted { why: "w".into(), members: [5].into() },
     ];
     compare(vec![("group_changes_of_version_7", changes)]);
+}
+
+fn direct(broker: &str, directive: Directive, group_version: Option<Position>) -> Change {
+    Change::SetDirective(Box::new(SetDirective {
+        broker: broker.into(),
+        directive,
+        reason: Some("r".into()),
+        group_version,
+    }))
+}
+
+#[test]
+fn directive_voids_the_decisions_that_did_not_know_of_it() {
+    for (broker, directive) in
+        [("g", Directive::Exclude(2)), (ALL_GROUPS, Directive::Pause), ("g", Directive::Stop(2))]
+    {
+        let mut w = world();
+        w.run(Change::RaiseClusterVersion(ClusterVersion::SEVENTH));
+        let second_stop = direct("g", Directive::Stop(3), Some(current(&w).version));
+        let outcomes =
+            w.entry(vec![direct(broker, directive, None), update(elected(&w, 2), None), second_stop]);
+        assert!(matches!(
+            outcomes[..],
+            [Outcome::Done { changed: true }, Outcome::Conflict { .. }, Outcome::Conflict { .. }]
+        ));
+    }
+}
+
+#[test]
+fn directives_outlast_elections_and_restores_but_not_their_subject() {
+    let all = [Directive::Drain, Directive::Pause, Directive::Exclude(3), Directive::Stop(1)];
+    let mut w = world();
+    assert!(w.table.check_version(&direct("g", Directive::Pause, None)).is_err());
+    w.run(Change::RaiseClusterVersion(ClusterVersion::SEVENTH));
+    w.entry(all.map(|directive| direct("g", directive, None)).into());
+    let given = |w: &World| {
+        all.map(|directive| super::overrides::reloaded(&w.table).directive("g", directive).is_some())
+    };
+    w.run(update(elected(&w, 2), None));
+    w.table.mark_controller_restored(1);
+    assert_eq!(given(&w), [true; 4]);
+    let mut group = current(&w);
+    group.replicas.remove(&3);
+    w.run(update(group, None));
+    assert_eq!(given(&w), [true, true, false, true]);
+    w.run(update(
+        ControlledGroup { replicas: [].into(), sync_state_set: [].into(), master: None, ..current(&w) },
+        None,
+    ));
+    assert_eq!(given(&w), [true, false, false, false]);
+}
+
+#[test]
+fn directives_match_golden() {
+    let all = [Directive::Drain, Directive::Pause, Directive::Exclude(3), Directive::Stop(1)];
+    let commands =
+        all.map(|directive| command(direct("g", directive, Some(Position { index: 3, number: 1 }))));
+    let event = GroupChange::Directed { directive: Directive::Pause, reason: None };
+    compare(vec![("directives", (commands, event))]);
 }

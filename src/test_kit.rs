@@ -5,7 +5,7 @@ pub use crate::run::assembly::{Assembled, Parts};
 pub use crate::run::background::Outbox;
 pub use crate::server::port::{ClientListener, ClientPort};
 
-use crate::controller::Caller;
+use crate::controller::{Caller, Order};
 use crate::node::{NodeConfig, RunError, RunningNode};
 use crate::run::assembly::{self, Machine};
 use crate::run::consensus_runtime::ConsensusRuntime;
@@ -13,6 +13,7 @@ use crate::security::credentials::Credentials;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::command::Name;
+use storage::directives::Directive;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -64,6 +65,21 @@ pub async fn elect(running: &RunningNode, broker: &Name, id: Option<i64>, force:
 pub async fn import(running: &RunningNode, broker: &Name, source: serde_json::Value) -> Result<(), String> {
     let source = serde_json::from_value(source).map_err(|error| error.to_string())?;
     let result = running.service.controller.import(broker, &source, false, &operator()).await;
+    result.map(drop).map_err(|error| error.to_string())
+}
+
+/// Gives or withdraws a directive, as `POST /api/v1/controller/maintenance` does.
+///
+/// # Errors
+/// It was refused, or its outcome is unknown.
+pub async fn maintain(
+    running: &RunningNode,
+    broker: &Name,
+    directive: Directive,
+    is_undo: bool,
+) -> Result<(), String> {
+    let result =
+        running.service.controller.maintain(broker, &Order::new(directive, is_undo), &operator()).await;
     result.map(drop).map_err(|error| error.to_string())
 }
 

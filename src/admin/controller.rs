@@ -1,11 +1,13 @@
-//! `/api/v1/controller`: the status of controlled groups, switchovers and imports.
+//! `/api/v1/controller`: the status of controlled groups, switchovers, maintenance and imports.
 
-use super::api::{ControllerView, ElectRequest, GroupResult, ImportRequest};
+use super::api::{
+    ControllerView, ElectRequest, GroupResult, ImportRequest, MaintenanceAction, MaintenanceRequest,
+};
 use super::authorize::Operator;
 use super::broker_queries::{self, BrokerSettings};
 use super::error::ApiError;
 use super::fence_probe;
-use crate::controller::{Caller, Error};
+use crate::controller::{Caller, Error, Maintained, Order};
 use crate::node::RunningNode;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -14,6 +16,7 @@ use futures_util::future::{FutureExt, join};
 use std::time::Duration;
 use storage::command::Name;
 use storage::controller::GroupChange;
+use storage::directives::{Directive, check_reason};
 use storage::limits::NAME_BYTES_MAX;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -87,6 +90,33 @@ pub(super) async fn import(
     let caller = caller(operator, &broker)?;
     let change = running.service.controller.import(&broker, &source, dry_run, &caller).await;
     result(broker, change)
+}
+
+pub(super) async fn maintain(
+    State(running): State<RunningNode>,
+    Extension(operator): Extension<Operator>,
+    Json(MaintenanceRequest { action, broker, id, reason, undo, dry_run }): Json<MaintenanceRequest>,
+) -> Result<Json<Maintained>, ApiError> {
+    let invalid = |why| ApiError::refused(StatusCode::BAD_REQUEST, why);
+    check_reason(reason.as_deref().unwrap_or_default()).map_err(invalid)?;
+    let directive = match (action, id) {
+        (MaintenanceAction::Pause, None) => Directive::Pause,
+        (MaintenanceAction::Exclude, Some(id)) => Directive::Exclude(id),
+        (MaintenanceAction::PrepareStop, Some(id)) => Directive::Stop(id),
+        _ => return Err(invalid("give an id with exclude and prepareStop, but not with pause".to_owned())),
+    };
+    let mut order = Order { reason, is_dry_run: dry_run, ..Order::new(directive, undo) };
+    if matches!(directive, Directive::Stop(_)) && !undo {
+        order.min_in_sync =
+            broker_queries::master_settings(&running, &broker).await.map(|master| master.min_in_sync);
+    }
+    running
+        .service
+        .controller
+        .maintain(&broker, &order, &caller(operator, &broker)?)
+        .await
+        .map(Json)
+        .map_err(failed)
 }
 
 fn caller(operator: Operator, broker: &str) -> Result<Caller<'static>, ApiError> {

@@ -648,6 +648,25 @@ paths:
         content: {application/json: {schema: {$ref: "#/components/schemas/Import"}}}
       responses: *groupChange
 
+  /api/v1/controller/maintenance:
+    post:
+      operationId: maintainGroup
+      tags: [controller]
+      summary: Pause elections, exclude a replica from them, or prepare one to stop
+      security: [token: []]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/MaintenanceRequest"}}}
+      responses:
+        "200":
+          description: What changed
+          content: {application/json: {schema: {$ref: "#/components/schemas/MaintenanceResult"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "409": {$ref: "#/components/responses/Failed"}
+        4XX: {$ref: "#/components/responses/InvalidBody"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+
   /api/v1/users:
     get:
       operationId: listUsers
@@ -1270,7 +1289,7 @@ components:
             brokerRemoved, brokerNameGone, topicGone, brokerRegistered, topicsChanged, conflict, replicaAdded,
             replicaRestarted, replicaCaughtUp, switchoverStarted, masterFenced, switchoverAborted,
             replicaMoved, replicasRemoved, masterElected, masterLost, masterConfirmed, syncStateSetChanged,
-            groupImported, topicNew, topicChanged, kvChanged]
+            groupImported, maintenanceChanged, topicNew, topicChanged, kvChanged]
         broker: {type: string, description: "The broker name, if the event is about one"}
         topic: {type: string, description: "The topic, if the event is about one"}
         what: {type: string, description: "What happened and why, in a sentence"}
@@ -1377,6 +1396,7 @@ components:
         syncStateSet: {type: array, items: {type: integer}, description: "The IDs of the in-sync replicas"}
         syncStateSetEpoch: {type: integer}
         replicas: {type: array, items: {$ref: "#/components/schemas/Replica"}}
+        maintenance: {type: array, items: {$ref: "#/components/schemas/Maintenance"}}
         problem:
           description: Why the group has no master or no failover
           type: [object, "null"]
@@ -1385,7 +1405,7 @@ components:
             code:
               type: string
               x-extensible-enum: [new, electing, no-in-sync-replica, imported, restored, unknown-history,
-                role-not-taken, plain-master, awaiting-replicas, log-lost, switching]
+                role-not-taken, plain-master, awaiting-replicas, log-lost, switching, paused, excluded]
             text: {type: string, description: "What is wrong, and what to do"}
 
     Replica:
@@ -1401,6 +1421,40 @@ components:
         epoch: {type: [integer, "null"], description: "The epoch that it reports"}
         maxOffset: {type: [integer, "null"], description: "The end of its commit log"}
         lagBytes: {type: [integer, "null"], description: "How far its commit log is behind the master's"}
+
+    Maintenance:
+      description: What an operator has ordered for a group
+      type: object
+      required: [code, id, text, by, unixMs]
+      properties:
+        code: {type: string, x-extensible-enum: [all-paused, paused, excluded, stopping]}
+        id: {type: [integer, "null"], description: "The replica"}
+        text: {type: string, description: "A sentence, with the operator's reason"}
+        by: {type: string, description: "Who ordered it"}
+        unixMs: {type: integer, description: "When"}
+
+    MaintenanceRequest:
+      description: An order for a group. Repeating it changes nothing.
+      type: object
+      required: [action, broker]
+      additionalProperties: false
+      properties:
+        action: {type: string, enum: [pause, exclude, prepareStop]}
+        broker: {type: string, description: "The broker name. A pause of `*` applies to all groups."}
+        id: {type: [integer, "null"], description: "The replica, except for a pause"}
+        reason: {type: [string, "null"], description: "One line of up to 255 bytes"}
+        undo: {type: boolean, default: false, description: "Withdraw the order."}
+        dryRun: {type: boolean, default: false, description: "Change nothing."}
+
+    MaintenanceResult:
+      description: After `prepareStop`, the replica may stop once `obstacle` and `successor` are both null.
+      type: object
+      required: [broker, change, obstacle, successor]
+      properties:
+        broker: {type: string, description: "The broker name"}
+        change: {type: [string, "null"], description: "What changed, in a sentence; null if nothing did"}
+        obstacle: {type: [string, "null"], description: "Why the group cannot spare the replica yet. Ask again."}
+        successor: {type: [integer, "null"], description: "Elect this replica with `fence`, and ask again."}
 
     Election:
       description: A switchover

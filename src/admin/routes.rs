@@ -62,6 +62,7 @@ pub(super) fn router(running: RunningNode, node_metrics: NodeMetrics) -> Router 
         .route("/api/v1/controller", get(controller::show))
         .route("/api/v1/controller/elect", post(controller::elect))
         .route("/api/v1/controller/import", post(controller::import))
+        .route("/api/v1/controller/maintenance", post(controller::maintain))
         .route("/api/v1/config", get(config))
         .route("/api/v1/log", get(async || crate::node::recent_log::RECENT.text()))
         .route("/api/v1/history", get(history))

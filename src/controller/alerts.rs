@@ -9,6 +9,7 @@ use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::Name;
 use storage::controller::{ControlledGroup, GroupPhase};
+use storage::directives::Directive;
 use tokio::time::Instant;
 
 /// A refused broker retries every 5 s, so its alert ends soon after the cause does.
@@ -17,6 +18,8 @@ const REFUSAL_ALERT_FOR: Duration = Duration::from_secs(30);
 const PLAIN_ALERT_FOR: Duration = Duration::from_secs(90);
 const REFUSED_GROUPS_MAX: usize = 1_024;
 const UNCLEAN_ALERT_MS: u64 = 3_600_000;
+/// A pause that lasts longer may have been forgotten.
+const PAUSE_ALERT_MS: u64 = 3_600_000;
 /// The number of broker names in the text of an alert.
 const ALERT_NAMES_MAX: usize = 5;
 
@@ -119,6 +122,10 @@ impl Troubles {
             suspended: groups_where(&|name, group| {
                 matches!(group.phase, GroupPhase::Imported | GroupPhase::Restored { .. })
                     || self.held.binary_search(name).is_ok()
+                    || table
+                        .pause(name)
+                        .is_some_and(|pause| unix_ms.saturating_sub(pause.origin.unix_ms) >= PAUSE_ALERT_MS)
+                    || has_only_excluded_slaves(table, name, group)
             }),
             refused: refused().map(|(name, _)| name.clone()).collect(),
             plain: plain.map(|(name, (_, address))| (name.clone(), address.clone())).collect(),
@@ -126,6 +133,12 @@ impl Troubles {
             is_off: false,
         }
     }
+}
+
+fn has_only_excluded_slaves(table: &RouteInfo, broker: &str, group: &ControlledGroup) -> bool {
+    let mut slaves = group.sync_state_set.iter().filter(|id| Some(**id) != group.master);
+    group.sync_state_set.len() > 1
+        && slaves.all(|id| table.directive(broker, Directive::Exclude(*id)).is_some())
 }
 
 /// The alerts about groups, in the order of [`Summary::troubled`].
@@ -163,7 +176,7 @@ impl Summary {
             )
         } else {
             (
-                "automatic failover is suspended after an import, a restore, or the silence of most masters",
+                "automatic failover is suspended by a pause, an exclusion, an import, a restore, or the silence of most masters",
                 STATUS,
             )
         };

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use storage::controller::Candidate;
+use storage::directives::Directive;
 
 /// Why a replica should not win.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,6 +23,10 @@ pub(super) enum Objection {
     /// Its log ends before its own confirmed offset.
     LostLog,
     Restarted(Doubt),
+    /// See [`Directive::Exclude`].
+    Excluded,
+    /// See [`Directive::Stop`].
+    Stopping,
 }
 
 impl Objection {
@@ -42,6 +47,10 @@ impl Objection {
             ),
             Self::Restarted(Doubt::LongerLog(other)) => {
                 format!("has restarted with a shorter log than replica {other}; elect that one")
+            }
+            Self::Excluded => "is excluded from elections; `controller exclude --undo` ends that".to_owned(),
+            Self::Stopping => {
+                "is about to stop; restart it, or run `controller prepare-stop --undo`".to_owned()
             }
             Self::LostLog => "has lost its commit log; start or elect another replica".to_owned(),
             Self::Behind(bytes) => format!(
@@ -72,6 +81,9 @@ impl Target {
 
 /// Returns an objection that only `--force` overrides, even if the group has no master.
 pub(super) fn veto(seen: &Observed<'_>, id: i64) -> Result<(), Objection> {
+    if seen.is_excluded(id) {
+        return Err(Objection::Excluded);
+    }
     if seen.plain_master().is_some_and(|plain| seen.group.address(id) != Some(plain)) {
         return Err(Objection::NotPlainMaster);
     }
@@ -121,6 +133,9 @@ pub(super) fn may_win(
     if !seen.is_heard_lately(candidate.id) {
         return Err(Objection::Unheard(seen.silence(candidate.id)));
     }
+    if seen.is_directed(Directive::Stop(candidate.id)) {
+        return Err(Objection::Stopping);
+    }
     match target.map(|target| target.offset.saturating_sub(candidate.max_offset)) {
         Some(bytes @ 1..) => Err(Objection::Behind(bytes)),
         _ => Ok(()),
@@ -135,7 +150,8 @@ pub(super) fn ranked(seen: &Observed<'_>) -> Vec<Candidate> {
         let is_preferred = c.is_in_sync && may_win(seen, c, None).is_ok();
         // The epoch file outlives a lost log, so only the offset counts after a restart.
         let standing = (!seen.has_restarted(c.id)).then_some((c.epoch, is_preferred));
-        (Reverse((!has_lost_messages(seen, c.id), c.is_in_sync, standing, c.max_offset)), c.priority, c.id)
+        let fitness = (!has_lost_messages(seen, c.id), c.is_in_sync, !seen.is_excluded(c.id));
+        (Reverse((fitness, standing, c.max_offset)), c.priority, c.id)
     });
     all
 }

@@ -83,11 +83,12 @@ fn successor(seen: &Observed<'_>) -> Option<Candidate> {
     (best.is_in_sync || !has_living_member(seen)).then_some(best)
 }
 
-/// Returns whether a member of the SyncStateSet other than the master is alive and may be intact.
+/// Returns whether a member of the SyncStateSet other than the master is alive, may be intact and is not excluded.
 fn has_living_member(seen: &Observed<'_>) -> bool {
     seen.group
         .sync_state_set
         .iter()
+        .filter(|id| !seen.is_excluded(**id))
         .any(|id| Some(*id) != seen.group.master && seen.is_alive(*id) && !has_lost_messages(seen, *id))
 }
 
@@ -121,7 +122,14 @@ pub(super) fn requested(seen: &Observed<'_>, requester: i64) -> Result<Update, N
         // The broker asks again. If it were told of the master, it would follow one that may be dead.
         _ => NoElection::NoCandidate,
     })?;
-    Ok(elect(seen, successor(seen).ok_or(NoElection::NoCandidate)?.id, reason))
+    let winner = if seen.is_paused() { returned_master(seen) } else { successor(seen) };
+    Ok(elect(seen, winner.ok_or(NoElection::NoCandidate)?.id, reason))
+}
+
+/// Returns the last master of a group that has none. A pause must not keep it from starting.
+fn returned_master(seen: &Observed<'_>) -> Option<Candidate> {
+    let last = seen.group.former_master.filter(|_| seen.group.master.is_none())?;
+    eligible(seen).find(|c| c.id == last && c.is_in_sync)
 }
 
 /// Records the restart that a code 1003 shows. A master is deposed at once, because it already serves replication,
@@ -133,7 +141,7 @@ pub(super) fn record_restart(seen: &Observed<'_>, id: i64) -> Option<Update> {
         return Some(Update { group, change: GroupChange::Restarted { id } });
     }
     let (seen, reason) = (&seen.with_group(Arc::new(group)), ElectionReason::Restarted);
-    Some(match restarts::unbroken(seen, &contenders(seen)) {
+    Some(match restarts::unbroken(seen, &contenders(seen)).filter(|_| !seen.is_paused()) {
         Some(winner) => elect(seen, winner.id, reason),
         None => lose_master(seen, id, reason),
     })
@@ -150,6 +158,9 @@ fn restarted(seen: &Observed<'_>, master: i64) -> Result<Update, NoElection> {
         candidates.iter().find(|c| c.is_in_sync && (c.epoch, c.max_offset) > (own.epoch, own.max_offset));
     // The request may be a delayed one of a running master, whose slave only has the newer heartbeat.
     let ahead = ahead.filter(|_| !seen.is_steady(master, seen.timeout(master)));
+    if ahead.is_some_and(|c| seen.is_paused() || seen.is_excluded(c.id)) {
+        return Err(NoElection::NoCandidate);
+    }
     Ok(elect(seen, ahead.unwrap_or(own).id, ElectionReason::Restarted))
 }
 
@@ -198,6 +209,9 @@ pub(super) fn switch_over(
 /// Replaces a dead master, or records that the group has none. Does nothing while no replica is running, so
 /// that a group that was unreachable as a whole keeps its master.
 pub(super) fn fail_over(seen: &Observed<'_>, master: i64, reason: ElectionReason) -> Option<Update> {
+    if seen.is_paused() {
+        return None;
+    }
     if let Some(Candidate { id, .. }) = successor(seen) {
         return Some(elect(seen, id, reason));
     }

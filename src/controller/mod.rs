@@ -13,7 +13,7 @@
 //! - `replacement`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
 //! - `rules`, `election`, `fence`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
-//! - `operations`, `switchover`, `status`, `alerts`: what operators do and see.
+//! - `operations`, `switchover`, `maintenance`, `status`, `alerts`: what operators do and see.
 //!
 //! `docs/design/controller.md` gives the reasons.
 
@@ -22,6 +22,7 @@ mod candidacy;
 mod election;
 mod fence;
 mod leader;
+mod maintenance;
 mod notifier;
 mod observed;
 mod operations;
@@ -38,6 +39,7 @@ mod tests;
 mod watchdog;
 
 pub(crate) use alerts::{GROUP_ALERTS, Summary};
+pub(crate) use maintenance::{Maintained, Order};
 pub(crate) use recovery::ForeignGroup;
 pub(crate) use replies::SyncStateData;
 pub(crate) use request::{GroupRequest, Request, SyncStateSet, is_for_controller};
@@ -48,6 +50,7 @@ use crate::limits::QUEUED_NOTICES_MAX;
 use crate::liveness::{Heartbeat, Liveness, SessionId, Survey};
 use crate::remoting::protocol::Reply;
 use crate::remoting::wire::RemotingCommand;
+use crate::remoting::wire::codes::result::SUCCESS;
 use crate::util::counter::Counter;
 use alerts::Troubles;
 use election::Update;
@@ -246,6 +249,9 @@ impl Controller {
         let (reply, refusal) = self.transact(broker, request.needs_survey(), caller, decide).await?;
         if let Some(refusal) = refusal {
             self.troubles.lock().refuse(broker, refusal, Instant::now());
+        }
+        if let (GroupRequest::Register { id: Some(id), .. }, SUCCESS) = (request, reply.code) {
+            self.end_stop(broker, *id, caller).await?;
         }
         Ok(reply)
     }

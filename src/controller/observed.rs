@@ -7,6 +7,7 @@ use std::time::Duration;
 use storage::RouteInfo;
 use storage::command::{MASTER_ID, Name};
 use storage::controller::{Candidate, ControlledGroup, GroupPhase};
+use storage::directives::Directive;
 use storage::route_info::BrokerLiveInfo;
 
 /// A running broker sends a heartbeat every second, so its next one arrives within this time.
@@ -111,6 +112,18 @@ impl<'a> Observed<'a> {
 
     pub(super) fn has_restarted(&self, id: i64) -> bool {
         self.group.notes.restarted.contains(&id)
+    }
+
+    pub(super) fn is_directed(&self, directive: Directive) -> bool {
+        self.table.directive(self.broker, directive).is_some()
+    }
+
+    pub(super) fn is_excluded(&self, id: i64) -> bool {
+        self.is_directed(Directive::Exclude(id))
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.table.pause(self.broker).is_some()
     }
 
     pub(super) fn presence(&self, id: i64) -> Presence {

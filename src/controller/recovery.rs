@@ -198,7 +198,9 @@ pub(super) fn force_election(
         group = ControlledGroup { master: None, master_epoch, sync_state_set: BTreeSet::new(), ..rebuilt };
     }
     let seen = seen.with_group(Arc::new(group));
-    let is_wanted = |id: i64| wanted.map_or(Some(id) != seen.group.master, |wanted| id == wanted);
+    let is_wanted = |id: i64| {
+        wanted.map_or(Some(id) != seen.group.master && !seen.is_excluded(id), |wanted| id == wanted)
+    };
     let winner = ranked(&seen).into_iter().find(|c| is_wanted(c.id)).ok_or(NoElection::NoCandidate)?;
     election::switch_over(&seen, &winner, None, ElectionReason::Forced)
 }

@@ -7,6 +7,7 @@ use super::restarts::Doubt;
 use serde::{Deserialize, Serialize};
 use storage::command::Name;
 use storage::controller::{GroupPhase, id_list};
+use storage::directives::{ALL_GROUPS, Directive, Given};
 
 /// A group in `GET /api/v1/controller`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +23,21 @@ pub(crate) struct GroupStatus {
     pub(crate) replicas: Vec<ReplicaStatus>,
     /// Why the group has no master or no failover.
     pub(crate) problem: Option<Problem>,
+    #[serde(default)]
+    pub(crate) maintenance: Vec<Maintenance>,
+}
+
+/// A directive that applies to a group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Maintenance {
+    /// A stable identifier.
+    code: String,
+    /// The replica.
+    id: Option<i64>,
+    pub(crate) text: String,
+    pub(crate) by: Name,
+    unix_ms: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,9 +91,29 @@ impl GroupStatus {
             sync_state_set: group.sync_state_set.iter().copied().collect(),
             sync_state_set_epoch: group.set_epoch,
             replicas: replicas.collect(),
+            maintenance: maintenance(seen),
             problem: problem(seen, unix_ms).map(|(code, text)| Problem { code: code.to_owned(), text }),
         }
     }
+}
+
+fn maintenance(seen: &Observed<'_>) -> Vec<Maintenance> {
+    let own = seen.broker.as_str();
+    let pauses = [("all-paused", ALL_GROUPS, Directive::Pause), ("paused", own, Directive::Pause)];
+    let of_replica =
+        |id: &i64| [("excluded", own, Directive::Exclude(*id)), ("stopping", own, Directive::Stop(*id))];
+    let describe = |(code, broker, directive): (&str, &str, Directive)| {
+        let Given { origin, reason } = seen.table.directive(broker, directive)?;
+        let scope = if broker == own { "" } else { "in all groups, " };
+        Some(Maintenance {
+            code: code.to_owned(),
+            id: directive.replica(),
+            text: format!("{scope}{}", directive.describe(Some(reason))),
+            by: origin.peer.clone(),
+            unix_ms: origin.unix_ms,
+        })
+    };
+    pauses.into_iter().chain(seen.group.replicas.keys().flat_map(of_replica)).filter_map(describe).collect()
 }
 
 fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> {
@@ -116,11 +152,19 @@ fn problem(seen: &Observed<'_>, unix_ms: u64) -> Option<(&'static str, String)> 
             "the winner has not registered as the master, so it may refuse messages. Check its log, and restart it".to_owned(),
         ),
         (GroupPhase::Active, Some(Presence::Alive)) => ("switching", format!("a switchover to replica {} is in progress", group.notes.fence?.winner)),
-(GroupPhase::Active, _) if vetoed.is_some() => {
-let (id, why) = vetoed?;
-let is_waiting = matches!(why, candidacy::Objection::Restarted(Doubt::Missing(_)));
-(if is_waiting { "awaiting-replicas" } else { "log-lost" }, format!("{}. {FORCE}", why.explain(seen.broker, id)))
-}
+        (GroupPhase::Active, _) if seen.is_paused() => (
+            "paused",
+            "no master is running, and elections are paused. Start the last master, or run `controller elect`".to_owned(),
+        ),
+        (GroupPhase::Active, _) if vetoed.is_some() => {
+            let (id, why) = vetoed?;
+            let code = match why {
+                candidacy::Objection::Restarted(Doubt::Missing(_)) => "awaiting-replicas",
+                candidacy::Objection::Excluded => "excluded",
+                _ => "log-lost",
+            };
+            (code, format!("{}. {FORCE}", why.explain(seen.broker, id)))
+        }
         (GroupPhase::Active, None) if is_any_member_alive => {
             ("electing", "an in-sync replica is back; its broker asks for an election within 5 s".to_owned())
         }

@@ -2,6 +2,7 @@
 
 mod adoption;
 mod fences;
+mod maintenance;
 mod problems;
 mod restarts;
 mod set;

@@ -14,7 +14,10 @@ test('the controller shows a failover, and so does the view of the broker', asyn
   await write('controller', 'elect', 'play-broker-20');
   await row(/^play-broker-20 ok 2 \d+ .*in sync/);
   await item(/elected master in epoch 2: an operator asked for a switchover; candidates/);
+  await write('controller', 'pause', '--reason', '<b>rewiring');
+  await text('automatic elections are paused (<b>rewiring)');
   await inspect('controller');
+  await write('controller', 'pause', '--undo');
   await page.getByRole('table').getByRole('link', { name: 'play-broker-20' }).click();
   await text(/^Master epoch 2, set epoch \d+$/);
   await inspect('broker-controlled');

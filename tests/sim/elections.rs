@@ -1,6 +1,7 @@
 //! Follows the controller's decisions in log order, so that each can be checked against the state before it.
 
 use crate::host::Moment;
+use crate::invariants::directives::Directives;
 use crate::record::Observations;
 use raft::AppliedEntry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +14,7 @@ use storage::outcome::Event;
 pub(crate) struct Elections {
     /// The replicas, master, master epoch and set of each group.
     groups: BTreeMap<Name, ControlledGroup>,
+    directives: Directives,
     pub(crate) counts: ElectionCounts,
 }
 
@@ -28,6 +30,7 @@ pub(crate) struct ElectionCounts {
 impl Elections {
     /// Adopts the tables after the last checked entry, which may have been a snapshot without events.
     pub(crate) fn catch_up(&mut self, table: &RouteInfo) {
+        self.directives = Directives::of(table);
         self.groups =
             table.controlled_groups().map(|(name, group)| (name.clone(), (**group).clone())).collect();
     }
@@ -45,6 +48,7 @@ impl Elections {
             }
             GroupChange::SetChanged { members, .. } => group.sync_state_set.clone_from(members),
             GroupChange::MasterLost { master_epoch, .. } => {
+                group.former_master = group.master;
                 (group.master, group.master_epoch) = (None, *master_epoch);
             }
             GroupChange::MasterElected(election) => {
@@ -72,6 +76,7 @@ impl Observations {
             let before = self.elections.groups.entry(broker.clone()).or_default();
             let verdict = self.in_sync.check_winner(broker, before, change);
             let verdict = verdict.and(self.healthy.check(broker, before, change));
+            let verdict = verdict.and(self.elections.directives.check(broker, before, change));
             self.record_verdict(verdict);
             match &**change {
                 GroupChange::FenceConfirmed { .. } => self.occurred("confirmed fence"),

@@ -40,6 +40,30 @@ pub(crate) struct ImportRequest {
     pub(crate) dry_run: bool,
 }
 
+/// `POST /api/v1/controller/maintenance`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct MaintenanceRequest {
+    pub(crate) action: MaintenanceAction,
+    /// A pause of `*` applies to all groups.
+    pub(crate) broker: Name,
+    /// The replica, except for a pause.
+    pub(crate) id: Option<i64>,
+    pub(crate) reason: Option<Name>,
+    #[serde(default)]
+    pub(crate) undo: bool,
+    #[serde(default)]
+    pub(crate) dry_run: bool,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum MaintenanceAction {
+    Pause,
+    Exclude,
+    PrepareStop,
+}
+
 /// The result of an election or an import.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct GroupResult {

@@ -11,7 +11,9 @@ pub use crate::node::status::{CountsView, MemberView, NodeAlert, Readiness, Stat
 pub use alerts::{AcknowledgeRequest, AlertView};
 pub use brokers::{BrokerView, brokers};
 pub use cluster::{ClusterView, NodeView};
-pub(crate) use controller::{ControllerView, ElectRequest, GroupResult, ImportRequest};
+pub(crate) use controller::{
+    ControllerView, ElectRequest, GroupResult, ImportRequest, MaintenanceAction, MaintenanceRequest,
+};
 pub use members::MemberChangeRequest;
 pub use users::{UserChangeRequest, UserView};
 

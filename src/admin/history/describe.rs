@@ -5,6 +5,7 @@ use crate::namesrv::event_log::describe_conflict;
 use crate::util::phrases::{counted, first_of};
 use storage::command::{Cause, ClusterEvent, Name, PERM_READ, PERM_WRITE, QueueConfig};
 use storage::controller::GroupChange;
+use storage::directives::ALL_GROUPS;
 use storage::outcome::{ConflictKind, Event, PermissionCause, RegistrationSummary, RemovedBy};
 
 /// Returns the topic and the broker name that an event refers to.
@@ -14,6 +15,7 @@ pub(super) fn names(event: &Event) -> (Option<&Name>, Option<&Name>) {
             (Some(topic), Some(broker))
         }
         Event::TopicGone { topic, broker } => (Some(topic), broker.as_ref()),
+        Event::GroupChanged { broker, .. } if broker == ALL_GROUPS => (None, None),
         Event::BrokerRegistered { broker, .. }
         | Event::BrokerRemoved { broker, .. }
         | Event::NameGone { broker, .. }
@@ -85,7 +87,10 @@ pub(super) fn describe(event: &Event) -> Option<(&'static str, String)> {
             ),
         ),
         Event::Registration(summary) => describe_registration(summary),
-        Event::GroupChanged { broker, change } => (group_change_kind(change), format!("{broker}: {change}")),
+        Event::GroupChanged { broker, change } => {
+            let subject = if broker == ALL_GROUPS { "all groups" } else { broker };
+            (group_change_kind(change), format!("{subject}: {change}"))
+        }
         Event::Cluster(event) => describe_cluster_event(event),
         _ => return describe_configuration(event),
     })

@@ -23,7 +23,10 @@ function replicaLine(group, { id, address, alive, inSync, lagBytes }) {
 }
 
 /** @type {(group: ControlledGroup) => Content} */
-const replicaLines = (group) => group.replicas.map((replica) => replicaLine(group, replica));
+const replicaLines = (group) => [
+  group.replicas.map((replica) => replicaLine(group, replica)),
+  group.maintenance?.map(({ code, text, by }) => block([badge('warn', code.replaceAll('-', ' ')), quiet(`${text}; set by ${by}`)])),
+];
 
 /** @type {(group: ControlledGroup) => boolean} */
 const isSingleCopy = (group) => group.syncStateSet.length === 1 && group.replicas.length > 1;

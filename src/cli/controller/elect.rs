@@ -42,10 +42,8 @@ pub(super) async fn run(Args { name, id, force, dry_run, target }: Args) -> Resu
         output::warning("acknowledged messages can be lost: the fence needs cluster version 7");
     }
     let fence = can_fence && !force;
-    let body = json!(ElectRequest { broker: name.into(), id, force, fence, dry_run }).to_string();
-    let timeout = target.timeout() + if fence || dry_run { BROKERS_WAIT } else { Duration::ZERO };
-    let done: GroupResult =
-        http::api_at(&member.http, Method::POST, "/api/v1/controller/elect", body, timeout).await?;
+    let done =
+        send(&member.http, ElectRequest { broker: name.into(), id, force, fence, dry_run }, &target).await?;
     if target.format() == Format::Json {
         output::json(&done)?;
     } else if let Some(preview) = &done.preview {
@@ -61,6 +59,21 @@ pub(super) async fn run(Args { name, id, force, dry_run, target }: Args) -> Resu
         return Err(Failure::refused("the election would be refused; see the objections".to_owned()));
     }
     Ok(())
+}
+
+/// Switches over as one step of another command, and reports on stderr.
+pub(super) async fn hand_over(broker: &str, id: i64, target: &Target) -> Result<(), Failure> {
+    let request =
+        ElectRequest { broker: broker.into(), id: Some(id), force: false, fence: true, dry_run: false };
+    let done = send(&http::any_member(target).await?.http, request, target).await?;
+    done.change.iter().chain(&done.risk).for_each(|line| output::warning(line));
+    Ok(())
+}
+
+async fn send(http: &str, request: ElectRequest, target: &Target) -> Result<GroupResult, Failure> {
+    let timeout =
+        target.timeout() + if request.fence || request.dry_run { BROKERS_WAIT } else { Duration::ZERO };
+    http::api_at(http, Method::POST, "/api/v1/controller/elect", json!(request).to_string(), timeout).await
 }
 
 fn describe(preview: &Preview, risk: Option<&str>) -> Vec<String> {

@@ -2,10 +2,13 @@
 
 mod elect;
 mod import;
+mod maintenance;
 
 use super::{Failure, http, output, output::Format, target::Target};
 use crate::admin::api::{ControllerView, seconds};
 use crate::controller::GroupStatus;
+use maintenance::{Options, Replica};
+use std::time::Duration;
 
 /// Flags of `controller`.
 #[derive(Debug, clap::Args)]
@@ -25,6 +28,30 @@ enum Action {
     },
     /// Switch a group over to another in-sync replica
     Elect(elect::Args),
+    /// Pause automatic elections
+    Pause {
+        /// The broker name [default: all groups]
+        name: Option<String>,
+        #[command(flatten)]
+        options: Options,
+    },
+    /// Never elect a replica
+    Exclude {
+        #[command(flatten)]
+        replica: Replica,
+        #[command(flatten)]
+        options: Options,
+    },
+    /// Hand over a replica's role, and wait until its group can spare it
+    PrepareStop {
+        #[command(flatten)]
+        replica: Replica,
+        /// Give up after this long; a switchover that has begun is awaited
+        #[arg(long, value_name = "TIME", default_value = "1m", value_parser = super::arguments::duration)]
+        wait: Duration,
+        #[command(flatten)]
+        options: Options,
+    },
     /// Copy ids, masters, SyncStateSets and epochs from a Java controller
     Import(import::Args),
 }
@@ -37,6 +64,11 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     match args.action {
         Action::Status { name, target } => status(name.as_deref(), &target).await,
         Action::Elect(args) => elect::run(args).await,
+        Action::Pause { name, options } => maintenance::pause(name.as_deref(), &options).await,
+        Action::Exclude { replica, options } => maintenance::exclude(&replica, &options).await,
+        Action::PrepareStop { replica, wait, options } => {
+            Box::pin(maintenance::prepare_stop(&replica, wait, &options)).await
+        }
         Action::Import(args) => import::run(&args).await,
     }
 }
@@ -72,6 +104,9 @@ async fn status(name: Option<&str>, target: &Target) -> Result<(), Failure> {
     ];
     output::table(header, view.groups.iter().flat_map(rows).collect())?;
     for group in &view.groups {
+        for entry in &group.maintenance {
+            output::line(&format!("{}: {}; set by {}", group.broker, entry.text, entry.by))?;
+        }
         if let Some(problem) = &group.problem {
             output::line(&format!("{}: {}", group.broker, problem.text))?;
         }

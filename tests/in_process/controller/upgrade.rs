@@ -44,7 +44,7 @@ async fn controller_starts_once_all_members_are_upgraded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn restarts_are_recorded_once_all_members_are_upgraded() {
+async fn restarts_and_directives_are_recorded_once_all_members_are_upgraded() {
     let mut nodes = simulated::cluster_with(3, |config| config.known_version = ClusterVersion::SIXTH).await;
     assert_eq!(set(&nodes[0], "enableControllerInNamesrv=true").await.code, 0);
     for upgraded in 0..=3 {
@@ -57,6 +57,15 @@ async fn restarts_are_recorded_once_all_members_are_upgraded() {
         assert_hashes_agree(&nodes).await;
         let group = nodes[0].running.node.table().controlled_group(&name);
         assert_eq!(group.notes.restarted.contains(&2), upgraded == 3);
+        let paused = raft_namesrv::test_kit::maintain(
+            &nodes[0].running,
+            &name.into(),
+            storage::directives::Directive::Pause,
+            false,
+        )
+        .await;
+        assert_eq!(paused.is_ok(), upgraded == 3, "{paused:?}");
+        assert_hashes_agree(&nodes).await;
         if upgraded < 3 {
             upgrade_next(&mut nodes).await;
         }

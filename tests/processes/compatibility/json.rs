@@ -303,6 +303,11 @@ fn fields_of_the_controller_are_kept() {
     until("both replicas are in sync", || {
         http::json(&node, "GET", "/api/v1/controller", "")["groups"][0]["syncStateSet"] == json!([1, 2])
     });
+    fields.command("controller pause", &target);
+    for command in ["controller exclude", "controller prepare-stop"] {
+        fields.command(command, &format!("play-broker-0 --id 2 --undo {target}"));
+    }
+    fields.request(&node, "POST", "controller/maintenance", &json!({"action": "pause", "broker": "*"}));
     fields.get(&node, &["controller"]);
     fields.command("controller status", &target);
     let group = "--group play-cluster/play-broker-0";

@@ -7,6 +7,7 @@ pub(crate) mod broker;
 mod commands;
 mod failover;
 mod import;
+mod maintenance;
 mod restore;
 mod switchover;
 

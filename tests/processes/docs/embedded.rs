@@ -17,7 +17,7 @@ fn pages_in_messages() -> BTreeSet<String> {
             pages.extend(named.map(str::to_owned));
             let commands = line.split("`raft-namesrv docs ").skip(1).filter_map(|rest| rest.split_once('`'));
             pages.extend(commands.map(|(name, _)| match name {
-                "controller" | "settings" | "security" => format!("docs/{name}.md"),
+                "brokers" | "controller" | "settings" | "security" => format!("docs/{name}.md"),
                 _ => format!("docs/runbooks/{name}.md"),
             }));
         }

@@ -133,6 +133,9 @@ fn controller(api: &mut Api, node: &Node) {
     let import = json!({"broker": "old", "dryRun": false, "source": source});
     until("the group is imported", || api.call(node, "POST /api/v1/controller/import", &import).0 == 200);
 
+    let pause = json!({"action": "pause", "broker": "old", "id": null, "reason": "r", "undo": false, "dryRun": false});
+    api.expect(200, node, "POST /api/v1/controller/maintenance", &pause);
+
     let _play = Play::start(&node.at(), &["--brokers", "1", "--replicas", "2", "--topics", "1"]);
     until("both replicas are in sync", || {
         let (_, controller) = api.call(node, "GET /api/v1/controller", NO_BODY);

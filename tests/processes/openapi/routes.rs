@@ -95,7 +95,7 @@ fn document_has_every_parameter_that_a_route_lists() {
 /// A client that validates responses must accept those of a newer release.
 #[test]
 fn only_request_schemas_are_closed() {
-    const REQUEST_SCHEMAS: [&str; 3] = ["MemberChange", "Election", "Import"];
+    const REQUEST_SCHEMAS: [&str; 4] = ["MaintenanceRequest", "MemberChange", "Election", "Import"];
     let (_node, api, _dir) = start(&[]);
     let is_closed = |part: &Value| part.to_string().contains(r#""additionalProperties":false"#);
     for (name, schema) in api.document.at("/components/schemas").as_object().unwrap() {

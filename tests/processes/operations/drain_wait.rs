@@ -1,4 +1,4 @@
-//! `brokers drain --wait` asks the broker. The interop test has the successful wait, with a real one.
+//! `brokers drain --wait` asks the broker. `failover-test.sh --plain` has the successful wait, with a real one.
 
 use super::foreign::serve_requests;
 use super::{Broker, assert_fails, attempt, single_node, succeed};

@@ -31,7 +31,10 @@ fn changes_need_a_token_that_can_be_added_and_revoked_live() {
     }
     let private = "backup backup?stale=true log users requests";
     for (method, paths) in [
-        ("POST", "members transfer drain alerts users controller/elect controller/import"),
+        (
+            "POST",
+            "members transfer drain alerts users controller/elect controller/import controller/maintenance",
+        ),
         ("GET", private),
         ("HEAD", private),
     ] {

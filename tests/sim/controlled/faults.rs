@@ -8,6 +8,7 @@ use raft::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::ClusterVersion;
+use storage::directives::{ALL_GROUPS, Directive};
 
 /// Interval between chances to inject a fault.
 const TICK: Duration = Duration::from_millis(100);
@@ -30,6 +31,7 @@ pub(crate) enum ReplicaFault {
     SwitchOver,
     ForcedElection,
     ControllerOff,
+    Directed,
 }
 
 impl ReplicaFault {
@@ -50,6 +52,7 @@ impl ReplicaFault {
         (Self::SwitchOver, 2),
         (Self::ForcedElection, 1),
         (Self::ControllerOff, 1),
+        (Self::Directed, 3),
     ];
 }
 
@@ -61,6 +64,7 @@ enum Action {
     Wake(usize),
     Index(usize),
     ControllerOn,
+    EndDirectives,
     Resume(usize),
     Heal(usize, NodeId),
     StartNode(NodeId),
@@ -100,6 +104,20 @@ impl ReplicaFaults {
         for (_, action) in self.scheduled {
             action.apply(world);
         }
+    }
+
+    fn direct(&mut self, world: &mut World, index: usize, node: NodeId, until: Moment) {
+        let replica = &world.groups.replicas[index];
+        let (own, id) = (&*replica.shared.group, replica.state().id.unwrap_or(1));
+        let orders = [
+            (ALL_GROUPS, Directive::Pause),
+            (own, Directive::Pause),
+            (own, Directive::Exclude(id)),
+            (own, Directive::Stop(id)),
+        ];
+        let (group, directive) = self.dice.pick(&orders).unwrap();
+        world.maintain(node, group.into(), directive, false);
+        self.scheduled.push((until, Action::EndDirectives));
     }
 
     fn inject(&mut self, world: &mut World) {
@@ -177,6 +195,7 @@ impl ReplicaFaults {
                 world.switch_controller(false);
                 self.scheduled.push((until, Action::ControllerOn));
             }
+            ReplicaFault::Directed => self.direct(world, any, node, until),
             _ => return,
         }
         world.record.occurred(&format!("{kind:?}"));
@@ -193,6 +212,7 @@ impl Action {
             Self::Exit(index) => replicas[index].die(true),
             Self::Index(index) => replicas[index].state().indexing_until = now,
             Self::ControllerOn => world.switch_controller(true),
+            Self::EndDirectives => _ = world.end_directives(),
             Self::Wake(index) => replicas[index].wake(),
             Self::Resume(index) => replicas[index].stalled_until = now,
             Self::Heal(index, node) => {

@@ -2,6 +2,7 @@
 
 pub(crate) mod acknowledged;
 pub(crate) mod dead_leave;
+pub(crate) mod directives;
 pub(crate) mod epochs;
 pub(crate) mod failover;
 pub(crate) mod former_leader;

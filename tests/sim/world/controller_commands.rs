@@ -1,11 +1,13 @@
 //! An operator's commands to the controller.
 
 use super::World;
+use crate::invariants::directives::Directives;
 use raft::NodeId;
 use raft_namesrv::test_kit;
 use serde_json::Value;
 use std::time::Duration;
 use storage::command::{Change, Command, Name, Origin, UpdateSettings};
+use storage::directives::Directive;
 use tokio::time::Instant;
 
 const IMPORT_ATTEMPTS: usize = 10;
@@ -33,6 +35,22 @@ impl World {
     pub(crate) fn elect(&mut self, node: NodeId, group: Name, id: Option<i64>, force: bool) {
         self.log(|| format!("the operator elects {id:?} of {group} at node {node} (force: {force})"));
         self.node(node).ask(|running| async move { test_kit::elect(&running, &group, id, force).await });
+    }
+
+    pub(crate) fn maintain(&mut self, node: NodeId, group: Name, directive: Directive, is_undo: bool) {
+        self.node(node).ask(move |running| async move {
+            test_kit::maintain(&running, &group, directive, is_undo).await
+        });
+    }
+
+    /// Withdraws all directives. Returns whether there were any.
+    pub(crate) fn end_directives(&mut self) -> bool {
+        let Some(table) = self.node(self.leader()).node().map(|node| node.table()) else { return false };
+        let Directives(given) = Directives::of(&table);
+        for (group, directive) in &given {
+            self.maintain(self.leader(), group.clone(), *directive, true);
+        }
+        !given.is_empty()
     }
 
     pub(crate) fn switch_controller(&mut self, is_on: bool) {

@@ -5,6 +5,7 @@ use crate::dice::Dice;
 use crate::invariants::failover;
 use std::time::Duration;
 use storage::command::Name;
+use storage::directives::Directive;
 
 /// Time limit for the groups to settle in an undisturbed cluster.
 const SETTLED_WITHIN: Duration = Duration::from_secs(25);
@@ -76,6 +77,10 @@ impl World {
                 self.calm(OBSERVE_FOR)?;
                 continue;
             }
+            if self.now <= latest && self.end_directives() {
+                self.calm(OBSERVE_FOR)?;
+                continue;
+            }
             let is_protected = |address| self.record.lock().healthy.is_protected(address);
             let all_protected =
                 self.groups.replicas.iter().all(|replica| is_protected(&replica.shared.address));
@@ -95,10 +100,11 @@ impl World {
         let Some(group) = self.groups.names.last().cloned() else { return Ok(()) };
         let mut dice = Dice::of(seed, "failovers", 0);
         self.await_groups("after the faults")?;
-        match dice.within(0, 4) {
+        match dice.within(0, 5) {
             0 => self.cut_master_off_from_leader(&group)?,
             1 => self.kill_only_copy(&group)?,
             2 => self.cut_power_of_group(&group, &mut dice)?,
+            3 => self.restart_master_under_directive(&group, &mut dice)?,
             _ => {}
         }
         let failures = [Failure::Killed, Failure::Killed, Failure::Vanished, Failure::Hung];
@@ -158,6 +164,22 @@ impl World {
         self.calm(dice.ms(1_000, 5_000))?;
         self.groups.replicas.iter_mut().for_each(|replica| replica.start(&self.outside));
         self.await_groups("after a power cut")
+    }
+
+    /// No slave may take over, because the group is paused or all are excluded.
+    fn restart_master_under_directive(&mut self, group: &Name, dice: &mut Dice) -> Result<(), String> {
+        let Some(master) = self.master_of(group) else { return Ok(()) };
+        let exclusions =
+            self.table().controlled_group(group).replicas.keys().map(|id| Directive::Exclude(*id)).collect();
+        for directive in if dice.chance(50) { vec![Directive::Pause] } else { exclusions } {
+            self.maintain(self.leader(), group.clone(), directive, false);
+        }
+        self.calm(OBSERVE_FOR)?;
+        self.groups.replicas[master].die(true);
+        self.calm(dice.ms(1_000, 5_000))?;
+        self.groups.replicas[master].start(&self.outside);
+        self.calm(3 * OBSERVE_FOR)?;
+        self.await_groups("after a restart under a directive")
     }
 
     /// Kills a master whose slaves are alive but have left the set. The group must wait for it.

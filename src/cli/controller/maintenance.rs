@@ -1,0 +1,177 @@
+//! `controller pause`, `exclude` and `prepare-stop`.
+
+use super::elect;
+use crate::admin::api::{ControllerView, MaintenanceAction, MaintenanceRequest};
+use crate::cli::{Failure, http, output, output::Format, target::Target};
+use crate::controller::Maintained;
+use hyper::{Method, StatusCode};
+use serde_json::json;
+use std::time::Duration;
+use storage::command::Name;
+use storage::directives::ALL_GROUPS;
+use tokio::time::{Instant, sleep};
+
+/// The node's wait for the master's settings.
+const MASTER_WAIT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Options {
+    /// End it
+    #[arg(long)]
+    undo: bool,
+    /// Why, to show in the status and the history
+    #[arg(long, value_name = "TEXT", conflicts_with = "undo")]
+    reason: Option<String>,
+    /// Show the effect, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Replica {
+    /// The replica's IP:PORT, or its broker name with --id
+    broker: String,
+    /// Replica id
+    #[arg(long, value_name = "ID")]
+    id: Option<i64>,
+}
+
+impl Replica {
+    async fn find(&self, target: &Target) -> Result<(Name, i64), Failure> {
+        let typed = &self.broker;
+        if let Some(id) = self.id {
+            return Ok((typed.into(), id));
+        }
+        let view: ControllerView = http::table(target, "/api/v1/controller").await?;
+        let replicas = view
+            .groups
+            .iter()
+            .flat_map(|group| group.replicas.iter().map(|replica| (&group.broker, replica)));
+        let mut found: Vec<_> = replicas.filter(|(_, replica)| replica.address == typed).collect();
+        // A lost replica keeps its address, which another may have by now.
+        if found.len() > 1 {
+            found.retain(|(_, replica)| replica.alive);
+        }
+        match found[..] {
+            [(broker, replica)] => Ok((broker.clone(), replica.id)),
+            _ => Err(Failure::refused(format!(
+                "{typed} is not the address of one replica; give a broker name and --id from `raft-namesrv controller status`"
+            ))),
+        }
+    }
+}
+
+pub(super) async fn pause(name: Option<&str>, options: &Options) -> Result<(), Failure> {
+    options.print(&options.send(MaintenanceAction::Pause, name.unwrap_or(ALL_GROUPS), None).await?)
+}
+
+pub(super) async fn exclude(replica: &Replica, options: &Options) -> Result<(), Failure> {
+    let (broker, id) = replica.find(&options.target).await?;
+    options.print(&options.send(MaintenanceAction::Exclude, &broker, Some(id)).await?)
+}
+
+pub(super) async fn prepare_stop(
+    replica: &Replica,
+    wait: Duration,
+    options: &Options,
+) -> Result<(), Failure> {
+    let (begun, target) = (Instant::now(), &options.target);
+    let (broker, id) = replica.find(target).await?;
+    let ask = async || options.send(MaintenanceAction::PrepareStop, &broker, Some(id)).await;
+    let mut answer = ask().await?;
+    if options.undo {
+        return options.print(&answer);
+    }
+    let mut last_obstacle = String::new();
+    loop {
+        if let Some(successor) = answer.successor.filter(|_| !options.dry_run) {
+            let handed_over = elect::hand_over(&broker, successor, target).await;
+            answer = updated(
+                answer,
+                async {
+                    handed_over?;
+                    ask().await
+                }
+                .await,
+            );
+            continue;
+        }
+        let Some(why) = answer.obstacle.take() else { break };
+        if options.dry_run || begun.elapsed() >= wait {
+            return Err(Failure::refused(format!(
+                "replica {id} of {broker} must keep running: {why}. See `raft-namesrv controller status`"
+            )));
+        }
+        if why != last_obstacle {
+            output::warning(&format!("waiting: {why}"));
+            last_obstacle = why;
+        }
+        sleep(POLL_INTERVAL).await;
+        answer = updated(answer, ask().await);
+    }
+    if target.format() == Format::Json {
+        return Ok(output::json(&answer)?);
+    }
+    let verdict = match answer.successor {
+        Some(successor) => format!("would hand over to replica {successor} (dry run)"),
+        None if options.dry_run => "could stop (dry run)".to_owned(),
+        None => "may stop".to_owned(),
+    };
+    Ok(output::line(&format!("{broker}: replica {id} {verdict}"))?)
+}
+
+/// Keeps the change of an earlier answer. A failure is one more obstacle, since nodes may be restarting too.
+fn updated(earlier: Maintained, next: Result<Maintained, Failure>) -> Maintained {
+    match next {
+        Ok(next) => Maintained { change: earlier.change.or(next.change), ..next },
+        Err(failure) => Maintained { obstacle: Some(failure.message), successor: None, ..earlier },
+    }
+}
+
+impl Options {
+    async fn send(
+        &self,
+        action: MaintenanceAction,
+        broker: &str,
+        id: Option<i64>,
+    ) -> Result<Maintained, Failure> {
+        let reason = self.reason.as_deref().map(Name::from);
+        let body = json!(MaintenanceRequest {
+            action,
+            broker: broker.into(),
+            id,
+            reason,
+            undo: self.undo,
+            dry_run: self.dry_run
+        });
+        let (member, timeout) = (http::any_member(&self.target).await?, self.target.timeout() + MASTER_WAIT);
+        let answer = http::api_at(
+            &member.http,
+            Method::POST,
+            "/api/v1/controller/maintenance",
+            body.to_string(),
+            timeout,
+        );
+        answer.await.map_err(|failure| match failure.http_status {
+            Some(StatusCode::NOT_FOUND) => {
+                Failure::refused("this needs cluster version 7; upgrade all members".to_owned())
+            }
+            _ => failure,
+        })
+    }
+
+    fn print(&self, done: &Maintained) -> Result<(), Failure> {
+        if self.target.format() == Format::Json {
+            return Ok(output::json(done)?);
+        }
+        let subject = if done.broker == ALL_GROUPS { "all groups" } else { &done.broker };
+        let mode = if self.dry_run { " (dry run)" } else { "" };
+        Ok(output::line(&format!(
+            "{subject}: {}{mode}",
+            done.change.as_deref().unwrap_or("nothing to change")
+        ))?)
+    }
+}

@@ -1,0 +1,148 @@
+//! An operator's directives for a group: a pause, a replica that is never elected, and one that is about to stop.
+
+use super::candidacy::{may_win, ranked, veto};
+use super::observed::Observed;
+use super::{Caller, Controller, Error};
+use serde::{Deserialize, Serialize};
+use storage::command::Name;
+use storage::controller::GroupPhase;
+use storage::directives::{ALL_GROUPS, Directive, SetDirective};
+use storage::{Change, Command, Outcome};
+
+/// What an operator asks for.
+#[derive(Debug, Clone)]
+pub(crate) struct Order {
+    pub(crate) directive: Directive,
+    pub(crate) is_undo: bool,
+    /// `None` keeps an earlier reason.
+    pub(crate) reason: Option<Name>,
+    /// The master's `minInSyncReplicas`, if it tells.
+    pub(crate) min_in_sync: Option<usize>,
+    pub(crate) is_dry_run: bool,
+}
+
+impl Order {
+    pub(crate) fn new(directive: Directive, is_undo: bool) -> Self {
+        Self { directive, is_undo, reason: None, min_in_sync: None, is_dry_run: false }
+    }
+}
+
+/// The result of an [`Order`].
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Maintained {
+    pub(crate) broker: Name,
+    /// What changed, in a sentence.
+    pub(crate) change: Option<String>,
+    /// Why the group cannot spare the replica yet.
+    pub(crate) obstacle: Option<String>,
+    /// The replica that must take over before the master stops.
+    pub(crate) successor: Option<i64>,
+}
+
+/// Returns the result of an order, and the command for it if it changes anything.
+pub(super) fn plan(seen: &Observed<'_>, order: &Order) -> Result<(Maintained, Option<SetDirective>), String> {
+    let (broker, directive) = (seen.broker.clone(), order.directive);
+    check(seen, order).map_err(|why| format!("{why}; see `raft-namesrv controller status`"))?;
+    let mut result = Maintained { broker: broker.clone(), ..Maintained::default() };
+    if let (Directive::Stop(id), false) = (directive, order.is_undo) {
+        match spare(seen, id, order.min_in_sync) {
+            Ok(successor) => result.successor = successor,
+            Err(why) => return Ok((Maintained { obstacle: Some(why), ..result }, None)),
+        }
+    }
+    let before = seen.table.directive(&broker, directive).map(|given| &given.reason);
+    let reason = (!order.is_undo).then(|| order.reason.as_ref().or(before).cloned().unwrap_or_default());
+    if reason.as_ref() == before {
+        return Ok((result, None));
+    }
+    result.change = Some(directive.describe(reason.as_deref()));
+    // The version keeps two replicas from each counting on the other.
+    Ok((result, Some(SetDirective { broker, directive, reason, group_version: Some(seen.group.version) })))
+}
+
+fn check(seen: &Observed<'_>, order: &Order) -> Result<(), String> {
+    let (broker, group) = (seen.broker, &*seen.group);
+    match order.directive {
+        Directive::Pause if broker == ALL_GROUPS => Ok(()),
+        _ if group.is_absent() => Err(format!("the controller has no group named {broker}")),
+        Directive::Pause if order.is_undo && seen.table.directive(ALL_GROUPS, Directive::Pause).is_some() => {
+            Err("all groups are paused, so undo that first, without a name".to_owned())
+        }
+        Directive::Exclude(id) | Directive::Stop(id) if group.address(id).is_none() => {
+            Err(format!("{broker} has no replica {id}"))
+        }
+        Directive::Exclude(id) if !order.is_undo && group.master == Some(id) => {
+            Err(format!("replica {id} is the master of {broker}, so elect another one first"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks that the group accepts messages without a replica. Returns its successor if it is the master.
+fn spare(seen: &Observed<'_>, id: i64, min_in_sync: Option<usize>) -> Result<Option<i64>, String> {
+    let group = &*seen.group;
+    let has_master = group.master.is_some_and(|master| {
+        seen.is_alive(master) && seen.is_heard_lately(master) && seen.has_taken_role(master)
+    });
+    if !has_master || group.phase != GroupPhase::Active || seen.is_outdated() {
+        return Err("the group has no working master".to_owned());
+    }
+    if group.notes.fence.is_some() {
+        return Err("a switchover is in progress".to_owned());
+    }
+    if group.master.is_some_and(|master| master != id && seen.is_directed(Directive::Stop(master))) {
+        return Err("the master is about to stop".to_owned());
+    }
+    let mut others = ranked(seen);
+    others.retain(|c| {
+        c.id != id && c.is_in_sync && !seen.has_restarted(c.id) && may_win(seen, c, None).is_ok()
+    });
+    let needed = min_in_sync.unwrap_or((group.replicas.len() - 1).min(2)).max(1);
+    if others.len() < needed {
+        return Err(format!(
+            "the group needs {needed} in sync (minInSyncReplicas), and would keep {}",
+            others.len()
+        ));
+    }
+    if group.master != Some(id) {
+        return Ok(None);
+    }
+    let successor = others.iter().find(|c| veto(seen, c.id).is_ok());
+    successor.map(|c| Some(c.id)).ok_or_else(|| "no other in-sync replica may be elected".to_owned())
+}
+
+impl Controller {
+    /// Gives or withdraws a directive. Starts over if the group changes meanwhile.
+    pub(crate) async fn maintain(
+        &self,
+        broker: &Name,
+        order: &Order,
+        caller: &Caller<'_>,
+    ) -> Result<Maintained, Error> {
+        let needs_survey = matches!(order.directive, Directive::Stop(_)) && !order.is_undo;
+        loop {
+            let decide = |seen: &Observed<'_>| (plan(seen, order), None);
+            let (result, set) =
+                self.transact(broker, needs_survey, caller, decide).await?.map_err(Error::Refused)?;
+            let Some(set) = set else { return Ok(result) };
+            let change = Change::SetDirective(Box::new(set));
+            self.node.table().check_version(&change).map_err(Error::Refused)?;
+            if order.is_dry_run {
+                return Ok(result);
+            }
+            let command = Command { origin: self.origin(caller.peer.clone()), change };
+            if matches!(self.node.try_propose(command, caller.deadline).await?.outcome, Outcome::Done { .. })
+            {
+                return Ok(result);
+            }
+        }
+    }
+
+    /// Withdraws the [`Directive::Stop`] of a replica that is starting again.
+    pub(super) async fn end_stop(&self, broker: &Name, id: i64, caller: &Caller<'_>) -> Result<(), Error> {
+        if self.node.table().directive(broker, Directive::Stop(id)).is_some() {
+            self.maintain(broker, &Order::new(Directive::Stop(id), true), caller).await?;
+        }
+        Ok(())
+    }
+}

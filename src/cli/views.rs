@@ -47,7 +47,8 @@ struct SetArgs {
     /// Client networks or addresses, such as 10.0.0.0/8; the view with the most specific network applies
     #[arg(long, required = true, value_name = "NET[,NET...]")]
     clients: Vec<String>,
-    /// Report the broker address FROM as TO: both HOST:PORT, or both HOST to keep the port; repeatable
+    /// Report the broker address FROM as TO: both HOST:PORT, or both HOST to keep the port. FROM can also be
+    /// master@NAME, for a balancer that follows that broker name's master; repeatable
     #[arg(long, value_name = "FROM=TO")]
     map: Vec<Mapping>,
     /// File with one FROM=TO per line, and # comments

@@ -34,6 +34,7 @@ export function mappedAddress({ addresses }, address) {
 function byAddress(groups) {
   const index = new Map();
   for (const group of groups) {
+    index.set(`master@${group.broker}`, new Set([group]));
     for (const key of group.members.flatMap(({ address }) => [address, hostOf(address)])) {
       index.set(key, (index.get(key) ?? new Set()).add(group));
     }

@@ -68,9 +68,10 @@ function controllerState(name, controller) {
   return group && [heading('Controller'), controlledGroup(group)];
 }
 
-/** @type {(place: Place, members: GroupMember[], views: AddressView[]) => Content} */
-function mappings(place, members, views) {
-  const rows = views.flatMap((view) => members.flatMap(({ address }) => {
+/** @type {(place: Place, group: Group, views: AddressView[]) => Content} */
+function mappings(place, { broker, members }, views) {
+  const master = { address: `master@${broker}` };
+  const rows = views.flatMap((view) => (Object.hasOwn(view.addresses, master.address) ? [master] : members).flatMap(({ address }) => {
     const reported = mappedAddress(view, address);
     return reported === undefined ? [] : [{ view: view.name, registered: address, reported }];
   }));
@@ -89,7 +90,7 @@ export async function brokerView(context) {
   return [
     block(group ? registration(context, group) : paragraph('No broker with this name is registered.')),
     block(controllerState(name, controller)),
-    block(mappings(context, group?.members ?? [], views)),
+    block(group && mappings(context, group, views)),
     subjectHistory(context, history, null),
   ];
 }

@@ -59,8 +59,10 @@ pub fn list_system(table: &RouteInfo) -> Reply {
 pub(super) fn list_system_in(table: &RouteInfo, view: Option<&AddressView>) -> Reply {
     let clusters = table.clusters().map(|(name, _)| &**name);
     let names: BTreeSet<&str> = clusters.chain(table.groups().map(|(name, _)| &**name)).collect();
-    let address = table.groups().find_map(|(_, group)| group.brokers.first());
-    let address = address.map(|(_, address)| body::address_in(view, address));
+    let address = table.groups().find_map(|(broker, group)| {
+        let fixed = view.and_then(|view| view.master(broker)).cloned();
+        fixed.or_else(|| Some(body::address_in(view, &group.brokers.first()?.1)))
+    });
     Reply::with_body(body::topic_list(names, address.as_deref()))
 }
 

@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use storage::command::{Cause, DeleteTopic, MASTER_ID, Name, Removal, RemoveBrokers};
 use storage::directives::{Directive, SetDirective, check_reason};
 use storage::limits::NAME_BYTES_MAX;
-use storage::overrides::{AddressView, SetAddressView, SetDrain};
+use storage::overrides::{AddressView, MASTER_PREFIX, SetAddressView, SetDrain};
 use storage::route_info::BrokerKey;
 use storage::{Change, RouteInfo};
 
@@ -290,7 +290,8 @@ impl Planner<'_> {
     /// Two brokers at one address would receive each other's messages.
     fn check_distinct_addresses(&self, view: &AddressView) -> Result<(), String> {
         let mut sources = BTreeMap::new();
-        for (BrokerKey { address, .. }, _) in self.table.live_brokers() {
+        let masters = view.addresses.keys().filter(|from| from.starts_with(MASTER_PREFIX));
+        for address in self.table.live_brokers().map(|(key, _)| &key.address).chain(masters) {
             let mapped = view.map(address);
             if let Some(other) = sources.insert(mapped.clone(), address).filter(|other| *other != address) {
                 return Err(format!(
@@ -306,8 +307,11 @@ impl Planner<'_> {
         let known: BTreeSet<&str> = addresses
             .flat_map(|address| [address, address.rsplit_once(':').map_or(address, |(host, _)| host)])
             .collect();
-        let unknown: Vec<&Name> =
-            view.addresses.keys().filter(|from| !known.contains(from.as_str())).collect();
+        let is_known = |from: &str| {
+            known.contains(from)
+                || from.strip_prefix(MASTER_PREFIX).is_some_and(|broker| self.table.group(broker).is_some())
+        };
+        let unknown: Vec<&Name> = view.addresses.keys().filter(|from| !is_known(from)).collect();
         if !unknown.is_empty() {
             self.report
                 .warn("unknown-address", format!("no broker is registered at {}", first_few(&unknown)));

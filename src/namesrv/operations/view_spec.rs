@@ -5,7 +5,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use storage::command::Name;
-use storage::overrides::{AddressView, Network, VIEW_ADDRESSES_MAX, VIEW_NETWORKS_MAX, VIEW_TEXT_BYTES_MAX};
+use storage::limits::NAME_BYTES_MAX;
+use storage::overrides::{
+    AddressView, MASTER_PREFIX, Network, VIEW_ADDRESSES_MAX, VIEW_NETWORKS_MAX, VIEW_TEXT_BYTES_MAX,
+};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ViewSpec {
@@ -78,7 +81,14 @@ fn check_mapping(from: &str, to: &str) -> Result<(), String> {
     let invalid = |address| format!("'{}' is neither a host nor host:port", start(address));
     // A bare IPv6 address can look like one with a port, so both readings count.
     let hosts = |address| [host_before_port(address), is_host(address).then_some(address)];
-    let (sources, targets) = (hosts(from), hosts(to));
+    let sources = match from.strip_prefix(MASTER_PREFIX) {
+        Some(broker) if (1..=NAME_BYTES_MAX).contains(&broker.len()) && host_before_port(to).is_some() => {
+            [Some(broker), None]
+        }
+        Some(_) => return Err(format!("cannot map {}; write {MASTER_PREFIX}NAME=HOST:PORT", start(from))),
+        None => hosts(from),
+    };
+    let targets = hosts(to);
     for (address, hosts) in [(from, sources), (to, targets)] {
         hosts.into_iter().flatten().next().ok_or_else(|| invalid(address))?;
     }

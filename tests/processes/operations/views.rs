@@ -146,3 +146,31 @@ fn mappings_come_from_flags_and_a_file_and_invalid_ones_change_nothing() {
     assert_fails(&node, "why view w", 1, "no record of view w");
     assert_eq!(succeed(&node, "views --json").json(), expected);
 }
+
+#[test]
+fn fixed_address_stands_for_any_master_and_hides_the_slaves() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = single_node(dir.path(), &[]);
+    let [mut brokers, mut client] = [(); 2].map(|()| Client::connect(node.address).unwrap());
+    let set = format!("views set fixed --clients 127.0.0.1 --map master@a={MAPPED}");
+    brokers.call_ok(&registration("a", "0", REGISTERED, &["orders", "other"]));
+    assert_eq!(succeed(&node, &format!("{set} --json")).json()["warnings"], json!([]));
+    for (id, address) in [("2", "10.0.0.2:1"), ("1", REGISTERED), ("0", "10.0.0.2:1")] {
+        brokers.call_ok(&registration("a", id, address, &["orders", "other"]));
+        for code in [code::GET_ROUTEINFO_BY_TOPIC, code::GET_BROKER_CLUSTER_INFO] {
+            let body = client.call(&request(code, &[("topic", "orders")])).unwrap().body;
+            let body = String::from_utf8_lossy(&body).replace('"', "");
+            assert!(body.contains(&format!("brokerAddrs:{{0:{MAPPED}}}")), "{body}");
+        }
+    }
+    assert_sees(&mut brokers, REGISTERED);
+    for (mapping, why) in [
+        (&*format!("master@b={MAPPED}"), "would both appear"),
+        ("master@b=10.0.0.2:1", "would both appear"),
+        ("master@b=gateway", "master@NAME=HOST:PORT"),
+        ("master@=gateway:1", "master@NAME=HOST:PORT"),
+        ("master@b=0.0.0.0:1", "cannot connect"),
+    ] {
+        assert_fails(&node, &format!("{set} --map {mapping}"), 1, why);
+    }
+}

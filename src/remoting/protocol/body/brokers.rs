@@ -4,7 +4,7 @@ use super::writer::Writer;
 use crate::remoting::protocol::JsonStyle;
 use bytes::Bytes;
 use storage::RouteInfo;
-use storage::command::Name;
+use storage::command::{MASTER_ID, Name};
 use storage::overrides::AddressView;
 use storage::route_info::BrokerData;
 
@@ -63,7 +63,12 @@ pub(super) fn broker_data(
     view: Option<&AddressView>,
 ) {
     w.object(|w| {
-        addresses(w, brokers, view);
+        match view.and_then(|view| view.master(broker)) {
+            // Even between two masters, since a client keeps this route for 30 s. A consumer that also knew the slaves
+            // would be connected to the next master twice, and leave half of its queues to its double.
+            Some(fixed) => addresses(w, &[(MASTER_ID, fixed.clone())], None),
+            None => addresses(w, brokers, view),
+        }
         w.key("brokerName").text(broker);
         w.key("cluster").text(&group.cluster);
         w.key("enableActingMaster").boolean(group.acting_master);

@@ -72,7 +72,7 @@ fn eligible(seen: &Observed<'_>) -> impl Iterator<Item = Candidate> {
 }
 
 /// Returns the replicas that may replace the master, best first.
-fn contenders(seen: &Observed<'_>) -> Vec<Candidate> {
+pub(super) fn contenders(seen: &Observed<'_>) -> Vec<Candidate> {
     eligible(seen).filter(|c| Some(c.id) != seen.group.master).collect()
 }
 

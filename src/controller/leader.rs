@@ -111,6 +111,7 @@ impl Controller {
         if self.node.is_leader_with_lease() != Some(term.number) {
             return;
         }
+        term.watchdog.closed_at.append(&mut self.closed_masters.lock());
         // Read before the survey, so that no decision rests on heartbeats that are older than the state.
         let table = self.node.table();
         let brokers: Vec<Name> = table.controlled_groups().map(|(broker, _)| broker.clone()).collect();

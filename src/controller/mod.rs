@@ -10,7 +10,7 @@
 //!
 //! - `request`, `replies`: the wire format.
 //! - `observed`: which replicas are alive, and whether a group's state can be trusted.
-//! - `replacement`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
+//! - `replacement`, `departure`, `candidacy`, `restarts`: whether a master may be replaced, and whether a replica may win.
 //! - `rules`, `election`, `fence`, `recovery`: the decisions, as pure functions.
 //! - `leader`: the leader's task, around the pure `watchdog` and `notifier`.
 //! - `operations`, `switchover`, `maintenance`, `status`, `alerts`: what operators do and see.
@@ -19,6 +19,7 @@
 
 mod alerts;
 mod candidacy;
+mod departure;
 mod election;
 mod fence;
 mod leader;
@@ -83,6 +84,8 @@ pub(crate) struct Controller {
     liveness: Liveness,
     runtime: Arc<dyn Runtime>,
     troubles: Mutex<Troubles>,
+    /// The reports to [`Controller::master_closed`] that the leader's task has yet to take.
+    closed_masters: Mutex<watchdog::MasterTimes>,
     outbox: mpsc::Sender<Notice>,
     /// The other end of `outbox`, until its sender takes it.
     notices: Mutex<Option<mpsc::Receiver<Notice>>>,
@@ -138,6 +141,7 @@ impl Controller {
             liveness,
             runtime,
             troubles: Mutex::default(),
+            closed_masters: Mutex::default(),
             outbox,
             notices: Mutex::new(Some(notices)),
             counters: Counters::default(),
@@ -182,6 +186,12 @@ impl Controller {
     /// Notes a heartbeat for the controller while it is off.
     pub(crate) fn ignore_heartbeat(&self, broker: Name) {
         self.troubles.lock().ignore(broker, Instant::now());
+    }
+
+    /// Notes that the master of this epoch has closed its ports and its clients' connections.
+    pub(crate) fn master_closed(&self, broker: Name, master_epoch: i32) {
+        let now = self.liveness.local_survey(&[]).in_service;
+        self.closed_masters.lock().insert((broker, master_epoch), now);
     }
 
     /// Handles code 904.

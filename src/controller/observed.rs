@@ -103,7 +103,11 @@ impl<'a> Observed<'a> {
 
     /// Like [`Observed::is_beating`], but allows for a pause of the nodes, and for rarer heartbeats.
     pub(super) fn is_heard_lately(&self, id: i64) -> bool {
-        self.idle(id).is_some_and(|idle| idle < (self.timeout(id) / 4).max(NEXT_HEARTBEAT_WITHIN))
+        self.idle(id).is_some_and(|idle| idle < self.lately(id))
+    }
+
+    pub(super) fn lately(&self, id: i64) -> Duration {
+        (self.timeout(id) / 4).max(NEXT_HEARTBEAT_WITHIN)
     }
 
     pub(super) fn has_lost_log(&self, id: i64) -> bool {

@@ -41,7 +41,7 @@ pub(super) fn may_replace(seen: &Observed<'_>, memory: Option<Memory>) -> Result
             check_disconnect(seen, master, memory).map(|()| ElectionReason::Disconnected)
         }
         Some((master, Presence::Silent)) => {
-            check_silence(seen, master, memory).map(|()| ElectionReason::TimedOut)
+            check_silence(seen, master, memory, seen.timeout(master)).map(|()| ElectionReason::TimedOut)
         }
     }
 }
@@ -60,8 +60,12 @@ fn check_disconnect(seen: &Observed<'_>, master: i64, memory: Option<Memory>) ->
     check_witness(seen, master, closed_for.unwrap_or_default())
 }
 
-fn check_silence(seen: &Observed<'_>, master: i64, memory: Option<Memory>) -> Result<(), Objection> {
-    let timeout = seen.timeout(master);
+pub(super) fn check_silence(
+    seen: &Observed<'_>,
+    master: i64,
+    memory: Option<Memory>,
+    timeout: Duration,
+) -> Result<(), Objection> {
     let Some(Memory { unheard_for, leading_for, since_mass_silence }) = memory else {
         return check_witness(seen, master, timeout).and(Err(Objection::LeftToLeader));
     };

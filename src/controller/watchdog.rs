@@ -4,7 +4,7 @@
 use super::election::{self, Update};
 use super::observed::{Observed, Presence};
 use super::replacement::{Memory, Objection, may_replace};
-use super::{fence, recovery, restarts};
+use super::{departure, fence, recovery, restarts};
 use crate::liveness::Link;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,13 +14,18 @@ use storage::controller::{GroupChange, GroupPhase};
 /// A mass silence involves at least this many masters, and more than half of all.
 const MASS_SILENCE_MIN: usize = 5;
 
+/// By broker name and master epoch.
+pub(super) type MasterTimes = BTreeMap<(Name, i32), Duration>;
+
 /// The state of one leader's term. All times are this node's in-service time.
 #[derive(Debug)]
 pub(super) struct Watchdog {
     leading_since: Duration,
     /// For each suspect master, by broker name and master epoch: the last time that a node heard it. That node
     /// may be gone by the next pass.
-    heard_at: BTreeMap<(Name, i32), Duration>,
+    heard_at: MasterTimes,
+    /// When each stopping master closed its clients' connections.
+    pub(super) closed_at: MasterTimes,
     /// By broker name and set epoch.
     fences: BTreeMap<(Name, i32), fence::Progress>,
     /// The last time that a pass found a mass silence.
@@ -48,6 +53,7 @@ pub(super) fn is_suspect(local: &Observed<'_>) -> bool {
         GroupPhase::Active => {
             local.is_outdated()
                 || local.group.notes.fence.is_some()
+                || departure::has_unregistered(local)
                 || local
                     .group
                     .master
@@ -68,6 +74,7 @@ impl Watchdog {
         Self {
             leading_since: now,
             heard_at: BTreeMap::new(),
+            closed_at: BTreeMap::new(),
             fences: BTreeMap::new(),
             mass_silence_at: None,
             dead_masters: Vec::new(),
@@ -108,6 +115,7 @@ impl Watchdog {
             });
             updates.extend(update.map(|update| (seen.broker.clone(), update)));
         }
+        self.closed_at.retain(|key, _| self.heard_at.contains_key(key));
         updates
     }
 
@@ -122,6 +130,10 @@ impl Watchdog {
         let verdict = may_replace(seen, Some(memory));
         if !matches!(verdict, Err(Objection::Alive | Objection::MayHaveBeenHeard)) {
             self.dead_masters.push(seen.broker.clone());
+        }
+        if verdict == Err(Objection::Alive) {
+            let closed_at = self.closed_at.get(&(seen.broker.clone(), seen.group.master_epoch));
+            return departure::replace(seen, memory, closed_at.copied().map(since));
         }
         if verdict == Err(Objection::MassSilence) {
             self.held.push(seen.broker.clone());

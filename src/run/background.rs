@@ -52,6 +52,7 @@ impl BackgroundTasks {
             tasks.spawn(outbox(min_broker_ids, roles));
             return tasks;
         }
+        tasks.spawn(super::stopping_masters::watch(running.clone()));
         let roles = stream::poll_fn(move |cx| roles.poll_recv(cx));
         let min_broker_ids = min_broker_id::all_requests(min_broker_ids);
         tasks.spawn_sender("min-broker-id", min_broker_ids, &running.notices, running, config);

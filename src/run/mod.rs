@@ -8,6 +8,7 @@ mod launch;
 mod pod;
 mod publication;
 mod settings_mismatch;
+mod stopping_masters;
 
 pub(crate) use launch::Launch;
 

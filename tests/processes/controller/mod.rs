@@ -9,6 +9,7 @@ mod failover;
 mod import;
 mod maintenance;
 mod restore;
+mod shutdown;
 mod switchover;
 
 use crate::process::{Node, free_address, json_of, until};

@@ -1,13 +1,18 @@
 #!/usr/bin/env bash
 # Three unmodified brokers in controller mode around three nodes, with a producer under load: mqadmin's controller
 # commands, kill -9 of the master, its return, and a planned switchover. One broker is 5.1.3, the oldest supported.
-#   scripts/failover-test.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--secure] [--keep] [--rounds N | --import]
+#   scripts/failover-test.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--secure] [--keep]
+#                            [--rounds N | --import | --fixed | --plain | --timings N [--java]]
 # --release  which RocketMQ is started
 # --header   the header serialization that brokers and Java clients use
 # --secure   TLS and signed requests; without the 5.1.3 broker, which cannot sign
 # --rounds   instead: N failovers while nodes are killed and restarted; every fourth master hangs instead of dying.
 #            Each is followed by a switchover under load, during which a broker pauses
 # --import   instead: docs/runbooks/move-controller.md, from a stand-alone Java controller
+# --fixed    instead: default clients behind deploy/haproxy, through faults and docs/restart-brokers.md
+# --plain    instead: that runbook for two plain groups
+# --timings  instead: N rounds of the faults in FAULTS (kill hang switchover kill-with-leader), timed at the clients
+# --java     with Java's nameservers and controllers
 # --keep     leave the working folder, with all logs
 # Needs JDK 17 and Maven (scripts/install-build-deps.sh interop). BIN names the server's binary (default: the release
 # build). The last line is 'N passed, N failed'; the exit code is 1 if any failed, or an acknowledged message was lost.
@@ -22,6 +27,10 @@ while [ $# -gt 0 ]; do
     --secure) secure=yes ;;
     --rounds) scenario=rounds rounds=${2:?}; shift ;;
     --import) scenario=import ;;
+    --fixed) scenario=fixed_address ;;
+    --plain) scenario=rolling_plain ;;
+    --timings) scenario=timings rounds=${2:?}; shift ;;
+    --java) nameserver=java ;;
     --keep) keep=yes ;;
     -h | --help) usage; exit 0 ;;
     *) die "unknown argument $1; see --help" ;;
@@ -29,8 +38,9 @@ while [ $# -gt 0 ]; do
   shift
 done
 [[ "$header" =~ ^(json|rocketmq)$ ]] || die "--header is json or rocketmq"
-[[ "${rounds:-1}" =~ ^[1-9][0-9]*$ ]] || die "--rounds needs a positive number"
-[ "$secure $scenario" != "yes import" ] || die "--secure cannot be combined with --import"
+[[ "${rounds:-1}" =~ ^[1-9][0-9]*$ ]] || die "--rounds and --timings need a positive number"
+[[ "$secure $scenario" =~ ^no|failover|rounds ]] || die "--secure can be combined only with --rounds"
+[[ "$nameserver $scenario" =~ ^ours|timings ]] || die "--java needs --timings"
 
 . "$repository/scripts/lib/interop-processes.sh"
 . "$repository/scripts/lib/interop-checks.sh"
@@ -39,6 +49,13 @@ done
 . "$repository/scripts/lib/failover-commands.sh"
 . "$repository/scripts/lib/failover-rounds.sh"
 . "$repository/scripts/lib/failover-import.sh"
+. "$repository/scripts/lib/pulses.sh"
+. "$repository/scripts/lib/failover-fixed-address.sh"
+. "$repository/scripts/lib/failover-rolling.sh"
+. "$repository/scripts/lib/failover-timings.sh"
+
+has_ledger=yes
+[[ "$scenario" =~ failover|rounds|import ]] || has_ledger=no oldest_replica=
 
 binary
 build_java
@@ -54,6 +71,7 @@ else
 fi
 start_client
 "check_$scenario"
+[ "$has_ledger" = yes ] || { summary; exit; }
 check 'no epoch ever decreased' epochs_never_decreased
 [ "$secure" = no ] || check 'no request was refused' prints '^1$' count_lines refusals
 echo "in total: $acknowledged acknowledged, $lost lost"

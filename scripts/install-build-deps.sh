@@ -61,6 +61,7 @@ for group in "$@"; do
       need ip iproute2
       need unshare util-linux
       need socat socat
+      need haproxy haproxy
       need jq jq
       ;;
     containers)

@@ -40,7 +40,7 @@ start_replicas() {
 # All at once, because a broker that is still starting has not bound its ports.
 pick_replica_ports() {
   local replica port
-  port=$(free_base {1..11})
+  port=$(free_base {1..15})
   for replica in "${replicas[@]}"; do
     broker_port["$replica"]=$((port + 2))
     port=$((port + 4))

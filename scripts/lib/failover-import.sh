@@ -3,7 +3,8 @@
 
 check_import() {
   local master slave epoch
-  start_java_controller
+  java_controller=127.0.0.1:$(free_base)
+  start_java_controller 0 "$java_controller"
   start_replicas "$java_controller" "$patient"
   check "three brokers are in sync at Java's controller" eventually 120 java_has_in_sync 3
   go_on
@@ -21,14 +22,15 @@ check_import() {
   check '  in the next epoch' prints "^$((epoch + 1))\$" eventually_print master_epoch
 }
 
+# start_java_controller NUMBER ADDRESSES: they are numbered from 0.
 start_java_controller() {
-  local home=$work/controller java_options=("${java_options[@]}" --add-opens=java.base/java.lang=ALL-UNNAMED)
-  java_controller=127.0.0.1:$(free_base)
+  local name=controller-$1 home=$work/controller-$1 peers java_options=("${java_options[@]}" --add-opens=java.base/java.lang=ALL-UNNAMED)
+  peers=$(tr ';' '\n' <<<"$2" | awk '{ print "n" NR - 1 "-" $0 }' | paste -sd ';')
   mkdir -p "$home"
   printf '%s\n' bindAddress=127.0.0.1 "rocketmqHome=$home" "controllerStorePath=$home/store" mappedFileSize=16777216 \
-    controllerDLegerGroup=interop "controllerDLegerPeers=n0-$java_controller" controllerDLegerSelfId=n0 >"$home/controller.conf"
-  spawn controller run_java controller org.apache.rocketmq.controller.ControllerStartup -c "$home/controller.conf"
-  wait_until 60 booted controller || die "Java's controller does not start: $(tail -n 5 "$work/controller.out")"
+    controllerDLegerGroup=interop "controllerDLegerPeers=$peers" "controllerDLegerSelfId=n$1" >"$home/controller.conf"
+  spawn "$name" run_java "$name" org.apache.rocketmq.controller.ControllerStartup -c "$home/controller.conf"
+  wait_until 60 booted "$name" || die "Java's controller does not start: $(tail -n 5 "$work/$name.out")"
 }
 
 java_status() { admin "$1" getSyncStateSet -a "$java_controller" -b broker-a; }
@@ -75,7 +77,7 @@ copy_the_state() {
   check '  and imports nothing' prints 'no group named broker-a' controller status broker-a
   check "the import copies Java's epochs and SyncStateSet" eventually 60 is_copied
   go_on
-  end controller KILL
+  end controller-0 KILL
   check "  after Java's controller has stopped, messages are acknowledged" client ledger-await 20
   check '  the master agrees about the set' soon admin '#SlaveNum.2' haStatus -c InteropCluster
   check '  failover is suspended' soon prints 'no failover until the master' group_status

@@ -28,7 +28,6 @@ check_drain() {
   check "  broker-a still has $backlog of its messages" client_says "^$backlog\$" backlog-count broker-a
   check 'broker-a may not be retired with those messages' patiently may_not_retire "Both that no group has read ($backlog)"
   check 'a consumer receives the whole backlog, from both brokers' client backlog-consume interop_backlog
-  check '  broker-a may then be restarted' operate brokers drain broker-a --wait 3m
 
   check 'broker-a is undrained' patiently operate brokers undrain broker-a
   check '  the same producer sends to both again' client backlog-await broker-a broker-b

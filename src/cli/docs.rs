@@ -28,6 +28,8 @@ const PAGES: &[(&str, &str)] = pages![
     "runbooks/upgrade.md",
     "brokers.md",
     "controller.md",
+    "fast-failover.md",
+    "restart-brokers.md",
     "security.md",
     "settings.md",
 ];

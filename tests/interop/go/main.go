@@ -3,6 +3,7 @@
 //	interop produce NAMESERVERS TOPIC COUNT
 //	interop consume NAMESERVERS TOPIC COUNT GROUP
 //	interop traffic NAMESERVERS TOPIC GROUP    prints "flowing" and goes on until SIGTERM
+//	interop pulse NAMESERVERS TOPIC GROUP      prints what happens to each message
 //
 // NAMESERVERS are joined with ';'. Exit code 0: every message was sent, and received.
 package main
@@ -50,6 +51,9 @@ func run(args []string) (bool, error) {
 	nameservers, topic := strings.Split(args[1], ";"), args[2]
 	if args[0] == "traffic" {
 		return traffic(nameservers, topic, args[3])
+	}
+	if args[0] == "pulse" {
+		return false, pulse(nameservers, topic, args[3])
 	}
 	count, err := strconv.Atoi(args[3])
 	if err != nil {

@@ -1,0 +1,56 @@
+# shellcheck shell=bash disable=SC2034,SC2154  # variables of failover-test.sh
+# Sourced by failover-test.sh: docs/restart-brokers.md, as printed.
+
+# follow_section TITLE: runs its shell commands here, since only this shell can restart its children.
+follow_section() {
+  local NAMESRV_ADDR=$addresses runbook_deadline=$((SECONDS + 900))
+  export NAMESRV_ADDR
+  eval "$(awk -v title="## $1" '/^## / { found = $0 == title } /^```/ { code = /sh$/; next } found && code' \
+    "$repository/docs/restart-brokers.md")"
+}
+
+raft-namesrv() {
+  [ "$SECONDS" -lt "$runbook_deadline" ] || { echo "the runbook hangs at: $*" >&2 && kill "$$"; }
+  "$BIN" "$@"
+}
+
+# The one function that the page leaves to its reader. Like systemctl, it does not wait for the start.
+restart_broker() {
+  local process replicas=("${!broker_port[@]}")
+  process=$(replica_at "$1")
+  end "$process"
+  restart_replica "$process"
+  echo "$process" >>"$work/restarted"
+}
+
+each_restarted_once() { diff <(sort "$work/restarted") <(printf '%s\n' "${!broker_port[@]}" | sort); }
+
+check_rolling_replicas() {
+  check 'three replicas are in sync' eventually 120 has_in_sync 3
+  follow_section Prepare
+  follow_section 'Groups in controller mode'
+  check 'the runbook has restarted every replica' each_restarted_once
+  check '  and all are in sync again' eventually 120 has_in_sync 3
+}
+
+check_rolling_plain() {
+  local name replicas=(broker-{a,b}-{0,1})
+  pick_replica_ports
+  for name in "${replicas[@]}"; do
+    # A busy machine must not make a broker refuse sends.
+    start_broker "${name%-*}" "${name##*-}" "$addresses" timerWheelEnable=false brokerFastFailureEnable=false osPageCacheBusyTimeOutMills=60000
+  done
+  for name in "${replicas[@]}"; do await_broker "$name"; done
+  check 'two plain groups have the topics' create_pulse_topics java5 async go
+  for name in java5 async go; do start_pulse "$name"; done
+  check 'all clients send and receive' all_flow
+  go_on
+  rolling_since=$(now_ms)
+  follow_section Prepare
+  follow_section 'Plain groups'
+  check 'the runbook has restarted every broker' each_restarted_once
+  check '  all producers still send' all_send
+  # shellcheck disable=SC2016  # awk's fields
+  check '  no send has failed' awk -v since="$rolling_since" '$1 == "failed" && $2 > since { print FILENAME, $0; exit 1 }' "${pulse_files[@]}"
+  check '  every message was received' pulses complete
+}

@@ -1,0 +1,76 @@
+package interop;
+
+import java.util.concurrent.atomic.AtomicLong;
+import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
+import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.producer.DefaultMQProducer;
+import org.apache.rocketmq.client.producer.SendCallback;
+import org.apache.rocketmq.client.producer.SendResult;
+import org.apache.rocketmq.client.producer.SendStatus;
+import org.apache.rocketmq.common.message.Message;
+
+/**
+ * A producer and a consumer with default settings, which print what happens to each message, for pulses.py. It runs
+ * with RocketMQ 4 and 5. Arguments: NAMESERVERS TOPIC sync|async|polling. The last one polls the routes every second.
+ */
+public final class Pulse {
+    private static final long SEND_INTERVAL_MS = 50;
+    private static final AtomicLong NEXT = new AtomicLong();
+
+    public static void main(String[] args) throws Exception {
+        String topic = args[1];
+        DefaultMQProducer producer = new DefaultMQProducer("from_" + topic);
+        DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("of_" + topic);
+        producer.setNamesrvAddr(args[0]);
+        consumer.setNamesrvAddr(args[0]);
+        if (args[2].equals("polling")) {
+            producer.setPollNameServerInterval(1000);
+            consumer.setPollNameServerInterval(1000);
+        }
+        consumer.subscribe(topic, "*");
+        consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
+            messages.forEach(message -> print("received", message.getKeys(), message.getQueueId()));
+            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
+        });
+        consumer.start();
+        producer.start();
+        while (true) {
+            send(producer, topic, args[2].equals("async"));
+            Thread.sleep(SEND_INTERVAL_MS);
+        }
+    }
+
+    private static void send(DefaultMQProducer producer, String topic, boolean isAsync) {
+        String key = Long.toString(NEXT.getAndIncrement());
+        Message message = new Message(topic, "", key, new byte[] {1});
+        SendCallback report = new SendCallback() {
+            @Override
+            public void onSuccess(SendResult result) {
+                if (result.getSendStatus() == SendStatus.SEND_OK) {
+                    print("sent", key, result.getOffsetMsgId());
+                } else {
+                    print("failed", key, result.getSendStatus());
+                }
+            }
+
+            @Override
+            public void onException(Throwable error) {
+                print("failed", key, (error + " " + error.getCause()).replace('\n', ' '));
+            }
+        };
+        try {
+            if (isAsync) {
+                producer.send(message, report);
+            } else {
+                report.onSuccess(producer.send(message));
+            }
+        } catch (Exception error) {
+            report.onException(error);
+        }
+    }
+
+    private static void print(String what, String key, Object detail) {
+        System.out.println(what + " " + System.currentTimeMillis() + " " + key + " " + detail);
+    }
+}

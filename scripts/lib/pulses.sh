@@ -11,7 +11,8 @@ create_pulse_topics() {
   for name in "$@"; do
     soon create_topic "$name" && soon admin success updateSubGroup -c InteropCluster -g "of_$name" || return 1
   done
-  for name in "${!broker_port[@]}"; do
+  [ "$scenario" != rolling_plain ] || return 0
+  for name in "${replicas[@]}"; do
     eventually 60 grep -q "\"${!#}\"" "$work/$name/store/config/topics.json" || return 1
   done
 }

@@ -115,6 +115,7 @@ go_on
 
 check 'helm lint accepts the chart' helm lint --strict "$chart"
 check '  which refuses a misspelt value' prints 'replica.* not allowed' helm template "$chart" --set replica=5
+check '  and takes a numeric tag' prints 'raft-namesrv:20261229$' helm template "$chart" --set-json image.tag=20261229
 check 'the API server accepts the chart with all values set' all_values_are_valid
 check '  and the plain manifests' server_accepts "$manifests/raft-namesrv.yaml"
 check '  also those for backups' server_accepts "$manifests/backup.yaml"

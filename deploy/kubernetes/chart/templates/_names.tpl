@@ -24,3 +24,9 @@ labels:
 app.kubernetes.io/name: raft-namesrv-backup
 app.kubernetes.io/instance: {{ include "raft-namesrv.name" . }}-backup
 {{- end -}}
+
+{{/* YAML reads a tag of digits as a float, which Helm would print with an exponent. */}}
+{{- define "raft-namesrv.image" -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+{{ .Values.image.repository }}:{{ kindIs "string" $tag | ternary $tag (toJson $tag) }}
+{{- end }}

@@ -60,7 +60,7 @@ spec:
           {{- end }}
           containers:
             - name: backup
-              image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+              image: {{ include "raft-namesrv.image" . }}
               imagePullPolicy: {{ .Values.image.pullPolicy }}
               args:
                 - backup

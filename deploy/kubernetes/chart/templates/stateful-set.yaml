@@ -51,7 +51,7 @@ spec:
       {{- end }}
       containers:
         - name: raft-namesrv
-          image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+          image: {{ include "raft-namesrv.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [serve]
           env:

@@ -8,6 +8,8 @@ WORKDIR /src
 COPY scripts/install-build-deps.sh scripts/
 RUN scripts/install-build-deps.sh build
 COPY . .
+# For --version, since the context has no .git.
+ARG SOURCE_COMMIT
 RUN cargo build --release --locked && install -D --strip target/release/raft-namesrv /out/raft-namesrv
 
 # The legacy builder runs this stage too, so it must succeed without the file.

@@ -147,8 +147,8 @@ fn node(out: &mut MetricWriter<'_>, status: &Status, readiness: &Readiness) -> f
 }
 
 fn versions(out: &mut MetricWriter<'_>, status: &Status) -> fmt::Result {
-    let build = [(env!("CARGO_PKG_VERSION").to_owned(), 1)];
-    out.gauges("build_info", "Always 1; the label holds the program version", None, "version", build)?;
+    let build = [("version", env!("CARGO_PKG_VERSION")), ("commit", env!("SOURCE_COMMIT"))];
+    out.info("build_info", "Always 1; the labels hold the program's version and commit", build)?;
     out.gauge("node_id", "Id of this node", None, status.node_id)?;
     out.gauge(
         "cluster_version",

@@ -10,6 +10,7 @@ use crate::admin::api::{AlertView, ClusterView, NodeView, StatusView};
 use brokers::BrokerHealth;
 use indicatif::BinaryBytes;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -128,6 +129,9 @@ fn print_nodes(cluster: &ClusterView) -> Result<(), Failure> {
     let committed =
         statuses().filter(|status| status.leading).filter_map(|status| status.committed_index).max();
     output::table(HEADER, cluster.nodes.iter().map(|node| row(node, committed)).collect())?;
+    if let Some(line) = commits(statuses()) {
+        output::line(&line)?;
+    }
     for status in statuses() {
         if let Some(hash) = &status.state_hash {
             output::line(&format!(
@@ -138,6 +142,17 @@ fn print_nodes(cluster: &ClusterView) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Names the nodes of each commit, if any node knows its own.
+fn commits<'a>(statuses: impl Iterator<Item = &'a StatusView>) -> Option<String> {
+    let mut nodes = BTreeMap::<_, Vec<_>>::new();
+    for status in statuses.filter(|status| !["", "unknown"].contains(&&*status.commit)) {
+        nodes.entry(&status.commit).or_default().push(status.node_id.to_string());
+    }
+    let parts: Vec<_> =
+        nodes.iter().map(|(commit, ids)| format!("{commit} on node {}", ids.join(", "))).collect();
+    (!parts.is_empty()).then(|| format!("commit: {}", parts.join("; ")))
 }
 
 fn tolerance(cluster: &ClusterView) -> String {

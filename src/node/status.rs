@@ -18,6 +18,9 @@ use storage::{ClusterVersion, RouteInfo};
 pub struct StatusView {
     /// The program version.
     pub version: String,
+    /// The commit that the program was built from, or `unknown`. Empty for older builds.
+    #[serde(default)]
+    pub commit: String,
     /// The cluster version that this node has applied, which determines what it may write. See
     /// `knownVersion`.
     #[serde(default = "first_version")]
@@ -255,6 +258,7 @@ impl StatusView {
         let index = |id: Option<storage::LogId>| id.map(|id| id.index);
         Self {
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            commit: env!("SOURCE_COMMIT").to_owned(),
             cluster_version: status.cluster_version.0,
             known_version: status.known_version.0,
             node_id: status.node_id,

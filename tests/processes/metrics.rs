@@ -54,7 +54,17 @@ fn process_and_disk_metrics_are_exported() {
     let before = files();
     let _clients: Vec<_> = (0..40).map(|_| Client::connect(node.address).unwrap()).collect();
     until("sockets count as files", || files() >= before + 20);
-    assert_eq!(count(&node, &format!("build_info{{version=\"{}\"}}", env!("CARGO_PKG_VERSION"))), 1);
+    assert_eq!(
+        count(
+            &node,
+            &format!(
+                "build_info{{version=\"{}\",commit=\"{}\"}}",
+                env!("CARGO_PKG_VERSION"),
+                env!("SOURCE_COMMIT")
+            )
+        ),
+        1
+    );
     until("the disk is sampled", || has(&node, "disk_free_bytes"));
     for part in ["disk_free_bytes", "data_directory_bytes"] {
         assert!((1..count(&node, "disk_size_bytes")).contains(&count(&node, part)), "{part}");

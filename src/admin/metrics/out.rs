@@ -76,6 +76,17 @@ impl MetricWriter<'_> {
         write_family(family, label, values, |now| ConstGauge::new(i64::try_from(now).unwrap_or(i64::MAX)))
     }
 
+    /// Writes a gauge of 1 whose labels carry the information.
+    pub(super) fn info<const N: usize>(
+        &mut self,
+        name: &str,
+        help: &str,
+        labels: [(&str, &str); N],
+    ) -> fmt::Result {
+        let mut family = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        ConstGauge::new(1i64).encode(family.encode_family(&labels)?)
+    }
+
     /// Writes counter values as one family.
     pub(super) fn counters(
         &mut self,

@@ -1,0 +1,1 @@
+//! Empty, because only the benchmarks of porcupine-rs use criterion.

@@ -855,6 +855,7 @@ components:
         directoryId: {type: string, description: "The data directory's ID in hex"}
         version: {type: string, description: "The release"}
         clusterVersion: {type: integer, description: "The cluster version that the node has applied"}
+        commit: {type: string, description: "The commit that the binary was built from, or `unknown`"}
         knownVersion: {type: integer, description: "The highest cluster version that the binary supports"}
         role:
           description: "`voter` or `learner` for a member"
@@ -1059,39 +1060,49 @@ components:
         brokerDatas:
           description: The broker names that host the topic
           type: array
-          items:
-            type: object
-            required: [brokerAddrs, brokerName, cluster, enableActingMaster]
-            properties:
-              brokerAddrs:
-                description: Addresses by broker ID. The master has ID 0.
-                type: object
-                additionalProperties: {type: string}
-              brokerName: {type: string}
-              cluster: {type: string}
-              enableActingMaster: {type: boolean, description: "Whether a slave may act as the master"}
-              zoneName: {type: string}
-        filterServerTable:
-          description: Filter servers by broker address
-          type: object
-          additionalProperties: {type: array, items: {type: string}}
+          items: {$ref: "#/components/schemas/RouteBroker"}
+        filterServerTable: {$ref: "#/components/schemas/FilterServers"}
         orderTopicConf: {type: string, description: "The topic's entry in the KV namespace ORDER_TOPIC_CONFIG"}
         queueDatas:
           description: The queues on each broker name
           type: array
-          items:
-            type: object
-            required: [brokerName, perm, readQueueNums, topicSysFlag, writeQueueNums]
-            properties:
-              brokerName: {type: string}
-              perm: {type: integer, description: "Permission bits: 4 to read, 2 to write"}
-              readQueueNums: {type: integer}
-              topicSysFlag: {type: integer}
-              writeQueueNums: {type: integer}
-        topicQueueMappingByBroker:
-          description: For a static topic, its mapping on each broker name
+          items: {$ref: "#/components/schemas/RouteQueues"}
+        topicQueueMappingByBroker: {$ref: "#/components/schemas/StaticMappings"}
+
+    RouteBroker:
+      description: A broker name in a route
+      type: object
+      required: [brokerAddrs, brokerName, cluster, enableActingMaster]
+      properties:
+        brokerAddrs:
+          description: Addresses by broker ID. The master has ID 0.
           type: object
-          additionalProperties: {$ref: "#/components/schemas/StaticMapping"}
+          additionalProperties: {type: string}
+        brokerName: {type: string}
+        cluster: {type: string}
+        enableActingMaster: {type: boolean, description: "Whether a slave may act as the master"}
+        zoneName: {type: string}
+
+    FilterServers:
+      description: Filter servers by broker address
+      type: object
+      additionalProperties: {type: array, items: {type: string}}
+
+    RouteQueues:
+      description: A topic's queues on one broker name
+      type: object
+      required: [brokerName, perm, readQueueNums, topicSysFlag, writeQueueNums]
+      properties:
+        brokerName: {type: string}
+        perm: {type: integer, description: "Permission bits: 4 to read, 2 to write"}
+        readQueueNums: {type: integer}
+        topicSysFlag: {type: integer}
+        writeQueueNums: {type: integer}
+
+    StaticMappings:
+      description: For a static topic, its mapping on each broker name
+      type: object
+      additionalProperties: {$ref: "#/components/schemas/StaticMapping"}
 
     StaticMapping:
       description: RocketMQ's TopicQueueMappingInfo

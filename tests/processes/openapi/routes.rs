@@ -151,3 +151,16 @@ fn token_is_checked_before_the_route() {
     let requests = ["POST /nothing", "POST /api/v1/status", "GET /nothing"];
     assert_eq!(requests.map(|request| send(&node, request).status), [401, 401, 404]);
 }
+
+/// openapi-python-client drops a schema that has several types and defines an object inside an array.
+#[test]
+fn nullable_schemas_name_their_items() {
+    let (_node, api, _dir) = start(&[]);
+    for (name, schema) in api.document.at("/components/schemas").as_object().unwrap() {
+        let mut properties = schema["properties"].as_object().into_iter().flatten();
+        assert!(
+            !schema["type"].is_array() || properties.all(|(_, part)| part["items"]["type"] != "object"),
+            "{name}"
+        );
+    }
+}

@@ -44,6 +44,33 @@ import_kv() { eventually 30 "$BIN" kv import "$work/nameserver-1/kv.json" --addr
 
 give_broker() { admin 'update broker config success' updateBrokerConfig -c InteropCluster -k namesrvAddr -v "$1"; }
 
+compare() { "$BIN" compare --with "$addresses" --addr "$spares" --timeout-ms 30000 "$@"; }
+
+reports() { prints "$1" compare --wait 0s; }
+
+is_equal_until_booted() {
+  local deadline=$((SECONDS + 300))
+  until booted "$1"; do compare && [ "$SECONDS" -lt "$deadline" ] && sleep 0.2 || return 1; done
+  compare
+}
+
+check_comparison() {
+  check '  compare finds no difference' compare
+  start_broker broker-a 1 "$addresses" timerWheelEnable=false
+  await_broker broker-a-1
+  check '  but a slave that only Java knows' soon reports "^broker broker-a\$"
+  end broker-a-1 KILL
+  start_broker broker-a 1 "$addresses;$spares" timerWheelEnable=false
+  check '  and none while that restarts with both lists' is_equal_until_booted broker-a-1
+  end broker-a-1 KILL
+  check "  a permission is wiped at one node" client admin wipeWritePerm -b broker-a -n "$(spare 1)"
+  check '    compare finds it' soon reports '^topic Moving on broker-a$'
+  check "  an order entry changes at one of Java's" "$BIN" kv put ORDER_TOPIC_CONFIG Moving broker-a:2 --addr "${address[1]}"
+  check '    compare finds it' reports '^KV entry "Moving" .*disagree among themselves'
+  check '  both are put back' "$BIN" kv put ORDER_TOPIC_CONFIG Moving broker-a:4 --addr "${address[1]}"
+  client admin addWritePerm -b broker-a -n "$(spare 1)" >/dev/null
+}
+
 start_beside() {
   local node members spares
   spare_port=$(free_base 1 2)
@@ -53,7 +80,7 @@ start_beside() {
   check '  it imports the KV entries' import_kv "$(spare 1)"
   check '  the broker gets both lists' give_broker "$addresses;$spares"
   for node in 1 2 3; do check "  node $node becomes ready" ready "$node"; done
-  check '  with the topics that Java has' eventually 30 "$BIN" topics --addr "${address[0]};$(spare 1)"
+  check_comparison
   go_on
   for node in 1 2 3; do
     end "nameserver-$node"

@@ -15,7 +15,7 @@ use storage::RouteInfo;
 use storage::command::{Change, PutKv};
 use tokio::time::Instant;
 
-const NAMESPACE: &str = "RAFT_NAMESRV_BACKUP";
+pub(crate) const NAMESPACE: &str = "RAFT_NAMESRV_BACKUP";
 const MAX_AGE_KEY: &str = "maxAgeSeconds";
 const STORED_AT_KEY: &str = "storedAtUnixSeconds";
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);

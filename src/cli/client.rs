@@ -134,7 +134,7 @@ impl Client {
         Ok(response.map_or(Ok(()), |response| self.success(response).map(drop)))
     }
 
-    fn failure(&self, why: impl std::fmt::Display) -> Failure {
+    pub(super) fn failure(&self, why: impl std::fmt::Display) -> Failure {
         Failure::refused(format!("{}: {why}", self.address))
     }
 

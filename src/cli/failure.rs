@@ -48,7 +48,7 @@ impl Failure {
         Self::new(4, message)
     }
 
-    /// The cluster responds, but has an alert.
+    /// The cluster responds, but has an alert, or differs from other nameservers.
     pub(crate) fn unhealthy(message: String) -> Self {
         Self::new(5, message)
     }

@@ -10,6 +10,7 @@ mod cause;
 mod chaos;
 mod child;
 pub(crate) mod client;
+mod compare;
 mod controller;
 mod data;
 mod debug;
@@ -56,6 +57,7 @@ use std::process::ExitCode;
 /// A replicated nameserver for Apache RocketMQ.
 #[derive(Debug, Parser)]
 #[command(name = "raft-namesrv", version, propagate_version = true, arg_required_else_help = true)]
+#[command(long_version = concat!(env!("CARGO_PKG_VERSION"), "\ncommit=", env!("SOURCE_COMMIT")))]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -83,6 +85,8 @@ enum Command {
     Route(route::Args),
     /// List the topics and check that all addresses agree, or delete a topic's route
     Topics(topics::Args),
+    /// Compare all routes, brokers, KV entries and settings with other nameservers; exit code 5 if they differ
+    Compare(compare::Args),
     /// List the brokers and their state, or drain, evict or release them
     Brokers(brokers::Args),
     /// List and change address views, which map broker addresses for the clients in given networks
@@ -177,6 +181,7 @@ async fn run(command: Command) -> Result<(), Failure> {
         Command::Drain(args) => drain::run(&args).await,
         Command::Route(args) => route::run(&args).await,
         Command::Topics(args) => topics::run(&args).await,
+        Command::Compare(args) => compare::run(&args).await,
         Command::Brokers(args) => brokers::run(&args).await,
         Command::Views(args) => views::run(&args).await,
         Command::Controller(args) => controller::run(args).await,

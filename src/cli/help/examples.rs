@@ -25,6 +25,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("alerts unack", "Let the alert count again", "alerts unack unreachable-3"),
     ("route", "Show where a topic's queues are", "route orders -n ns1:9876"),
     ("route", "Show the addresses that a given client receives", "route orders --as-client 203.0.113.7"),
+    ("compare", "Check a migration before the cutover", "compare --with a:9876,b:9876 --addr a:9886"),
     ("topics", "List the topics of one RocketMQ cluster", "topics --cluster DefaultCluster"),
     ("topics delete", "Show what deleting a topic would remove", "topics delete orders --dry-run"),
     ("brokers", "List the brokers of one RocketMQ cluster", "brokers --cluster DefaultCluster"),

@@ -1,5 +1,6 @@
 //! Operating brokers: drains, evictions, address views, marks, the history, and finding the members.
 
+mod compare;
 mod discovery;
 mod drain_wait;
 mod drains;

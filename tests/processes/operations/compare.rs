@@ -1,0 +1,57 @@
+//! `compare`. Other clusters stand in for Java's nameservers, which `migration-test.sh` uses.
+
+use super::foreign::serve_requests;
+use super::{Broker, assert_fails, attempt, single_node, succeed};
+use crate::client::{Client, registration, request};
+use raft_namesrv::wire::RemotingCommand;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+#[test]
+fn each_lasting_difference_is_reported_once() {
+    let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let [ours, first, second] = dirs.each_ref().map(|dir| single_node(dir.path(), &[]));
+    let _masters = [&ours, &first, &second].map(|node| Broker::master(node, "a", "127.0.0.1:1", &["orders"]));
+    let command = format!("compare --with {},{} --namespace theirs --wait 1s", first.at(), second.at());
+    assert!(succeed(&ours, &command).stdout.starts_with("0 differences"));
+
+    let mut slave = Client::connect(first.address).unwrap();
+    slave.call_ok(&registration("a", "1", "127.0.0.1:2", &["orders", "other"]));
+    Client::connect(ours.address).unwrap().call_ok(&request(205, &[("brokerName", "a")]));
+    succeed(&ours, "settings set orderMessageEnable true");
+    succeed(&ours, "kv put own k v");
+    succeed(&second, "kv put theirs k v");
+    assert_fails(&ours, &command, 5, "the nameservers differ");
+    let report = attempt(&ours, &format!("{command} --json")).json();
+    let all = report["differences"].as_array().unwrap();
+    let items: Vec<_> =
+        all.iter().map(|one| (one["item"].as_str().unwrap(), one["othersDisagree"] == true)).collect();
+    let expected = [
+        (r#"KV entry "k" in own"#, false),
+        (r#"KV entry "k" in theirs"#, true),
+        ("broker a", true),
+        ("setting orderMessageEnable", false),
+    ];
+    assert_eq!(items[..4], expected);
+    assert!(items.contains(&("topic orders on a", false)), "{items:?}");
+    assert!(all[2]["values"][first.at()].as_str().unwrap().contains("1=127.0.0.1:2"));
+}
+
+#[test]
+fn passing_difference_is_ignored_but_a_missing_answer_is_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let ours = single_node(dir.path(), &[]);
+    let _master = Broker::master(&ours, "a", "127.0.0.1:1", &["orders"]);
+    let (address, lookups) = (ours.address, Arc::new(AtomicUsize::new(0)));
+    let late = serve_requests(move |asked| {
+        if asked.field("topic") == Some("orders") && lookups.fetch_add(1, Ordering::Relaxed) < 2 {
+            return Some(RemotingCommand::request(17, 0));
+        }
+        Client::connect(address).ok()?.call(asked).ok()
+    });
+    assert!(attempt(&ours, &format!("compare --with {late} --wait 0s")).stdout.contains("\n1 difference in"));
+    succeed(&ours, &format!("compare --with {late}"));
+    let mute = serve_requests(|_| Some(RemotingCommand::request(0, 0)));
+    assert_fails(&ours, &format!("compare --with {late},{mute}"), 1, "no valid topicList");
+    assert_fails(&ours, &format!("compare --with {}", ours.at()), 2, "on both sides");
+}

@@ -3,10 +3,12 @@
 #   scripts/install-build-deps.sh GROUP...
 # Groups: build       a C compiler, linker and make, for cargo build (the image's builder stage and CI)
 #         lint        shellcheck; ruff and mypy (by pip), for scripts/lint.sh (which also needs Node.js 20 or later)
+#         dist        Zig and cargo-zigbuild (by pip), for make dist
+#         old-glibc   glibc 2.17 (conda-forge, by micromamba), for scripts/install-test.sh
 #         recordings  nothing; accepted for older callers
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh
 #         page        Chromium and a font, for scripts/page-test.sh (which also needs Node.js 20 or later)
-#         interop     JDK 17, Maven, Go, Python 3, OpenSSL, ip, socat, jq, for scripts/interop.sh and the other scripts that run RocketMQ
+#         interop     JDK 17, Maven, Go, Python 3, OpenSSL, ip, socat, jq, HAProxy, for scripts/interop.sh and the other scripts that run RocketMQ
 #         containers  dockerd, docker-compose, debootstrap, for scripts/compose-test.sh
 #         compose     Compose 2 (conda-forge, by micromamba), for scripts/compose-test.sh
 #         kubernetes  etcd, CNI plugins; Kubernetes, Helm, CoreDNS (conda-forge, by micromamba), for scripts/kubernetes-test.sh
@@ -43,6 +45,10 @@ for group in "$@"; do
       need shellcheck shellcheck
       need go golang-go
       python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+      ;;
+    dist) python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv) ;;
+    old-glibc)
+      [ -d "$cache/old-glibc" ] || micromamba create --quiet --yes --prefix "$cache/old-glibc" --channel conda-forge sysroot_linux-64=2.17
       ;;
     recordings) ;;
     monitoring)
@@ -126,4 +132,8 @@ fi
 if [[ " $* " == *' lint '* ]] && [ ! -x "$cache/lint/bin/mypy" ]; then
   python3 -m venv "$cache/lint"
   "$cache/lint/bin/pip" install --quiet --disable-pip-version-check ruff==0.17.8 mypy==2.5.0
+fi
+if [[ " $* " == *' dist '* ]] && [ ! -x "$cache/dist/bin/cargo-zigbuild" ]; then
+  python3 -m venv "$cache/dist"
+  "$cache/dist/bin/pip" install --quiet --disable-pip-version-check ziglang==0.14.1 cargo-zigbuild==0.24.1
 fi

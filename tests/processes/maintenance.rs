@@ -1,4 +1,4 @@
-//! `drain`, rolling restarts and upgrades, following `docs/runbooks/upgrade.md`.
+//! `drain`, rolling restarts and upgrades, following `docs/operate.md`.
 
 use crate::client::{Client, request};
 use crate::controller::assert_fails_over;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// Returns the runbook's commands: check, drain, wait and undo.
 fn commands(nodes: &[Node], at: usize) -> [String; 4] {
-    commands_of("upgrade.md", &[("A,B,C", &address_list(nodes)), ("a.example:10076", &nodes[at].http())])
+    commands_of("../operate.md", &[("A,B,C", &address_list(nodes)), ("a.example:10076", &nodes[at].http())])
 }
 
 /// A thread that writes new keys through each node in turn.

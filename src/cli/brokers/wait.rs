@@ -112,7 +112,7 @@ async fn wait(limit: Duration, mut ask: impl AsyncFnMut() -> Answer) -> Result<(
         }
         let remaining = first_of(&remaining[..remaining.len().min(SHOWN_MAX)], remaining.len());
         if begun.elapsed() >= limit {
-            return Err(format!("{remaining}. Wait longer, or see `raft-namesrv docs brokers`"));
+            return Err(format!("{remaining}. Wait longer, or see `raft-namesrv docs operate`"));
         }
         if Instant::now() >= next_progress {
             output::warning(&format!("waiting: {remaining}"));

@@ -12,8 +12,12 @@ const RUNNERS: [(&str, &str); 4] = [
     ("Transcript::section(\"", ""),
 ];
 
+/// Translations are left out, because they have the commands of their originals.
 fn pages() -> Vec<String> {
-    [vec!["README.md".to_owned(), "docs/deployment.md".to_owned()], files("docs/runbooks", ".md")].concat()
+    let mut pages = files("docs/runbooks", ".md");
+    pages.retain(|page| !page.ends_with(".zh-CN.md"));
+    pages.extend(["README.md", "docs/deployment.md", "docs/troubleshoot.md"].map(str::to_owned));
+    pages
 }
 
 fn without_whitespace(text: &str) -> String {

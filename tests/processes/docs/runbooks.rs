@@ -26,27 +26,25 @@ fn use_nodes(page: &mut Transcript, nodes: &[Node]) {
 }
 
 #[test]
-fn index_shows_status_prints_a_runbook_and_collects_a_bundle() {
+fn index_prints_a_runbook() {
     let dir = tempfile::tempdir().unwrap();
-    let nodes = [Node::start(&dir.path().join("data"), &[])];
     let mut page = Transcript::of("docs/runbooks/README.md", dir.path());
-    use_nodes(&mut page, &nodes);
-    page.run("raft-namesrv status", "healthy");
     page.run("raft-namesrv docs", "# Lost quorum");
-    page.run("raft-namesrv debug bundle", "");
-    assert!(dir.path().join("bundle.tar.gz").exists());
 }
 
 #[test]
-fn missing_route_shows_history_and_compares_nodes() {
+fn troubleshooting_explains_a_route_and_collects_a_bundle() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = stable_cluster(dir.path());
     let _broker = register_broker(&nodes[0]);
-    let mut page = Transcript::of("docs/runbooks/missing-route.md", dir.path());
+    let mut page = Transcript::of("docs/troubleshoot.md", dir.path());
     use_nodes(&mut page, &nodes);
+    page.run("raft-namesrv status", "healthy");
     page.run("raft-namesrv why", "orders new on broker-a");
     page.run("raft-namesrv route", "the same as");
     page.run("raft-namesrv route", "broker-a");
+    page.run("raft-namesrv debug bundle", "");
+    assert!(dir.path().join("bundle.tar.gz").exists());
 }
 
 /// `operations` tests the effect on held brokers.
@@ -103,7 +101,9 @@ fn migration_starts_alongside_the_old_nameservers() {
     let dir = tempfile::tempdir().unwrap();
     let mut hosts = [1, 2, 3].map(Host::new);
     write_java_files(dir.path());
-    let old = Node::start(&dir.path().join("old"), &["--listen", &free_address()]);
+    let old =
+        Node::start(&dir.path().join("old"), &["--listen", &free_address(), "-DorderMessageEnable=true"]);
+    until_prints(0, &format!("kv import {}/kvConfig.json --addr {}", dir.path().display(), old.at()), "");
     let _at_old = register_broker(&old);
     let mut page = Transcript::section("docs/runbooks/move-from-java.md", "Start beside Java", dir.path());
     page.replace("a:9876;b:9876;c:9876", &old.at());
@@ -117,7 +117,7 @@ fn migration_starts_alongside_the_old_nameservers() {
     page.run("raft-namesrv kv import", "");
     let _at_new = register_broker(&second);
     page.run("raft-namesrv status", "voter is tolerated");
-    page.run("raft-namesrv topics", "orders");
+    page.run("raft-namesrv compare", "");
 
     hosts[0].client = old.at();
     drop((old, first));

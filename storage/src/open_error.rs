@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 /// The runbook for a corrupt log file.
 pub(crate) const RUNBOOK_DAMAGED_LOG: &str =
-    "docs/runbooks/damaged-log.md or `raft-namesrv docs damaged-log`";
+    "docs/runbooks/data-directory.md#a-damaged-log or `raft-namesrv docs data-directory`";
 /// Advice for data written by a newer version.
 pub(crate) const USE_NEWER_VERSION: &str = "start the version that wrote it, or a later one";
 /// The runbook for a rejected data directory.

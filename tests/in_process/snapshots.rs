@@ -173,7 +173,10 @@ async fn node_refuses_to_start_without_its_received_snapshot() {
     let [_, received]: [PathBuf; 2] = kept(&stopped).try_into().unwrap();
     std::fs::rename(&received, &moved).unwrap();
     let why = stopped.refusal().await;
-    assert!(why.contains("entries are missing between") && why.contains("damaged-snapshot.md"), "{why}");
+    assert!(
+        why.contains("entries are missing between") && why.contains("data-directory.md#a-damaged-snapshot"),
+        "{why}"
+    );
     // With the snapshot restored, the node starts.
     std::fs::rename(moved, received).unwrap();
     let back = stopped.start().await;

@@ -117,7 +117,9 @@ fn verify_distinguishes_a_torn_tail_from_damage_read_only() {
     for command in [&["verify", &data][..], &["recover", "--yes", "--data", &data]] {
         let (code, message) = failure_of(command);
         assert!(
-            code == 1 && message.contains("damaged-log.md") && message.contains("damaged-snapshot.md"),
+            code == 1
+                && message.contains("data-directory.md#a-damaged-log")
+                && message.contains("data-directory.md#a-damaged-snapshot"),
             "{message}"
         );
     }

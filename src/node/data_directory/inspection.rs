@@ -100,7 +100,7 @@ fn load_snapshots(dir: &Path) -> Result<(Vec<LogId>, StoredState), String> {
         let loaded = opened.and_then(|(meta, chunks)| {
             found.push(meta.last);
             StoredState::load(&meta, &chunks).map_err(|error| {
-                format!("the snapshot in {} cannot be loaded (see {RUNBOOK} or `raft-namesrv docs damaged-snapshot`): {error}", path.display())
+                format!("the snapshot in {} cannot be loaded (see {RUNBOOK} or `raft-namesrv docs data-directory`): {error}", path.display())
             })
         });
         match loaded {

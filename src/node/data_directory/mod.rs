@@ -209,7 +209,7 @@ fn check_complete(
         return Err(RunError::Refused(format!(
             "entries are missing between the snapshots in {} and the log: the newest snapshot is at {}, and the log \
              starts after {} and ends at {}, but this node had every entry up to {}; nothing was changed; \
-             see {RUNBOOK} or `raft-namesrv docs damaged-snapshot`",
+             see {RUNBOOK} or `raft-namesrv docs data-directory`",
             directory.display(),
             show(newest),
             show(log.purged),

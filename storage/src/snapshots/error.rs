@@ -6,13 +6,13 @@ use std::io;
 use std::path::PathBuf;
 
 /// Path of the runbook for damaged snapshots.
-pub const RUNBOOK: &str = "docs/runbooks/damaged-snapshot.md";
+pub const RUNBOOK: &str = "docs/runbooks/data-directory.md#a-damaged-snapshot";
 
 /// An error opening, reading or writing snapshots.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// The data on disk is corrupt. Nothing was modified or deleted.
-    #[error("the snapshot in {} is damaged: {reason}; nothing was changed; see {RUNBOOK} or `raft-namesrv docs damaged-snapshot`", directory.display())]
+    #[error("the snapshot in {} is damaged: {reason}; nothing was changed; see {RUNBOOK} or `raft-namesrv docs data-directory`", directory.display())]
     Damaged {
         /// The snapshot's directory.
         directory: PathBuf,

@@ -37,7 +37,7 @@ collect_files() {
   completions fish fish/vendor_completions.d/raft-namesrv.fish
   # In the repository's layout, so that links between the pages stay valid.
   mkdir -p "$manual"
-  cp -R README.md CHANGELOG.md CONTRIBUTING.md LICENSE docker-compose.yml docs deploy "$manual"
+  cp -R README.md README.zh-CN.md SECURITY.md CHANGELOG.md CONTRIBUTING.md LICENSE docker-compose.yml docs deploy "$manual"
   install -D src/admin/openapi.yaml "$manual/src/admin/openapi.yaml"
   chmod -R u=rwX,go=rX "$stage"
 }

@@ -9,6 +9,7 @@ mod metrics_page;
 mod readme;
 mod runbooks;
 mod transcript;
+mod translations;
 
 use std::path::Path;
 

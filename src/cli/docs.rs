@@ -1,9 +1,9 @@
-//! `docs`: prints the pages that messages refer to. They are embedded, because `cargo install` and the
-//! container image install only the binary.
+//! `docs`: prints the main pages, the runbooks, and the pages that those link to. They are embedded, because
+//! `cargo install` and the container image install only the binary.
 
 use super::{Failure, output};
 
-/// Pairs each path below `docs/` with the file's text.
+/// Pairs each path relative to `docs/` with the file's text.
 macro_rules! pages {
     ($($path:literal),* $(,)?) => {
         &[$(($path, include_str!(concat!("../../docs/", $path)))),*]
@@ -11,27 +11,59 @@ macro_rules! pages {
 }
 
 const PAGES: &[(&str, &str)] = pages![
+    "../CHANGELOG.md",
+    "../CONTRIBUTING.md",
+    "../README.md",
+    "../README.zh-CN.md",
+    "../SECURITY.md",
+    "../deploy/debian/README.md",
+    "../deploy/kubernetes/README.md",
+    "architecture.md",
+    "benchmarks/README.md",
+    "brokers.md",
+    "chaos.md",
+    "cli.md",
+    "compatibility.md",
+    "controller.md",
+    "deployment.md",
+    "design/README.md",
+    "design/identity.md",
+    "design/memory.md",
+    "embedding.md",
+    "fast-failover.md",
+    "glossary.md",
+    "guarantees.md",
+    "http-api.md",
+    "limits.md",
+    "metrics.md",
+    "monitoring.md",
+    "operate.md",
+    "restart-brokers.md",
     "runbooks/README.md",
     "runbooks/alerts.md",
     "runbooks/backup.md",
-    "runbooks/damaged-log.md",
-    "runbooks/damaged-snapshot.md",
     "runbooks/data-directory.md",
     "runbooks/kept-brokers.md",
     "runbooks/lost-quorum.md",
-    "runbooks/missing-route.md",
     "runbooks/move-controller.md",
     "runbooks/move-from-java.md",
+    "runbooks/move-from-java.zh-CN.md",
     "runbooks/move-nodes.md",
     "runbooks/replace-a-node.md",
     "runbooks/slow-node.md",
     "runbooks/upgrade.md",
-    "brokers.md",
-    "controller.md",
-    "fast-failover.md",
-    "restart-brokers.md",
     "security.md",
     "settings.md",
+    "troubleshoot.md",
+];
+
+/// Other names of pages, including those of pages that were merged.
+const ALIASES: &[(&str, &str)] = &[
+    ("damaged-log", "data-directory"),
+    ("damaged-snapshot", "data-directory"),
+    ("deploy", "deployment"),
+    ("embed", "embedding"),
+    ("missing-route", "troubleshoot"),
 ];
 
 #[derive(Debug, clap::Args)]
@@ -41,8 +73,9 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> Result<(), Failure> {
-    let wanted = args.page.as_deref().unwrap_or("README");
-    let Some((_, text)) = PAGES.iter().find(|(path, _)| name(path) == name(wanted)) else {
+    let wanted = name(args.page.as_deref().unwrap_or("runbooks"));
+    let wanted = ALIASES.iter().find(|(alias, _)| *alias == wanted).map_or(wanted, |(_, page)| *page);
+    let Some((_, text)) = PAGES.iter().find(|(path, _)| name(path) == wanted) else {
         let names: Vec<_> = PAGES.iter().map(|(path, _)| name(path)).collect();
         let names = names.join(", ");
         return Err(Failure::arguments(format!("unknown page; choose one of: {names}")));
@@ -50,9 +83,15 @@ pub(super) fn run(args: &Args) -> Result<(), Failure> {
     Ok(output::text(text.trim_end())?)
 }
 
-/// Reduces a path or link, such as `../security.md#floods`, to the name of its page.
+/// Reduces a path or link, such as `../security.md#floods`, to the name of its page. A README is named after
+/// its directory, and one without a directory is the index of runbooks.
 fn name(link: &str) -> &str {
     let path = link.split_once('#').map_or(link, |(path, _)| path);
-    let file = path.rsplit_once('/').map_or(path, |(_, file)| file);
-    file.strip_suffix(".md").unwrap_or(file)
+    let mut parts = path.strip_suffix(".md").unwrap_or(path).rsplit('/');
+    match (parts.next().unwrap_or_default(), parts.next()) {
+        ("README", None | Some(".")) => "runbooks",
+        ("README", Some("..")) => "quick-start",
+        ("README", Some(directory)) => directory,
+        (file, _) => file,
+    }
 }

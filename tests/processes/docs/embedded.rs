@@ -17,7 +17,7 @@ fn pages_in_messages() -> BTreeSet<String> {
             pages.extend(named.map(str::to_owned));
             let commands = line.split("`raft-namesrv docs ").skip(1).filter_map(|rest| rest.split_once('`'));
             pages.extend(commands.map(|(name, _)| match name {
-                "brokers" | "controller" | "settings" | "security" => format!("docs/{name}.md"),
+                "controller" | "operate" | "settings" | "security" => format!("docs/{name}.md"),
                 _ => format!("docs/runbooks/{name}.md"),
             }));
         }
@@ -28,10 +28,47 @@ fn pages_in_messages() -> BTreeSet<String> {
 #[test]
 fn binary_prints_all_runbooks_and_pages_named_in_messages() {
     let mut pages = pages_in_messages();
-    assert!(pages.contains("docs/runbooks/damaged-log.md"), "{pages:?}");
+    assert!(pages.contains("docs/runbooks/data-directory.md"), "{pages:?}");
     pages.extend(files("docs/runbooks", ".md"));
     for page in pages {
         assert_eq!(stdout_of(&["docs", &page]), read(&page), "{page}");
+    }
+}
+
+#[test]
+fn binary_prints_every_page_that_a_main_page_or_runbook_links_to() {
+    let mut pages = files("docs/runbooks", ".md");
+    pages.push("./README.md".to_owned());
+    pages
+        .extend(["deployment", "operate", "troubleshoot", "embedding"].map(|name| format!("docs/{name}.md")));
+    let mut links = BTreeSet::new();
+    for page in &pages {
+        let (directory, _) = page.rsplit_once('/').unwrap();
+        let text = read(page);
+        let targets = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
+        let local = targets.filter(|link| link.ends_with(".md") && !link.contains("://"));
+        links.extend(local.map(|link| (directory, link.to_owned())));
+    }
+    assert!(links.contains(&(".", "docs/operate.md".to_owned())), "{links:?}");
+    for (directory, link) in links {
+        let path = format!("{directory}/{link}");
+        assert_eq!(stdout_of(&["docs", &link]).trim_end(), read(&path).trim_end(), "{path}");
+    }
+}
+
+#[test]
+fn old_names_and_aliases_find_their_pages() {
+    for (name, page) in [
+        ("README", "docs/runbooks/README.md"),
+        ("damaged-log", "docs/runbooks/data-directory.md"),
+        ("docs/runbooks/damaged-snapshot.md", "docs/runbooks/data-directory.md"),
+        ("missing-route", "docs/troubleshoot.md"),
+        ("quick-start", "README.md"),
+        ("deploy", "docs/deployment.md"),
+        ("embed", "docs/embedding.md"),
+        ("kubernetes", "deploy/kubernetes/README.md"),
+    ] {
+        assert_eq!(stdout_of(&["docs", name]), read(page), "{name}");
     }
 }
 

@@ -240,7 +240,7 @@ Each cell is the **median** of the runs, followed by the minimum and maximum. `s
 
 ![Median requests per second; the tables have the same figures](plot.svg)"""
 
-SLOW_DISKS = """
+SEPARATE_MEASUREMENTS = """
 ## Slower disks
 
 Write latency follows the disk's sync time. These single measurements are not part of `scripts/bench.sh`. They use
@@ -249,7 +249,53 @@ three nodes on a two-core virtual machine, with a delay added to every `fdatasyn
 | one sync, ms | one commit, p50, ms | changed registration, one broker, p50, ms | eight brokers, p50, ms |
 | ---: | ---: | ---: | ---: |
 | 1.3 | 2.0 | 2.8 | 6.6 |
-| about 4.3 | – | 6.2 | 11.1 |"""
+| about 4.3 | – | 6.2 | 11.1 |
+
+## Under faults
+
+This and the following sections are also measured separately, on two-core virtual machines.
+
+The table has the longest write outage of three nodes in an hour on a busy machine, with about 45 faults of each kind. Half of it was
+`raft-namesrv chaos` (seeds 21 to 25), and half `scripts/soak.sh --seed 20 --seconds 1800`. No send failed, nor any lookup at a healthy node.
+In the soak test, a node used at most 80 MiB of memory, 105 MiB of disk and 104 open files.
+
+| fault | outage, s |
+| --- | ---: |
+| rolling restart | 0.43 |
+| replaced node | 1.06 |
+| pause, partition or slow link | 1.55 |
+| majority lost for up to 13 s | 14.26 |
+
+## Shortcuts
+
+Each shortcut was disabled in turn, at three nodes. The figures are medians of five or seven alternating rounds of one to two seconds; single rounds
+vary by 20% or more.
+
+| shortcut | workload | CPU per request without it |
+| --- | --- | ---: |
+| Route cache | lookups: plain, pipelined, irregular fleet at one node | +7%, +92%, +60% |
+| Header cache | lookups: plain, pipelined | +6%, +38% |
+| No size estimate until a reply has been large | the same | +3%, +58% |
+| Body digests | unchanged registrations | +227% |
+| Confirming leadership with one follower | the same | +45% |
+| A node's own digest cache | the same, after a settings change | +340% |
+| Parsing only what changed | one changed topic of 1,000, and of 10,000 | +48%, +80% |
+| Parsing once per cluster | the same | +56%, +76% |
+| Batch delay | the same | +12%, -4% |
+
+Confirming leadership makes an unchanged registration cost about 1.3 times the CPU that trusting a lease would.
+
+In single runs of `cargo bench -p storage --bench scale` with jemalloc, copying only a leaf's changed rows cuts the time to apply a million topics
+from 35 s to 23 s; it gains nothing at a tenth of that size. Compact topic records cut the time to load their snapshot from 4.8 s to 1.1 s.
+
+## Builds
+
+A clean release build takes about 8 minutes. The tests take 7 to build and 6 to run (Rust 1.95, single runs).
+
+Thin LTO adds over two minutes. It saves 2 to 4% of a registration's CPU, and nothing for lookups (medians of 9 to 28 rounds of 2 s, side by side).
+
+Seven seconds after 8 brokers begin to register 60,000 topics each, a node holds 82 MiB with jemalloc, 152 with glibc's allocator and 181 with
+mimalloc (means of two runs)."""
 
 
 def figures(result):
@@ -372,7 +418,7 @@ def save(source, out):
 def page(out):
     head, *results = json.loads(Path(out, "results.json").read_text("utf-8"))
     introduction = INTRODUCTION.format(**head["method"])
-    Path(out, "README.md").write_text("\n".join([introduction, *tables(results), SLOW_DISKS]) + "\n", "utf-8")
+    Path(out, "README.md").write_text("\n".join([introduction, *tables(results), SEPARATE_MEASUREMENTS]) + "\n", "utf-8")
     Path(out, "plot.svg").write_text(plot(results), "utf-8")
 
 

@@ -1,4 +1,4 @@
-//! The log lines documented in docs/logs.md, and `why` for settings and KV entries.
+//! The log lines documented in docs/monitoring.md, and `why` for settings and KV entries.
 
 use crate::backup::write;
 use crate::process::{

@@ -288,6 +288,11 @@ Confirming leadership makes an unchanged registration cost about 1.3 times the C
 In single runs of `cargo bench -p storage --bench scale` with jemalloc, copying only a leaf's changed rows cuts the time to apply a million topics
 from 35 s to 23 s; it gains nothing at a tenth of that size. Compact topic records cut the time to load their snapshot from 4.8 s to 1.1 s.
 
+## Starting a test cluster
+
+Three nodes are ready in 0.09 s. One Java nameserver 5.5.0 opens its port in 2.9 s. Both are medians of nine alternating starts on two idle
+cores, with a release build and with OpenJDK 17's default options.
+
 ## Builds
 
 A clean release build takes about 8 minutes. The tests take 7 to build and 6 to run (Rust 1.95, single runs).

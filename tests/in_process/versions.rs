@@ -190,6 +190,21 @@ fn backup_of_each_version_has_all_its_state() {
     }
 }
 
+#[test]
+fn backup_with_directives_and_a_fixed_address_is_read() {
+    use storage::directives::Directive::{Drain, Exclude, Pause, Stop};
+    const GROUP: &str = "play-broker-0";
+    let (_, table) =
+        storage::backup::read(&include_bytes!("../processes/data/version-7-directives.backup")[..]).unwrap();
+    let given = [("*", Pause), (GROUP, Pause), (GROUP, Exclude(3)), (GROUP, Stop(3)), (GROUP, Drain)];
+    let reasons = given.map(|(name, directive)| &table.directive(name, directive).unwrap().reason);
+    assert_eq!(reasons, ["all", "one", "far", "patch", "disk"]);
+    let view = table.address_view("v").unwrap().clone();
+    assert_eq!(view.master(GROUP).unwrap(), "balancer.test:1");
+    let set = storage::overrides::SetAddressView { name: "v".into(), view: Some(view) };
+    assert_eq!(storage::Change::SetAddressView(set.into()).needs_version().0, 7);
+}
+
 fn assert_fixture_state(table: &RouteInfo, version: u8) {
     for number in 1..=45 {
         let value = table.kv("fixture", &format!("key-{number}"));

@@ -50,5 +50,6 @@ fn parse(text: &str) -> Names {
 }
 
 fn has_fixed_values(metric: &str, label: &str) -> bool {
-    !["le", "peer", "version"].contains(&label) && metric != "rocketmq_namesrv_request_duration_seconds"
+    !["commit", "le", "peer", "version"].contains(&label)
+        && metric != "rocketmq_namesrv_request_duration_seconds"
 }

@@ -44,14 +44,14 @@ import_kv() { eventually 30 "$BIN" kv import "$work/nameserver-1/kv.json" --addr
 
 give_broker() { admin 'update broker config success' updateBrokerConfig -c InteropCluster -k namesrvAddr -v "$1"; }
 
-compare() { "$BIN" compare --with "$addresses" --addr "$spares" --timeout-ms 30000 "$@"; }
+compare() { "$BIN" compare --with "$addresses" --addr "$spares" --timeout-ms 30000 --wait "${1:-70s}"; }
 
-reports() { prints "$1" compare --wait 0s; }
+reports() { prints "$1" compare 0s; }
 
 is_equal_until_booted() {
   local deadline=$((SECONDS + 300))
-  until booted "$1"; do compare && [ "$SECONDS" -lt "$deadline" ] && sleep 0.2 || return 1; done
-  compare
+  until booted "$1"; do compare 70s && [ "$SECONDS" -lt "$deadline" ] && sleep 0.2 || return 1; done
+  compare 70s
 }
 
 check_comparison() {

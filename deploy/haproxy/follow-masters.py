@@ -9,7 +9,6 @@ import logging
 import os
 import socket
 import time
-from typing import Dict, List, Tuple
 from urllib.parse import urlsplit
 
 INTERVAL_S = 0.1
@@ -17,10 +16,12 @@ TIMEOUT_S = 1.0
 # With these problems, the controller's master may be outdated.
 UNTRUSTED = ("restored", "unknown-history")
 
+log = logging.getLogger(__name__)
+
 
 @functools.lru_cache(maxsize=1000)
 def warn_once(text: str, _minute: int) -> None:
-    logging.warning("%s", text)
+    log.warning("%s", text)
 
 
 def warn(text: str) -> None:
@@ -35,7 +36,7 @@ def node(url: str) -> http.client.HTTPConnection:
     return kind(parts.hostname, parts.port, timeout=TIMEOUT_S)
 
 
-def elected(nodes: List[http.client.HTTPConnection]) -> Dict[str, str]:
+def elected(nodes: list[http.client.HTTPConnection]) -> dict[str, str]:
     """Asks the first node, and moves it to the end if it fails. Only a node with a majority answers, so no answer is stale."""
     first = nodes[0]
     try:
@@ -56,7 +57,7 @@ def elected(nodes: List[http.client.HTTPConnection]) -> Dict[str, str]:
 
 
 @functools.lru_cache(maxsize=10000)
-def resolve(address: str, _period: int) -> Tuple[str, str]:
+def resolve(address: str, _period: int) -> tuple[str, str]:
     """Returns an IP address and a port, so no text of a broker reaches HAProxy's command line."""
     host, _, port = address.rpartition(":")
     found = socket.getaddrinfo(host.strip("[]"), int(port), type=socket.SOCK_STREAM)
@@ -78,7 +79,7 @@ class Balancer:
             with connection.makefile() as reply:
                 return reply.read()
 
-    def follow(self, masters: Dict[str, str]) -> None:
+    def follow(self, masters: dict[str, str]) -> None:
         """Compares with HAProxy's own state each time, since it may have restarted."""
         state = self.ask("show servers state")
         if not state.startswith("1\n#") or not state.endswith("\n\n"):
@@ -91,7 +92,7 @@ class Balancer:
         elif not self.is_saved:
             self.save(state)
 
-    def move(self, server: Dict[str, str], masters: Dict[str, str]) -> bool:
+    def move(self, server: dict[str, str], masters: dict[str, str]) -> bool:
         name = server["be_name"]
         if name not in masters:
             warn(f"no master of {name} is known; see `raft-namesrv controller status`")
@@ -110,7 +111,7 @@ class Balancer:
             f"set server {name}/master addr {ip} port {port}",
             f"set server {name}/master state ready",
         )
-        logging.info("%s: %s", name, " ".join(reply.split()))
+        log.info("%s: %s", name, " ".join(reply.split()))
         return True
 
     def save(self, state: str) -> None:
@@ -130,7 +131,7 @@ def main() -> None:
     args = parser.parse_args()
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     balancer = Balancer(args.socket, args.state)
-    masters: Dict[str, str] = {}
+    masters: dict[str, str] = {}
     while True:
         masters.update(elected(args.nodes))
         try:

@@ -51,7 +51,8 @@ use_java_controllers() {
   has_in_sync() { java_has_in_sync "$1"; }
   master() { java_master; }
   elect_another() {
-    admin MasterEpoch electMaster -a "$java_controller" -c InteropCluster -bn broker-a -b $(($(java_shows MasterBrokerId) % 3 + 1))
+    # mqadmin 5.5.0 cannot parse the reply, which comes after the election.
+    prints 'MasterEpoch|syncStateSet' client admin electMaster -a "$java_controller" -c InteropCluster -bn broker-a -b $(($(java_shows MasterBrokerId) % 3 + 1))
   }
   for number in 0 1 2; do start_controller "$number"; done
 }

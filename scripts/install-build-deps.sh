@@ -3,7 +3,7 @@
 #   scripts/install-build-deps.sh GROUP...
 # Groups: build       a C compiler, linker and make, for cargo build (the image's builder stage and CI)
 #         lint        shellcheck; ruff and mypy (by pip), for scripts/lint.sh (which also needs Node.js 20 or later)
-#         dist        Zig and cargo-zigbuild (by pip), for make dist
+#         dist        Zig and cargo-zigbuild (by pip), for scripts/portable.sh
 #         old-glibc   glibc 2.17 (conda-forge, by micromamba), for scripts/install-test.sh
 #         recordings  nothing; accepted for older callers
 #         monitoring  Prometheus, promtool, curl and jq, for scripts/monitoring-test.sh

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs `cargo build` or `cargo install` for a binary that needs only glibc 2.17, and is the same wherever it is built.
+# Runs `cargo build` or `cargo install` for a binary that needs only glibc 2.17.
 #   scripts/portable.sh                    builds it, and prints its path
 #   scripts/portable.sh COMMAND [OPTION...]
 # TARGET selects another processor, such as aarch64-unknown-linux-gnu after `rustup target add`.

@@ -16,10 +16,10 @@ fn checked_out() -> Option<String> {
         return None;
     }
     let log = git(&["rev-parse", "--git-path", "logs/HEAD"])?;
-    for path in [&*log, "src", "raft", "storage"].into_iter().filter(|path| Path::new(path).exists()) {
-        println!("cargo::rerun-if-changed={path}");
+    if Path::new(&log).exists() {
+        println!("cargo::rerun-if-changed={log}");
     }
-    git(&["describe", "--always", "--dirty", "--abbrev=12", "--exclude=*"])
+    git(&["rev-parse", "--short=12", "HEAD"])
 }
 
 fn git(arguments: &[&str]) -> Option<String> {

@@ -7,7 +7,8 @@ use super::restarts::Doubt;
 use serde::{Deserialize, Serialize};
 use storage::command::Name;
 use storage::controller::{GroupPhase, id_list};
-use storage::directives::{ALL_GROUPS, Directive, Given};
+use storage::directives::{ALL_GROUPS, Directive};
+use storage::route_info::Given;
 
 /// A group in `GET /api/v1/controller`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,8 +1,8 @@
 //! What operators have ordered for a broker name, and why. All types here are stored, from cluster version 7.
 
 use crate::Position;
-use crate::command::{Name, Origin};
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr as Name;
 
 /// The broker name under which a [`Directive::Pause`] applies to every group, even to later ones.
 pub const ALL_GROUPS: &str = "*";
@@ -20,15 +20,6 @@ pub enum Directive {
     Exclude(i64),
     /// The replica with this id is about to stop, so its group must not count on it.
     Stop(i64),
-}
-
-/// Who gave a directive, when and why.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Given {
-    /// The command that first gave it.
-    pub origin: Origin,
-    /// The operator's words. May be empty.
-    pub reason: Name,
 }
 
 /// Gives or withdraws a directive.

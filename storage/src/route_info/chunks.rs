@@ -7,10 +7,12 @@
 //! Records have a fixed order: `Head`, the cluster version, the tables, `End`. A record may span chunks.
 
 use super::queue_data::QueueData;
-use super::{AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo, StateHash, Topic};
+use super::{
+    AuditRecord, BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, Given, RouteInfo, StateHash, Topic,
+};
 use crate::command::{MemberAddresses, Name, Origin, StaticTopicInfo};
 use crate::controller::{ControlledGroup, GroupNotes};
-use crate::directives::{Directive, Given};
+use crate::directives::Directive;
 use crate::format::{self, FormatError};
 use crate::overrides::AddressView;
 use crate::snapshots::CHUNK_BYTES_MAX;

@@ -1,10 +1,10 @@
 //! Applies [`crate::directives`].
 
-use super::RouteInfo;
+use super::{Given, RouteInfo};
 use crate::Position;
 use crate::command::{Name, Origin};
 use crate::controller::{ControlledGroup, GroupChange};
-use crate::directives::{ALL_GROUPS, Directive, Given, SetDirective};
+use crate::directives::{ALL_GROUPS, Directive, SetDirective};
 use crate::outcome::{Event, Outcome};
 use crate::overrides::SetDrain;
 use std::sync::Arc;

@@ -75,6 +75,8 @@ pub use queue_data::{QueueDataId, QueueDataVersion};
 pub use ring::AuditRecord;
 #[doc(hidden)]
 pub use sections::Section;
+#[doc(hidden)]
+pub use tables::Given;
 pub use tables::{BodyDigest, BrokerData, BrokerKey, BrokerLiveInfo, RouteInfo};
 pub use topic::{QueueList, Topic};
 pub use topic_row::TopicRow;

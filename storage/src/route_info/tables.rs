@@ -7,7 +7,7 @@ use super::topic_changes::TopicChanges;
 use super::topic_table::TopicTable;
 use crate::command::{DataVersion, MASTER_ID, MemberAddresses, Name, Origin, StaticTopicInfo};
 use crate::controller::ControlledGroup;
-use crate::directives::{Directive, Given};
+use crate::directives::Directive;
 use crate::overrides::AddressView;
 use crate::user::User;
 use crate::{ClusterVersion, LogId, Position, Settings};
@@ -30,6 +30,15 @@ impl BrokerKey {
     pub fn name_bytes(&self) -> usize {
         self.cluster.len() + self.address.len()
     }
+}
+
+/// Who gave a directive, when and why. Stored from cluster version 7.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Given {
+    /// The command that first gave it.
+    pub origin: Origin,
+    /// The operator's words. May be empty.
+    pub reason: Name,
 }
 
 /// A broker group: a master and its slaves.

@@ -74,7 +74,7 @@ DOCKERFILE
 }
 
 # What .dockerignore lets through must be a workspace that cargo can load, with every file that BIN was compiled from. Cargo
-# lists those next to the binary.
+# lists those next to the binary. An image gets its commit from SOURCE_COMMIT instead of .git.
 context_is_complete() {
   local file files
   docker build --target build --tag build-stage "$clone" || return
@@ -82,7 +82,7 @@ context_is_complete() {
   env -C "$work/src" cargo metadata --locked --no-deps --format-version 1 >/dev/null || return
   read -ra files <"$BIN.d" || return
   for file in "${files[@]:1}"; do
-    ls "$work/src/${file#"$repository"/}" >/dev/null || return
+    [[ $file == */.git/* ]] || ls "$work/src/${file#"$repository"/}" >/dev/null || return
   done
 }
 

@@ -90,6 +90,7 @@ fn fields_of_one_node_are_kept() {
     let _broker = register_broker(&node);
 
     reads_and_writes(&mut fields, &node, dir.path());
+    compare(&mut fields, &node, dir.path());
     http_reads(&mut fields, &node);
     watch_command(&mut fields, &node);
     load_generators(&mut fields, &node);
@@ -138,6 +139,11 @@ fn reads_and_writes(fields: &mut Fields, node: &Node, dir: &Path) {
     fields.failing_command("route", &format!("route missing {target}"));
     fields.failing_command("error", &format!("kv get namespace missing {target}"));
     fields.failing_command("usage error", "route");
+}
+
+fn compare(fields: &mut Fields, node: &Node, dir: &Path) {
+    let empty = Node::start(&dir.join("empty"), &[]);
+    fields.failing_command("compare", &format!("compare --with {} --wait 0s {}", empty.at(), target(node)));
 }
 
 fn http_reads(fields: &mut Fields, node: &Node) {

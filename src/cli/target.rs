@@ -10,8 +10,10 @@ use crate::node::config::DEFAULT_PORT;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Default request timeout.
@@ -188,9 +190,11 @@ impl<T> Responses<'_, T> {
     }
 }
 
-/// Warns about the addresses that the command skips.
+/// Warns about the addresses that the command skips, but only once, since some commands poll.
 pub(crate) fn warn_skipped<'a>(failures: impl IntoIterator<Item = &'a Failure>) {
-    for failure in failures {
+    static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
+    for failure in failures.into_iter().filter(|failure| warned.insert(failure.message.clone())) {
         output::warning(&format!("skipped: {}", failure.message));
     }
 }

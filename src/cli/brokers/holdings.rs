@@ -14,12 +14,16 @@ const GET_BROKER_RUNTIME_INFO: i32 = 28;
 const GET_MAX_OFFSET: i32 = 30;
 const GET_ALL_CONSUMER_OFFSET: i32 = 43;
 const GET_TOPIC_STATS_INFO: i32 = 202;
+const QUERY_CONSUME_QUEUE: i32 = 321;
 
 const DELAY_TOPIC: &str = "SCHEDULE_TOPIC_XXXX";
 const TRANSACTION_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
 const TRANSACTION_GROUP: &str = "CID_RMQ_SYS_TRANS";
 const POP_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
 const POP_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
+/// Java's hash codes of the tags `ack` and `bAck`.
+const POP_ACK_TAGS: [i64; 2] = [96_393, 2_985_159];
+const RECORDS_PER_QUERY: usize = 1000;
 /// Topics that no user's consumer reads.
 const INTERNAL_PREFIXES: [&str; 5] =
     ["rmq_sys_", "RMQ_SYS_", DELAY_TOPIC, "OFFSET_MOVED_EVENT", "DefaultHeartBeatSyncerTopic"];
@@ -68,12 +72,14 @@ impl Broker {
                 self.end_of(TRANSACTION_TOPIC, 0).await?.saturating_sub(checked),
             ));
             for topic in topics.keys().filter(|topic| topic.starts_with(POP_TOPIC_PREFIX)) {
-                // This group stores the last offset that it has read.
-                let next = |queue| offset(topic, POP_GROUP, queue).map(|last: i64| last.saturating_add(1));
-                counts.push((
-                    "unsettled records of pop consumers".to_owned(),
-                    unread(&self.queues(topic).await?, next),
-                ));
+                let mut queues = self.queues(topic).await?;
+                for (queue, stored) in &mut queues {
+                    // The broker stores the offset of the last pop that it has settled, and never moves it past the
+                    // acknowledgments that follow.
+                    let next = offset(topic, POP_GROUP, *queue).map_or(0, |last| last.saturating_add(1));
+                    stored.start = self.skip_acks(topic, *queue, next.max(stored.start)..stored.end).await?;
+                }
+                counts.push(("unsettled records of pop consumers".to_owned(), unread(&queues, |_| None)));
             }
         }
         counts.push((
@@ -126,6 +132,23 @@ impl Broker {
                 .saturating_add(self.end_of(DELAY_TOPIC, queue).await?.saturating_sub(delivered).max(0));
         }
         Ok(delayed)
+    }
+
+    /// Returns the offset of the first record in `range` that is not an acknowledgment of a pop.
+    async fn skip_acks(&mut self, topic: &str, queue: i64, mut range: Range<i64>) -> Result<i64, Failure> {
+        while !range.is_empty() {
+            let request = (self.0.request(QUERY_CONSUME_QUEUE).with("topic", topic))
+                .with("queueId", &queue.to_string())
+                .with("index", &range.start.to_string())
+                .with("count", &RECORDS_PER_QUERY.to_string());
+            let body = self.body(&request).await?;
+            let tags = body.split(r#""tagsCode":"#).skip(1).map_while(leading_number);
+            match tags.take_while(|tag| POP_ACK_TAGS.contains(tag)).count() {
+                0 => break,
+                acks => range.start = range.start.saturating_add(acks as i64),
+            }
+        }
+        Ok(range.start)
     }
 
     async fn stats(&mut self) -> Result<Stats, Failure> {

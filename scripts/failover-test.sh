@@ -2,7 +2,7 @@
 # Three unmodified brokers in controller mode around three nodes, with a producer under load: mqadmin's controller
 # commands, kill -9 of the master, its return, and a planned switchover. One broker is 5.1.3, the oldest supported.
 #   scripts/failover-test.sh [--release 5.5.0|5.3.3] [--header json|rocketmq] [--secure] [--keep]
-#                            [--rounds N | --import | --fixed | --plain | --timings N [--java]]
+#                            [--rounds N | --import | --fixed | --plain | --proxy | --timings N [--java]]
 # --release  which RocketMQ is started
 # --header   the header serialization that brokers and Java clients use
 # --secure   TLS and signed requests; without the 5.1.3 broker, which cannot sign
@@ -11,6 +11,7 @@
 # --import   instead: docs/runbooks/move-controller.md, from a stand-alone Java controller
 # --fixed    instead: default clients behind deploy/haproxy, through faults and docs/restart-brokers.md
 # --plain    instead: that runbook for two plain groups
+# --proxy    instead: the Proxy and a gRPC client, with a killed leader, a drain and a failover (as root)
 # --timings  instead: N rounds of the faults in FAULTS (kill hang switchover kill-with-leader), timed at the clients
 # --java     with Java's nameservers and controllers
 # --keep     leave the working folder, with all logs
@@ -19,7 +20,7 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
-release=5.5.0 header=json nameserver=ours keep=no secure=no scenario=failover
+release=5.5.0 header=json nameserver=ours keep=no secure=no scenario=failover arguments=("$@")
 while [ $# -gt 0 ]; do
   case "$1" in
     --release) release=${2:?}; shift ;;
@@ -29,6 +30,7 @@ while [ $# -gt 0 ]; do
     --import) scenario=import ;;
     --fixed) scenario=fixed_address ;;
     --plain) scenario=rolling_plain ;;
+    --proxy) scenario=proxy ;;
     --timings) scenario=timings rounds=${2:?}; shift ;;
     --java) nameserver=java ;;
     --keep) keep=yes ;;
@@ -53,12 +55,18 @@ done
 . "$repository/scripts/lib/failover-fixed-address.sh"
 . "$repository/scripts/lib/failover-rolling.sh"
 . "$repository/scripts/lib/failover-timings.sh"
+. "$repository/scripts/lib/failover-proxy.sh"
 
 has_ledger=yes
 [[ "$scenario" =~ failover|rounds|import ]] || has_ledger=no oldest_replica=
 
 binary
-build_java
+if [ "$scenario" = proxy ]; then
+  [ -n "${PROXY_JARS:-}" ] || restart_without_network "${arguments[@]}"
+  compile_java "$INTEROP_JARS"
+else
+  build_java
+fi
 # The runbook switches the controller on in a running cluster.
 [ "$scenario" = import ] || export RAFT_NAMESRV_ENABLE_CONTROLLER_IN_NAMESRV=true
 if [ "$secure" = yes ]; then
@@ -66,7 +74,7 @@ if [ "$secure" = yes ]; then
 else
   # Otherwise each broker generates RSA keys at startup, which takes many seconds on a busy machine.
   java_options+=(-Dtls.server.mode=disabled)
-  fetch_jars "$oldest_release"
+  [ -z "$oldest_replica" ] || fetch_jars "$oldest_release"
   start_nameservers
 fi
 start_client

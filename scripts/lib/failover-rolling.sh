@@ -50,7 +50,6 @@ check_rolling_plain() {
   follow_section 'Plain groups'
   check 'the runbook has restarted every broker' each_restarted_once
   check '  all producers still send' all_send
-  # shellcheck disable=SC2016  # awk's fields
-  check '  no send has failed' awk -v since="$rolling_since" '$1 == "failed" && $2 > since { print FILENAME, $0; exit 1 }' "${pulse_files[@]}"
+  check '  no send has failed' none_failed_since "$rolling_since"
   check '  every message was received' pulses complete
 }

@@ -21,9 +21,9 @@ java_options=(
   --add-exports=java.base/jdk.internal.ref=ALL-UNNAMED
 )
 
-# fetch_jars RELEASE: writes their class path to $work/classpath-RELEASE.
+# fetch_jars RELEASE [MAVEN-OPTION...]: writes their class path to $work/classpath-RELEASE.
 fetch_jars() {
-  mvn -q -B -f "$interop/pom.xml" "-Drocketmq.version=$1" \
+  mvn -q -B -f "$interop/pom.xml" "-Drocketmq.version=$1" "${@:2}" \
     dependency:build-classpath "-Dmdep.outputFile=$work/classpath-$1" >"$work/maven.out" 2>&1 \
     || die "Maven cannot fetch RocketMQ $1: $(tail -n 3 "$work/maven.out")"
 }

@@ -36,3 +36,5 @@ start_pulse() {
 all_send() { pulses sending "$(now_ms)" 0; }
 
 all_flow() { pulses flowing "$(now_ms)" 0; }
+
+none_failed_since() { awk -v since="$1" '$1 == "failed" && $2 > since { print FILENAME, $0; exit 1 }' "${pulse_files[@]}"; }

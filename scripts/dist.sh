@@ -3,7 +3,7 @@
 # config and the manual.
 #   scripts/dist.sh [--deb [CARGO-DEB-OPTION...]]
 # --deb  build the Debian package from the same files instead (needs cargo-deb: scripts/install-build-deps.sh package)
-# BIN names the server's binary (default: the release build). Prints the path of the result.
+# BIN names the server's binary (default: that of scripts/portable.sh, which reads TARGET). Prints the path of the result.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
 
@@ -12,8 +12,11 @@ case "${1:-}" in
   '' | --deb) ;;
   *) die "unknown argument $1; see --help" ;;
 esac
+packed=${BIN:-$("$repository/scripts/portable.sh")}
+# This one writes the man pages, so it must run here.
+BIN=${BIN:-$(TARGET='' "$repository/scripts/portable.sh")}
 binary
-BIN=$(realpath "$BIN")
+packed=$(realpath "$packed") BIN=$(realpath "$BIN")
 cd "$repository"
 umask 022
 # Cargo.toml names this directory in the package's assets.
@@ -28,7 +31,8 @@ completions() {
 collect_files() {
   local manual=$stage/share/doc/raft-namesrv
   rm -rf "$stage"
-  install -D --strip "$BIN" "$stage/bin/raft-namesrv"
+  install -D "$packed" "$stage/bin/raft-namesrv"
+  if prints '\.symtab' readelf --section-headers "$packed" >/dev/null; then strip "$stage/bin/raft-namesrv"; fi
   install scripts/mqnamesrv "$stage/bin/"
   install -D -m 0644 deploy/debian/namesrv.properties "$stage/etc/namesrv.properties"
   "$BIN" man "$stage/share/man/man1"
@@ -44,9 +48,9 @@ collect_files() {
 
 tarball() {
   local name
-  name=raft-namesrv-$("$BIN" --version | awk '{ print $2 }')-$(rustc --print host-tuple)
+  name=raft-namesrv-$("$BIN" -V | awk '{ print $2 }')-${TARGET:-$(rustc --print host-tuple)}
   tar -C target/dist --sort=name --owner=0 --group=0 --numeric-owner --transform "s/^stage/$name/" \
-    -czf "target/dist/$name.tar.gz" stage
+    --mtime "@${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || echo 0)}" -czf "target/dist/$name.tar.gz" stage
   (cd target/dist && sha256sum "$name.tar.gz" >"$name.tar.gz.sha256")
   echo "$repository/target/dist/$name.tar.gz"
 }

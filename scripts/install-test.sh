@@ -2,10 +2,11 @@
 # The ways to install, tried as a new user would: each must give a binary that runs `dev` outside the checkout with the
 # allocator's settings.
 #   scripts/install-test.sh [WAY...]        without a way: path and tarball
-# path     cargo install --locked --path .   (reuses the release build)
+# path     cargo install --locked --path .   (through scripts/portable.sh, to reuse its build)
 # git      cargo install --locked --git file://…, of the last commit (compiles everything again)
 # embed    a crate that depends on the last commit by git URL, without default features, runs examples/embedded.rs
-# tarball  make dist, then verify, unpack and run it. BIN names the binary to pack (default: the release build)
+# tarball  make dist, then verify, unpack and run it, also with glibc 2.17. BIN names another binary to pack
+# twice    make dist in two clones of the last commit gives the same bytes (compiles everything twice)
 # The last line is 'N passed, N failed'; the exit code is 1 if any failed.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/common.sh"
@@ -13,7 +14,7 @@ set -euo pipefail
 for way in "$@"; do
   case "$way" in
     -h | --help) usage; exit 0 ;;
-    path | git | embed | tarball) ;;
+    path | git | embed | tarball | twice) ;;
     *) die "unknown argument $way; see --help" ;;
   esac
 done
@@ -35,7 +36,7 @@ check_binary() {
 }
 
 try_path() {
-  check 'cargo install --path' env -C "$repository" cargo install --locked --path . --root "$work/path"
+  check 'cargo install --path' "$repository/scripts/portable.sh" install --path . --root "$work/path"
   go_on
   check_binary "$work/path/bin/raft-namesrv"
 }
@@ -99,7 +100,31 @@ try_tarball() {
   check '  sh mqnamesrv works' prints '^listenPort=9876' sh "$top/bin/mqnamesrv" -p
   check '  the runbooks are there' test -s "$top/share/doc/raft-namesrv/docs/runbooks/README.md"
   check '  links in the manual are valid' links_are_valid "$top/share/doc/raft-namesrv"
+  check '  --version has the commit' prints "^commit=$(git -C "$repository" rev-parse --short=12 HEAD)" "$top/bin/raft-namesrv" --version
+  check '  and no path of this machine is in it' prints '^0$' grep -cF -e "$repository/" -e "$HOME/." "$top/bin/raft-namesrv"
   check_binary "$top/bin/raft-namesrv"
+  check_old_glibc "$top/bin/raft-namesrv"
+}
+
+check_old_glibc() {
+  local libraries=$cache/old-glibc/x86_64-conda-linux-gnu/sysroot/lib64
+  local old=("$libraries/ld-linux-x86-64.so.2" --library-path "$libraries" "$1")
+  "$repository/scripts/install-build-deps.sh" old-glibc
+  pick_ports ';'
+  spawn old "${old[@]}" serve --listen "127.0.0.1:$base_port" --data "$work/old"
+  check '  a node accepts a write with glibc 2.17' eventually 60 "${old[@]}" kv put --addr "localhost:$base_port" TEST key value
+  check '  which it has really loaded' grep -F "$libraries/libc" "/proc/${pids[old]}/maps"
+  check '  and status shows its commit' prints '^commit: [0-9a-f]{12}' "${old[@]}" status --addr "127.0.0.1:$base_port"
+  end old
+}
+
+try_twice() {
+  local clone
+  for clone in first the/second; do
+    git clone --quiet "$repository" "$clone"
+    check "make dist in $clone" env -u BIN -u CARGO_TARGET_DIR make -C "$clone" dist
+  done
+  check '  the tarballs are the same' cmp {first,the/second}/target/dist/*.tar.gz
 }
 
 for way in "$@"; do "try_$way"; done

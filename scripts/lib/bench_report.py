@@ -297,6 +297,9 @@ cores, with a release build and with OpenJDK 17's default options.
 
 A clean release build takes about 8 minutes. The tests take 7 to build and 6 to run (Rust 1.95, single runs).
 
+The tarball's binary is as fast as that of `cargo build --release`: 1.9 against 2.1 µs of CPU per pipelined lookup, and 299 against 310 per changed
+registration (one node, 8 brokers × 1,000 topics, medians of nine alternating rounds of 3 s, whose ranges overlap).
+
 Thin LTO adds over two minutes. It saves 2 to 4% of a registration's CPU, and nothing for lookups (medians of 9 to 28 rounds of 2 s, side by side).
 
 Seven seconds after 8 brokers begin to register 60,000 topics each, a node holds 82 MiB with jemalloc, 152 with glibc's allocator and 181 with

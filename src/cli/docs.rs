@@ -27,6 +27,7 @@ const PAGES: &[(&str, &str)] = pages![
     "controller.md",
     "deployment.md",
     "design/README.md",
+    "design/build.md",
     "design/identity.md",
     "design/memory.md",
     "embedding.md",

@@ -64,7 +64,7 @@ fix: ## let the tools rewrite what they can
 .PHONY: sim
 sim: ## simulated clusters under faults, COUNT=n seeds; SEED=n runs one again and tells what happens
 	RUSTFLAGS="--cfg tokio_unstable" SIM_COUNT=$(COUNT) SIM_FIRST=$(FIRST) SIM_SEED=$(SEED) \
-	  $(CARGO) test --workspace --locked --profile sim --test sim -- --nocapture $(SIM_ARGS)
+	  $(CARGO) test --workspace --locked --no-default-features --profile sim --test sim -- --nocapture $(SIM_ARGS)
 
 .PHONY: sim-fresh
 sim-fresh: ## the simulation with seeds that have never run, for SIM_MINUTES minutes

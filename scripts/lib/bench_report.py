@@ -295,7 +295,7 @@ cores, with a release build and with OpenJDK 17's default options.
 
 ## Builds
 
-A clean release build takes about 8 minutes. The tests take 7 to build and 6 to run (Rust 1.95, single runs).
+A clean release build takes about 8 minutes. The tests take 7 to build and 11 to run (Rust 1.95, single runs).
 
 The tarball's binary is as fast as that of `cargo build --release`: 1.9 against 2.1 µs of CPU per pipelined lookup, and 299 against 310 per changed
 registration (one node, 8 brokers × 1,000 topics, medians of nine alternating rounds of 3 s, whose ranges overlap).

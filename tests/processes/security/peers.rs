@@ -105,7 +105,7 @@ fn secret_is_rotated_live_and_the_old_one_is_then_rejected() {
     let third = restart(nodes.pop().unwrap(), "");
     nodes[0].logged_until("does not know the peer secret");
     until_alert(&third, "rejects this node's peer secret");
-    assert_eq!(status(&third)["ready"], false);
+    assert_eq!(status(&third)["leader"], serde_json::Value::Null);
     files.write("of-third", NEW);
     healthy(&third);
 }
@@ -124,7 +124,7 @@ fn certificate_must_come_from_the_ca_and_name_the_member() {
     until_prints(5, &format!("status --http {}", nodes[0].http()), "not valid for name");
     files.write("third", &Authority::new().issue("127.0.0.1"));
     until_alert(&third, "TLS failed");
-    assert_eq!(status(&third)["ready"], false);
+    assert_eq!(status(&third)["leader"], serde_json::Value::Null);
     files.write("third", &ca.issue("127.0.0.1"));
     healthy(&third);
 

@@ -147,9 +147,18 @@ fn large_frames_reach_a_slow_reader_and_disconnects_are_seen() {
     for _ in 0..40 {
         broker.send(&request(206, &[])).unwrap();
     }
-    for _ in 0..40 {
-        assert!(broker.next().unwrap().body == list);
-    }
+    let mut received = 0;
+    until("all lists arrive", || {
+        let response = broker.next().unwrap();
+        // A list that has queued for too long gets SYSTEM_BUSY.
+        if response.code == 2 {
+            broker.send(&request(206, &[])).unwrap();
+        } else {
+            assert!(response.body == list, "code {}, {} bytes", response.code, response.body.len());
+            received += 1;
+        }
+        received == 40
+    });
     drop(broker);
     until("the broker is removed", || crate::process::removed(&node) == (0, 1));
 }

@@ -72,8 +72,6 @@ fi
 if [ "$secure" = yes ]; then
   start_secured_nodes
 else
-  # Otherwise each broker generates RSA keys at startup, which takes many seconds on a busy machine.
-  java_options+=(-Dtls.server.mode=disabled)
   [ -z "$oldest_replica" ] || fetch_jars "$oldest_release"
   start_nameservers
 fi

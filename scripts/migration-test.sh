@@ -56,11 +56,11 @@ is_equal_until_booted() {
 
 check_comparison() {
   check '  compare finds no difference' compare
-  start_broker broker-a 1 "$addresses" timerWheelEnable=false
+  start_broker broker-a 1 "$addresses"
   await_broker broker-a-1
   check '  but a slave that only Java knows' soon reports "^broker broker-a\$"
   end broker-a-1 KILL
-  start_broker broker-a 1 "$addresses;$spares" timerWheelEnable=false
+  start_broker broker-a 1 "$addresses;$spares"
   check '  and none while that restarts with both lists' is_equal_until_booted broker-a-1
   end broker-a-1 KILL
   check "  a permission is wiped at one node" client admin wipeWritePerm -b broker-a -n "$(spare 1)"

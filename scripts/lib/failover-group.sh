@@ -23,9 +23,7 @@ with_jvm_of() {
 start_replicas() {
   local replica settings=(enableControllerMode=true allAckInSyncStateSet=true "controllerAddr=$1")
   # For the audit, which reads everything from the master.
-  settings+=(slaveReadEnable=false maxTransferCountOnMessageInMemory=1000)
-  # A new timer wheel scans a week of empty slots, which costs CPU.
-  settings+=(timerWheelEnable=false "${@:2}")
+  settings+=(slaveReadEnable=false maxTransferCountOnMessageInMemory=1000 "${@:2}")
   [ "$secure" = no ] || settings+=(
     'innerClientAuthenticationCredentials={"accessKey":"broker","secretKey":"sesame-broker"}'
     authenticationMetadataProvider=org.apache.rocketmq.auth.authentication.provider.LocalAuthenticationMetadataProvider

@@ -38,7 +38,7 @@ check_rolling_plain() {
   pick_replica_ports
   for name in "${replicas[@]}"; do
     # A busy machine must not make a broker refuse sends.
-    start_broker "${name%-*}" "${name##*-}" "$addresses" timerWheelEnable=false brokerFastFailureEnable=false osPageCacheBusyTimeOutMills=60000
+    start_broker "${name%-*}" "${name##*-}" "$addresses" brokerFastFailureEnable=false osPageCacheBusyTimeOutMills=60000
   done
   for name in "${replicas[@]}"; do await_broker "$name"; done
   check 'two plain groups have the topics' create_pulse_topics java5 async go

@@ -75,10 +75,11 @@ add_broker_host() {
 }
 
 # start_hosted_broker NAME ID [SETTING...]: a busy machine must not make it refuse sends or lose its lease.
+# It has the timer because `drain --retire` asks about it.
 start_hosted_broker() {
   local java_launcher=(ip netns exec "$1-$2")
   start_broker "$1" "$2" "$addresses" brokerFastFailureEnable=false "osPageCacheBusyTimeOutMills=${patience_s}000" \
-    "brokerNotActiveTimeoutMillis=${patience_s}000" "${@:3}"
+    "brokerNotActiveTimeoutMillis=${patience_s}000" timerWheelEnable=true "${@:3}"
 }
 
 start_operated_cluster() {

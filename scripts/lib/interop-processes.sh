@@ -14,6 +14,8 @@ trap cleanup EXIT
 # One small JVM among several on two cores.
 java_options=(
   -Xms128m -Xmx256m -Xss512k -XX:+UseSerialGC -XX:TieredStopAtLevel=1
+  # Otherwise each server generates RSA keys at startup, which takes many seconds on a busy machine.
+  -Dtls.server.mode=disabled
   "-Drocketmq.serialize.type=${header^^}"
   "-Drmq.logback.configurationFile=$interop/logback.xml"
   --add-opens=java.base/java.nio=ALL-UNNAMED
@@ -151,6 +153,11 @@ diskMaxUsedSpaceRatio=99
 registerNameServerPeriod=10000
 haSendHeartbeatInterval=1000
 slaveReadEnable=true
+# Scanning the timer wheel for each flush would be most of a broker's CPU time. Tests that need it flush rarely.
+timerWheelEnable=false
+timerFlushIntervalMs=30000
+# A broker spins for this long at startup.
+transactionMetricFlushInterval=500
 CONF
   printf '%s\n' "${@:4}" >>"$home/broker.conf"
   spawn "$broker" run_java "$broker" org.apache.rocketmq.broker.BrokerStartup -c "$home/broker.conf"
@@ -161,7 +168,8 @@ await_broker() {
 }
 
 start_brokers() {
-  start_broker broker-a 0 "$addresses"
+  # Without the timer, 5.5.0 cannot delete a topic.
+  start_broker broker-a 0 "$addresses" timerWheelEnable=true
   start_broker broker-a 1 "$addresses"
   await_broker broker-a-0
   await_broker broker-a-1

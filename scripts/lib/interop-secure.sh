@@ -41,7 +41,7 @@ start_secured_nodes() {
   done
   go_on
   export CLIENT_SECRET=sesame-client
-  java_options+=(-Dtls.enable=true "-Dtls.config.file=$work/tls.properties")
+  java_options+=(-Dtls.enable=true -Dtls.server.mode=permissive "-Dtls.config.file=$work/tls.properties")
   mqadmin_signs admin sesame-admin
 }
 

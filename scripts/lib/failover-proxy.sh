@@ -53,6 +53,7 @@ check_proxy() {
   start_broker broker-b 0 "$addresses" "${settings[@]}"
   await_broker broker-b-0
   check 'three brokers are in sync' eventually 120 has_in_sync 3
+  check '  all four have registered' have_registered "${!broker_port[@]}"
   check '  and have the topic' create_pulse_topics grpc
   check '  of the type that the Proxy needs' soon admin success updateTopic -t grpc -c InteropCluster -r 4 -w 4 -a +message.type=NORMAL
   start_proxy

@@ -41,7 +41,8 @@ check_rolling_plain() {
     start_broker "${name%-*}" "${name##*-}" "$addresses" brokerFastFailureEnable=false osPageCacheBusyTimeOutMills=60000
   done
   for name in "${replicas[@]}"; do await_broker "$name"; done
-  check 'two plain groups have the topics' create_pulse_topics java5 async go
+  check 'two plain groups have registered' have_registered broker-{a,b}-0
+  check '  and have the topics' create_pulse_topics java5 async go
   for name in java5 async go; do start_pulse "$name"; done
   check 'all producers send' all_send
   go_on

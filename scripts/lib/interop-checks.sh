@@ -54,6 +54,14 @@ refused() {
 
 create_topic() { admin 'create topic to .* success' updateTopic -t "$1" -c InteropCluster -r 4 -w 4; }
 
+# have_registered NAME-ID...: a broker can boot before it has reached a nameserver, and `create_topic` would skip it.
+have_registered() {
+  local broker
+  for broker in "$@"; do
+    eventually 60 each_node " $(broker_address "$broker") " clusterList || return 1
+  done
+}
+
 every_node_knows_both() {
   local id
   for id in 0 1; do

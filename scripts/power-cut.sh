@@ -34,8 +34,8 @@ done
 command -v mkfs.ext4 > /dev/null || refuse 'mkfs.ext4 is missing (package e2fsprogs)'
 
 cd "$(dirname "$0")/.."
-# With --workspace, features resolve as in `cargo test`, which has built it already.
-cargo build --quiet --locked --workspace --example torture
+# The test build includes it. Building it alone would compile tokio and storage again.
+cargo test --quiet --locked --workspace --no-run
 torture=$(pwd)/${CARGO_TARGET_DIR:-target}/debug/examples/torture
 
 # In memory where that is possible: the moment of the copy should be short.

@@ -40,7 +40,7 @@ final class Exchange {
     private static final int RECEIVE_TIMEOUT_S = 40;
     /**
      * A client that knows no route yet asks one nameserver of its list, a random one at first, and throws when that
-     * one is down. An application tries again; so many misses in a row with one of three dead are no bad luck.
+     * one is down. Its next attempt goes to the next one.
      */
     private static final int ATTEMPTS = 12;
 
@@ -144,16 +144,25 @@ final class Exchange {
     /** Starts the only consumer of a group, in at most {@link #ATTEMPTS} attempts. */
     static DefaultMQPushConsumer startConsumer(String nameservers, String topic, String group, Consumer<MessageExt> each)
         throws MQClientException {
-        for (int attempt = 1;; attempt++) {
-            DefaultMQPushConsumer consumer = newConsumer(nameservers, topic, group, each);
-            try {
-                consumer.start();
-                return consumer;
-            } catch (IllegalStateException e) {
-                if (attempt == ATTEMPTS) {
-                    throw e;
+        // A consumer cannot start twice, and each new one would pick a nameserver at random. This producer keeps one
+        // client instance alive, so that the attempts go through the list.
+        DefaultMQProducer holder = startProducer(nameservers);
+        try {
+            for (int attempt = 1;; attempt++) {
+                DefaultMQPushConsumer consumer = newConsumer(nameservers, topic, group, each);
+                consumer.setInstanceName(holder.getInstanceName());
+                try {
+                    consumer.start();
+                    return consumer;
+                } catch (IllegalStateException e) {
+                    consumer.shutdown();
+                    if (attempt == ATTEMPTS) {
+                        throw e;
+                    }
                 }
             }
+        } finally {
+            holder.shutdown();
         }
     }
 
@@ -161,9 +170,6 @@ final class Exchange {
         Consumer<MessageExt> each) throws MQClientException {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer(group, signer());
         consumer.setNamesrvAddr(nameservers);
-        consumer.setInstanceName("consumer-" + System.nanoTime());
-        consumer.setPollNameServerInterval(POLL_INTERVAL_MS);
-        consumer.setHeartbeatBrokerInterval(HEARTBEAT_INTERVAL_MS);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.setAllocateMessageQueueStrategy(new AllQueues());
         consumer.setConsumeThreadMin(2);

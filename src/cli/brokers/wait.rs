@@ -86,7 +86,7 @@ async fn wait(limit: Duration, mut ask: impl AsyncFnMut() -> Answer) -> Result<(
     let mut next_progress = begun;
     let mut last_arrival: Option<(i64, Instant)> = None;
     loop {
-        let is_early = begun.elapsed() < ROUTES_POLLED_WITHIN;
+        let seconds_to_poll = ROUTES_POLLED_WITHIN.as_secs().saturating_sub(begun.elapsed().as_secs());
         let remaining = match ask().await {
             Answer::Refused(why) => return Err(why),
             Answer::Missing(why) => {
@@ -96,11 +96,8 @@ async fn wait(limit: Duration, mut ask: impl AsyncFnMut() -> Answer) -> Result<(
             Answer::Holds(Holdings { arrivals, mut remaining }) => {
                 last_arrival.take_if(|(before, _)| *before != arrivals);
                 let (_, at) = last_arrival.get_or_insert((arrivals, Instant::now()));
-                if is_early {
-                    remaining.insert(
-                        0,
-                        format!("producers have {} s to poll their routes", ROUTES_POLLED_WITHIN.as_secs()),
-                    );
+                if seconds_to_poll > 0 {
+                    remaining.insert(0, format!("producers have {seconds_to_poll} s to poll their routes"));
                 } else if at.elapsed() < QUIET_MIN {
                     remaining.insert(0, "messages still arrive".to_owned());
                 }
@@ -155,6 +152,8 @@ mod tests {
     async fn it_says_what_remains() {
         let (second, why) = outcome(|second| holds(second / 4, true)).await;
         assert!(second == 100 && why.starts_with("messages still arrive, backlog."), "{second}: {why}");
+        let why = wait(Duration::from_secs(20), async || holds(1, false)).await.unwrap_err();
+        assert!(why.starts_with("producers have 12 s "), "{why}");
         assert_eq!(outcome(|_| Answer::Refused("no permission".into())).await, (0, "no permission".into()));
     }
 }

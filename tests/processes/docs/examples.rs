@@ -9,10 +9,10 @@ pub(super) const EXCEPTIONS: [(&str, &str); 9] = [
     ("docker compose ", "it needs a Docker daemon; scripts/compose-test.sh runs it"),
     ("export JAVA_OPT_EXT=", "it only affects Java"),
     ("export PATH=", "the tests put their own build on the PATH"),
+    ("make dist", "it makes a release build; scripts/install-test.sh runs it"),
     ("mqadmin ", "it needs Java and a real broker; scripts/migration-test.sh runs that of the migration"),
     ("mqbroker ", "it needs Java and RocketMQ's distribution"),
     ("scripts/chaos/", "the scripts limit failover times, which fails on a busy machine; CI runs them"),
-    ("tar ", "it needs a release build; scripts/install-test.sh unpacks one"),
 ];
 
 /// One command from a page.

@@ -1,7 +1,7 @@
 //! Runs the examples on a page in a shell, as a reader would, with the test build on the PATH.
 
 use super::examples::{Example, runnable};
-use crate::process::{Node, PATIENCE, command_for, free_address, send_sigterm};
+use crate::process::{Node, PATIENCE, command_for, free_address, send_sigterm, until};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -37,6 +37,18 @@ impl Transcript {
     /// Sets a variable for all later commands.
     pub(super) fn export(&mut self, assignment: &str) {
         self.exports += &format!("export {assignment}\n");
+    }
+
+    /// Retries the next command, which exports this variable, until it has a value. Later commands get that.
+    pub(super) fn run_export(&mut self, variable: &str) {
+        let export = self.next(&format!("export {variable}=")).command;
+        let mut value = Vec::new();
+        until(&export, || {
+            value = self.shell(&format!(r#"{export}; printf %s "${variable}""#)).output().unwrap().stdout;
+            // Two nodes may claim to lead for a moment.
+            !value.is_empty() && !value.contains(&b'\n')
+        });
+        self.export(&format!("{variable}='{}'", String::from_utf8(value).unwrap()));
     }
 
     /// Consumes the next example, which must start with this text.

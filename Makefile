@@ -1,4 +1,4 @@
-# The commands of this project. `make verify` is the gate: it changes no file, and CI runs the same.
+# The commands of this project. `make verify` is the gate: it changes no file, and every CI run includes it.
 
 CARGO ?= cargo
 # The RocketMQ release that `make interop` starts.

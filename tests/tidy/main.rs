@@ -2,6 +2,7 @@
 //! ignored, and fails with a list of all violations.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod ci;
 mod module_graph;
 mod outline;
 

@@ -2,9 +2,13 @@
 //! ignored, and fails with a list of all violations.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod attributes;
 mod ci;
+mod frozen_types;
 mod module_graph;
+mod modules;
 mod outline;
+mod shape;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

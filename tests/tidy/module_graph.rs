@@ -3,33 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::outline::{Outline, Submodule};
-use crate::{assert_none, root};
-
-struct Module {
-    /// The path from the crate root; empty for the root itself.
-    path: Vec<String>,
-    file: String,
-    outline: Outline,
-    children: BTreeMap<String, usize>,
-    parent: Option<usize>,
-}
-
-/// What a path resolves to.
-#[derive(Clone, Copy)]
-enum Target {
-    Module(usize),
-    /// An item that this module defines.
-    ItemOf(usize),
-}
-
-impl Target {
-    fn module(self) -> usize {
-        match self {
-            Self::Module(module) | Self::ItemOf(module) => module,
-        }
-    }
-}
+use crate::assert_none;
+use crate::modules::ModuleGraph;
 
 /// Sibling modules that depend on each other.
 struct Cycle {
@@ -45,52 +20,7 @@ type References = BTreeSet<(String, String)>;
 /// The edges between the children of one module.
 type Level = BTreeMap<(String, String), References>;
 
-/// The modules of one crate.
-struct ModuleGraph {
-    modules: Vec<Module>,
-}
-
 impl ModuleGraph {
-    /// Reads a crate from its root file. `read` returns the text of a file, or `None` if it does not exist.
-    fn read(root: &str, read: &dyn Fn(&str) -> Option<String>) -> Self {
-        let text = read(root).unwrap_or_else(|| panic!("{root} does not exist"));
-        let mut graph = Self { modules: Vec::new() };
-        let folder = root.rsplit_once('/').map_or("", |(folder, _)| folder).to_owned();
-        graph.add(None, Vec::new(), root, &folder, Outline::parse(root, &text), read);
-        graph
-    }
-
-    /// Adds a module and its descendants. The files of its children are in `folder`.
-    fn add(
-        &mut self,
-        parent: Option<usize>,
-        path: Vec<String>,
-        file: &str,
-        folder: &str,
-        mut outline: Outline,
-        read: &dyn Fn(&str) -> Option<String>,
-    ) -> usize {
-        let declared = std::mem::take(&mut outline.submodules);
-        let id = self.modules.len();
-        let children = BTreeMap::new();
-        self.modules.push(Module { path: path.clone(), file: file.into(), outline, children, parent });
-        for Submodule { name, inline } in declared {
-            let mut child_path = path.clone();
-            child_path.push(name.clone());
-            let child_folder = format!("{folder}/{name}");
-            let (child_file, child_outline) = match inline {
-                Some(inline) => (file.to_owned(), inline),
-                None => [format!("{folder}/{name}.rs"), format!("{folder}/{name}/mod.rs")]
-                    .into_iter()
-                    .find_map(|file| read(&file).map(|text| (file.clone(), Outline::parse(&file, &text))))
-                    .unwrap_or_else(|| panic!("{file}: no file for module {name}")),
-            };
-            let child = self.add(Some(id), child_path, &child_file, &child_folder, child_outline, read);
-            self.modules[id].children.insert(name, child);
-        }
-        id
-    }
-
     /// Returns all cycles, from the root down.
     fn cycles(&self) -> Vec<Cycle> {
         let levels = self.levels();
@@ -115,51 +45,6 @@ impl ModuleGraph {
             }
         }
         levels
-    }
-
-    /// Resolves `path` as written in module `from`. Returns `None` for other crates and local names.
-    fn resolve(&self, from: usize, path: &[String], depth: usize) -> Option<Target> {
-        // An import from another crate can appear to refer to itself, as in `use log::log;`.
-        const DEPTH_MAX: usize = 16;
-        if depth > DEPTH_MAX {
-            return None;
-        }
-        let (first, mut rest) = path.split_first()?;
-        let mut target = match first.as_str() {
-            "crate" => Target::Module(0),
-            "self" => Target::Module(from),
-            "super" => Target::Module(self.modules[from].parent?),
-            name => self.lookup(from, name, depth)?,
-        };
-        while let (Target::Module(module), Some((name, tail))) = (target, rest.split_first()) {
-            rest = tail;
-            target = match name.as_str() {
-                "super" => Target::Module(self.modules[module].parent?),
-                // An item from another crate is attributed to the module that re-exports it.
-                name => self.lookup(module, name, depth).unwrap_or(Target::ItemOf(module)),
-            };
-        }
-        Some(target)
-    }
-
-    /// Looks up `name` among the children, items and imports of `module`.
-    fn lookup(&self, module: usize, name: &str, depth: usize) -> Option<Target> {
-        let Module { outline, children, .. } = &self.modules[module];
-        if let Some(child) = children.get(name) {
-            return Some(Target::Module(*child));
-        }
-        if outline.defined.contains(name) {
-            return Some(Target::ItemOf(module));
-        }
-        if let Some(import) = outline.imports.iter().find(|import| import.name == name) {
-            return self.resolve(module, &import.path, depth + 1);
-        }
-        outline.imports.iter().filter(|import| import.name == "*").find_map(|import| {
-            match self.resolve(module, &import.path, depth + 1)? {
-                Target::Module(origin) if origin != module => self.lookup(origin, name, depth + 1),
-                _ => None,
-            }
-        })
     }
 }
 
@@ -218,8 +103,7 @@ fn describe((user, used): &(String, String), references: &References) -> String 
 fn modules_form_no_cycles() {
     let mut offenders = Vec::new();
     for folder in ["src", "raft/src", "storage/src"] {
-        let read = |path: &str| std::fs::read_to_string(root().join(path)).ok();
-        for cycle in ModuleGraph::read(&format!("{folder}/lib.rs"), &read).cycles() {
+        for cycle in ModuleGraph::of_crate(folder).cycles() {
             let level = cycle.level;
             let modules = cycle.modules.join(" ");
             offenders.push(format!("{folder} {level}: {modules}:\n      {}", cycle.edges.join("\n      ")));
@@ -234,9 +118,7 @@ mod tests {
 
     /// Returns the cycles in a crate made of these files, as `level: modules`.
     fn cycles(files: &[(&str, &str)]) -> Vec<String> {
-        let read =
-            |path: &str| files.iter().find(|(name, _)| *name == path).map(|(_, text)| (*text).to_owned());
-        let cycles = ModuleGraph::read("src/lib.rs", &read).cycles();
+        let cycles = ModuleGraph::of_files(files).cycles();
         cycles.iter().map(|cycle| format!("{}: {}", cycle.level, cycle.modules.join(" "))).collect()
     }
 

@@ -1,11 +1,13 @@
-//! Extracts the submodules, imports and paths of a module with `syn`, skipping test-only code.
+//! Extracts the submodules, imports, paths and types of a module with `syn`, skipping test-only code.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use syn::buffer::{Cursor, TokenBuffer};
-use syn::punctuated::Punctuated;
 use syn::visit_mut::{self, VisitMut};
-use syn::{Attribute, Item, Meta, Token, UseTree, Visibility};
+use syn::{Attribute, Item, Meta, UseTree};
+
+use crate::attributes::{Exposure, is_test_only};
+use crate::shape::Shape;
 
 /// The segments of a path such as `crate::log::Record`.
 pub(crate) type Path = Vec<String>;
@@ -17,12 +19,14 @@ pub(crate) struct Import {
     pub(crate) name: String,
     /// A `#[doc(hidden)] pub use`, which keeps an old public path working and is not a dependency.
     pub(crate) is_hidden_reexport: bool,
+    pub(crate) exposure: Exposure,
 }
 
 pub(crate) struct Submodule {
     pub(crate) name: String,
     /// `None` if the module is in a separate file.
     pub(crate) inline: Option<Outline>,
+    pub(crate) exposure: Exposure,
 }
 
 /// The names that one module declares and refers to.
@@ -34,6 +38,8 @@ pub(crate) struct Outline {
     pub(crate) paths: Vec<Path>,
     /// The names of the module's top-level items.
     pub(crate) defined: BTreeSet<String>,
+    /// The structs and enums among them.
+    pub(crate) types: BTreeMap<String, Shape>,
 }
 
 impl Outline {
@@ -69,6 +75,7 @@ impl Collector {
         let mut collector = Self { outline: Outline::default(), flags };
         for item in items {
             collector.outline.defined.extend(item_name(item));
+            collector.outline.types.extend(item_name(item).zip(Shape::of(item)));
             collector.visit_item_mut(item);
         }
         collector.outline
@@ -80,16 +87,16 @@ impl Collector {
         }
     }
 
-    fn add_imports(&mut self, mut path: Path, tree: &UseTree, is_hidden_reexport: bool) {
+    fn add_imports(&mut self, mut path: Path, tree: &UseTree, exposure: Exposure) {
         let (last, alias) = match tree {
             UseTree::Path(prefix) => {
                 path.push(prefix.ident.to_string());
-                self.add_imports(path, &prefix.tree, is_hidden_reexport);
+                self.add_imports(path, &prefix.tree, exposure);
                 return;
             }
             UseTree::Group(group) => {
                 for tree in &group.items {
-                    self.add_imports(path.clone(), tree, is_hidden_reexport);
+                    self.add_imports(path.clone(), tree, exposure);
                 }
                 return;
             }
@@ -100,7 +107,8 @@ impl Collector {
         // `use a::{self}` imports `a`.
         path.extend(last.filter(|ident| *ident != "self").map(ToString::to_string));
         let name = alias.or_else(|| path.last().cloned()).unwrap_or_default();
-        self.outline.imports.push(Import { path, name, is_hidden_reexport });
+        let is_hidden_reexport = self.flags.doc_hidden && exposure != Exposure::Private;
+        self.outline.imports.push(Import { path, name, is_hidden_reexport, exposure });
     }
 
     /// Finds paths in macro arguments, which `syn` leaves unparsed.
@@ -164,15 +172,15 @@ impl VisitMut for Collector {
         self.visit_attributes_mut(&mut module.attrs);
         if !self.flags.test_only {
             let inline = module.content.as_mut().map(|(_, items)| Self::collect(items, self.flags));
-            self.outline.submodules.push(Submodule { name: module.ident.to_string(), inline });
+            let exposure = Exposure::of(&module.vis, &module.attrs);
+            self.outline.submodules.push(Submodule { name: module.ident.to_string(), inline, exposure });
         }
     }
 
     fn visit_item_use_mut(&mut self, item: &mut syn::ItemUse) {
         self.visit_attributes_mut(&mut item.attrs);
         if !self.flags.test_only {
-            let is_hidden_reexport = self.flags.doc_hidden && matches!(item.vis, Visibility::Public(_));
-            self.add_imports(Path::new(), &item.tree, is_hidden_reexport);
+            self.add_imports(Path::new(), &item.tree, Exposure::of(&item.vis, &item.attrs));
         }
     }
 
@@ -206,19 +214,6 @@ fn item_name(item: &Item) -> Option<String> {
         _ => return None,
     };
     Some(ident.to_string())
-}
-
-/// Whether a `cfg` predicate holds only in builds for tests, fuzzing or the test kit.
-fn is_test_only(predicate: &Meta) -> bool {
-    match predicate {
-        Meta::Path(name) => name.is_ident("test") || name.is_ident("fuzzing"),
-        Meta::NameValue(_) => *predicate == syn::parse_quote!(feature = "test-kit"),
-        Meta::List(list) => {
-            let operands = list.parse_args_with(Punctuated::<Meta, Token![,]>::parse_terminated).unwrap();
-            (list.path.is_ident("any") && operands.iter().all(is_test_only))
-                || (list.path.is_ident("all") && operands.iter().any(is_test_only))
-        }
-    }
 }
 
 #[cfg(test)]

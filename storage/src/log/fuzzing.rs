@@ -186,9 +186,11 @@ fn check(files: &MemoryFiles) {
 /// Checks that every entry the log claims to hold can be read.
 fn check_entries(log: &FileLog) {
     let LogState { purged, last, .. } = log.state();
-    let first = purged.map_or(0, |id| id.index.saturating_add(1));
-    let Some(last) = last.filter(|last| last.index >= first) else { return };
+    let Some(last) = last.filter(|last| purged.is_none_or(|id| id.index < last.index)) else { return };
     let Some(next) = last.index.checked_add(1) else { return };
+    // A log that was never purged starts wherever its first append did.
+    let readable = (0..last.index).rev().take_while(|&index| log.read(index..index + 1, 0).is_ok());
+    let first = purged.map_or_else(|| readable.last().unwrap_or(last.index), |id| id.index + 1);
     match log.read(first..next, usize::MAX) {
         Ok(entries) => {
             let mut indexes = entries.iter().map(|entry| entry.id.index);

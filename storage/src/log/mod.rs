@@ -90,7 +90,7 @@ pub trait Log: Send + Sync + 'static {
     /// Returns the log's bounds, vote and commit index as of the last write call.
     fn state(&self) -> LogState;
 
-    /// Appends entries, which must directly follow the last one.
+    /// Appends entries, which must directly follow the last one. A new log starts at any index.
     fn append(&self, entries: Vec<Entry>, done: Done);
 
     /// Saves the vote.

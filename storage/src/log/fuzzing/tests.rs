@@ -26,6 +26,15 @@ fn sample_log_is_valid() {
 }
 
 #[test]
+fn log_may_start_at_any_index() {
+    let files = MemoryFiles::new();
+    let Opened { log, .. } = open(&files).unwrap();
+    log.append(vec![sample_entry(1, 7), sample_entry(1, 8)], Box::new(Result::unwrap));
+    drop(log);
+    check(&files.copy());
+}
+
+#[test]
 fn seeds_pass() {
     let seeds = |flags: u8, bytes: Vec<u8>| [&[flags], &*bytes].concat();
     let logs: Vec<_> = [0, SEAL, SYNCED].map(|flags| seeds(flags, first_segment())).into();
